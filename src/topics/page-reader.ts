@@ -29,7 +29,7 @@ export interface PageWaiter {
  * store fetches together.
  */
 const FULL_PAGES_IN_FLIGHT_MAX = 16;
-const READS_IN_FLIGHT_MAX = 1_024;
+const READS_IN_FLIGHT_MAX = 128;
 
 /** What the readers of all brokers have in common. */
 export interface PageSource {

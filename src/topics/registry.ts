@@ -59,7 +59,7 @@ export interface TopicBrokersStats {
 }
 
 /** The most of a turn that goes to subscribers behind: publishers wait that long at worst. */
-const CATCH_UP_MS_PER_TURN = 4;
+const CATCH_UP_MS_PER_TURN = 1;
 
 /** While messages are published an eighth of the time goes to handing them over, and a quarter to subscribers behind. */
 const FLUSH_REST_FACTOR = 7;

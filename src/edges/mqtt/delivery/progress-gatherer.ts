@@ -32,6 +32,10 @@ const UNDER_WAY_MAX = 4;
 const ENTRIES_MAX = 1_024;
 const POSITIONS_MAX = 16_384;
 
+/** The cursors of idle sessions are told a few at a time: 20,000 at once hold up the node for 50 ms, and again at the checkpoint. */
+const SWEEP_STEP = 64;
+const SWEEP_STEP_MS = 5;
+
 export class ProgressGatherer {
   readonly #options: ProgressGathererOptions;
   /** Everybody whose cursor is told now and then. */
@@ -93,9 +97,12 @@ export class ProgressGatherer {
     this.#cancelLater ??= this.#options.clock.after(delayMs, () => this.#flush());
   }
 
-  #sweep(): void {
-    for (const reporter of this.#members) this.#waiting.add(reporter);
+  #sweep(rest = [...this.#members]): void {
+    for (const reporter of rest.splice(-SWEEP_STEP)) {
+      if (this.#members.has(reporter)) this.#waiting.add(reporter);
+    }
     this.#askSoon();
+    if (rest.length > 0) this.#options.clock.after(SWEEP_STEP_MS, () => this.#sweep(rest));
   }
 
   #flush(): void {
