@@ -1,12 +1,12 @@
 /** Every command of README and docs, run in the order of its page, or named here with what shows that it works. */
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { afterEach, describe, expect, it } from "vitest";
 import { readText } from "../tidy/source.js";
 import { begins, commandsIn, commandsSaid, type DocCommand } from "./doc-commands.js";
 import { translated } from "./pretend-network.js";
 import { Terminal } from "./terminal.js";
 
-const PAGES = [
+const ALL_PAGES = [
   "README.md",
   "docker/README.md",
   "clients/js/README.md",
@@ -15,6 +15,14 @@ const PAGES = [
     .filter((name) => name.endsWith(".md"))
     .map((name) => `docs/${name}`),
 ];
+
+/** A page whose commands have a test of their own names it: `<!-- tested by test/NAME.test.ts -->`. */
+function hasOwnTest(page: string): boolean {
+  const file = /^<!-- tested by (\S+\.test\.ts) -->$/m.exec(readText(page))?.[1];
+  return file !== undefined && existsSync(file);
+}
+
+const PAGES = ALL_PAGES.filter((page) => !hasOwnTest(page));
 
 /** What needs more than Node, or is this test itself. */
 const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
