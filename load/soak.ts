@@ -1,5 +1,5 @@
 /**
- * `npm run soak -- [--minutes 60] [--fault-seconds 60] [--seed N] [--json FILE] [--record]`: three nodes under everything at once, with a fault every minute
+ * `npm run soak -- [--minutes 60] [--fault-seconds 60] [--seed N] [--json FILE]`: three nodes under everything at once, with a fault every minute
  * or so. Every publisher's row is checked at every watcher as it comes, sessions every few minutes; at the end memory, descriptors and disk have
  * to be flat: what one process holds after collections, and what all nodes take. Exit code 1 for a violation, and for what grows.
  */
@@ -21,7 +21,6 @@ import {
 } from "./lib/support.js";
 import { formatNumber, renderText, type Table } from "./lib/table.js";
 import { LoopbackTerrain, type Terrain } from "./lib/terrain.js";
-import { commitToRecord, recordRun } from "./reliability/record.js";
 import { publishRow, type SoakLoad, Watcher } from "./soak/clients.js";
 import { Faults, LASTING_NODE } from "./soak/faults.js";
 import { fill } from "./soak/fill.js";
@@ -241,11 +240,10 @@ function figuresOf(soak: Soak, trends: readonly Trend[]): Record<string, number>
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["minutes", "fault-seconds", "seed", "json"], ["record"]);
+  const given = new Options(["minutes", "fault-seconds", "seed", "json"]);
   const minutes = given.number("minutes", 60);
   const faultSeconds = given.number("fault-seconds", 60);
   const seed = given.number("seed", Math.floor(Math.random() * 2 ** 32), 0);
-  const commit = commitToRecord(given.has("record"));
   setDeadline((minutes * 60 + SETTLING_SECONDS) * 1000, "soak");
   const uncuttable = namespacesUnavailable();
   console.log(
@@ -277,16 +275,6 @@ async function main(): Promise<number> {
   const file = given.text("json", "");
   if (file !== "")
     writeFileSync(file, `${JSON.stringify({ seed, minutes, trends, figures, samples: soak.samples })}\n`);
-  if (given.has("record")) {
-    const command = `npm run soak -- --minutes ${minutes} --seed ${seed}${given.chosenToo(["fault-seconds"])}`;
-    const row = {
-      name: "mixed load with faults",
-      rounds: minutes,
-      violations: soak.violations.length,
-      figures,
-    };
-    console.log(recordRun("soak", { command, commit, seconds: Math.round(minutes * 60), rows: [row] }));
-  }
   return soak.violations.length === 0 ? 0 : 1;
 }
 

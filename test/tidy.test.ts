@@ -3,11 +3,10 @@ import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { NOT_SIMULATED } from "../load/reliability/record.js";
 import { ERROR_CODES } from "../src/errors.js";
 import { DETERMINISTIC, type Exemption, outsideWorld } from "./tidy/determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./tidy/error-docs.js";
-import { danglingImports, deadFiles, forbiddenImports, importersOf, reachable } from "./tidy/import-rules.js";
+import { danglingImports, deadFiles, forbiddenImports, importersOf } from "./tidy/import-rules.js";
 import { IMPORT_TABLE } from "./tidy/import-table.js";
 import { readSources, readText, type SourceFile } from "./tidy/source.js";
 import {
@@ -96,12 +95,6 @@ describe("imports", () => {
     const judged = [...corePaths.filter((path) => TWINS.test(path)), ...ahead];
     expect(deadFiles(everything, entries, judged)).toEqual([]);
   });
-});
-
-it("the simulator runs nothing of what its results do not depend on", () => {
-  const run = [...reachable(everything, ["test/sim/main.ts", "test/sim/worker.ts"])];
-  expect(run).toContain("cluster/node.ts");
-  expect(run.filter((path) => NOT_SIMULATED.some((part) => path.startsWith(part)))).toEqual([]);
 });
 
 describe("sizes", () => {

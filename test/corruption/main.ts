@@ -1,11 +1,10 @@
 /**
- * `npm run test:corruption [-- --rounds 1 --only TEXT --seed N --record]`: every kind of file damaged in every way on one of three nodes, `rounds`
+ * `npm run test:corruption [-- --rounds 1 --only TEXT --seed N]`: every kind of file damaged in every way on one of three nodes, `rounds`
  * times each; ends with 1 for a violation.
  */
 import { runCourse } from "../../load/faults/scenario.js";
 import { Options } from "../../load/lib/options.js";
 import { runMain, seededRandom, settleDirectory, temporaryDirectory } from "../../load/lib/support.js";
-import { type CampaignRow, commitToRecord, recordRun } from "../../load/reliability/record.js";
 import { ArmedTerrain } from "../crash-places/group.js";
 import { type Damage, damagesOf, FILE_KINDS, type FileKind } from "./damage.js";
 import { corruptionRound, type Outcome } from "./round.js";
@@ -16,6 +15,13 @@ const FILLED = 4_000;
 /** However slow the machine is: nothing has befallen anybody yet. */
 const FILLED_TIMEOUT_MS = 300_000;
 
+interface Row {
+  readonly name: string;
+  readonly rounds: number;
+  readonly violations: number;
+  readonly figures: Readonly<Record<Outcome, number>>;
+}
+
 function log(line: string): void {
   process.stdout.write(`${line}\n`);
 }
@@ -25,7 +31,7 @@ async function runKind(
   damages: readonly Damage[],
   rounds: number,
   seed: number,
-): Promise<CampaignRow[]> {
+): Promise<Row[]> {
   const counts = new Map<Damage, Record<Outcome, number>>();
   const plan = damages.flatMap((damage) => Array.from({ length: rounds }, () => damage));
   /** Where a violation was: the course ends with its round. */
@@ -65,12 +71,11 @@ async function runKind(
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["rounds", "only", "seed"], ["record"]);
-  const [begunMs, commit] = [performance.now(), commitToRecord(given.has("record"))];
+  const given = new Options(["rounds", "only", "seed"]);
   const rounds = given.number("rounds", 1);
   const seed = given.number("seed", Math.floor(Math.random() * 2 ** 32));
   const only = given.text("only", " ").trim();
-  const rows: CampaignRow[] = [];
+  const rows: Row[] = [];
   for (const kind of Object.keys(FILE_KINDS) as FileKind[]) {
     const damages = damagesOf(kind).filter((damage) => `${kind}: ${damage}`.includes(only));
     if (damages.length === 0) continue;
@@ -87,18 +92,6 @@ async function main(): Promise<number> {
   for (const { name, rounds: tried, violations, figures } of done) {
     const told = Object.entries(figures).map(([key, value]) => `${key} ${value}`);
     log(`${name}: ${tried} rounds, ${violations} violations (${told.join(", ")})`);
-  }
-  if (given.has("record")) {
-    const chosen = only === "" ? "" : ` --only "${only}"`;
-    const command = `npm run test:corruption -- --rounds ${rounds} --seed ${seed}${chosen}`;
-    log(
-      recordRun("corruption", {
-        command,
-        commit,
-        seconds: Math.round((performance.now() - begunMs) / 1000),
-        rows: done,
-      }),
-    );
   }
   return rows.some(({ violations }) => violations > 0) ? 1 : 0;
 }

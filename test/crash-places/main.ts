@@ -1,5 +1,5 @@
 /**
- * `npm run test:crash-places -- [--ordinals 1,2,10] [--only TEXT] [--seed N] [--skip-single] [--skip-group] [--record]`: a node killed at every point that
+ * `npm run test:crash-places -- [--ordinals 1,2,10] [--only TEXT] [--seed N] [--skip-single] [--skip-group]`: a node killed at every point that
  * it passes, alone and as one of three; ends with 1 for a violation, and for a named point that no round came to.
  */
 import { CRASH_POINTS } from "../../cluster/ready-loop.js";
@@ -11,7 +11,6 @@ import {
   settleDirectory,
   temporaryDirectory,
 } from "../../load/lib/support.js";
-import { commitToRecord, recordRun } from "../../load/reliability/record.js";
 import type { Aim } from "./armed.js";
 import { ArmedTerrain, type GroupConditions, pointsOfGroup, runGroup } from "./group.js";
 import { SingleNode } from "./single.js";
@@ -95,8 +94,7 @@ function tellUnreached(table: Table, scope: Scope): number {
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["ordinals", "only", "seed"], ["skip-single", "skip-group", "record"]);
-  const [begunMs, commit] = [performance.now(), commitToRecord(given.has("record"))];
+  const given = new Options(["ordinals", "only", "seed"], ["skip-single", "skip-group"]);
   const ordinals = given.numbers("ordinals", [1, 2, 10]);
   const only = given.text("only", " ").trim();
   const seed = given.number("seed", 1);
@@ -114,19 +112,6 @@ async function main(): Promise<number> {
   for (const { name, rounds, violations } of rows) log(`${name}: ${rounds} rounds, ${violations} violations`);
   // A part of the points was chosen: of the others nothing is known.
   const unreached = only === "" ? scopes.reduce((sum, scope) => sum + tellUnreached(table, scope), 0) : 0;
-  if (given.has("record")) {
-    const skipped = ["skip-single", "skip-group"].filter((one) => given.has(one)).map((one) => ` --${one}`);
-    const chosen = only === "" ? "" : ` --only "${only}"`;
-    const command = `npm run test:crash-places -- --ordinals ${ordinals.join(",")} --seed ${seed}${chosen}${skipped.join("")}`;
-    log(
-      recordRun("crash-places", {
-        command,
-        commit,
-        seconds: Math.round((performance.now() - begunMs) / 1000),
-        rows,
-      }),
-    );
-  }
   return unreached > 0 || rows.some(({ violations }) => violations > 0) ? 1 : 0;
 }
 

@@ -1,16 +1,15 @@
 /**
  * The fuzzer's command line: `npm run fuzz -- [--target NAME] [--inputs N] [--seed S]`. `--save` keeps the inputs that reach most and those
- * with which something was found, `--record` keeps the figures, `--modules` shows what was reached of each. Ends with 1 when something did not hold.
+ * with which something was found, `--modules` shows what was reached of each. Ends with 1 when something did not hold.
  */
-import { type CampaignRow, commitToRecord, recordRun } from "../../load/reliability/record.js";
 import { runCommand } from "../support/command-line.js";
 import { type CampaignResult, runCampaign } from "./campaign.js";
 import { appendFound, readCorpus, writeCorpus } from "./corpus.js";
-import { commandOf, type Request, requestOf } from "./request.js";
+import { type Request, requestOf } from "./request.js";
 import type { TargetPlace } from "./target.js";
 import { TARGETS } from "./targets.js";
 
-const HELP = `npm run fuzz -- [--target NAME]... [--inputs N] [--seconds N] [--seed S] [--save] [--record] [--modules]
+const HELP = `npm run fuzz -- [--target NAME]... [--inputs N] [--seconds N] [--seed S] [--save] [--modules]
 targets: ${TARGETS.map(({ name }) => name).join(", ")}
 `;
 
@@ -20,32 +19,24 @@ function write(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-function rowOf(
-  name: string,
-  { figures, branches, findings, seconds, isCutShort }: CampaignResult,
-): CampaignRow {
-  return {
-    name,
-    rounds: figures.inputs,
-    violations: findings,
-    figures: {
-      guided: "coverage",
-      "branches reached": branches.reached,
-      "branches in all": branches.all,
-      corpus: figures.corpus,
-      "inputs/s": Math.round(figures.inputs / seconds),
-      "longest input ms": Math.round(figures.longestMs),
-      "memory peak MiB": Math.round(figures.memoryPeak / MIB),
-      "largest allocation KiB": Math.round(figures.allocationPeak / 1024),
-      ...(isCutShort ? { "ended early": "too many processes were lost" } : {}),
-    },
-  };
+function summaryOf({ figures, branches, findings, seconds, isCutShort }: CampaignResult): string {
+  return [
+    `${figures.inputs} inputs`,
+    `${findings} findings`,
+    "guided coverage",
+    `branches reached ${branches.reached}`,
+    `branches in all ${branches.all}`,
+    `corpus ${figures.corpus}`,
+    `inputs/s ${Math.round(figures.inputs / seconds)}`,
+    `longest input ms ${Math.round(figures.longestMs)}`,
+    `memory peak MiB ${Math.round(figures.memoryPeak / MIB)}`,
+    `largest allocation KiB ${Math.round(figures.allocationPeak / 1024)}`,
+    ...(isCutShort ? ["ended early too many processes were lost"] : []),
+  ].join(", ");
 }
 
-async function fuzz(
-  place: TargetPlace,
-  { inputs, seconds, seed, save, modules }: Request,
-): Promise<CampaignRow> {
+/** Returns the number of findings. */
+async function fuzz(place: TargetPlace, { inputs, seconds, seed, save, modules }: Request): Promise<number> {
   const { name } = place;
   const result = await runCampaign({
     place,
@@ -65,10 +56,8 @@ async function fuzz(
   if (modules) {
     for (const { path, reached, all } of result.modules) write(`  ${path}: ${reached} of ${all} branches`);
   }
-  const row = rowOf(name, result);
-  const figures = Object.entries(row.figures).map(([what, figure]) => `${what} ${figure}`);
-  write(`${name}: ${row.rounds} inputs, ${row.violations} findings, ${figures.join(", ")}`);
-  return row;
+  write(`${name}: ${summaryOf(result)}`);
+  return result.findings;
 }
 
 async function main(): Promise<number> {
@@ -77,18 +66,9 @@ async function main(): Promise<number> {
     process.stdout.write(HELP);
     return 0;
   }
-  const commit = commitToRecord(request.record);
   write(`--seed ${request.seed}`);
   let violations = 0;
-  for (const place of request.places) {
-    const begunMs = performance.now();
-    const row = await fuzz(place, request);
-    violations += row.violations;
-    if (!request.record) continue;
-    const command = commandOf(place.name, request);
-    // A target a run: one that is stopped early keeps what was done.
-    recordRun("fuzz", { command, commit, seconds: (performance.now() - begunMs) / 1_000, rows: [row] });
-  }
+  for (const place of request.places) violations += await fuzz(place, request);
   return violations === 0 ? 0 : 1;
 }
 

@@ -1,4 +1,4 @@
-/** What is asked of the fuzzer on its command line, and how it is asked for the same again. */
+/** What is asked of the fuzzer on its command line. */
 import { parseArgs } from "node:util";
 import { numberOf } from "../support/command-line.js";
 import type { TargetPlace } from "./target.js";
@@ -14,7 +14,6 @@ export interface Request {
   readonly seconds: number | null;
   readonly seed: number;
   readonly save: boolean;
-  readonly record: boolean;
   readonly modules: boolean;
 }
 
@@ -28,13 +27,12 @@ export function requestOf(args?: readonly string[]): Request | null {
       seconds: { type: "string" },
       seed: { type: "string", default: String(Math.floor(Math.random() * 2 ** 32)) },
       save: { type: "boolean", default: false },
-      record: { type: "boolean", default: false },
       modules: { type: "boolean", default: false },
       help: { type: "boolean", default: false },
     },
   });
   if (values.help) return null;
-  const { target: names, save, record, modules } = values;
+  const { target: names, save, modules } = values;
   for (const name of names ?? []) {
     if (!TARGETS.some((place) => place.name === name)) throw new Error(`there is no target ${name}`);
   }
@@ -44,13 +42,6 @@ export function requestOf(args?: readonly string[]): Request | null {
     seconds: values.seconds === undefined ? null : numberOf(values.seconds, "seconds"),
     seed: numberOf(values.seed, "seed"),
     save,
-    record,
     modules,
   };
-}
-
-/** For one target alone: each is a run of its own. */
-export function commandOf(target: string, { inputs, seconds, seed }: Request): string {
-  const time = seconds === null ? "" : ` --seconds ${seconds}`;
-  return `npm run fuzz -- --target ${target} --inputs ${inputs}${time} --seed ${seed}`;
 }

@@ -1,8 +1,7 @@
 /** What many runs come to: seeds, simulated time, work done, faults by kind, and what was broken. */
-import type { CampaignRow } from "../../load/reliability/record.js";
 import { FAULT_KINDS } from "./fault-kind.js";
 import type { Size } from "./profile.js";
-import type { Mode, RunResult } from "./simulation.js";
+import type { RunResult } from "./simulation.js";
 
 const MS_PER_HOUR = 3_600_000;
 
@@ -34,7 +33,6 @@ export class Figures {
   simulatedMs = 0;
   /** Of one core. */
   cpuMs = 0;
-  longestCpuMs = 0;
   readonly #work = new Sums();
   readonly #faults = new Sums();
 
@@ -47,28 +45,8 @@ export class Figures {
     if (violation !== null) this.violations += 1;
     this.simulatedMs += simulatedMs;
     this.cpuMs += cpuMs;
-    this.longestCpuMs = Math.max(this.longestCpuMs, cpuMs);
     this.#work.add({ ...counts });
     this.#faults.add({ ...faults });
-  }
-
-  /** For the record: work as it is called, faults with a mark before their name. */
-  row(mode: Mode): CampaignRow {
-    return {
-      name: `${this.nodes} nodes${mode === "both" ? "" : `, ${mode}`}`,
-      rounds: this.seeds,
-      violations: this.violations,
-      figures: {
-        "simulated hours": round(this.simulatedMs / MS_PER_HOUR),
-        "core hours": round(this.cpuMs / MS_PER_HOUR),
-        "times real time, one core": round(this.simulatedMs / Math.max(1, this.cpuMs)),
-        "longest seed s": round(this.longestCpuMs / 1_000),
-        ...Object.fromEntries(this.#work.entries()),
-        ...Object.fromEntries(
-          this.#faults.entries(FAULT_KINDS).map(([kind, count]) => [`fault: ${kind}`, count]),
-        ),
-      },
-    };
   }
 
   /** A few lines for who waits at a terminal. */

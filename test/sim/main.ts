@@ -2,13 +2,12 @@
  * The simulator's command line: `npm run sim -- --seeds N [--first S] [--nodes 1|3|5]` runs many seeds on all cores, `--seed S --trace`
  * tells the story of one. Ends with 1 when a rule was broken.
  */
-import { commitToRecord, recordRun } from "../../load/reliability/record.js";
 import { runCommand } from "../support/command-line.js";
 import { cpuMsSince } from "./cpu.js";
 import { runCrew } from "./crew.js";
 import { Figures } from "./figures.js";
 import type { Size } from "./profile.js";
-import { commandOf, type Request, requestOf, SIZES } from "./request.js";
+import { type Request, requestOf, SIZES } from "./request.js";
 import { shrink } from "./shrink.js";
 import { run } from "./simulation.js";
 import type { Assignment } from "./worker.js";
@@ -17,7 +16,7 @@ import type { Assignment } from "./worker.js";
 const MIX: readonly Size[] = [3, 5, 3, 1, 3, 5, 3, 1, 3, 5];
 const PROGRESS_MS = 10_000;
 
-const HELP = `npm run sim -- [--seeds N] [--first S] [--nodes 1|3|5] [--mode M] [--jobs J] [--short | --record]
+const HELP = `npm run sim -- [--seeds N] [--first S] [--nodes 1|3|5] [--mode M] [--jobs J] [--short]
 npm run sim -- --seed S --nodes 1|3|5 [--short] [--mode M] [--trace] [--shrink]
 npm run sim -- --replay JSON [--trace]     what --shrink printed
 
@@ -66,8 +65,7 @@ async function runOne({
 }
 
 async function runMany(request: Request): Promise<number> {
-  const { seeds, jobs, isRecorded, mode } = request;
-  const commit = commitToRecord(isRecorded);
+  const { seeds, jobs } = request;
   const all = new Map(SIZES.map((nodes) => [nodes, new Figures(nodes)]));
   const sum = (of: (figures: Figures) => number): number =>
     [...all.values()].reduce((total, figures) => total + of(figures), 0);
@@ -94,14 +92,6 @@ async function runMany(request: Request): Promise<number> {
   write(
     `seeds ${seeds} in ${seconds.toFixed(0)} s: ${Math.round((seeds / seconds) * 3_600)} seeds/hour, violations ${violations}`,
   );
-  if (isRecorded) {
-    recordRun("sim", {
-      command: commandOf(request),
-      commit,
-      seconds,
-      rows: run.map((figures) => figures.row(mode)),
-    });
-  }
   return violations === 0 ? 0 : 1;
 }
 

@@ -1,4 +1,4 @@
-/** What is asked of the simulator on its command line, and how it is asked for the same again. */
+/** What is asked of the simulator on its command line. */
 import { availableParallelism } from "node:os";
 import { parseArgs } from "node:util";
 import { numberOf } from "../support/command-line.js";
@@ -16,7 +16,6 @@ export interface Request {
   readonly length: Length;
   readonly mode: Mode;
   readonly jobs: number;
-  readonly isRecorded: boolean;
   /** One seed is run here, and its story told. */
   readonly isOne: boolean;
   readonly trace: boolean;
@@ -37,7 +36,6 @@ export function requestOf(args?: readonly string[]): Request | null {
       short: { type: "boolean", default: false },
       mode: { type: "string", default: "both" },
       jobs: { type: "string", default: String(availableParallelism()) },
-      record: { type: "boolean", default: false },
       trace: { type: "boolean", default: false },
       shrink: { type: "boolean", default: false },
       replay: { type: "string" },
@@ -50,8 +48,6 @@ export function requestOf(args?: readonly string[]): Request | null {
   const replay: RunOptions | null = values.replay === undefined ? null : JSON.parse(values.replay);
   const mode = MODES.find((known) => known === values.mode);
   if (mode === undefined) throw new Error(`--mode takes ${MODES.join(", ")}`);
-  // Seeds are counted as seeds, and a short one is a small part of a long one.
-  if (values.short && values.record) throw new Error("--record keeps long runs alone: leave --short away");
   const isOne = values.seed !== undefined || replay !== null;
   return {
     first: numberOf(values.seed ?? values.first, values.seed === undefined ? "first" : "seed"),
@@ -60,18 +56,9 @@ export function requestOf(args?: readonly string[]): Request | null {
     length: values.short ? "short" : "long",
     mode,
     jobs: Math.max(1, numberOf(values.jobs, "jobs")),
-    isRecorded: values.record,
     isOne,
     trace: values.trace,
     shrink: values.shrink,
     replay,
   };
-}
-
-/** As one would type it again. */
-export function commandOf({ seeds, first, nodes, length, mode }: Request): string {
-  const size = nodes === null ? "" : ` --nodes ${nodes}`;
-  const short = length === "short" ? " --short" : "";
-  const part = mode === "both" ? "" : ` --mode ${mode}`;
-  return `npm run sim -- --seeds ${seeds} --first ${first}${size}${short}${part}`;
 }

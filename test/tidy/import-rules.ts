@@ -32,7 +32,7 @@ export function importersOf(files: readonly SourceFile[], packageName: string): 
 }
 
 /** Everything that can be reached from some files by imports, these included. */
-export function reachable(files: readonly SourceFile[], roots: readonly string[]): Set<string> {
+function reachable(files: readonly SourceFile[], roots: readonly string[]): Set<string> {
   const byPath = new Map(files.map((file) => [file.path, file]));
   const reached = new Set<string>();
   const waiting = [...roots];

@@ -1,11 +1,10 @@
 /**
- * `npm run sim:mutants [-- --only TEXT] [--jobs J] [--seeds-max N] [--record]`: every planted bug is hunted until the simulator sees it. Ends
+ * `npm run sim:mutants [-- --only TEXT] [--jobs J] [--seeds-max N]`: every planted bug is hunted until the simulator sees it. Ends
  * with 1 when one was not found, or not as what it is.
  */
 import { availableParallelism } from "node:os";
 import { Options } from "../../../load/lib/options.js";
 import { runMain } from "../../../load/lib/support.js";
-import { commitToRecord, recordRun } from "../../../load/reliability/record.js";
 import { PLANTS } from "../plants.js";
 import { type ChangedProgram, changedProgram } from "./changed-program.js";
 import { type Finding, hunt, type Quarry } from "./hunt.js";
@@ -62,12 +61,11 @@ async function found([quarry, prepare]: Task): Promise<Found> {
 
 function lineOf({ quarry, seeds, said, objection, seconds }: Found): string {
   const verdict = objection === null ? "found" : `NOT FOUND (${objection})`;
-  return `${verdict} after ${seeds} of ${quarry.seedsMax} seeds, ${seconds.toFixed(0)} s, ${quarry.nodes} nodes: ${quarry.name}\n    ${said ?? "-"}`;
+  return `${verdict} after ${seeds} of ${quarry.seedsMax} seeds, ${seconds.toFixed(0)} s, ${quarry.nodes} nodes: ${quarry.name} (${quarry.rule})\n    ${said ?? "-"}`;
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["only", "jobs", "seeds-max"], ["record"]);
-  const [begunMs, commit] = [performance.now(), commitToRecord(given.has("record"))];
+  const given = new Options(["only", "jobs", "seeds-max"]);
   const only = given.has("only") ? given.text("only", "") : "";
   const seedsMax = given.has("seeds-max") ? given.number("seeds-max", 1) : null;
   const waiting = tasks(only, seedsMax);
@@ -82,27 +80,6 @@ async function main(): Promise<number> {
   await Promise.all(Array.from({ length: given.number("jobs", availableParallelism()) }, work));
   const missed = all.filter(({ objection }) => objection !== null);
   process.stdout.write(`${all.length} planted bugs, ${missed.length} not found\n`);
-  if (given.has("record")) {
-    const rows = all.map(({ quarry, seeds, said, objection }) => ({
-      name: quarry.name,
-      rounds: seeds,
-      violations: objection === null ? 0 : 1,
-      figures: {
-        rule: quarry.rule,
-        nodes: quarry.nodes,
-        "first seed": quarry.firstSeed,
-        "seeds at most": quarry.seedsMax,
-        said: said ?? "-",
-      },
-    }));
-    const chosen = given.chosen(["only", "seeds-max"]);
-    recordRun("mutants", {
-      command: `npm run sim:mutants${chosen}`,
-      commit,
-      seconds: (performance.now() - begunMs) / 1_000,
-      rows,
-    });
-  }
   return all.length > 0 && missed.length === 0 ? 0 : 1;
 }
 
