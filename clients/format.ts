@@ -1,4 +1,4 @@
-/** Numbers, sizes and times as people read them. Pure. */
+/** Numbers, sizes and times as people read them, and words as a shell reads them. Pure. */
 
 const NUMBER = new Intl.NumberFormat("en-US", { maximumFractionDigits: 1 });
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"] as const;
@@ -33,4 +33,9 @@ export function formatClock(date: Date): string {
 /** The same with milliseconds: messages come close together. */
 export function formatTime(date: Date): string {
   return `${formatClock(date)}.${String(date.getMilliseconds()).padStart(3, "0")}`;
+}
+
+/** Quotes for a POSIX shell, where that is needed. */
+export function quoted(text: string): string {
+  return /^[\w@%+:,./-][\w@%+=:,./-]*$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -34,9 +34,8 @@ export function commandNamed(word: string): CliCommand {
   const command = COMMANDS.find(({ name }) => name === word);
   if (command !== undefined) return command;
   const names = [...COMMANDS.map(({ name }) => name), "help", "version"];
-  const what = word.startsWith("-") ? "flag" : "command";
   throw new ConfigError(
-    `unknown ${what} ${JSON.stringify(word)}${suggestion(word, names)} (jangada --help lists them)`,
+    `unknown command ${JSON.stringify(word)}${suggestion(word, names)} (jangada --help lists them)`,
   );
 }
 
@@ -61,6 +60,7 @@ function programHelp(): string {
     `  jangada ${"help COMMAND".padEnd(width)}flags of a command`,
     `  jangada ${"--version".padEnd(width)}the version`,
     "",
+    "Without a command, jangada runs a node as jangada serve does.",
     "Exit codes: 0 done, 1 failed, 2 asked wrongly.",
     "",
   ].join("\n");

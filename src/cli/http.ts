@@ -6,7 +6,7 @@ import type { Option } from "./command.js";
 import { ClientFailure } from "./failure.js";
 import { connectionFailure, problemOf } from "./http-failure.js";
 
-const DEFAULT_URL = "http://127.0.0.1:8080";
+export const DEFAULT_URL = "http://127.0.0.1:8080";
 /** A node answers within its own 10 s, and a change of members within 14: one that says nothing for longer hangs. */
 export const SILENCE_MS_MAX = 15_000;
 /** What is sent may take its time too, on a line of an eighth of a megabit a second. */

@@ -8,13 +8,14 @@ import { endOnBrokenOutput, endWith, note, noteFailure } from "./output.js";
 
 /** 0: done; 1: it failed; 2: it was asked wrongly. */
 async function main(argv: readonly string[]): Promise<number> {
-  const [word, ...rest] = argv;
-  if (word === undefined || word === "--help" || word === "-h") return help([]);
+  const [word = "serve", ...rest] = argv;
+  if (word === "--help" || word === "-h") return help([]);
   if (word === "--version" || word === "-v" || word === "version") {
     process.stdout.write(`${version()}\n`);
     return 0;
   }
   if (word === "help") return help(rest);
+  if (word.startsWith("-")) return await main(["serve", ...argv]);
   const command = commandNamed(word);
   const asksForHelp = rest.slice(0, endOfFlags(rest)).some((flag) => flag === "--help" || flag === "-h");
   return asksForHelp ? help([word]) : await command.run(rest);

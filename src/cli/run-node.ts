@@ -8,24 +8,25 @@ import { StoppedEarly } from "../lifecycle.js";
 import { limits } from "../limits.js";
 import { type RunningNode, startNode } from "../node.js";
 import { systemClock } from "../runtime/clock.js";
-import { createLogger, type Logger } from "../runtime/logger.js";
+import { createLogger, type Logger, type LogLevel } from "../runtime/logger.js";
+import { greeting } from "./greeting.js";
 
-/** Lines that nothing may silence: ready and fatal. JSON also on a terminal, where the others are pretty. */
-function loudLogger(): Logger {
-  return createLogger("info", false);
-}
-
-async function loggerFor(config: ServeConfig): Promise<Logger> {
-  if (!process.stdout.isTTY) return createLogger(config.logLevel, false);
+async function loggerFor(level: LogLevel): Promise<Logger> {
+  if (!process.stdout.isTTY) return createLogger(level, false);
   const { default: pretty } = await import("pino-pretty");
-  return createLogger(config.logLevel, false, pretty({ translateTime: "SYS:HH:MM:ss.l", sync: true }));
+  return createLogger(
+    level,
+    false,
+    pretty({ translateTime: "SYS:HH:MM:ss.l", singleLine: true, sync: true }),
+  );
 }
 
 /** Runs a node until it is told to stop or has to; gives the exit code. Throws `ConfigError` for a bad secret file, before anything runs. */
 export async function runNode(config: ServeConfig): Promise<number> {
   const secret = config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile);
-  const loud = loudLogger();
-  const log = await loggerFor(config);
+  // No --log-level silences the ready line or a fatal one.
+  const loud = await loggerFor("info");
+  const log = await loggerFor(config.logLevel);
   const death = dieOnUncaught(loud);
   const stopping = firstStopSignal(loud);
   warnOfChoices(config, log);
@@ -42,7 +43,8 @@ export async function runNode(config: ServeConfig): Promise<number> {
     log.info({}, "stopped before it served");
     return 0;
   }
-  loud.info({ nodeId: node.nodeId, mqtt: node.mqtt, http: node.http, peer: node.peer }, "ready");
+  if (process.stdout.isTTY) process.stdout.write(greeting(node, config.dataDir));
+  else loud.info({ nodeId: node.nodeId, mqtt: node.mqtt, http: node.http, peer: node.peer }, "ready");
 
   const end = await Promise.race([stopping, node.failed, death.catch(asError)]);
   if (typeof end !== "string") return fatal(loud, end, "the node has to stop");

@@ -5,7 +5,7 @@ import { run } from "./support.js";
 describe("asked wrongly", () => {
   test.each<[string, string[], Record<string, string>, string]>([
     ["an unknown command", ["pubb"], {}, 'unknown command "pubb"; did you mean pub?'],
-    ["a flag for a command", ["--verbose"], {}, 'unknown flag "--verbose"'],
+    ["a flag for a command", ["--verbose"], {}, "unknown flag --verbose"],
     ["help on nothing", ["help", "srve"], {}, "did you mean serve?"],
     ["serve: an unknown flag", ["serve", "--mqtt-prot", "1"], {}, "did you mean --mqtt-port?"],
     ["serve: a bad value", ["serve", "--mqtt-port", "x"], {}, "flag --mqtt-port: must be a whole number"],
@@ -59,7 +59,7 @@ describe("asked wrongly", () => {
 });
 
 describe("help", () => {
-  test.each([[[]], [["--help"]], [["-h"]], [["help"]]])("%j lists the commands", async (args) => {
+  test.each([[["--help"]], [["-h"]], [["help"]]])("%j lists the commands", async (args) => {
     const { code, stdout } = await run(args);
     for (const name of ["serve", "pub", "sub", "topics"])
       expect(stdout.toString()).toContain(`jangada ${name}`);

@@ -1,13 +1,9 @@
 /** The same from a terminal or a page: lines to copy for whatever is on screen. Pure. */
+import { quoted } from "../../format.js";
 
 export interface CommandLine {
   readonly what: string;
   readonly line: string;
-}
-
-/** Quotes for a POSIX shell, where that is needed. */
-export function quoted(text: string): string {
-  return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }
 
 /** Where MQTT clients connect, when the page knows no better: the same host, and the usual port. */

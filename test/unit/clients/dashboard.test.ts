@@ -1,9 +1,9 @@
 /** What the dashboard works out before it shows anything: addresses, commands to copy, figures, and how they are written. */
 import { describe, expect, it } from "vitest";
-import { followLines, publishLines, quoted } from "../../../clients/dashboard/src/command-lines.js";
+import { followLines, publishLines } from "../../../clients/dashboard/src/command-lines.js";
 import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
 import { figuresOf, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
-import { formatBytes, formatNumber, formatSpan } from "../../../clients/format.js";
+import { formatBytes, formatNumber, formatSpan, quoted } from "../../../clients/format.js";
 
 describe("an address", () => {
   it.each([
