@@ -8,6 +8,7 @@ import { Terminal } from "./terminal.js";
 
 const ALL_PAGES = [
   "README.md",
+  "CONTRIBUTING.md",
   "docker/README.md",
   "clients/js/README.md",
   "clients/chat/README.md",
@@ -29,10 +30,14 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm ci && npm start$/, "test/deploy/fresh-clone.test.ts (npm run test:deploy)"],
   [/^npm ci && npm test$/, "whoever runs this test has done it"],
   [/^npm run build$/, "`npm test` has done it"],
+  [/^npm run check$/, ".ci/run"],
   [/^npm run (?!build|cluster)/, "test/deploy/campaigns.test.ts (npm run test:deploy)"],
   [/^docker compose /, "test/deploy/compose.test.ts (npm run test:deploy)"],
-  [/^docker run /, "test/deploy/docker-run.test.ts (npm run test:deploy)"],
-  [/^(npm (pack|install)|pip install|python3) /, "test/deploy/clients.test.ts (npm run test:deploy)"],
+  [/^docker (run|build) /, "test/deploy/docker-run.test.ts (npm run test:deploy)"],
+  [
+    /^(npm (pack|install)|npx --package|pip install|python3) /,
+    "test/deploy/clients.test.ts (npm run test:deploy)",
+  ],
   [/^npx jangada chat /, "test/browser/chat.test.ts, test/cli/chat.test.ts"],
   [
     /^(nginx|caddy|mosquitto -c) |-p 1888 |'site-7\/#'/,
@@ -43,8 +48,6 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
     "test/deploy/systemd.test.ts (npm run test:deploy)",
   ],
   [/^kubectl /, "test/deploy/kubernetes.test.ts (npm run test:deploy)"],
-  [/^npx jangada (top|bench|doctor)$/, "test/cli/top.test.ts, bench.test.ts and doctor.test.ts"],
-  [/^for await /, "test/clients/client.test.ts"],
 ];
 
 /** Sections that are run one after the other on the same machines, and what is there before the first. */
@@ -55,8 +58,8 @@ interface Chapter {
 }
 
 const CHAPTERS: readonly Chapter[] = [
-  { page: "README.md", sections: ["Two minutes"], begins: "with one node" },
-  { page: "README.md", sections: ["Three nodes"], begins: "with nothing" },
+  { page: "README.md", sections: ["Five commands"], begins: "with one node" },
+  { page: "docs/http.md", sections: ["Publishing", "Streams", "History and state"], begins: "with one node" },
   { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
   {
     page: "docs/cluster.md",

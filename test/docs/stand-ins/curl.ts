@@ -9,7 +9,8 @@ const { values, positionals } = parseArgs({
     silent: { type: "boolean", short: "s" },
     retry: { type: "string" },
     header: { type: "string", short: "H", multiple: true },
-    data: { type: "string" },
+    request: { type: "string", short: "X" },
+    data: { type: "string", short: "d" },
     "data-binary": { type: "string" },
   },
 });
@@ -21,7 +22,8 @@ for (const header of values.header ?? []) {
 const body = values["data-binary"] === "@-" ? readFileSync(0) : values.data;
 const answer = await fetch(String(positionals[0]), {
   headers,
-  ...(body === undefined ? {} : { method: "POST", body }),
+  method: values.request ?? (body === undefined ? "GET" : "POST"),
+  ...(body === undefined ? {} : { body }),
 });
 for await (const chunk of answer.body ?? []) process.stdout.write(chunk);
 process.exitCode = answer.ok ? 0 : 22;

@@ -1,0 +1,50 @@
+/** The pages lead to files, headings and scripts that exist, and README stays short and leads to every page. */
+import { existsSync, readdirSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expect, it } from "vitest";
+import { readText } from "../tidy/source.js";
+
+const pagesIn = (directory: string): string[] =>
+  readdirSync(directory).flatMap((name) => (name.endsWith(".md") ? [join(directory, name)] : []));
+
+const PAGES = [".", "docs", "docker", "clients/js", "clients/chat"].flatMap(pagesIn);
+
+const proseOf = (page: string): string => readText(page).replace(/^```[\s\S]*?^```/gm, "");
+
+/** Links within the repository, with paths from its root. */
+function linksOf(page: string): { readonly file: string; readonly anchor: string }[] {
+  const links = proseOf(page).matchAll(/\]\((?!\w+:)([^)#]*)#?([^)]*)\)/g);
+  return [...links].map(([, path, anchor = ""]) => ({
+    file: path ? join(dirname(page), path) : page,
+    anchor,
+  }));
+}
+
+function anchorsOf(page: string): string[] {
+  const headings =
+    proseOf(page)
+      .toLowerCase()
+      .match(/(?<=^#+ ).*/gm) ?? [];
+  return headings.map((heading) => heading.replace(/[^\w -]/g, "").replaceAll(" ", "-"));
+}
+
+it("every link leads to a file and its heading", () => {
+  const links = PAGES.flatMap((page) => linksOf(page).map((link) => ({ page, ...link })));
+  const broken = links.filter(
+    ({ file, anchor }) => !existsSync(file) || (anchor !== "" && !anchorsOf(file).includes(anchor)),
+  );
+  expect(broken).toEqual([]);
+});
+
+it("every script that a page names exists", () => {
+  const scripts = Object.keys(JSON.parse(readText("package.json")).scripts);
+  const named = PAGES.flatMap((page) => readText(page).match(/(?<=npm run )\w[\w:-]*/g) ?? []);
+  expect(named).toContain("sim");
+  expect(named.filter((name) => !scripts.includes(name))).toEqual([]);
+});
+
+it("README has at most 80 lines of 100 characters", () => {
+  const lines = readText("README.md").trimEnd().split("\n");
+  expect(lines.length).toBeLessThanOrEqual(80);
+  expect(lines.filter((line) => line.length > 100)).toEqual([]);
+});
