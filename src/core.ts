@@ -22,7 +22,7 @@ import {
   createTimekeeper,
   type Group,
 } from "./log-time.js";
-import { createPeerSide, type PeerSide } from "./peers.js";
+import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
 import { settleCopy } from "./replica/copied-directory.js";
 import type { DataDirectory } from "./replica/data-directory.js";
 import { DiskWatch } from "./replica/disk-watch.js";
@@ -54,6 +54,7 @@ const RAFT_TICKS = { tickMs: 50, electionTicks: 10, heartbeatTicks: 1 } as const
 
 /** How often the start looks whether what it waits for is there, and how often it says that it still waits. */
 const START_POLL_MS = 2;
+const FIRST_NOTICE_MS = 1_000;
 const START_NOTICE_MS = 5_000;
 
 /** Everything behind the edges. */
@@ -306,18 +307,18 @@ async function untilServing(
     timekeeper,
   }: Pick<Core, "raft" | "submitter" | "replica" | "presence" | "timekeeper">,
 ): Promise<void> {
-  const cancelNotices = systemClock.every(START_NOTICE_MS, () => {
+  lifecycle.awaited = () => awaitedMembers(raft.status(), raft.peers(), raft.changes.unmet);
+  const notice = (level: "info" | "warn"): void => {
     const { leaderId, roster } = raft.status();
     const facts = {
       leaderId,
       unmet: raft.changes.unmet,
       joining: roster.clusterId === "" && directory.ticket !== null,
     };
-    logger.warn(
-      facts,
-      "still starting: waiting for a majority, for founding members that were never met, or for a snapshot",
-    );
-  });
+    logger[level](facts, `still starting: ${lifecycle.waiting()}`);
+  };
+  const cancelFirstNotice = systemClock.after(FIRST_NOTICE_MS, () => notice("info"));
+  const cancelNotices = systemClock.every(START_NOTICE_MS, () => notice("warn"));
   const serving = async (): Promise<void> => {
     while (replica.machine.streamTag === "" && lifecycle.phase === "starting") {
       // Refused at once while the disk is full: even then others get their turn.
@@ -341,6 +342,7 @@ async function untilServing(
   try {
     await unlessFailed(lifecycle, serving());
   } finally {
+    cancelFirstNotice();
     cancelNotices();
   }
   if (lifecycle.phase === "starting") lifecycle.phase = "serving";

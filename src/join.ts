@@ -24,13 +24,18 @@ const PATIENCE_MS = 120_000;
 export async function joinCluster(url: string, member: NewMember, logger: Logger): Promise<JoinTicket> {
   const target = new URL("cluster/members", url.endsWith("/") ? url : `${url}/`);
   const deadlineMs = performance.now() + PATIENCE_MS;
+  const since = new Date().toISOString();
   for (let attempt = 1; ; attempt += 1) {
     const outcome = await ask(target, member);
     if ("clusterId" in outcome) return outcome;
     if (performance.now() > deadlineMs) {
       throw new FatalError("join_failed", `could not join at ${target.origin}: ${outcome.reason}`);
     }
-    if (attempt % 10 === 1) logger.warn({ url, reason: outcome.reason }, "cannot join yet; trying again");
+    if (attempt % 10 === 1)
+      logger.warn(
+        { url, reason: outcome.reason },
+        `cannot join yet; trying again: waiting since ${since} for the member at ${target.origin}, ${PATIENCE_MS / 1_000} s at most`,
+      );
     await wait(RETRY_MS);
   }
 }

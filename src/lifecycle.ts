@@ -21,12 +21,19 @@ export class Lifecycle {
    * to an end, "stopping" when nothing is taken any more, which a failure leads to at once.
    */
   phase: "starting" | "serving" | "leaving" | "stopping" = "starting";
+  /** Ends the sentence "waiting for ..." while the node starts. */
+  awaited: () => string = () => "its data directory to be read, then for a majority of its group";
+  /** When the start began, in ISO 8601. */
+  readonly #since: string;
+  readonly #startedMs: number;
   readonly #clock: Clock;
   /** Since when no leader is known; `null` while one is. */
   #leaderlessSinceMs: number | null;
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    this.#since = new Date(clock.nowMs()).toISOString();
+    this.#startedMs = clock.monotonicMs();
     this.#leaderlessSinceMs = clock.monotonicMs();
     let resolveFailed: (error: Error) => void = () => undefined;
     this.failed = new Promise((resolve) => {
@@ -46,6 +53,12 @@ export class Lifecycle {
   /** Another node leads, or none ("") does. */
   leaderIs(leaderId: string): void {
     this.#leaderlessSinceMs = leaderId === "" ? this.#clock.monotonicMs() : null;
+  }
+
+  /** For the log and GET /readyz of a node that is starting. */
+  waiting(): string {
+    const seconds = Math.round((this.#clock.monotonicMs() - this.#startedMs) / 1_000);
+    return `waiting since ${this.#since} (${seconds} s) for ${this.awaited()}`;
   }
 
   readiness(): Readiness {

@@ -3,6 +3,7 @@ import { setTimeout as wait } from "node:timers/promises";
 import type { ServeConfig } from "./config.js";
 import { type Core, type CoreParts, closingSteps, GROUP, startCore } from "./core.js";
 import type { ConnectedClient, Edge } from "./edges/edge.js";
+import type { NodeFacts } from "./edges/http/context.js";
 import { HttpListener } from "./edges/http/listener.js";
 import { createHttpEdge } from "./edges/http/server.js";
 import { createMqttEdge } from "./edges/mqtt/server.js";
@@ -14,7 +15,7 @@ import { registerGauges } from "./replica/gauges.js";
 import { systemClock } from "./runtime/clock.js";
 import { everyStep } from "./runtime/every-step.js";
 import type { Logger } from "./runtime/logger.js";
-import { createMetrics } from "./runtime/metrics.js";
+import { createMetrics, type EdgeMetrics } from "./runtime/metrics.js";
 import { openFilesMax, socketsWithin } from "./runtime/open-files.js";
 import { systemRandom } from "./runtime/random.js";
 import { version } from "./runtime/version.js";
@@ -70,15 +71,10 @@ async function startInDirectory(
   const metrics = createMetrics();
   const sockets = socketBudget(config, logger);
   const httpMetrics = metrics.edge("http");
-  const listener = new HttpListener({
-    ...config,
-    port: config.httpPort,
-    clock: systemClock,
-    logger,
-    sockets,
-    metrics: httpMetrics,
-  });
-  const core = await coreBehind(listener, { config, logger, directory, metrics, lifecycle });
+  const parts = { config, logger, directory, metrics, lifecycle };
+  const listener = createListener(parts, sockets, httpMetrics);
+  const core = await coreBehind(listener, parts);
+  let mqttAddress = "";
   const edges: Edge[] = [];
   const clients = (): readonly ConnectedClient[] => edges.flatMap((edge) => edge.clients());
   const kick = (id: string): boolean => edges.some((edge) => edge.kick(id));
@@ -110,6 +106,7 @@ async function startInDirectory(
       expose: metrics.expose,
       corsOrigins: config.corsOrigins,
       httpHosts: config.httpHosts,
+      node: () => factsOf(config, core, mqttAddress),
       clients,
       kick,
       serveMqtt: (stream, address) => mqtt.attach(stream, address),
@@ -120,7 +117,8 @@ async function startInDirectory(
   registerGauges(metrics, { ...core, clients, logBytes: () => core.log.bytes() });
   const stop = once(() => stopNode(core, edges, directory, lifecycle));
   try {
-    const [mqttAddress, httpAddress] = [await mqtt.start(), await http.start()];
+    mqttAddress = await mqtt.start();
+    const httpAddress = await http.start();
     void core.presence.announce(reachable(config, mqttAddress));
     const addresses = { mqtt: mqttAddress, http: httpAddress, peer: core.peer };
     return { nodeId: config.nodeId, ...addresses, failed: lifecycle.failed, stop };
@@ -130,8 +128,43 @@ async function startInDirectory(
   }
 }
 
+function createListener(
+  { config, logger, lifecycle }: CoreParts,
+  sockets: SocketBudget,
+  metrics: EdgeMetrics,
+): HttpListener {
+  const waiting = (): string => lifecycle.waiting();
+  return new HttpListener({
+    ...config,
+    port: config.httpPort,
+    clock: systemClock,
+    logger,
+    sockets,
+    metrics,
+    waiting,
+  });
+}
+
+function factsOf(config: ServeConfig, { disk }: Core, mqttAddress: string): NodeFacts {
+  const { nodeId, mqttAdvertise, durability, sysIntervalMs } = config;
+  const mqttPort = Number(mqttAddress.split(":").at(-1));
+  return {
+    nodeId,
+    version: version(),
+    mqttPort,
+    mqttAdvertise,
+    durability,
+    sysIntervalMs,
+    diskFull: disk.full,
+  };
+}
+
 /** The core may wait for other nodes: whoever asks over HTTP meanwhile is told that the node lives. */
 async function coreBehind(listener: HttpListener, parts: CoreParts): Promise<Core> {
+  const { joinUrl } = parts.config;
+  if (joinUrl !== null && parts.directory.ticket === null) {
+    parts.lifecycle.awaited = () => `the member at ${new URL(joinUrl).origin} to let this node join`;
+  }
   await listener.open();
   try {
     return await startCore(parts);

@@ -7,7 +7,7 @@ import type { NodeView, Origin } from "../cluster/node-options.js";
 import type { PeerIdentity, RefusalCode } from "../cluster/transport/handshake.js";
 import { MemoryNetwork } from "../cluster/transport/memory-transport.js";
 import { TcpTransport } from "../cluster/transport/tcp-transport.js";
-import type { Transport } from "../cluster/transport/transport.js";
+import type { PeerView, Transport } from "../cluster/transport/transport.js";
 import { EMPTY_CONF_STATE, type Member, type NodeId } from "../cluster/types.js";
 import type { JoinTicket, NewMember } from "./cluster-control.js";
 import { joinPeer, peerSettings } from "./config/peer-address.js";
@@ -169,4 +169,23 @@ function lone(id: NodeId, tag: string, peer: string): Origin {
 
 function clusterIdOf(text: string): string {
   return createHash("sha256").update(text).digest("hex").slice(0, 16);
+}
+
+/** The members that a starting node waits for, and why, as the end of the sentence "waiting for ...". `unmet` are founders not yet recorded. */
+export function awaitedMembers(
+  { leaderId, voters }: Pick<NodeView, "leaderId" | "voters">,
+  peers: readonly PeerView[],
+  unmet: readonly NodeId[],
+): string {
+  const named = (some: readonly PeerView[]): string =>
+    some.map(({ id, addresses }) => `node ${id} at ${addresses.join(" or ")}`).join(", ");
+  const silent = peers.filter(({ id, isAlive }) => !isAlive && (voters.length === 0 || voters.includes(id)));
+  const founders = silent.filter(({ id }) => unmet.includes(id));
+  if (founders.length > 0)
+    return `${named(founders)} (a new cluster needs all its founders once, later a majority)`;
+  const leader = peers.filter(({ id }) => id === leaderId);
+  if (leader.length > 0) return `the leader, ${named(leader)}, to bring this node up to date`;
+  if (silent.length > 0) return `${named(silent)} (the cluster needs a majority of its voters)`;
+  if (leaderId !== "" || peers.length === 0) return "its own log to be applied";
+  return `a leader among this node and ${named(peers)} (each must be able to connect to the others)`;
 }

@@ -195,7 +195,7 @@ const behaviour = {
     name: "mqtt-advertise",
     kind: optional(peerAddress()),
     defaultValue: null,
-    help: "where other nodes send their MQTT clients when they stop; else the address listened on, unless that is every one",
+    help: "where MQTT clients reach this node, for the dashboard's commands and for other nodes that stop; else the address listened on, unless that is every one",
   },
   sessionExpirySecondsMax: {
     name: "max-session-expiry",

@@ -103,11 +103,12 @@ it("publishes, follows and replays", async () => {
 it("shows commands for what is on screen", async () => {
   await open("messages?topic=room%2F%2B&from=earliest");
   await page.getByText("The same as a command").last().click();
+  await page.getByText("mosquitto_sub").waitFor();
   const lines = await page.locator("section").last().locator("code").allInnerTexts();
   expect(lines).toEqual([
     `curl -N '${home()}topic/stream?topic=room/%2B&from=earliest'`,
     `new EventSource("${home()}topic/stream?topic=room/%2B&from=earliest").onmessage = ({ data }) => console.log(data);`,
-    "mosquitto_sub -t room/+ -v",
+    `mosquitto_sub -p ${server.mqtt.port} -t room/+ -v`,
   ]);
 });
 

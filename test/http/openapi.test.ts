@@ -71,6 +71,7 @@ it("has every route of the contract", () => {
       "GET /healthz",
       "GET /metrics",
       "GET /mqtt",
+      "GET /node",
       "GET /openapi.json",
       "GET /readyz",
       "GET /sessions",

@@ -69,6 +69,15 @@ export async function startHttpHost(
   const errors: object[] = [];
   const logger: Logger = { ...silentLogger, error: (facts) => void errors.push(facts) };
   const edge: HttpEdge = createHttpEdge({
+    node: () => ({
+      nodeId: "1",
+      version: "0.0.0",
+      mqttPort: 1883,
+      mqttAdvertise: null,
+      durability: "fsync",
+      sysIntervalMs: 0,
+      diskFull: false,
+    }),
     broker,
     cluster,
     metrics: metrics.edge("http"),

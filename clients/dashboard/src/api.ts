@@ -1,5 +1,6 @@
 /** The node that this page comes from: what operators ask it, beside what the client has. */
 import { Jangada, JangadaError } from "@jangada/client";
+import type { MqttPlace } from "./command-lines.js";
 
 /** The page lies at the node's root, or where a proxy has put that. */
 export const HOME = new URL(".", document.baseURI);
@@ -79,6 +80,7 @@ async function read<Answer>(path: string): Promise<Answer> {
 }
 
 export const node = {
+  mqttPlace: (): Promise<MqttPlace> => read("node"),
   metrics: async (): Promise<string> => (await ask("GET", "metrics")).text(),
   /** As this node sees it when there is no leader. */
   cluster: async (): Promise<ClusterView> => {

@@ -6,10 +6,24 @@ export interface CommandLine {
   readonly line: string;
 }
 
-/** Where MQTT clients connect, when the page knows no better: the same host, and the usual port. */
-function mosquitto(program: string, { hostname }: URL): string {
-  if (/^(127\.0\.0\.1|localhost|\[::1\])$/.test(hostname)) return program;
-  return `${program} -h ${hostname.replace(/^\[|\]$/g, "")}`;
+/** Where the node takes MQTT clients, from GET /node. */
+export interface MqttPlace {
+  readonly mqttPort: number;
+  readonly mqttAdvertise: string | null;
+}
+
+/** No line while the port is unknown: a guess could reach another broker. mosquitto's defaults are left out. */
+function mosquitto(
+  program: string,
+  home: URL,
+  place: MqttPlace | null,
+  flags: string,
+): readonly CommandLine[] {
+  if (place === null) return [];
+  const address = place.mqttAdvertise ?? `${home.hostname}:${place.mqttPort}`;
+  const [, host = "", port = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
+  const hostFlag = host === "127.0.0.1" || host === "localhost" ? "" : ` -h ${quoted(host)}`;
+  return [{ what: "MQTT", line: `${program}${hostFlag}${port === "1883" ? "" : ` -p ${port}`} ${flags}` }];
 }
 
 /** What a topic has, with the topic in the query: proxies leave that as it is, and people can read it. `home` ends with a slash. */
@@ -19,7 +33,15 @@ function topicUrl(home: URL, what: "messages" | "stream", topic: string, options
 }
 
 /** For following a topic or filter. `home` is where the node's root is: a proxy may have put it below a path. */
-export function followLines(home: URL, topic: string, from: string): readonly CommandLine[] {
+export function followLines(
+  home: URL,
+  topic: string,
+  from: string,
+  place: MqttPlace | null,
+): readonly CommandLine[] {
+  const mqtt = mosquitto("mosquitto_sub", home, place, `-t ${quoted(topic)} -v`);
+  // No event stream has these topics.
+  if (topic.startsWith("$SYS/")) return mqtt;
   const url = topicUrl(home, "stream", topic, from === "" ? "" : `&from=${encodeURIComponent(from)}`);
   return [
     { what: "curl", line: `curl -N ${quoted(url.href)}` },
@@ -27,7 +49,7 @@ export function followLines(home: URL, topic: string, from: string): readonly Co
       what: "JavaScript",
       line: `new EventSource(${JSON.stringify(url.href)}).onmessage = ({ data }) => console.log(data);`,
     },
-    { what: "MQTT", line: `${mosquitto("mosquitto_sub", home)} -t ${quoted(topic)} -v` },
+    ...mqtt,
   ];
 }
 
@@ -39,7 +61,11 @@ export interface Draft {
 }
 
 /** For publishing what stands in the form. */
-export function publishLines(home: URL, { topic, payload, retain, qos }: Draft): readonly CommandLine[] {
+export function publishLines(
+  home: URL,
+  { topic, payload, retain, qos }: Draft,
+  place: MqttPlace | null,
+): readonly CommandLine[] {
   const options = `${retain ? "&retain=true" : ""}${qos === 1 ? "" : `&qos=${qos}`}`;
   const url = topicUrl(home, "messages", topic, options);
   const flags = `-q ${qos}${retain ? " -r" : ""}`;
@@ -48,9 +74,6 @@ export function publishLines(home: URL, { topic, payload, retain, qos }: Draft):
       what: "curl",
       line: `curl -H 'Content-Type: text/plain' --data-raw ${quoted(payload)} ${quoted(url.href)}`,
     },
-    {
-      what: "MQTT",
-      line: `${mosquitto("mosquitto_pub", home)} -t ${quoted(topic)} -m ${quoted(payload)} ${flags}`,
-    },
+    ...mosquitto("mosquitto_pub", home, place, `-t ${quoted(topic)} -m ${quoted(payload)} ${flags}`),
   ];
 }

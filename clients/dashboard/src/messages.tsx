@@ -3,11 +3,12 @@ import type { TopicMessage } from "@jangada/client";
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatNumber, formatTime } from "../../format.js";
-import { HOME, jangada } from "./api.js";
-import { type Draft, followLines, publishLines } from "./command-lines.js";
+import { HOME, jangada, node } from "./api.js";
+import { type Draft, followLines, type MqttPlace, publishLines } from "./command-lines.js";
 import { Commands } from "./commands.js";
 import { useDoing } from "./notice.js";
 import { hashOf } from "./route.js";
+import { usePolled } from "./use-polled.js";
 import { type TailLine, useTail } from "./use-tail.js";
 
 /** Longer payloads are cut on screen: the browser would spend its time on one line. */
@@ -17,15 +18,16 @@ export function Messages({ topic, from }: { readonly topic: string; readonly fro
   // Asking for the same again changes no address, and begins again all the same: the topic may have been deleted.
   const [round, setRound] = useState(0);
   const again = (): void => setRound((before) => before + 1);
+  const { answer: place } = usePolled(node.mqttPlace, 10_000);
   return (
     <div class="columns">
-      <Publish topic={/[+#]/.test(topic) ? "" : topic} />
-      <Follow key={`${round} ${topic} ${from}`} topic={topic} from={from} onAsked={again} />
+      <Publish topic={/[+#]/.test(topic) ? "" : topic} place={place} />
+      <Follow key={`${round} ${topic} ${from}`} topic={topic} from={from} place={place} onAsked={again} />
     </div>
   );
 }
 
-function Publish({ topic }: { readonly topic: string }): VNode {
+function Publish({ topic, place }: Pick<Followed, "topic" | "place">): VNode {
   const doing = useDoing();
   const [draft, setDraft] = useState<Draft>({
     topic: topic === "" ? "room/1" : topic,
@@ -86,7 +88,7 @@ function Publish({ topic }: { readonly topic: string }): VNode {
           <button type="submit">Publish</button>
         </div>
       </form>
-      <Commands lines={publishLines(HOME, draft)} />
+      <Commands lines={publishLines(HOME, draft, place)} />
     </section>
   );
 }
@@ -98,10 +100,11 @@ function qosOf(value: string): Draft["qos"] {
 interface Followed {
   readonly topic: string;
   readonly from: string;
+  readonly place: MqttPlace | null;
   readonly onAsked: () => void;
 }
 
-function Follow({ topic, from, onAsked }: Followed): VNode {
+function Follow({ topic, from, place, onAsked }: Followed): VNode {
   const [isPaused, setIsPaused] = useState(false);
   const { lines, count, connection, failure } = useTail(topic, from, isPaused);
   const go = (event: Event): void => {
@@ -138,12 +141,13 @@ function Follow({ topic, from, onAsked }: Followed): VNode {
         <span class={`dot ${failure === null ? connection : "lost"}`} aria-hidden="true" />
         {failure ?? `${stateOf(connection)}, ${formatNumber(count)} received`}
       </p>
+      {topic.startsWith("$SYS/") && <p>$SYS topics are served over MQTT only: use the command below.</p>}
       <ol class="tail" aria-label="Messages, newest first">
         {lines.map((line) => (
           <Line key={line.key} line={line} />
         ))}
       </ol>
-      <Commands lines={followLines(HOME, topic, from)} />
+      <Commands lines={followLines(HOME, topic, from, place)} />
     </section>
   );
 }

@@ -15,7 +15,19 @@ import type { Cors } from "./cors.js";
 import type { HostNames } from "./host-names.js";
 import { type Problem, problemOf, sendProblem } from "./problem.js";
 
+/** The answer of GET /node; schema-parts.ts describes the fields. */
+export interface NodeFacts {
+  readonly nodeId: string;
+  readonly version: string;
+  readonly mqttPort: number;
+  readonly mqttAdvertise: string | null;
+  readonly durability: "fsync" | "os";
+  readonly sysIntervalMs: number;
+  readonly diskFull: boolean;
+}
+
 export interface HttpContext {
+  readonly node: () => NodeFacts;
   readonly broker: Broker;
   readonly cluster: ClusterControl;
   readonly metrics: EdgeMetrics;

@@ -4,14 +4,16 @@
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo, Server as NetServer } from "node:net";
+import { hostname } from "node:os";
 import { FatalError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import { listenOnSecondLoopback } from "../../runtime/loopback.js";
 import type { HttpContext } from "./context.js";
 import { Cors } from "./cors.js";
 import { addDoors, type Doors } from "./doors.js";
+import { HostNames } from "./host-names.js";
 import { refuseUnread } from "./linger.js";
-import { problemOf } from "./problem.js";
+import { type Problem, problemOf } from "./problem.js";
 import type { HttpEdgeOptions } from "./server.js";
 import { refuseUpgrade, ServerRequest } from "./websocket.js";
 
@@ -27,7 +29,10 @@ export type HttpListenerOptions = Pick<
   | "headersTimeoutMs"
   | "requestTimeoutMs"
 > &
-  Partial<Pick<HttpEdgeOptions, "logger">>;
+  Partial<Pick<HttpEdgeOptions, "logger" | "httpHosts">> & {
+    /** Says which members the starting node waits for. */
+    readonly waiting?: () => string;
+  };
 
 /** Whoever serves what the listener hears. */
 export interface Service {
@@ -127,18 +132,26 @@ export class HttpListener {
 }
 
 /** Says that the node lives, and that everything else has to wait. */
-function whileStarting(context: Pick<HttpContext, "clock" | "cors" | "metrics">): Service {
+function whileStarting(context: HttpListenerOptions & Pick<HttpContext, "cors">): Service {
+  const { waiting, httpHosts = [], corsOrigins } = context;
+  const hostNames = new HostNames(httpHosts, corsOrigins, hostname());
+  // The members' addresses are not for a page that has pointed its own name at this machine.
+  const problemFor = ({ headers }: IncomingMessage): Problem =>
+    waiting !== undefined && hostNames.has(headers.host)
+      ? problemOf("not_ready", `the node is starting: ${waiting()}`)
+      : STARTING;
   return {
     answer(request, response) {
       // The next request may find more.
       response.shouldKeepAlive = false;
-      if (!/^\/healthz(\?|$)/.test(request.url ?? "")) refuseUnread(context, request, response, STARTING);
+      if (!/^\/healthz(\?|$)/.test(request.url ?? ""))
+        refuseUnread(context, request, response, problemFor(request));
       else {
         const cors = context.cors.headersFor(request.headers.origin);
         response.writeHead(200, { ...cors, "Content-Type": "application/json; charset=utf-8" }).end(ALIVE);
       }
     },
-    upgrade: (request) => refuseUpgrade(context, request, STARTING),
+    upgrade: (request) => refuseUpgrade(context, request, problemFor(request)),
   };
 }
 

@@ -16,6 +16,8 @@ export function addOperatorRoutes(app: FastifyInstance, context: HttpContext): v
     return { status: "ready" };
   });
 
+  app.get("/node", { schema: schemas.node }, async () => context.node());
+
   app.get("/metrics", { schema: schemas.metrics }, async (_request, reply) => {
     const { text, contentType } = await context.expose();
     return reply.type(contentType).send(text);

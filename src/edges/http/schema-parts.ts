@@ -231,6 +231,15 @@ export const components = {
   ),
   HistoryPage: object({ messages: list({ $ref: "Envelope#" }), next: NULLABLE_ID, gap: GAP }, ["gap"]),
   Status: object({ status: TEXT }),
+  Node: object({
+    nodeId: TEXT,
+    version: TEXT,
+    mqttPort: { ...POSITIVE, description: "The port that the node listens on for MQTT." },
+    mqttAdvertise: { type: ["string", "null"], description: "The `host:port` of `--mqtt-advertise`." },
+    durability: { type: "string", enum: ["fsync", "os"] },
+    sysIntervalMs: { ...COUNT, description: "0: the node has no `$SYS` topics." },
+    diskFull: { type: "boolean", description: "Writes are refused with `disk_full`." },
+  }),
   Client: object({
     id: TEXT,
     edge: { type: "string", enum: ["mqtt", "sse"] },

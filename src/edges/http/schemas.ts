@@ -264,6 +264,12 @@ export const schemas = {
     summary: "Serving",
     response: { 200: json("Status", "The node serves."), ...problems("not_ready") },
   },
+  node: {
+    operationId: "node",
+    tags: ["operations"],
+    summary: "This node's version, MQTT address and disk state",
+    response: { 200: json("Node", "The node that answers; it needs no leader.") },
+  },
   metrics: {
     operationId: "metrics",
     tags: ["operations"],

@@ -22,7 +22,7 @@ export type { ServeMqtt } from "./websocket.js";
 
 /** What the edge is given; times are milliseconds. */
 export interface HttpEdgeOptions
-  extends Pick<HttpContext, "broker" | "cluster" | "metrics" | "expose" | "logger" | "clock"> {
+  extends Pick<HttpContext, "node" | "broker" | "cluster" | "metrics" | "expose" | "logger" | "clock"> {
   readonly host: string;
   /** 0 picks a free one. */
   readonly port: number;

@@ -25,6 +25,21 @@ describe("an address", () => {
 });
 
 describe("a command", () => {
+  const usual = { mqttPort: 1883, mqttAdvertise: null };
+
+  it.each([
+    [{ ...usual, mqttPort: 1884 }, ["mosquitto_sub -p 1884 -t '$SYS/#' -v"]],
+    [
+      { ...usual, mqttAdvertise: "mqtt.example:31883" },
+      ["mosquitto_sub -h mqtt.example -p 31883 -t '$SYS/#' -v"],
+    ],
+    [{ mqttPort: 1884, mqttAdvertise: "[fd00::1]:1883" }, ["mosquitto_sub -h fd00::1 -t '$SYS/#' -v"]],
+    [null, []],
+  ])("has the MQTT address of a node that says %j", (place, expected) => {
+    const lines = followLines(new URL("http://127.0.0.1:8081/"), "$SYS/#", "", place);
+    expect(lines.map(({ line }) => line)).toEqual(expected);
+  });
+
   it.each([
     ["room/1", "room/1"],
     ["", "''"],
@@ -35,17 +50,17 @@ describe("a command", () => {
   it("names the host where that is another machine", () => {
     const draft = { topic: "a", payload: "b c", retain: true, qos: 2 } as const;
     const home = new URL("http://broker.example:8080/");
-    expect(publishLines(home, draft).map(({ line }) => line)).toEqual([
+    expect(publishLines(home, draft, usual).map(({ line }) => line)).toEqual([
       "curl -H 'Content-Type: text/plain' --data-raw 'b c' 'http://broker.example:8080/topic/messages?topic=a&retain=true&qos=2'",
       "mosquitto_pub -h broker.example -t a -m 'b c' -q 2 -r",
     ]);
-    const mqtt = (url: string): unknown => followLines(new URL(url), "a", "").at(-1)?.line;
+    const mqtt = (url: string): unknown => followLines(new URL(url), "a", "", usual).at(-1)?.line;
     expect(mqtt("http://127.0.0.1:8080/")).toBe("mosquitto_sub -t a -v");
     expect(mqtt("http://[fe80::1]:8080/")).toBe("mosquitto_sub -h fe80::1 -t a -v");
   });
 
   it("keeps the path below which a proxy has put the node", () => {
-    const [curl] = followLines(new URL("https://example.org/broker/"), "a/b", "earliest");
+    const [curl] = followLines(new URL("https://example.org/broker/"), "a/b", "earliest", usual);
     expect(curl?.line).toBe("curl -N 'https://example.org/broker/topic/stream?topic=a/b&from=earliest'");
   });
 });
