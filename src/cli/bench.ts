@@ -29,6 +29,7 @@ export const bench: CliCommand = {
   name: "bench",
   usage: "bench [flags]",
   summary: "measure how fast a node takes messages",
+  options,
   details: () =>
     "Publishes over HTTP to a topic of its own, which it deletes again. What comes out is about the node, this\n" +
     `machine and the way between them: compare runs, not numbers of others.\n\n${optionsHelp(options)}`,

@@ -32,6 +32,8 @@ export const chat: CliCommand = {
   name: "chat",
   usage: "chat ROOM [flags]",
   summary: "talk in a room, with whoever is there by terminal, web page or program",
+  options,
+  takes: ["ROOM"],
   details: () =>
     `Lines are said; /who tells who is here, /quit and Ctrl-C leave. Goes on at another node when one dies.\n\n${optionsHelp(options)}`,
   async run(argv) {

@@ -6,7 +6,7 @@ import { type CliCommand, type Given, optionsHelp, readArguments } from "./comma
 import { ClientFailure } from "./failure.js";
 import { address, type Fields, fieldsOf, jsonOf, nodeUrl, request, urlOption } from "./http.js";
 import { oneLine, print } from "./output.js";
-import { askedVerb, type Verb } from "./verbs.js";
+import { askedVerb, type Verb, type Verbs } from "./verbs.js";
 
 const options = {
   url: urlOption,
@@ -27,16 +27,19 @@ const WORDS: ReadonlyMap<string, Verb<ClusterOptions>> = new Map([
 
 const ONLY_WITH = { learner: ["add"], local: ["status"] };
 
+const verbs: Verbs<ClusterOptions> = { command: "cluster", words: WORDS, onlyWith: ONLY_WITH };
+
 export const cluster: CliCommand = {
   name: "cluster",
   usage: "cluster status|add|remove|promote|transfer",
   summary: "how the cluster is doing, who belongs to it, who leads",
+  options,
+  verbs,
   details: () =>
     "cluster status [--local]\ncluster add ID HOST:PORT [--learner]\ncluster remove ID\n" +
     `cluster promote ID\ncluster transfer [ID]\n\n${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
-    const verbs = { command: "cluster", words: WORDS, onlyWith: ONLY_WITH };
     const { verb, args } = askedVerb(verbs, positionals, given);
     await verb.run(nodeUrl(given.url), args, given);
     return 0;

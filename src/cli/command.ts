@@ -1,7 +1,8 @@
 /** What every command of the program is, and how its own flags are read. */
 import { checkValue } from "../config/check.js";
-import { parseFlags } from "../config/flags.js";
+import { type Advice, parseFlags } from "../config/flags.js";
 import type { Kind } from "../config/kinds.js";
+import type { Verbs } from "./verbs.js";
 
 /** One command. */
 export interface CliCommand {
@@ -10,6 +11,10 @@ export interface CliCommand {
   readonly usage: string;
   /** One sentence, lower case, no full stop. */
   readonly summary: string;
+  /** For completion: the flags, and either the subcommands or the names of the arguments. */
+  readonly options?: Options;
+  readonly verbs?: Verbs<never>;
+  readonly takes?: readonly string[];
   /** What follows usage and summary in the command's help. */
   details(): string;
   /** Does it; resolves with the exit code. Throws `ConfigError` (exit 2) and `ClientFailure` (exit 1). */
@@ -36,15 +41,23 @@ export interface Arguments<Table extends Options> {
   readonly positionals: readonly string[];
 }
 
+const ADDRESS_ADVICE: Advice = [
+  [
+    ["p", "port", "http-port", "mqtt-port", "H", "host", "hostname", "server", "broker", "address"],
+    "--url names the node's HTTP address: --url http://HOST:PORT",
+  ],
+];
+
 /** Reads a client command's flags by their table. Throws `ConfigError` with one line. */
 export function readArguments<const Table extends Options>(
   argv: readonly string[],
   table: Table,
+  advice: Advice = [],
 ): Arguments<Table> {
   const shapes = Object.entries(table).map(
     ([name, { kind }]) => [name, { isSwitch: kind.placeholder === "" }] as const,
   );
-  const { flags, positionals } = parseFlags(argv, new Map(shapes));
+  const { flags, positionals } = parseFlags(argv, new Map(shapes), [...advice, ...ADDRESS_ADVICE]);
   const options: Record<string, unknown> = {};
   for (const { name, value } of flags) {
     const option = table[name];

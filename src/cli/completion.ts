@@ -1,65 +1,92 @@
-/** `jangada completion`: lets a shell complete commands and flags. The flags are those that each command's help names. */
+/**
+ * `jangada completion`: a script that makes a shell call `jangada completion SHELL -- LINE` at each Tab. The answer is a candidate per line. Topic
+ * names come from any client, so no script evaluates them (`compgen -W` would).
+ */
 import { suggestion } from "../config/nearest.js";
 import { ConfigError } from "../errors.js";
+import { candidatesFor } from "./candidates.js";
 import type { CliCommand } from "./command.js";
 import { print } from "./output.js";
+import { escapedForBash, splitLine } from "./shell-words.js";
 
-const FLAG = /(?<=^\s*|\[|, )--(?:\[no-\])?[a-z][a-z-]*/gm;
+/** The exit code that asks the shell to complete file names. */
+const FILES = 3;
 
-type Write = (commands: readonly CliCommand[]) => string;
-
-/** The flags of a command, each once. */
-function flagsOf(command: CliCommand): readonly string[] {
-  const named = command.details().match(FLAG) ?? [];
-  return [...new Set([...named.map((flag) => flag.replace("[no-]", "")), "--help"])];
-}
-
-const namesOf: Write = (commands) => [...commands.map(({ name }) => name), "help", "version"].join(" ");
-
-const bash: Write = (commands) => `# eval "$(jangada completion bash)"
+const BASH = `# eval "$(jangada completion bash)"
 _jangada() {
-  local word="\${COMP_WORDS[COMP_CWORD]}" words
-  case "\${COMP_WORDS[1]}" in
-${commands.map((command) => `    ${command.name}) words="${flagsOf(command).join(" ")}" ;;`).join("\n")}
-  esac
-  if [ "$COMP_CWORD" = 1 ]; then words="${namesOf(commands)}"; fi
-  COMPREPLY=($(compgen -W "$words" -- "$word"))
+  local found word
+  COMPREPLY=()
+  found=$(jangada completion bash -- "\${COMP_LINE:0:COMP_POINT}" "$2" 2>/dev/null)
+  if [ $? = ${FILES} ]; then compopt -o default 2>/dev/null; fi
+  while IFS= read -r word; do
+    if [ -n "$word" ]; then COMPREPLY+=("$word"); fi
+  done <<< "$found"
 }
-complete -o default -F _jangada jangada
+# bash 3 has no compopt: there file names are offered whenever nothing else is.
+if type compopt >/dev/null 2>&1; then complete -F _jangada jangada; else complete -o default -F _jangada jangada; fi
 `;
 
-const zsh: Write = (commands) => `# eval "$(jangada completion zsh)"
-autoload -U +X compinit && compinit
-autoload -U +X bashcompinit && bashcompinit
-${bash(commands)}`;
+const ZSH = `# eval "$(jangada completion zsh)"
+(( $+functions[compdef] )) || { autoload -U compinit && compinit; }
+_jangada() {
+  local found
+  found=$(jangada completion zsh -- "\${words[1,CURRENT-1]} $QIPREFIX$PREFIX" 2>/dev/null)
+  if (( $? == ${FILES} )); then
+    compset -P 1 '--*='
+    _files
+  else
+    compadd -- \${(f)found}
+  fi
+}
+compdef _jangada jangada
+`;
 
-const fish: Write = (commands) => {
-  const quoted = (text: string): string => `'${text.replaceAll("'", "\\'")}'`;
-  const lines = commands.flatMap((command) => [
-    `complete -c jangada -n __fish_use_subcommand -f -a ${command.name} -d ${quoted(command.summary)}`,
-    ...flagsOf(command).map(
-      (flag) => `complete -c jangada -n '__fish_seen_subcommand_from ${command.name}' -l ${flag.slice(2)}`,
-    ),
-  ]);
-  return `# jangada completion fish | source\n${lines.join("\n")}\n`;
-};
+const FISH = `# jangada completion fish | source
+function __jangada
+  jangada completion fish -- (commandline -cp | string collect) 2>/dev/null
+  if test $status = ${FILES}
+    # A command without completions of its own gets file names.
+    complete -C "__jangada_files "(commandline -ct)
+  end
+end
+complete -c jangada -f -a '(__jangada)'
+`;
 
-const SHELLS: Readonly<Record<string, Write>> = { bash, zsh, fish };
+const SCRIPTS: ReadonlyMap<string, string> = new Map([
+  ["bash", BASH],
+  ["zsh", ZSH],
+  ["fish", FISH],
+]);
+
+/** zsh and fish quote candidates themselves. bash inserts them as they are, in place of `replaced`: the line's end after a quote, `=` or `:`. */
+function forBash(candidates: readonly string[], line: string, replaced: string): readonly string[] {
+  const kept = splitLine(line.slice(0, line.length - replaced.length));
+  return candidates.map((word) => escapedForBash(word.slice(kept.last.length), kept.quote));
+}
 
 /** Made with the list of commands, which it is in itself. */
 export function completionOf(commands: () => readonly CliCommand[]): CliCommand {
-  const names = Object.keys(SHELLS);
+  const names = [...SCRIPTS.keys()];
   return {
     name: "completion",
     usage: `completion ${names.join("|")}`,
-    summary: "print what lets a shell complete commands and flags",
-    details: () => 'bash: eval "$(jangada completion bash)"\nfish: jangada completion fish | source',
-    async run([shell = ""]) {
-      const write = SHELLS[shell];
-      if (write === undefined) {
+    summary: "print a script that completes commands, flags and topics",
+    takes: [names.join("|")],
+    details: () =>
+      'bash: eval "$(jangada completion bash)"\nzsh:  eval "$(jangada completion zsh)"\nfish: jangada completion fish | source',
+    async run([shell = "", dashes, line = "", replaced = ""]) {
+      const script = SCRIPTS.get(shell);
+      if (script === undefined) {
         throw new ConfigError(`completion needs one of ${names.join(", ")}${suggestion(shell, names)}`);
       }
-      await print(write(commands()));
+      if (dashes !== "--") {
+        await print(script);
+        return 0;
+      }
+      const found = await candidatesFor(commands(), splitLine(line));
+      if (found === "files") return FILES;
+      const words = shell === "bash" ? forBash(found, line, replaced) : found;
+      await print(words.map((word) => `${word}\n`).join(""));
       return 0;
     },
   };

@@ -1,29 +1,77 @@
-/** `jangada doctor`: whether a node would do well here, with the settings that `serve` would have. */
-import type { CliCommand } from "./command.js";
+/** `jangada doctor`: examines this machine for the settings that `serve` would have, and the node that is running. */
+import { joinPeer } from "../config/peer-address.js";
+import type { ServeConfig } from "../config.js";
+import { ConfigError } from "../errors.js";
+import { type CliCommand, optionsHelp, readArguments } from "./command.js";
 import { EXAMINATIONS, type Finding } from "./examinations.js";
+import { ClientFailure } from "./failure.js";
+import { localAddress } from "./greeting.js";
+import { nodeUrl, urlOption } from "./http.js";
 import { nodeConfig } from "./node-config.js";
-import { print } from "./output.js";
+import { examineNode, localGroup } from "./node-examination.js";
+import { oneLine, print } from "./output.js";
+import { serve } from "./serve.js";
 
 const SIGNS: Readonly<Record<Finding["verdict"], string>> = { good: "ok  ", think: "hm  ", bad: "bad " };
+/** Another program on the port may never answer. */
+const PROBE_MS_MAX = 3_000;
+
+const options = {
+  url: { ...urlOption, help: "examine only the node at this HTTP address; takes no other flag" },
+};
 
 export const doctor: CliCommand = {
   name: "doctor",
-  usage: "doctor [flags of serve]",
-  summary: "look whether a node would do well on this machine",
+  usage: "doctor [--url URL | flags of serve]",
+  summary: "examine this machine, and a node that is running",
+  options: { ...serve.options, ...options },
   details: () =>
     "Looks at ports, memory, open files, room and speed of the disk, and the clock, for the settings that\n" +
-    "jangada serve would have: the same flags, variables and file. ok: good; hm: worth a thought; bad: in the way.\n" +
-    "Ends with 1 when something is in the way.",
+    "jangada serve would have: the same flags, variables and file. A node that answers at JANGADA_URL, or at the\n" +
+    "HTTP port of these settings, is examined too: leader, members, disk, clients and load.\n" +
+    `ok: good; hm: worth a thought; bad: in the way. Ends with 1 when something is in the way.\n\n${optionsHelp(options)}`,
   async run(argv) {
-    const config = await nodeConfig(argv);
-    if (config === "help") return 0;
     let isWell = true;
-    for (const examine of EXAMINATIONS) {
-      for (const { verdict, text } of await examine(config)) {
-        isWell &&= verdict !== "bad";
-        await print(`${SIGNS[verdict]}${text}\n`);
-      }
+    for await (const { verdict, text } of findingsFor(argv)) {
+      isWell &&= verdict !== "bad";
+      await print(`${SIGNS[verdict]}${oneLine(text)}\n`);
     }
     return isWell ? 0 : 1;
   },
 };
+
+async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
+  if (argv.some((word) => /^--url(=|$)/.test(word))) {
+    if (argv.length > (argv.includes("--url") ? 2 : 1))
+      throw new ConfigError("doctor takes --url or flags of serve, not both");
+    yield* await examineNode(nodeUrl(readArguments(argv, options).options.url));
+    return;
+  }
+  const config = await nodeConfig(argv);
+  if (config === "help") return;
+  const own = await ownNode(config);
+  // The node's own ports are not in its way, and port 0 is not examined.
+  const settings = own === null ? config : { ...config, mqttPort: 0, httpPort: 0, peerPort: 0 };
+  for (const examine of EXAMINATIONS) yield* await examine(settings);
+  if (own !== null) yield* await examineNode(own);
+  else if (process.env["JANGADA_URL"]) {
+    const named = nodeUrl(undefined);
+    if (await runsAt(named)) yield* await examineNode(named);
+  }
+}
+
+/** The address of the node that runs with this HTTP port and node id, if one does. */
+async function ownNode({ host, httpPort, nodeId }: ServeConfig): Promise<URL | null> {
+  const url = `http://${localAddress(joinPeer({ host, port: httpPort }))}/`;
+  // A URL cannot hold an IPv6 address with a zone.
+  if (httpPort === 0 || !URL.canParse(url)) return null;
+  return (await runsAt(new URL(url), nodeId)) ? new URL(url) : null;
+}
+
+/** A node that is still starting does not give its id, and counts as the wanted one. */
+function runsAt(base: URL, nodeId?: string): Promise<boolean> {
+  return localGroup(base, PROBE_MS_MAX).then(
+    (group) => nodeId === undefined || group["nodeId"] === nodeId,
+    (failure: unknown) => failure instanceof ClientFailure && failure.code === "not_ready",
+  );
+}

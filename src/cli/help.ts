@@ -33,10 +33,26 @@ const COMMANDS: readonly CliCommand[] = [
 export function commandNamed(word: string): CliCommand {
   const command = COMMANDS.find(({ name }) => name === word);
   if (command !== undefined) return command;
-  const names = [...COMMANDS.map(({ name }) => name), "help", "version"];
-  throw new ConfigError(
-    `unknown command ${JSON.stringify(word)}${suggestion(word, names)} (jangada --help lists them)`,
+  const names = [
+    ...COMMANDS.map(({ name }) => name),
+    "help",
+    "version",
+    "topics ls",
+    "sessions ls",
+    "cluster status",
+  ];
+  const advice = word === "stop" ? "; Ctrl-C or SIGTERM stops a node" : suggestion(word, names);
+  throw new ConfigError(`unknown command ${JSON.stringify(word)}${advice} (jangada --help lists them)`);
+}
+
+/** Throws `ConfigError` for `jangada --url URL topics ls`, which would otherwise be read as flags of `serve`. */
+export function refuseLateCommand(argv: readonly string[]): void {
+  const takesValue = (flag = ""): boolean =>
+    flag.startsWith("--") && Boolean(serve.options?.[flag.slice(2)]?.kind?.placeholder);
+  const late = argv.find(
+    (word, at) => COMMANDS.some(({ name }) => name === word) && !takesValue(argv[at - 1]),
   );
+  if (late !== undefined) throw new ConfigError(`the command comes before its flags: jangada ${late} ...`);
 }
 
 /** Prints help on the program or on one command; the exit code is 0. */

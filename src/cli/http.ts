@@ -152,7 +152,7 @@ async function fetched(asked: URL, init: RequestInit): Promise<Response> {
 }
 
 /** A proxy may ask for a name and a password. `fetch` refuses them within an address: they go where RFC 7617 has them. */
-function withCredentials(
+export function withCredentials(
   asked: URL,
   given: RequestInit["headers"],
 ): { readonly url: URL; readonly headers: Headers } {

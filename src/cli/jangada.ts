@@ -3,7 +3,7 @@
 import { ConfigError } from "../errors.js";
 import { version } from "../runtime/version.js";
 import { ClientFailure } from "./failure.js";
-import { commandNamed, help } from "./help.js";
+import { commandNamed, help, refuseLateCommand } from "./help.js";
 import { endOnBrokenOutput, endWith, note, noteFailure } from "./output.js";
 
 /** 0: done; 1: it failed; 2: it was asked wrongly. */
@@ -15,7 +15,10 @@ async function main(argv: readonly string[]): Promise<number> {
     return 0;
   }
   if (word === "help") return help(rest);
-  if (word.startsWith("-")) return await main(["serve", ...argv]);
+  if (word.startsWith("-")) {
+    refuseLateCommand(argv);
+    return await main(["serve", ...argv]);
+  }
   const command = commandNamed(word);
   const asksForHelp = rest.slice(0, endOfFlags(rest)).some((flag) => flag === "--help" || flag === "-h");
   return asksForHelp ? help([word]) : await command.run(rest);

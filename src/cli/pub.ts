@@ -1,4 +1,5 @@
 /** `jangada pub`: publishes over HTTP, with an Idempotency-Key so that it may try again without publishing twice. */
+import type { Advice } from "../config/flags.js";
 import { count, printable, seconds, text, toggle } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
 import { limits } from "../limits.js";
@@ -35,6 +36,16 @@ const options = {
   json: { kind: toggle(), help: "print the node's whole answer" },
 };
 
+const ADVICE: Advice = [
+  [
+    ["t", "topic", "m", "message", "payload", "d", "data"],
+    "topic and message are arguments: jangada pub room/1 hello",
+  ],
+  [["s", "stdin"], "without a message, pub reads standard input"],
+  [["n", "null-message"], "an empty message is written '': jangada pub room/1 ''"],
+  [[..."0123456789"], "a message that begins with - goes after --: jangada pub room/1 -- -5"],
+];
+
 type PubOptions = Given<typeof options>;
 
 /** Long enough that no two clients ever draw the same. */
@@ -44,11 +55,13 @@ export const pub: CliCommand = {
   name: "pub",
   usage: "pub TOPIC [MESSAGE|-] [flags]",
   summary: "publish a message, a file, or lines",
+  options,
+  takes: ["TOPIC"],
   details: () =>
     `Without MESSAGE, or with -, the payload is standard input or the file, byte for byte. Prints the event id once it is committed.\n` +
     `A message that begins with - goes after --. With --ndjson or --records it waits for a node that restarts, once that node has answered.\n\n${optionsHelp(options)}`,
   async run(argv) {
-    const { options: given, positionals } = readArguments(argv, options);
+    const { options: given, positionals } = readArguments(argv, options, ADVICE);
     const [topic, message, extra] = positionals;
     if (topic === undefined) throw new ConfigError("pub needs a TOPIC");
     if (extra !== undefined)

@@ -1,12 +1,20 @@
 /** `jangada serve`: reads the configuration; the node itself is loaded only then, so that the client commands start quickly. */
 import { settingsHelp } from "../config/help.js";
-import type { CliCommand } from "./command.js";
+import { path } from "../config/kinds.js";
+import { CONFIG_FILE, NAMED_SETTINGS, SETTINGS } from "../config/settings.js";
+import type { CliCommand, Options } from "./command.js";
 import { nodeConfig } from "./node-config.js";
+
+const options: Options = {
+  [CONFIG_FILE.name]: { kind: path(CONFIG_FILE.placeholder), help: CONFIG_FILE.help },
+  ...Object.fromEntries([...NAMED_SETTINGS].map(([name, { key }]) => [name, SETTINGS[key]])),
+};
 
 export const serve: CliCommand = {
   name: "serve",
   usage: "serve [flags]",
   summary: "run a node until SIGTERM or Ctrl-C",
+  options,
   details: () =>
     "Every flag is also a variable (JANGADA_MQTT_PORT) and a key in the file of --config (mqtt-port);\n" +
     `flag beats variable beats file. Defaults are in parentheses.\n\n${settingsHelp()}`,

@@ -5,7 +5,7 @@ import { type CliCommand, type Given, optionsHelp, readArguments } from "./comma
 import { ClientFailure } from "./failure.js";
 import { address, type Fields, fieldsOf, jsonOf, nodeUrl, request, urlOption } from "./http.js";
 import { oneLine, print } from "./output.js";
-import { askedVerb, type Verb } from "./verbs.js";
+import { askedVerb, type Verb, type Verbs } from "./verbs.js";
 
 const options = {
   url: urlOption,
@@ -21,15 +21,22 @@ const WORDS: ReadonlyMap<string, Verb<SessionOptions>> = new Map([
   ["rm", { takes: ["CLIENT-ID"], run: remove }],
 ]);
 
+const verbs: Verbs<SessionOptions> = {
+  command: "sessions",
+  words: WORDS,
+  onlyWith: { local: ["ls", "show"] },
+};
+
 export const sessions: CliCommand = {
   name: "sessions",
   usage: "sessions ls|show|rm [CLIENT-ID]",
   summary: "list, show and end the MQTT sessions of the group",
+  options,
+  verbs,
   details: () =>
     `sessions ls [--local]\nsessions show CLIENT-ID [--local]\nsessions rm CLIENT-ID\n\n${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
-    const verbs = { command: "sessions", words: WORDS, onlyWith: { local: ["ls", "show"] } };
     const { verb, args } = askedVerb(verbs, positionals, given);
     await verb.run(nodeUrl(given.url), args, given);
     return 0;

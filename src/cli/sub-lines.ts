@@ -12,8 +12,8 @@ export type LineOf = (record: string) => string | Uint8Array;
 const LETTERS: Readonly<Record<string, readonly [what: string, of: (record: Fields) => unknown]>> = {
   t: ["topic", ({ topic }) => topic],
   p: ["payload", ({ payload, payloadBase64 }) => payload ?? payloadBase64],
-  o: ["offset in the topic", ({ offset }) => offset],
-  i: ["event id", ({ id }) => id],
+  o: ["offset in the topic", ({ offset }) => offset ?? ""],
+  i: ["event id", ({ id }) => id ?? ""],
   I: ["time", ({ timestamp }) => new Date(Number(timestamp)).toISOString()],
   C: ["content type", ({ contentType }) => contentType ?? ""],
 };

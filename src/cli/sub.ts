@@ -1,11 +1,12 @@
 /** `jangada sub`: prints what is published, over drops and restarts, as payloads or as records. */
 import type { EventSourceMessage } from "eventsource-parser";
+import type { Advice } from "../config/flags.js";
 import { count, text } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
 import { limits } from "../limits.js";
 import { systemRandom } from "../runtime/random.js";
 import { type CliCommand, optionsHelp, readArguments } from "./command.js";
-import { follow } from "./follow.js";
+import { type FollowRequest, follow } from "./follow.js";
 import { address, nodeUrl, topicPath, urlOption } from "./http.js";
 import { endWithin, note, oneLine, print } from "./output.js";
 import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
@@ -20,6 +21,14 @@ const options = {
   count: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "end after so many messages" },
 };
 
+const ADVICE: Advice = [
+  [["t", "topic", "filter"], "the topic is an argument: jangada sub 'room/#'"],
+  [["v", "verbose"], "--format '%t %p' shows the topics"],
+  [["from-beginning", "all", "earliest"], "did you mean --from earliest?"],
+  [["json"], "did you mean --format json?"],
+  [["q", "qos"], "sub needs no QoS: it resumes after a drop"],
+];
+
 /** Event ids begin with a number. */
 const WORD = /^[a-z]+$/i;
 
@@ -30,11 +39,14 @@ export const sub: CliCommand = {
   name: "sub",
   usage: "sub FILTER... [flags]",
   summary: "print messages as they are published",
+  options,
+  takes: ["FILTER..."],
   details: () =>
     "FILTER is a topic, or has the wildcards + (one level) and # (all below). After a drop it goes on where it stopped.\n" +
+    "'$SYS/#', in single quotes, gives the node's own figures.\n" +
     `Gaps and drops are told on standard error. Ends on Ctrl-C, after --count, or when the topic is deleted.\n\n${optionsHelp(options)}\n\n${LETTERS_HELP}`,
   async run(argv) {
-    const { options: given, positionals: filters } = readArguments(argv, options);
+    const { options: given, positionals: filters } = readArguments(argv, options, ADVICE);
     if (filters.length === 0) throw new ConfigError("sub needs a FILTER");
     if (filters.length > limits.streamFiltersMax) {
       throw new ConfigError(`sub takes at most ${limits.streamFiltersMax} filters`);
@@ -43,22 +55,35 @@ export const sub: CliCommand = {
       throw new ConfigError(
         "flag --from: earliest, or the id of an event; without it, what is published from now on",
       );
+    if (process.stderr.isTTY && filters.some((filter) => /^\/(#$|broker\/)/.test(filter))) {
+      note("for $SYS topics put the filter in single quotes: '$SYS/#'");
+    }
     const ended = new AbortController();
     const stop = (): void => {
       ended.abort();
       endWithin(STOP_MS_MAX);
     };
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, stop);
-    const lineOf = linesAs(given.format ?? "payload", process.stdout.isTTY);
+    const sys = filters.filter((filter) => filter.startsWith("$SYS/"));
+    const stored = filters.filter((filter) => !sys.includes(filter));
+    // A column of bare numbers tells a person nothing.
+    const usual = process.stdout.isTTY && sys.length > 0 ? "%t %p" : "payload";
+    const lineOf = linesAs(given.format ?? usual, process.stdout.isTTY);
     const printer = new Printer(lineOf, given.count ?? Number.POSITIVE_INFINITY);
-    await follow({
-      url: streamAddress(nodeUrl(given.url), filters),
+    const base = nodeUrl(given.url);
+    const consumer: Omit<FollowRequest, "url"> = {
       from: given.from,
       random: systemRandom,
       signal: ended.signal,
       onEvent: (event) => printer.take(event),
       onDrop: (reason, lossless) => note(dropNote(reason, lossless)),
-    });
+    };
+    const sources: Promise<void>[] = [];
+    if (stored.length > 0) sources.push(follow({ ...consumer, url: streamAddress(base, stored) }));
+    // Loaded only here, so that other subscriptions start without the MQTT client.
+    if (sys.length > 0)
+      sources.push(import("./follow-sys.js").then(({ followSys }) => followSys(base, sys, consumer)));
+    await Promise.race(sources).finally(() => ended.abort());
     return 0;
   },
 };
@@ -94,8 +119,9 @@ class Printer {
       case undefined:
       case "message":
       case "binary":
-        await print(this.#lineOf(event.data));
+        // Counted before the wait for the reader: two sources share the count.
         this.#left -= 1;
+        if (this.#left >= 0) await print(this.#lineOf(event.data));
         return this.#left > 0 ? "go on" : "end";
       case "gap":
         note(`gap: messages were trimmed before they could be shown: ${oneLine(event.data)}`);

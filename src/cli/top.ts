@@ -22,6 +22,7 @@ export const top: CliCommand = {
   name: "top",
   usage: "top [flags]",
   summary: "watch rates, latencies, clients and members, live",
+  options,
   details: () =>
     `On a terminal it stays in place; into a file or a pipe it writes one look after the other.\n\n${optionsHelp(options)}`,
   async run(argv) {

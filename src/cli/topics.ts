@@ -6,7 +6,7 @@ import { type CliCommand, type Given, optionsHelp, readArguments } from "./comma
 import { address, type Fields, fieldsOf, jsonOf, nodeUrl, request, topicPath, urlOption } from "./http.js";
 import { oneLine, print } from "./output.js";
 import { recordLine, recordsOf } from "./records.js";
-import { askedVerb, type Verb } from "./verbs.js";
+import { askedVerb, type Verb, type Verbs } from "./verbs.js";
 
 const options = {
   url: urlOption,
@@ -34,17 +34,20 @@ const ONLY_WITH = {
   "retention-bytes": ["create"],
 };
 
+const verbs: Verbs<TopicOptions> = { command: "topics", words: WORDS, onlyWith: ONLY_WITH };
+
 export const topics: CliCommand = {
   name: "topics",
   usage: "topics ls|create|show|delete|export [NAME]",
   summary: "list, make, show and delete topics, and copy out what they have",
+  options,
+  verbs,
   details: () =>
     `topics ls [--prefix PREFIX] [--local]\ntopics create NAME [--retention-age 1h] [--retention-bytes 10MiB]\n` +
     `topics show NAME [--local]\ntopics delete NAME\n` +
     `topics export NAME    all its messages, a record a line: pub --records publishes them again\n\n${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
-    const verbs = { command: "topics", words: WORDS, onlyWith: ONLY_WITH };
     const { verb, args } = askedVerb(verbs, positionals, given);
     await verb.run(nodeUrl(given.url), args, given);
     return 0;

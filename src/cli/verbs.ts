@@ -27,7 +27,9 @@ export function askedVerb<Given extends object>(
   if (word === undefined) throw new ConfigError(`${command} needs one of ${known.join(", ")}`);
   const verb = words.get(word);
   if (verb === undefined)
-    throw new ConfigError(`unknown command ${command} ${word}${suggestion(word, known)}`);
+    throw new ConfigError(
+      `unknown command ${command} ${word}${suggestion(word, known) || `; it has ${known.join(", ")}`}`,
+    );
   for (const flag of Object.keys(given)) {
     const owners: readonly string[] = onlyWith[flag] ?? [word];
     if (!owners.includes(word))

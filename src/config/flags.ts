@@ -11,6 +11,9 @@ export interface FlagShape {
   readonly isSwitch: boolean;
 }
 
+/** Flags of other programs, without dashes, and the sentence that says how the same is done here. */
+export type Advice = readonly (readonly [flags: readonly string[], text: string])[];
+
 /** One flag as it was given. A switch without a value is "true". */
 export interface GivenFlag {
   /** Without dashes. */
@@ -30,7 +33,11 @@ export interface CommandLine {
  * Takes `argv` (without program and command) apart. Throws `ConfigError` for a flag that `shapes` does not have and for one
  * without its value. After `--` everything is a positional.
  */
-export function parseFlags(argv: readonly string[], shapes: ReadonlyMap<string, FlagShape>): CommandLine {
+export function parseFlags(
+  argv: readonly string[],
+  shapes: ReadonlyMap<string, FlagShape>,
+  advice: Advice = [],
+): CommandLine {
   const options = Object.fromEntries(
     [...shapes].map(([name, { isSwitch }]) => [name, { type: isSwitch ? "boolean" : "string" } as const]),
   );
@@ -42,7 +49,14 @@ export function parseFlags(argv: readonly string[], shapes: ReadonlyMap<string, 
   const positionals: string[] = [];
   for (const token of tokens) {
     if (token.kind === "positional") positionals.push(token.value);
-    if (token.kind === "option") flags.push(givenFlag(token, shapes));
+    if (token.kind !== "option") continue;
+    const shape = token.rawName.startsWith("--") ? shapes.get(token.name) : undefined;
+    if (shape !== undefined) flags.push(givenFlag(token, shape));
+    else {
+      // `-retain` is a long flag that lacks a dash, not six short ones.
+      const typed = /^-[a-z-]{3,}(?==|$)/.exec(argv[token.index] ?? "")?.[0] ?? token.rawName;
+      throw unknownFlag(typed, [...shapes.keys()], advice);
+    }
   }
   return { flags, positionals, help };
 }
@@ -55,13 +69,15 @@ interface OptionToken {
   readonly inlineValue: boolean | undefined;
 }
 
-function givenFlag(token: OptionToken, shapes: ReadonlyMap<string, FlagShape>): GivenFlag {
-  const { name, rawName, value, inlineValue } = token;
-  const shape = shapes.get(name);
-  if (shape === undefined || !rawName.startsWith("--")) {
-    const known = [...shapes.keys()].map((word) => `--${word}`);
-    throw new ConfigError(`unknown flag ${rawName}${suggestion(rawName, known)}`);
-  }
+function unknownFlag(typed: string, known: readonly string[], advice: Advice): ConfigError {
+  const name = typed.replace(/^-+/, "");
+  const text = advice.find(([flags]) => flags.includes(name))?.[1];
+  return new ConfigError(
+    `unknown flag ${typed}${text === undefined ? suggestion(name, known, "--") : `; ${text}`}`,
+  );
+}
+
+function givenFlag({ name, rawName, value, inlineValue }: OptionToken, shape: FlagShape): GivenFlag {
   if (shape.isSwitch) return { name, value: value ?? "true" };
   const looksLikeFlag = inlineValue !== true && value !== undefined && /^--?[a-z]/i.test(value);
   if (value === undefined || looksLikeFlag) throw new ConfigError(`flag ${rawName}: needs a value`);

@@ -1,4 +1,4 @@
-/** The word that was probably meant: the nearest of a list by edit distance. Pure. */
+/** The word that was probably meant: a synonym, a longer name, or the nearest by edit distance. Pure. */
 
 /** Insertions, deletions, replacements and swaps of neighbours between two short words (optimal string alignment). */
 function distance(from: string, to: string): number {
@@ -34,7 +34,7 @@ const BEGINNING_LENGTH_MIN = 3;
 export function nearestWord(word: string, words: readonly string[]): string | undefined {
   if (word.length > WORD_LENGTH_MAX) return undefined;
   let best: string | undefined;
-  let bestDistance = Math.max(2, Math.ceil(word.length / 3)) + 1;
+  let bestDistance = Math.ceil(word.length / 3) + 1;
   for (const candidate of words) {
     const candidateDistance = distance(word.toLowerCase(), candidate.toLowerCase());
     if (candidateDistance < bestDistance && candidateDistance < candidate.length) {
@@ -46,8 +46,70 @@ export function nearestWord(word: string, words: readonly string[]): string | un
   return [...words].find((candidate) => candidate.toLowerCase().startsWith(word.toLowerCase()));
 }
 
-/** `"; did you mean --mqtt-port?"`, or nothing. */
-export function suggestion(word: string, words: readonly string[]): string {
+const REMOVING: readonly string[] = ["rm", "remove", "delete", "del", "drop", "kick", "leave"];
+
+/** Commands and flags, and the words that other brokers and tools have for them. */
+const SYNONYMS: ReadonlyMap<string, readonly string[]> = new Map(
+  Object.entries({
+    serve: ["start", "run", "up", "broker"],
+    pub: ["publish", "send", "produce", "post", "put"],
+    sub: ["subscribe", "listen", "consume", "follow", "tail", "watch", "read"],
+    top: ["stats", "monitor", "metrics"],
+    bench: ["benchmark", "perf"],
+    doctor: ["check", "health", "diagnose", "ping"],
+    "topics ls": ["ls", "list"],
+    "sessions ls": ["clients", "connections"],
+    "cluster status": ["status", "info", "nodes", "members"],
+    ls: ["list"],
+    create: ["add", "new", "make"],
+    show: ["get", "info", "describe", "inspect"],
+    export: ["dump", "history", "cat"],
+    status: ["ls", "list", "info", "show", "members", "nodes"],
+    add: ["join"],
+    transfer: ["leader", "step-down"],
+    delete: REMOVING,
+    remove: REMOVING,
+    rm: REMOVING,
+    "mqtt-port": ["p", "port"],
+    "http-port": ["p", "port"],
+    host: ["bind", "listen", "address", "addr"],
+    config: ["c"],
+    "data-dir": ["directory", "storage", "store-dir"],
+    "log-level": ["v", "verbose", "debug", "quiet"],
+    "initial-cluster": ["peers"],
+    qos: ["q"],
+    retain: ["r"],
+    file: ["f"],
+    ndjson: ["l", "lines"],
+    expires: ["ttl"],
+    count: ["C", "n", "limit"],
+    format: ["F", "o", "output"],
+    json: ["o", "output", "format"],
+    from: ["since", "offset"],
+    every: ["interval"],
+    time: ["duration"],
+  }),
+);
+
+/** A longer list is no help. */
+const SUGGESTIONS_MAX = 3;
+
+function meantWords(word: string, words: readonly string[]): readonly string[] {
+  if (words.includes(word)) return [word];
+  const synonyms = words.filter((known) => SYNONYMS.get(known)?.includes(word));
+  if (synonyms.length > 0) return synonyms;
+  // `retention` for `retention-age`, `JANGADA_PORT` for `JANGADA_MQTT_PORT`.
+  const parts = word.split(/[-_]/);
+  const longer = words.filter(
+    (known) => !known.startsWith("no-") && parts.every((part) => known.split(/[-_]/).includes(part)),
+  );
+  if (longer.length > 0) return longer.slice(0, SUGGESTIONS_MAX);
   const nearest = nearestWord(word, words);
-  return nearest === undefined ? "" : `; did you mean ${nearest}?`;
+  return nearest === undefined ? [] : [nearest];
+}
+
+/** `"; did you mean --mqtt-port?"`, or nothing. `prefix` stands before each word that is suggested. */
+export function suggestion(word: string, words: readonly string[], prefix = ""): string {
+  const meant = meantWords(word, words).map((known) => prefix + known);
+  return meant.length === 0 ? "" : `; did you mean ${meant.join(" or ")}?`;
 }

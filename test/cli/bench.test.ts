@@ -1,6 +1,5 @@
-/** `jangada bench` at a real node, and `jangada completion` in a real shell. */
-import { execFileSync } from "node:child_process";
-import { describe, expect, it, onTestFinished } from "vitest";
+/** `jangada bench` at a real node. */
+import { expect, it, onTestFinished } from "vitest";
 import { startTestNode } from "../support/test-node.js";
 import { node, outcomeOf, problem, run, standIn, start } from "./support.js";
 
@@ -57,28 +56,4 @@ it("stops on Ctrl-C, with what it has measured and without its topic", async () 
   expect(await whole).toMatchObject({ code: 0, stderr: "" });
   expect((await whole).stdout.toString()).toMatch(/^[\d,]+ published, /);
   expect(await topics()).toBe(0);
-});
-
-describe("completion", () => {
-  it("in bash gives commands, and the flags of each", async () => {
-    const { stdout } = await run(["completion", "bash"]);
-    const complete = (...words: string[]): string[] => {
-      const typed = `COMP_WORDS=(${words.map((word) => `'${word}'`).join(" ")}); COMP_CWORD=${words.length - 1}`;
-      const script = `${stdout.toString()}\n${typed}; _jangada; printf '%s\\n' "\${COMPREPLY[@]}"`;
-      return execFileSync("bash", ["-c", script], { encoding: "utf8" }).trim().split("\n");
-    };
-    expect(complete("jangada", "to")).toEqual(["topics", "top"]);
-    expect(complete("jangada", "pub", "--q")).toEqual(["--qos"]);
-    expect(complete("jangada", "serve", "--mqtt-p")).toEqual(["--mqtt-port"]);
-    expect(complete("jangada", "cluster", "--le")).toEqual(["--learner"]);
-  });
-
-  it("knows three shells", async () => {
-    expect((await run(["completion", "fish"])).stdout.toString()).toContain(
-      "seen_subcommand_from pub' -l qos\n",
-    );
-    expect((await run(["completion", "zsh"])).stdout.toString()).toContain("bashcompinit");
-    const { code, stderr } = await run(["completion", "bsh"]);
-    expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining("did you mean bash?") });
-  });
 });

@@ -1,11 +1,14 @@
 /** What is asked wrongly: exit code 2, nothing on standard output, one line on standard error. */
 import { describe, expect, it, test } from "vitest";
+import { commandNamed } from "../../src/cli/help.js";
 import { run } from "./support.js";
 
 describe("asked wrongly", () => {
   test.each<[string, string[], Record<string, string>, string]>([
     ["an unknown command", ["pubb"], {}, 'unknown command "pubb"; did you mean pub?'],
     ["a flag for a command", ["--verbose"], {}, "unknown flag --verbose"],
+    ["a command after flags", ["--json", "topics", "ls"], {}, "comes before its flags: jangada topics"],
+    ["a value that is named like a command", ["--node-id", "cluster"], {}, "flag --node-id: must be"],
     ["help on nothing", ["help", "srve"], {}, "did you mean serve?"],
     ["serve: an unknown flag", ["serve", "--mqtt-prot", "1"], {}, "did you mean --mqtt-port?"],
     ["serve: a bad value", ["serve", "--mqtt-port", "x"], {}, "flag --mqtt-port: must be a whole number"],
@@ -56,6 +59,35 @@ describe("asked wrongly", () => {
     expect(stderr).toMatch(/^jangada: [^\n]+\n$/);
     expect({ code, stdout: stdout.toString() }).toEqual({ code: 2, stdout: "" });
   });
+});
+
+test.each([
+  ["publish", "did you mean pub?"],
+  ["subscribe", "did you mean sub?"],
+  ["start", "did you mean serve?"],
+  ["status", "did you mean cluster status?"],
+  ["stop", "Ctrl-C"],
+  ["topics list", "did you mean ls?"],
+  ["topics rm a", "did you mean delete?"],
+  ["sessions delete a", "did you mean rm?"],
+  ["cluster list", "did you mean status?"],
+  ["topics room/1", "it has ls, create"],
+  ["serve --port 1", "did you mean --mqtt-port or --http-port?"],
+  ["serve --retention 1h", "did you mean --retention-age or --retention-bytes?"],
+  ["serve -c f", "did you mean --config?"],
+  ["pub -t a -m b", "jangada pub room/1 hello"],
+  ["pub a -5", "goes after --"],
+  ["pub -q1", "did you mean --qos?"],
+  ["pub -retain", "unknown flag -retain; did you mean --retain?"],
+  ["pub --tls", /^unknown flag --tls$/],
+  ["sub -t a", "jangada sub 'room/#'"],
+  ["sub --port 1", "--url http://HOST:PORT"],
+  ["sub -v", "--format '%t %p'"],
+  ["completion bsh", "did you mean bash?"],
+  ["doctor --url x --node-id 2", "not both"],
+])("jangada %s is answered with %s", async (line, expected) => {
+  const [word = "", ...rest] = line.split(" ");
+  await expect(async () => commandNamed(word).run(rest)).rejects.toThrow(expected);
 });
 
 describe("help", () => {

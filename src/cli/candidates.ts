@@ -1,0 +1,102 @@
+/** The words that can complete a command line: from the commands' own tables, and names from the node. */
+import { parseArgs } from "node:util";
+import { limits } from "../limits.js";
+import type { CliCommand } from "./command.js";
+import { address, fieldsOf, jsonOf, nodeUrl, request } from "./http.js";
+import type { TypedLine } from "./shell-words.js";
+
+/** The shell is blocked while the node is asked. */
+const SILENCE_MS_MAX = 2_000;
+const FILE_PLACEHOLDERS: readonly string[] = ["DIR", "FILE", "PATH"];
+
+interface Listing {
+  readonly path: string;
+  readonly rows: string;
+  readonly field: string;
+}
+
+const TOPICS: Listing = { path: "topics", rows: "topics", field: "name" };
+/** By the name of the argument, as usage has it. */
+const LISTINGS: Readonly<Record<string, Listing>> = {
+  TOPIC: TOPICS,
+  FILTER: TOPICS,
+  NAME: TOPICS,
+  "CLIENT-ID": { path: "sessions", rows: "sessions", field: "clientId" },
+  ID: { path: "cluster", rows: "members", field: "id" },
+};
+
+/** Whole words that begin with the last one, or "files" where the shell should offer its own. */
+export async function candidatesFor(
+  commands: readonly CliCommand[],
+  line: TypedLine,
+): Promise<readonly string[] | "files"> {
+  const { last } = line;
+  const typed = line.words.slice(1);
+  const [name, ...args] = (typed[0] ?? last).startsWith("-") ? ["serve", ...typed] : typed;
+  const names = commands.map((command) => command.name);
+  const command = commands.find((one) => one.name === name);
+  let all: readonly string[] | "files" = [];
+  if (name === undefined) all = [...names, "help", "version"];
+  else if (name === "help" && args.length === 0) all = names;
+  else if (command !== undefined) all = await within(command, args, last);
+  return all === "files" ? all : all.filter((word) => word.startsWith(last) && !/\p{Cc}/u.test(word));
+}
+
+async function within(
+  { options = {}, verbs, takes = [] }: CliCommand,
+  args: string[],
+  last: string,
+): Promise<readonly string[] | "files"> {
+  const flags = new Map(Object.entries(options).map(([name, { kind }]) => [name, kind.placeholder]));
+  const types = [...flags].map(
+    ([name, value]) => [name, { type: value === "" ? "boolean" : "string" }] as const,
+  );
+  const { values, positionals } = parseArgs({ args, options: Object.fromEntries(types), strict: false });
+  const [verb] = positionals;
+  const takesFlags = !args.includes("--");
+  const inline = /^--[\w-]+=/.exec(last)?.[0] ?? "";
+  const placeholder = flags.get(/^--([\w-]+)$/.exec(inline.slice(0, -1) || (args.at(-1) ?? ""))?.[1] ?? "");
+  if (takesFlags && placeholder) {
+    return FILE_PLACEHOLDERS.includes(placeholder)
+      ? "files"
+      : choicesOf(placeholder).map((word) => inline + word);
+  }
+  if (takesFlags && (last.startsWith("-") || (verbs === undefined && takes.length === 0))) {
+    const fits = (flag: string): boolean =>
+      verb === undefined || (verbs?.onlyWith[flag]?.includes(verb) ?? true);
+    return [...flags.keys(), "help"].filter(fits).map((flag) => `--${flag}`);
+  }
+  const wanted =
+    verbs === undefined
+      ? takes
+      : [[...verbs.words.keys()].join("|"), ...(verbs.words.get(verb ?? "")?.takes ?? [])];
+  const argument = (wanted[positionals.length] ?? wanted.find((one) => one.endsWith("...")) ?? "").replace(
+    /[[\].]/g,
+    "",
+  );
+  const listing = LISTINGS[argument];
+  if (listing === undefined) return choicesOf(argument);
+  const url = values["url"];
+  // An error message would land in the line that the user is typing.
+  const names = await namesAt(typeof url === "string" ? url : undefined, listing, last).catch(() => []);
+  // Any client can name a topic "--url=...": before `--` the command would take it for a flag.
+  return names.filter((name) => !takesFlags || !name.startsWith("-"));
+}
+
+/** The literal words of a placeholder such as `earliest|ID`. */
+function choicesOf(placeholder: string): readonly string[] {
+  return placeholder.split("|").filter((word) => /^[a-z]+$/.test(word));
+}
+
+async function namesAt(
+  url: string | undefined,
+  { path, rows, field }: Listing,
+  prefix: string,
+): Promise<readonly string[]> {
+  const query = { consistency: "local", limit: limits.listLimitMax, prefix: prefix || undefined };
+  const page = fieldsOf(jsonOf(await request(address(nodeUrl(url), path, query), {}, SILENCE_MS_MAX)));
+  const found = page[rows];
+  // From a part of the names the shell would insert a common beginning that the others do not have.
+  if (!Array.isArray(found) || page["next"]) return [];
+  return found.map((row) => String(fieldsOf(row)[field]));
+}
