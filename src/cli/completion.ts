@@ -85,7 +85,10 @@ export function completionOf(commands: () => readonly CliCommand[]): CliCommand 
       }
       const found = await candidatesFor(commands(), splitLine(line));
       if (found === "files") return FILES;
-      const words = shell === "bash" ? forBash(found, line, replaced) : found;
+      // fish inserts a leading ~ unquoted and then expands it: such a name needs its quote typed first.
+      const safe =
+        shell === "fish" && /\s~?$/.test(line) ? found.filter((word) => !word.startsWith("~")) : found;
+      const words = shell === "bash" ? forBash(safe, line, replaced) : safe;
       await print(words.map((word) => `${word}\n`).join(""));
       return 0;
     },

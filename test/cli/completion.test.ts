@@ -8,7 +8,7 @@ import { commandNamed } from "../../src/cli/help.js";
 import { splitLine } from "../../src/cli/shell-words.js";
 import { startTestNode, type TestNode } from "../support/test-node.js";
 import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
-import { json, node, PROGRAM } from "./support.js";
+import { json, node, PROGRAM, run } from "./support.js";
 
 const AWKWARD = "a b/$(echo x)`echo y`;*{1,2}!! \\ \"é'";
 const TOPICS = ["room/1", "room/2", "mac:0a=1@b/c", "--retain", "~/x", AWKWARD];
@@ -60,6 +60,14 @@ it("offers no names from a node that fails, or that has more than a page of them
     json(response, number === 1 ? 500 : 200, { topics: [{ name: "a" }], next: "a" }),
   );
   expect([await offered("sub URL ", url), await offered("sub URL ", url)]).toEqual([[], []]);
+});
+
+it.each([
+  ["", false],
+  ["'", true],
+])("offers fish a name with a leading ~ after %j: %s", async (typed, isOffered) => {
+  const { stdout } = await run(["completion", "fish", "--", `jangada sub --url ${broker.url} ${typed}`]);
+  expect([stdout.includes("room/1"), stdout.includes("~/x")]).toEqual([true, isOffered]);
 });
 
 it.for([
