@@ -4,6 +4,7 @@
  */
 import { checkTogether, type PlaceOf } from "./config/cross-checks.js";
 import { isLoopback } from "./config/doors.js";
+import { yamlText } from "./config/encoding.js";
 import type { ServeConfig, SettingKey } from "./config/serve-config.js";
 import { SETTINGS, settingKeys } from "./config/settings.js";
 import {
@@ -23,8 +24,8 @@ export interface ConfigSources {
   /** The command line after `serve`. */
   readonly argv: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Gives a file's text; throws what `node:fs` throws. */
-  readonly readFile: (path: string) => string;
+  /** Gives a file's bytes, or its text; throws what `node:fs` throws. */
+  readonly readFile: (path: string) => Uint8Array | string;
 }
 
 /** The configuration of `jangada serve` without flags, variables or file. */
@@ -72,9 +73,9 @@ function impliedBy(given: ServeConfig, placeOf: PlaceOf): Partial<ServeConfig> {
   };
 }
 
-function textOf({ path, place }: FileChoice, readFile: (path: string) => string): string {
+function textOf({ path, place }: FileChoice, readFile: ConfigSources["readFile"]): string {
   try {
-    return readFile(path);
+    return yamlText(Buffer.from(readFile(path)));
   } catch (cause) {
     const code = cause instanceof Error && "code" in cause ? String(cause.code) : "unreadable";
     const reason = code === "ENOENT" ? "there is no such file" : `the file cannot be read (${code})`;

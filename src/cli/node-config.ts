@@ -5,5 +5,5 @@ import type { ServeConfig } from "../config.js";
 /** `help` when that is asked for. Throws `ConfigError`. */
 export async function nodeConfig(argv: readonly string[]): Promise<ServeConfig | "help"> {
   const { loadConfig } = await import("../config.js");
-  return loadConfig({ argv, environment: process.env, readFile: (path) => readFileSync(path, "utf8") });
+  return loadConfig({ argv, environment: process.env, readFile: (path) => readFileSync(path) });
 }

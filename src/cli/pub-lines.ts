@@ -11,6 +11,7 @@ import { note } from "./output.js";
 import { ProgressLine } from "./progress.js";
 import { field, type Publisher } from "./publisher.js";
 import { type Post, postOf, type Unfit } from "./records.js";
+import { isUtf8Text, plainLines } from "./saved-lines.js";
 
 /** What the lines of an input are. */
 export interface LineKind {
@@ -73,7 +74,8 @@ export async function publishLines(
   { file, skip = 0, key, isAgain, json = false }: LinesRequest,
 ): Promise<void> {
   const input = inputOf(file);
-  const batches = lineBatches(input.bytes, {
+  const plain = plainLines(input);
+  const batches = lineBatches(plain.bytes, {
     linesMax: kind.linesMax,
     bytesMax: BATCH_BYTES_MAX,
     lineBytesMax: limits.batchBytesMax,
@@ -81,7 +83,7 @@ export async function publishLines(
     linesSkipped: skip,
   });
   const done: Done = { lines: skip, published: 0, inputBytes: 0 };
-  const progress = progressOf(done, input);
+  const progress = progressOf(done, plain);
   const stop = (signal: NodeJS.Signals): void => {
     progress.end();
     note(`stopped: ${wayOn(done.lines, key)}`);
@@ -91,10 +93,15 @@ export async function publishLines(
   };
   for (const signal of SIGNALS) process.once(signal, stop);
   let underWay = 0;
+  let isText = true;
   try {
     for await (const { body, lines, inputBytes } of batches) {
       underWay = lines;
       const post = kind.postOf(body);
+      if (isText && !isUtf8Text(body)) {
+        isText = false;
+        note("the input is not UTF-8 text and is published byte for byte; if it is text, save it as UTF-8");
+      }
       if ("unfit" in post) {
         note(`line ${done.lines + 1} is left out, HTTP cannot publish it: ${post.unfit}`);
       } else {
@@ -102,6 +109,7 @@ export async function publishLines(
         done.published += lines;
         await progress.printAbove(`${json ? JSON.stringify(answer) : kind.told(answer)}\n`);
       }
+      underWay = 0;
       done.lines += lines;
       done.inputBytes += inputBytes;
     }
@@ -128,10 +136,10 @@ interface Done {
   inputBytes: number;
 }
 
-function progressOf(done: Readonly<Done>, { length }: Input): ProgressLine {
+function progressOf(done: Readonly<Done>, input: Input): ProgressLine {
   return new ProgressLine(() => ({
     published: done.published,
-    share: length === null || length === 0 ? null : Math.min(done.inputBytes / length, 1),
+    share: input.length ? Math.min(done.inputBytes / input.length, 1) : null,
   }));
 }
 

@@ -4,6 +4,7 @@ import { isPrintable } from "../topics/topic-name.js";
 import { ClientFailure } from "./failure.js";
 import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./http.js";
 import { note, oneLine } from "./output.js";
+import { isUtf8Text } from "./saved-lines.js";
 
 /** All that a topic has kept, oldest first, page after page. Retention may take messages away meanwhile: that is told. Throws `ClientFailure`. */
 export async function* recordsOf(base: URL, topic: string): AsyncGenerator<Fields> {
@@ -54,6 +55,7 @@ export const NDJSON = /^application\/x-ndjson\b/i;
 
 /** The message of a record again: its payload, type and properties. Throws `ClientFailure` `input_failed` for what is no record. */
 export function postOf(line: Uint8Array): Post | Unfit {
+  if (!isUtf8Text(line)) throw notOne("it is not UTF-8; save the input as UTF-8");
   const record = recordIn(Buffer.from(line).toString());
   const body = payloadOf(record);
   if (body === null) throw notOne("it has no payload");

@@ -1,6 +1,7 @@
 /** The secret that nodes of one cluster share: read from its file, checked, and never repeated in a complaint. */
 import { closeSync, constants, fstatSync, openSync, readFileSync } from "node:fs";
 import { ConfigError } from "../errors.js";
+import { markedEncoding } from "./encoding.js";
 
 /** Shorter secrets could be guessed by whoever has heard one handshake. */
 const SECRET_BYTES_MIN = 16;
@@ -15,7 +16,7 @@ const READABLE_BY_EVERYBODY = 0o004;
 /** A secret, and what is less than good about its file. */
 export interface ClusterSecret {
   readonly bytes: Buffer;
-  /** One sentence for the log, or `null`. */
+  /** One line for the log, or `null`. */
   readonly warning: string | null;
 }
 
@@ -26,7 +27,10 @@ export interface ClusterSecret {
 export function readClusterSecret(path: string): ClusterSecret {
   const { content, mode, isOwn } = readRegularFile(path);
   if ((mode & WRITABLE_BY_OTHERS) !== 0) {
-    throw complaint(path, `others than its owner may write it (mode ${octal(mode)}); chmod 600 it`);
+    throw complaint(
+      path,
+      `others than its owner may write it (mode ${octal(mode)}); chmod 600 it, or move it to a disk that keeps modes`,
+    );
   }
   const bytes = withoutLineEnd(content);
   if (bytes.length < SECRET_BYTES_MIN) {
@@ -35,12 +39,24 @@ export function readClusterSecret(path: string): ClusterSecret {
       `the secret has ${bytes.length} bytes and needs ${SECRET_BYTES_MIN}; make one with: openssl rand -hex 32`,
     );
   }
-  return {
-    bytes,
-    warning: isReadByStrangers(mode, isOwn)
-      ? `others than its owner may read the cluster secret (mode ${octal(mode)}); chmod 600 it`
-      : null,
-  };
+  const warnings: string[] = [];
+  if (isReadByStrangers(mode, isOwn))
+    warnings.push(`others than its owner may read the cluster secret (mode ${octal(mode)}); chmod 600 it`);
+  const hidden = hiddenPartOf(bytes);
+  if (hidden !== null)
+    warnings.push(
+      `the cluster secret ${hidden}, and every byte counts: copy this very file to all nodes, or save it as plain ASCII on all`,
+    );
+  return { bytes, warning: warnings.join("; ") || null };
+}
+
+/** Bytes that an editor does not show. They stay in the secret: without them a node would lose the peers that run with the same file. */
+function hiddenPartOf(secret: Buffer): string | null {
+  const encoding = markedEncoding(secret);
+  if (encoding === "utf-8") return "begins with a byte-order mark";
+  const text = secret.toString("latin1");
+  if (encoding !== null || /^\0?([\s!-~]\0)+[!-~]?$/.test(text)) return "is saved as UTF-16";
+  return /^[ -~]*[!-~]\s+$/.test(text) ? "ends with a space, a CR or a blank line" : null;
 }
 
 /** Whose file it is not reads it as one of its group, which then has to be allowed to: Kubernetes hands secrets over like that. Pure. */

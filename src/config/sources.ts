@@ -135,6 +135,11 @@ export function layerOfFile(text: string, { path }: FileChoice): Layer {
         `${place}: has no value; none is [], and a # of YAML's comments needs quotes: "#"`,
       );
     if (value === null) continue;
+    // A guessed code page could name another directory. Such bytes in a comment do no harm.
+    if ([value].flat().some((part) => typeof part === "string" && part.includes("\ufffd")))
+      throw new ConfigError(
+        `${place}: the value is not UTF-8 (a Windows code page?); save the file as UTF-8`,
+      );
     refuseTwice(layer, setting, place);
     layer.give(setting, value, place);
   }
@@ -148,6 +153,8 @@ function refuseTwice(layer: Layer, { key }: NamedSetting, place: string): void {
 }
 
 function mappingOf(text: string, path: string): object {
+  if (text.includes("\0"))
+    throw new ConfigError(`file ${shown(path)}: is neither UTF-8 nor UTF-16; save it as UTF-8`);
   const document = parseDocument(text, { prettyErrors: true });
   const [problem] = document.errors;
   if (problem !== undefined) {

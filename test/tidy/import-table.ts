@@ -79,7 +79,7 @@ export const IMPORT_TABLE: readonly Row[] = [
     ],
   },
   // A file's mode is checked on the very file that is read.
-  { files: "src/config/secret-file.ts", may: [...COMMON, "node:fs"] },
+  { files: "src/config/secret-file.ts", may: [...COMMON, "src/config/encoding.ts", "node:fs"] },
   { files: "src/config.ts", may: ["src/config/", ...COMMON] },
 
   // Pure: no Node, no npm.
@@ -101,8 +101,11 @@ export const IMPORT_TABLE: readonly Row[] = [
     may: [...COMMON, RUNTIME, "src/state-machine/effects.ts", "cluster/types.ts", "cluster/errors.ts"],
   },
 
-  // What is kept. One file knows lmdb.
-  { files: "src/store/", may: [...COMMON, "src/commands/command.ts", "src/state-machine/", "node:"] },
+  // What is kept. One file knows lmdb. Directories are synced as the log syncs them.
+  {
+    files: "src/store/",
+    may: [...COMMON, "src/commands/command.ts", "src/state-machine/", "cluster/log/node-disk.ts", "node:"],
+  },
   {
     files: "src/store/lmdb-state-store.ts",
     may: ["src/store/", ...COMMON, "src/state-machine/", "node:", "npm:lmdb"],
@@ -259,6 +262,10 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/lifecycle.ts",
       "src/node.ts",
       "src/topics/topic-name.ts",
+      // `doctor` tries the disk with the node's own code.
+      "cluster/log/node-disk.ts",
+      "src/replica/data-directory.ts",
+      "src/store/file-system.ts",
       // Loaded by itself first: a node's modules are many files to open at once.
       "src/edges/mqtt/server.ts",
       // The same for everybody: how a chat is written down, what a node's figures say, how numbers are read, when nobody was reached.
