@@ -120,6 +120,7 @@ export async function startCore(parts: CoreParts): Promise<Core> {
   const sessions = new SessionEvents(config.nodeId, () => directory.incarnation);
   const brokers: TopicBrokers = createTopicBrokers(replica, store, metrics, logger);
   const disk = new DiskWatch(directory.root, logger);
+  for (const warning of directory.warnings) logger.warn({ path: directory.root }, warning);
   const { logSegmentBytes: segmentBytes, durability } = config;
   const log = new SegmentLog({ dir: directory.logDir, group: GROUP, segmentBytes, durability });
   const peers: PeerSide = createPeerSide(config, directory, logger, {

@@ -43,7 +43,6 @@ const EXEMPT: readonly Exemption[] = [
   },
   { path: "cluster/transport/peer-sockets.ts", reason: "the real network behind the Transport port" },
   { path: "src/replica/data-directory.ts", reason: "makes and locks the directory, before anything runs" },
-  { path: "src/replica/disk-watch.ts", reason: "asks how much room the disk has" },
 ];
 
 /** Files that no program reaches yet, with the reason; each must still be unreached. */

@@ -8,15 +8,22 @@
  * dead for ever, and may be removed by anybody), and only then looks at all the others. Of two contenders the one that looks
  * last sees the other, so at most one holds. If both see each other, the lower name waits for the higher to leave.
  *
+ * A file system without sockets (WSL's /mnt/c, SMB, exFAT) gets a flock on the file `lock` instead, which also ends with the process. A
+ * contender of either kind first shows its own lock and then looks for the other kind, so the two exclude each other.
+ *
  * Holds between processes of one machine, containers that share the directory included; not between machines on a network disk.
  */
+import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
+import { once } from "node:events";
+import { closeSync, constants, existsSync, openSync } from "node:fs";
 import { mkdtemp, open, readdir, rename, rm, symlink, unlink } from "node:fs/promises";
 import { createConnection, createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { ClusterError } from "../errors.js";
 import { systemCode } from "./disk.js";
+import { isUnsupported, LOCAL_DISK_REMEDY } from "./node-disk.js";
 
 /** A lock that is held. Dies with the process. */
 export interface DirectoryLock {
@@ -30,6 +37,9 @@ const ADDRESS_BYTES_MAX = 103;
 const ANSWER_TIMEOUT_MS = 1000;
 const ASK_AGAIN_MAX = 5;
 const VISIBLE = /^lock-[0-9a-f]{16}\.sock$/;
+const LOCK_FILE = "lock";
+/** The flag of macOS that takes a flock while opening; Node has no name for it. */
+const O_EXLOCK = 0x20;
 
 /** What a contender says to whoever connects, and says again when it changes. */
 const TRYING = "t";
@@ -46,18 +56,82 @@ function lockedError(directory: string): ClusterError {
 export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   const addresses = await SocketAddresses.open(resolve(directory));
   const contender = new Contender(addresses);
-  try {
-    await contender.listen();
-    if (!(await contender.prevails())) throw lockedError(directory);
-    return { release: () => contender.leave() };
-  } catch (error) {
+  let file: number | null = null;
+  const release = async (): Promise<void> => {
+    if (file !== null) closeSync(file);
+    file = null;
     await contender.leave();
+  };
+  try {
+    if (await contender.listen()) {
+      if (!(await contender.prevails())) throw lockedError(directory);
+      if (existsSync(join(directory, LOCK_FILE))) file = await lockFile(directory);
+    } else {
+      file = await lockFile(directory);
+      await refuseSockets(directory);
+    }
+    return { release };
+  } catch (error) {
+    await release();
     if (error instanceof ClusterError) throw error;
     const detail = error instanceof Error ? error.message : String(error);
     throw new ClusterError("disk_failed", `cannot lock the data directory ${directory}: ${detail}`, {
       cause: error,
     });
   }
+}
+
+/** A socket on a file system without sockets was made from the other side of a shared folder. It refuses here even while its node runs. */
+async function refuseSockets(directory: string): Promise<void> {
+  const name = (await readdir(directory)).find((each) => VISIBLE.test(each));
+  if (name === undefined) return;
+  throw new ClusterError(
+    "directory_locked",
+    `a node has locked the data directory ${directory} through another mount: stop it, or remove ${name} if it no longer runs`,
+  );
+}
+
+/** Gives a descriptor that holds the flock until it is closed. The file is never removed: two processes could then lock two files. */
+async function lockFile(directory: string): Promise<number> {
+  const { O_CREAT, O_NONBLOCK, O_RDWR } = constants;
+  const isMac = process.platform === "darwin";
+  let file: number | undefined;
+  try {
+    file = openSync(
+      join(directory, LOCK_FILE),
+      O_RDWR | O_CREAT | (isMac ? O_EXLOCK | O_NONBLOCK : 0),
+      0o600,
+    );
+    if (isMac || (await flock(file))) return file;
+  } catch (cause) {
+    if (file !== undefined) closeSync(file);
+    if (file === undefined && systemCode(cause) === "EAGAIN") throw lockedError(directory);
+    if (file === undefined && !isUnsupported(cause)) throw cause;
+    const reason =
+      systemCode(cause) === "ENOENT"
+        ? "the program flock is missing: install util-linux, or"
+        : `a file lock failed too (${(cause as Error).message}):`;
+    throw new Error(`its file system has no unix sockets, and ${reason} ${LOCAL_DISK_REMEDY}`, { cause });
+  }
+  closeSync(file);
+  throw lockedError(directory);
+}
+
+/** False when another process has the lock. A flock belongs to the open file, so it stays with this process when flock(1) has ended. */
+async function flock(file: number): Promise<boolean> {
+  const child = spawn("flock", ["-n", "3"], { stdio: ["ignore", "ignore", "pipe", file] });
+  let complaint = "";
+  child.stderr?.on("data", (chunk: Buffer) => {
+    complaint += chunk.toString();
+  });
+  const [code, signal] = await once(child, "close");
+  if (code === 0 || (code === 1 && complaint === "")) return code === 0;
+  throw new Error(complaint.trim() || `flock ended with ${code ?? signal}`);
+}
+
+/** Drivers refuse a socket in many ways, exFAT over FUSE even with EIO. A real fault of these codes fails the lock file too. */
+function lacksSockets(error: unknown): boolean {
+  return isUnsupported(error) || ["EPERM", "EACCES", "EIO"].includes(systemCode(error));
 }
 
 /** Socket addresses in a directory whose path may be too long for one: then by way of a short name for it. */
@@ -109,8 +183,8 @@ class Contender {
     this.#addresses = addresses;
   }
 
-  /** Listens, and only then becomes visible. */
-  async listen(): Promise<void> {
+  /** Listens, and only then becomes visible. False where the file system has no sockets. */
+  async listen(): Promise<boolean> {
     const { directory } = this.#addresses;
     const pending = this.#name.replace(".sock", ".pending");
     const server = createServer((caller) => {
@@ -120,15 +194,17 @@ class Contender {
       caller.write(this.#state);
     });
     this.#server = server;
-    await new Promise<void>((listening, failed) => {
-      server.once("error", failed);
-      server.listen(this.#addresses.of(pending), () => {
-        server.off("error", failed);
-        listening();
-      });
-    });
+    try {
+      await once(server.listen(this.#addresses.of(pending)), "listening");
+    } catch (error) {
+      if (!lacksSockets(error)) throw error;
+      // Some drivers leave a regular file.
+      await unlink(join(directory, pending)).catch(() => undefined);
+      return false;
+    }
     server.unref();
     await rename(join(directory, pending), join(directory, this.#name));
+    return true;
   }
 
   /** True when nobody else holds or will hold; this contender does then. */

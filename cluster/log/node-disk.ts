@@ -4,7 +4,7 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { dirname, resolve } from "node:path";
-import type { Disk, DiskFile, DiskMode } from "./disk.js";
+import { type Disk, type DiskFile, type DiskMode, systemCode } from "./disk.js";
 
 /** Only the node's own user reads its data. */
 const FILE_MODE = 0o600;
@@ -78,13 +78,45 @@ class NodeFile implements DiskFile {
   }
 }
 
-async function syncDirectory(path: string): Promise<void> {
+/** On macOS O_DSYNC leaves a write in the drive's cache. libuv's fdatasync is F_FULLFSYNC there, which flushes that cache. */
+class FlushingFile extends NodeFile {
+  override async write(parts: readonly Uint8Array[], position: number): Promise<number> {
+    const written = await super.write(parts, position);
+    await this.sync();
+    return written;
+  }
+}
+
+function fileOf(fd: number, mode: DiskMode): DiskFile {
+  return mode === "update-durable" && process.platform === "darwin" ? new FlushingFile(fd) : new NodeFile(fd);
+}
+
+/** The remedy for a file system that lacks a feature which the node needs. */
+export const LOCAL_DISK_REMEDY =
+  "choose a --data-dir on a local disk (in WSL under ~, not /mnt/c; in a container a named volume)";
+
+/** Whether an error says that the file system has no such call, rather than that the call failed. */
+export function isUnsupported(error: unknown): boolean {
+  return ["EINVAL", "ENOTSUP", "EOPNOTSUPP", "ENOSYS"].includes(systemCode(error));
+}
+
+/** Makes the names in a directory durable; false where the file system cannot, as some shared folders. */
+export async function trySyncDirectory(path: string): Promise<boolean> {
   const handle = await fs.promises.open(path, O_RDONLY);
   try {
     await handle.sync();
+    return true;
+  } catch (error) {
+    if (isUnsupported(error)) return false;
+    throw error;
   } finally {
     await handle.close();
   }
+}
+
+/** The same without the answer: the node warns of such a file system once, at its start. */
+export async function syncDirectory(path: string): Promise<void> {
+  await trySyncDirectory(path);
 }
 
 /** Creates a directory and syncs every directory that got a new name in it. */
@@ -103,7 +135,7 @@ export const nodeDisk: Disk = {
   open: (path, mode) =>
     new Promise((resolveCall, reject) => {
       fs.open(path, FLAGS[mode], FILE_MODE, (error, fd) =>
-        error === null ? resolveCall(new NodeFile(fd)) : reject(error),
+        error === null ? resolveCall(fileOf(fd, mode)) : reject(error),
       );
     }),
   list: (directory) => fs.promises.readdir(directory),

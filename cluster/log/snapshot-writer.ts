@@ -23,7 +23,16 @@ export async function tryLink(disk: Disk, from: string, to: string): Promise<boo
 }
 
 /** What a disk says that cannot give a file a second name. */
-const CANNOT_LINK = new Set(["EXDEV", "EPERM", "ENOTSUP", "EOPNOTSUPP", "EMLINK", "ENOSYS"]);
+const CANNOT_LINK = new Set([
+  "EXDEV",
+  "EPERM",
+  "EACCES",
+  "EINVAL",
+  "ENOTSUP",
+  "EOPNOTSUPP",
+  "EMLINK",
+  "ENOSYS",
+]);
 
 /** A finished snapshot whose checksums can be continued. */
 export interface PreviousSnapshot {

@@ -1,14 +1,16 @@
 /** What `jangada doctor` looks at: each examination finds one thing about this machine good, worth a thought, or in the way. */
-import { constants } from "node:fs";
-import { open, rm, stat, statfs } from "node:fs/promises";
+import { mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { totalmem } from "node:os";
 import { dirname, join, resolve } from "node:path";
+import { nodeDisk } from "../../cluster/log/node-disk.js";
 import { peerSettings } from "../config/peer-address.js";
 import { approximateBytes } from "../config/units.js";
 import type { ServeConfig } from "../config.js";
 import { asError } from "../errors.js";
+import { openDataDirectory } from "../replica/data-directory.js";
 import { openFilesMax, socketsWithin } from "../runtime/open-files.js";
+import { diskSpace } from "../store/file-system.js";
 
 export interface Finding {
   readonly verdict: "good" | "think" | "bad";
@@ -98,8 +100,8 @@ async function existing(directory: string): Promise<string> {
 
 const room: Examination = async ({ dataDir, retentionBytes, sessionBacklogBytes, snapshotLogBytes }) => {
   const directory = await existing(resolve(dataDir));
-  const { bavail, bsize } = await statfs(directory);
-  const free = bavail * bsize;
+  const free = (await diskSpace(directory))?.freeBytes;
+  if (free === undefined) return [think(`the file system of ${directory} does not report its free space`)];
   // What is kept, what sessions hold back, and the log while somebody catches up.
   const wanted = retentionBytes + sessionBacklogBytes + 8 * snapshotLogBytes;
   const text = `${approximateBytes(free)} free at ${directory}`;
@@ -113,40 +115,51 @@ const WRITE_BYTES = 4_096;
 const QUICK_MS = 5;
 const SLOW_MS = 50;
 
-const disk: Examination = async ({ dataDir }) => {
+/** Opens a scratch data directory as a node would, and times writes in it. */
+const disk: Examination = async ({ dataDir, nodeId }) => {
   const directory = await existing(resolve(dataDir));
-  let times: number[];
+  let scratch: string;
   try {
-    times = await timedWrites(directory);
+    scratch = await mkdtemp(join(directory, ".jangada-doctor-"));
   } catch (error) {
     return [bad(`${directory} cannot be written: ${asError(error).message}`)];
   }
+  try {
+    const { warnings, unlock } = await openDataDirectory(scratch, nodeId, 0, Date.now());
+    await unlock();
+    return [...warnings.map(think), speedOf(await timedWrites(join(scratch, "writes")))];
+  } catch (error) {
+    return [bad(asError(error).message.replaceAll(scratch, () => directory))];
+  } finally {
+    await rm(scratch, { recursive: true, maxRetries: 3 });
+  }
+};
+
+function speedOf(times: number[]): Finding {
   times.sort((one, other) => one - other);
   const [median = 0, slowest = 0] = [times[WRITES >> 1], times.at(-1)];
   const text = `a write is on disk after ${median.toFixed(1)} ms, the slowest of ${WRITES} after ${slowest.toFixed(1)}`;
-  if (median <= QUICK_MS) return [good(text)];
-  return [
-    median <= SLOW_MS ? think(`${text}: each publish waits for one`) : bad(`${text}: too slow for a broker`),
-  ];
-};
+  if (median <= QUICK_MS) return good(text);
+  return median <= SLOW_MS
+    ? think(`${text}: each publish waits for one`)
+    : bad(`${text}: too slow for a broker`);
+}
 
-/** Milliseconds of each of some writes in a directory that come back when they are on disk, as those of the log do. */
-async function timedWrites(directory: string): Promise<number[]> {
-  const { O_CREAT, O_WRONLY, O_DSYNC = 0 } = constants;
-  const file = join(directory, `.jangada-doctor-${process.pid}`);
-  const handle = await open(file, O_CREAT | O_WRONLY | O_DSYNC);
+/** Milliseconds of each of some durable writes to a new file, made as the log makes them. */
+async function timedWrites(file: string): Promise<number[]> {
+  await writeFile(file, "");
+  const handle = await nodeDisk.open(file, "update-durable");
   try {
     const bytes = Buffer.alloc(WRITE_BYTES, 1);
     const times: number[] = [];
     for (let write = 0; write < WRITES; write += 1) {
       const begunMs = performance.now();
-      await handle.write(bytes, 0, WRITE_BYTES, write * WRITE_BYTES);
+      await handle.write([bytes], write * WRITE_BYTES);
       times.push(performance.now() - begunMs);
     }
     return times;
   } finally {
     await handle.close();
-    await rm(file);
   }
 }
 

@@ -11,6 +11,7 @@ import { nodeDisk } from "../../cluster/log/node-disk.js";
 import { DAMAGE_REMEDY } from "../../cluster/log/remedy.js";
 import type { JoinTicket } from "../cluster-control.js";
 import { FatalError } from "../errors.js";
+import { fileSystemWarnings } from "../store/file-system.js";
 import {
   encodeIdentity,
   IDENTITY_VERSION,
@@ -35,6 +36,8 @@ export interface DataDirectory {
   readonly ticket: JoinTicket | null;
   /** It was copied here from elsewhere, and may be older than what this node has promised since; until `keepSettled`. */
   readonly isCopy: boolean;
+  /** A sentence for each feature that its file system lacks. */
+  readonly warnings: readonly string[];
   /** Durable when it resolves. */
   keepTicket(ticket: JoinTicket): Promise<void>;
   /** Raft has begun its log here. Durable when it resolves. */
@@ -69,7 +72,11 @@ export async function openDataDirectory(
   const path = join(root, "node.json");
   const hasLog = (await readdir(join(groupDir, "log")).catch(() => [])).length > 0;
   let identity: Identity;
+  let warnings: readonly string[];
   try {
+    warnings = await fileSystemWarnings(root).catch((error: NodeJS.ErrnoException) => {
+      throw error instanceof FatalError ? error : unwritable(root, error);
+    });
     identity = await claim(path, nodeId, nowMs);
     if (identity.hasRun && !hasLog) throw lostLog(root);
   } catch (error) {
@@ -90,6 +97,7 @@ export async function openDataDirectory(
     hasLog,
     ticket: identity.ticket,
     isCopy: identity.isCopy,
+    warnings,
     keepTicket: (ticket) => amend({ ticket }),
     keepHasRun: async () => {
       if (!identity.hasRun) await amend({ hasRun: true });
@@ -168,12 +176,7 @@ async function writeDurably(path: string, textAt: (place: string) => string): Pr
     await file.close();
   }
   await rename(aside, path);
-  const directory = await open(join(path, ".."), "r");
-  try {
-    await directory.sync();
-  } finally {
-    await directory.close();
-  }
+  await nodeDisk.syncDirectory(dirname(path));
   return place;
 }
 

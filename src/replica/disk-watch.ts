@@ -2,11 +2,11 @@
  * Refuses writes before the disk is full: a log that cannot append has to stop the node, a publisher that is refused only
  * waits. Writes are taken again when there is clearly room. What makes room is taken meanwhile.
  */
-import { statfs } from "node:fs/promises";
 import type { Command } from "../commands/command.js";
 import { needsRoom } from "../commands/room.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
+import { type DiskSpace, diskSpace } from "../store/file-system.js";
 
 /** Free bytes below which writes are refused: a prepared log segment, a checkpoint and a snapshot's state still fit. */
 const FREE_BYTES_MIN = 192 * 1024 * 1024;
@@ -15,20 +15,6 @@ const FREE_BYTES_ENOUGH = 256 * 1024 * 1024;
 /** Free bytes below which nothing at all is taken: the log may need one more segment for what it has. */
 const FREE_BYTES_LAST = 64 * 1024 * 1024;
 const PERIOD_MS = 500;
-
-/** Room on a disk, in bytes. */
-export interface DiskSpace {
-  readonly freeBytes: number;
-  readonly totalBytes: number;
-}
-
-/** What the system says of the disk that a path is on; `null` when it does not say. */
-async function diskSpace(path: string): Promise<DiskSpace | null> {
-  const stats = await statfs(path).catch(() => null);
-  return stats === null
-    ? null
-    : { freeBytes: stats.bavail * stats.bsize, totalBytes: stats.blocks * stats.bsize };
-}
 
 export class DiskWatch {
   readonly #path: string;

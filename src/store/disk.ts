@@ -3,6 +3,7 @@
  * All asynchronous; errors are Node's own and are given a code by `diskError`.
  */
 import fs from "node:fs";
+import { syncDirectory } from "../../cluster/log/node-disk.js";
 import { asError, FatalError } from "../errors.js";
 
 /** An open file. Reads and writes are positional and complete: no short write is ever reported as a success. */
@@ -125,14 +126,7 @@ export const nodeDisk: Disk = {
   rename: (from, to) => fs.promises.rename(from, to),
   remove: (path) => fs.promises.rm(path, { force: true }),
   removeTree: (directory) => fs.promises.rm(directory, { recursive: true, force: true }),
-  async syncDirectory(directory) {
-    const handle = await fs.promises.open(directory, "r");
-    try {
-      await handle.sync();
-    } finally {
-      await handle.close();
-    }
-  },
+  syncDirectory,
 };
 
 /** Writes a whole small file aside, makes it durable, and renames it into place. */

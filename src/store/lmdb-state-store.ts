@@ -21,11 +21,13 @@
  *
  * Two processes must not share the directory; the node's data directory is locked before this is opened.
  */
-import { access, mkdir, open as openFile, statfs } from "node:fs/promises";
+import { access, mkdir, open as openFile } from "node:fs/promises";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { crc32 } from "node:zlib";
 import { open, type RangeOptions, type RootDatabase, type Transaction } from "lmdb";
 import { asError, assertInvariant, FatalError, JangadaError } from "../errors.js";
+import { nodeDisk } from "./disk.js";
+import { isFull } from "./file-system.js";
 import { checkLmdbFile } from "./lmdb-file.js";
 import { corrupt } from "./segment-format.js";
 import { checkChanges, firstChunk } from "./state-entries.js";
@@ -51,8 +53,6 @@ const SUM_KEY = Buffer.from([0xff, 0xff]);
 /** A file that is there when the sum must be: a store of before sums has none. */
 const SUMMED = "summed";
 const CRC_BYTES = 4;
-/** With less than this free, a write that failed is taken to have failed for lack of room. */
-const FREE_BYTES_MIN = 1024 * 1024;
 
 /** A read transaction with several users; ends with the last. */
 class SharedView {
@@ -232,12 +232,7 @@ export class LmdbStateStore implements StateStore {
   async #mark(): Promise<void> {
     const file = await openFile(`${this.#path}/${SUMMED}`, "w", 0o600);
     await file.close();
-    const directory = await openFile(this.#path, "r");
-    try {
-      await directory.sync();
-    } finally {
-      await directory.close();
-    }
+    await nodeDisk.syncDirectory(this.#path);
     this.#isMarked = true;
   }
 
@@ -255,6 +250,7 @@ export class LmdbStateStore implements StateStore {
     try {
       const [sum, written] = write(settled.transaction);
       await written;
+      if (process.platform === "darwin") await flush(this.#env);
       this.#sum = sum;
       if (!this.#isMarked) await this.#mark();
     } catch (error) {
@@ -342,6 +338,12 @@ async function isThere(path: string): Promise<boolean> {
   );
 }
 
+/** LMDB writes its meta page with O_DSYNC, which on macOS ends in the drive's cache; its `sync` (not in the types) is F_FULLFSYNC there. */
+function flush(environment: Environment): Promise<void> {
+  const syncing = environment as Environment & { sync(done: (error?: Error) => void): void };
+  return new Promise((resolve, reject) => syncing.sync((error) => (error ? reject(error) : resolve())));
+}
+
 function latest(environment: Environment): SharedView {
   environment.resetReadTxn();
   return new SharedView(environment.useReadTransaction());
@@ -363,8 +365,7 @@ async function failure(error: unknown, what: string, path: string): Promise<Fata
   if (error instanceof FatalError) return error;
   const cause = asError(error);
   const text = `${what} ${path}: ${cause.message}`;
-  const space = await statfs(path).catch(() => null);
-  if (space !== null && space.bavail * space.bsize < FREE_BYTES_MIN) {
+  if (await isFull(path)) {
     return new FatalError("disk_full", `${text}; the disk is full: make room and start again`, { cause });
   }
   if (/MDB_(INVALID|CORRUPTED|PAGE_NOTFOUND|VERSION_MISMATCH)/.test(cause.message))

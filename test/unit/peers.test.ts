@@ -38,6 +38,7 @@ function sideOf(
     hasLog,
     ticket,
     isCopy: false,
+    warnings: [],
     keepTicket: async (given) => void kept.push(given),
     keepHasRun: async () => undefined,
     keepSettled: async () => undefined,

@@ -2,8 +2,9 @@
 import { tmpdir } from "node:os";
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/commands/command.js";
-import { type DiskSpace, DiskWatch } from "../../../src/replica/disk-watch.js";
+import { DiskWatch } from "../../../src/replica/disk-watch.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
+import type { DiskSpace } from "../../../src/store/file-system.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 

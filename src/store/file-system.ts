@@ -1,0 +1,123 @@
+/** The file system under a data directory: its free space, and whether it has the features that a node uses. */
+import { execFile } from "node:child_process";
+import type { StatsFs } from "node:fs";
+import { link, mkdtemp, open, rm, statfs } from "node:fs/promises";
+import Module from "node:module";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { isUnsupported, LOCAL_DISK_REMEDY, trySyncDirectory } from "../../cluster/log/node-disk.js";
+import { FatalError } from "../errors.js";
+
+const run = promisify(execFile);
+
+/** Room on a disk, in bytes. */
+export interface DiskSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+}
+
+const USUAL_BLOCK_BYTES = 4_096;
+/** With less than this free, a write that failed is taken to have failed for lack of room. */
+const FREE_BYTES_MIN = 1024 * 1024;
+const blockBytesByPath = new Map<string, Promise<number>>();
+
+/** The room on the disk of a path; `null` when the system does not say. */
+export async function diskSpace(path: string): Promise<DiskSpace | null> {
+  const stats = await statfs(path).catch(() => null);
+  // A FUSE file system without statfs reports zeros.
+  if (stats === null || stats.blocks === 0) return null;
+  const unit = await blockBytes(path, stats);
+  return { freeBytes: stats.bavail * unit, totalBytes: stats.blocks * unit };
+}
+
+/** Whether lack of room explains a failed write. */
+export async function isFull(path: string): Promise<boolean> {
+  const space = await diskSpace(path);
+  return space !== null && space.freeBytes < FREE_BYTES_MIN;
+}
+
+/**
+ * Linux counts blocks in `frsize`; `bsize` is the best transfer size, 256 times as much on a bind mount from a Mac. Older Node versions
+ * lack `frsize`, so stat(1) is asked, once for each path. macOS itself counts in `bsize`.
+ */
+async function blockBytes(path: string, { bsize, frsize }: StatsFs & { frsize?: number }): Promise<number> {
+  if (process.platform !== "linux") return bsize;
+  if (frsize !== undefined || bsize <= USUAL_BLOCK_BYTES) return frsize || bsize;
+  const asked =
+    blockBytesByPath.get(path) ??
+    run("stat", ["-f", "-c", "%S", "--", path]).then(
+      ({ stdout }) => Number(stdout),
+      () => 0,
+    );
+  blockBytesByPath.set(path, asked);
+  return (await asked) || bsize;
+}
+
+/** Linux file systems that have every feature, by their type in statfs. */
+const COMPLETE = {
+  ext: 0xef53,
+  xfs: 0x5846_5342,
+  btrfs: 0x9123_683e,
+  zfs: 0x2fc1_2fc1,
+  tmpfs: 0x0102_1994,
+  overlay: 0x794c_7630,
+};
+
+/**
+ * Tries the features in a scratch directory. Gives a sentence for each missing one that a node can do without. Throws `FatalError`
+ * `directory_unusable` for one that it needs, and `disk_full`; system errors as they are.
+ */
+export async function fileSystemWarnings(directory: string): Promise<readonly string[]> {
+  const type = (await statfs(directory).catch(() => null))?.type ?? 0;
+  if (process.platform === "linux" && Object.values(COMPLETE).includes(type)) return [];
+  const lacks = (feature: string): FatalError =>
+    new FatalError("directory_unusable", `the file system of ${directory} ${feature}: ${LOCAL_DISK_REMEDY}`);
+  const scratch = await mkdtemp(join(directory, ".probe-"));
+  try {
+    const file = join(scratch, "file");
+    if (!(await syncsFile(file))) throw lacks("cannot sync files, so no write would be durable");
+    if (!(await opensLmdb(scratch))) {
+      if (await isFull(directory))
+        throw new FatalError("disk_full", `the disk of ${directory} is full: make room and start again`);
+      throw lacks("cannot hold the state store, which needs shared memory maps (mmap) and file locks");
+    }
+    const warnings: string[] = [];
+    if (!(await trySyncDirectory(scratch)))
+      warnings.push("cannot sync directories: a power cut may lose new files with acknowledged messages");
+    await link(file, join(scratch, "link")).catch(() =>
+      warnings.push("has no hard links: each snapshot copies all messages, which takes time and room"),
+    );
+    return warnings.map((warning) => `the file system ${warning}; a local disk avoids this`);
+  } finally {
+    await rm(scratch, { recursive: true, force: true, maxRetries: 3 });
+  }
+}
+
+async function syncsFile(path: string): Promise<boolean> {
+  const file = await open(path, "w");
+  try {
+    await file.sync();
+    return true;
+  } catch (error) {
+    if (isUnsupported(error)) return false;
+    throw error;
+  } finally {
+    await file.close();
+  }
+}
+
+/** Writes through the file and reads back through the map. */
+const LMDB_PROBE = `
+  const store = require(process.argv[1]).open({ path: process.argv[2], noSubdir: false, overlappingSync: false });
+  store.putSync("key", 1);
+  process.exit(store.get("key") === 1 ? 0 : 1);`;
+
+/** In a child process, because lmdb-js 3.5 crashes with SIGSEGV when it cannot map or lock its files. */
+async function opensLmdb(directory: string): Promise<boolean> {
+  const lmdb = Module.createRequire(import.meta.url).resolve("lmdb");
+  return run(process.execPath, ["-e", LMDB_PROBE, lmdb, directory]).then(
+    () => true,
+    // A child that could not be started says nothing against the file system.
+    (error: NodeJS.ErrnoException) => error.syscall !== undefined,
+  );
+}
