@@ -2,38 +2,36 @@
 #
 #     docker build -t jangada .
 #     docker run -p 127.0.0.1:1883:1883 -p 127.0.0.1:8080:8080 -v jangada:/data jangada serve --allow-anonymous
-ARG BASE_IMAGE=node:20-bookworm-slim
+ARG BASE_IMAGE=node:24-bookworm-slim
 
 FROM ${BASE_IMAGE} AS build
 WORKDIR /app
-# What decides the dependencies comes first, so that a change of the sources does not install them anew. Install scripts stay
-# off (.npmrc says so too): every native part comes prebuilt inside its package.
+# The dependencies come first, so that a change of the sources does not install them again.
 COPY package.json package-lock.json .npmrc ./
 COPY stubs ./stubs
 RUN npm ci --ignore-scripts
-COPY tsconfig.json tsconfig.build.json esbuild.config.js ./
+COPY tsconfig.json tsconfig.build.json LICENSE ./
+COPY build ./build
 COPY cluster ./cluster
 COPY src ./src
 COPY clients ./clients
-# The program alone: load programs and tests stay outside the image.
-RUN node_modules/.bin/tsc --project tsconfig.build.json --incremental false --tsBuildInfoFile null --sourceMap false \
- && node_modules/.bin/tsc --project clients \
- && node dist/clients/assemble.js \
- && node esbuild.config.js \
- && rm -r dist/src dist/cluster dist/clients \
- && npm prune --omit=dev --ignore-scripts
+# The image gets the bundled program, the licences and lmdb's binary.
+RUN node build/main.js \
+ && mkdir -p image/dist image/node_modules image/bin \
+ && cp package.json LICENSE image \
+ && cp -R dist/jangada.js dist/program dist/THIRD-PARTY-LICENSES.txt image/dist \
+ && cp -R node_modules/@lmdb image/node_modules \
+ && ln -s ../dist/jangada.js image/bin/jangada
 
 FROM ${BASE_IMAGE}
 # A numeric user needs no entry in /etc/passwd, and lets Kubernetes see that it is not root.
 ARG UID=1000
 ENV NODE_ENV=production \
+    PATH=/app/bin:${PATH} \
     JANGADA_DATA_DIR=/data \
     JANGADA_HOST=0.0.0.0
 WORKDIR /app
-COPY --from=build /app/package.json ./
-COPY --from=build /app/stubs ./stubs
-COPY --from=build /app/node_modules ./node_modules
-COPY --from=build /app/dist ./dist
+COPY --from=build /app/image ./
 RUN mkdir -m 0700 /data && chown "${UID}:${UID}" /data
 USER ${UID}:${UID}
 VOLUME /data

@@ -11,7 +11,7 @@ x-node: &node
   build:
     context: .
     args:
-      BASE_IMAGE: ${BASE_IMAGE:-node:20-bookworm-slim}
+      BASE_IMAGE: ${BASE_IMAGE:-node:24-bookworm-slim}
   depends_on:
     secret:
       condition: service_completed_successfully
@@ -41,7 +41,7 @@ services:
     build:
       context: .
       args:
-        BASE_IMAGE: ${BASE_IMAGE:-node:20-bookworm-slim}
+        BASE_IMAGE: ${BASE_IMAGE:-node:24-bookworm-slim}
     entrypoint: ["node", "--eval"]
     command:
       - |

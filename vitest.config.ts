@@ -7,7 +7,7 @@ const MOCKS = ["test/unit/mqtt/delivery/exactly-once.test.ts"];
 /** Measures the memory of its own process. */
 const FUZZ = ["test/fuzz/**/*.test.ts"];
 /** They need more than Node, and have commands of their own. */
-const ELSEWHERE = ["test/browser/**", "test/deploy/**"];
+const ELSEWHERE = ["test/browser/**", "test/deploy/**", "test/install/**"];
 
 export default defineConfig({
   resolve: {

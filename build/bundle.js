@@ -1,0 +1,78 @@
+/** Bundles the program with its libraries: it starts in half the time that a thousand modules take, and users install none of them. */
+import { cpSync } from "node:fs";
+import { join, resolve } from "node:path";
+import { build } from "esbuild";
+import { manifestOf, ROOT, writeText } from "./files.js";
+
+/**
+ * Only the Raft package's controller needs rxjs, and its file is loaded for one constant. Leaving rxjs out saves a seventh of the program.
+ * @type {import("esbuild").Plugin}
+ */
+const withoutRxjs = {
+  name: "without rxjs",
+  setup({ onResolve, onLoad }) {
+    onResolve({ filter: /^rxjs(\/|$)/ }, ({ path }) => ({ path, namespace: "unused" }));
+    onLoad({ filter: /.*/, namespace: "unused" }, () => ({ contents: "" }));
+  },
+};
+
+const OPTIONS = /** @type {const} */ ({
+  bundle: true,
+  platform: "node",
+  target: "node20.15",
+  // A third less to read at each start. Names are kept and lines are short, so that stack traces stay readable.
+  minifySyntax: true,
+  minifyWhitespace: true,
+  lineLimit: 160,
+  metafile: true,
+  logLevel: "warning",
+});
+
+/**
+ * The package lmdb has an install script; its binaries (`@lmdb/lmdb-OS-CPU`) have none. So its JavaScript is shipped and users install only the
+ * binary. It remains a package: its loader derives the binary's name from package.json, and the file system check loads it in a child process.
+ * @type {(directory: string) => Promise<string[]>}
+ */
+async function bundleLmdb(directory) {
+  const { metafile } = await build({
+    ...OPTIONS,
+    absWorkingDir: ROOT,
+    stdin: { contents: 'export * from "lmdb";', resolveDir: ROOT },
+    outfile: join(directory, "index.js"),
+    format: "cjs",
+    banner: { js: '"use strict"; const moduleUrl = require("node:url").pathToFileURL(__filename).href;' },
+    // The store keeps plain bytes, so lmdb's MessagePack decoder needs no native part.
+    define: { "import.meta.url": "moduleUrl", "process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED": '"true"' },
+    external: ["msgpackr-extract"],
+  });
+  const { name, version } = manifestOf(join(ROOT, "node_modules", "lmdb"));
+  writeText(join(directory, "package.json"), JSON.stringify({ name, version, main: "index.js" }));
+  return Object.keys(metafile.inputs).map((file) => resolve(ROOT, file));
+}
+
+/**
+ * Makes the directory `program` from the compiled modules and pages in `stage`, and returns the files that were bundled. The directory is laid out
+ * as a package, so that `packageRoot()` leads a process to the pages and the version of its own build.
+ * @type {(stage: string, program: string) => Promise<string[]>}
+ */
+export async function bundle(stage, program) {
+  const { metafile } = await build({
+    ...OPTIONS,
+    absWorkingDir: stage,
+    entryPoints: ["src/cli/jangada.js"],
+    outdir: join(program, "dist"),
+    splitting: true,
+    format: "esm",
+    plugins: [withoutRxjs],
+    external: ["lmdb"],
+    // CommonJS packages load Node's own modules with `require`.
+    banner: {
+      js: 'import { createRequire as requireFrom } from "node:module"; const require = requireFrom(import.meta.url);',
+    },
+  });
+  const { name, version } = manifestOf(ROOT);
+  writeText(join(program, "package.json"), JSON.stringify({ name, version, type: "module" }));
+  cpSync(join(stage, "pages"), join(program, "dist", "pages"), { recursive: true });
+  const ofLmdb = await bundleLmdb(join(program, "node_modules", "lmdb"));
+  return [...ofLmdb, ...Object.keys(metafile.inputs).map((file) => resolve(stage, file))];
+}

@@ -1,0 +1,46 @@
+/** The paths and file helpers of the build. The build is JavaScript with types in comments, because Node 20 has to run it uncompiled. */
+import { createHash } from "node:crypto";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
+
+export const ROOT = dirname(import.meta.dirname);
+export const DIST = join(ROOT, "dist");
+
+/**
+ * The files below `base/directory`, as sorted paths from `base`. Hidden files, such as an editor's, are left out.
+ * @type {(base: string, directory?: string) => string[]}
+ */
+export function filesIn(base, directory = "") {
+  if (!existsSync(join(base, directory))) return [];
+  return readdirSync(join(base, directory), { withFileTypes: true })
+    .filter(({ name }) => !name.startsWith("."))
+    .flatMap((entry) => {
+      const path = directory === "" ? entry.name : `${directory}/${entry.name}`;
+      return entry.isDirectory() ? filesIn(base, path) : [path];
+    })
+    .sort();
+}
+
+/**
+ * A hash of the names and contents of files. Modification times play no part, because git and `cp` change them.
+ * @type {(base: string, files: readonly string[]) => string}
+ */
+export function hashOf(base, files) {
+  const hash = createHash("sha256");
+  for (const file of files) {
+    const bytes = readFileSync(join(base, file));
+    hash.update(`${file}\0${bytes.length}\0`).update(bytes);
+  }
+  return hash.digest("hex").slice(0, 12);
+}
+
+/** @type {(file: string, text: string) => void} */
+export function writeText(file, text) {
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, text);
+}
+
+/** @type {(directory: string) => { name: string, version: string, license?: string, author?: string | { name: string } }} */
+export function manifestOf(directory) {
+  return JSON.parse(readFileSync(join(directory, "package.json"), "utf8"));
+}

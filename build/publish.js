@@ -1,0 +1,81 @@
+/**
+ * Moves a finished build into dist/. The program and its pages go to dist/program/HASH, whose content never changes. Renaming dist/jangada.js,
+ * which imports that directory, then switches builds in one step. The modules for tests and load programs are replaced file by file.
+ */
+import {
+  chmodSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  utimesSync,
+} from "node:fs";
+import { dirname, join } from "node:path";
+import { DIST, filesIn, hashOf, writeText } from "./files.js";
+
+const ENTRY = "jangada.js";
+const PROGRAMS = join(DIST, "program");
+/** The hash of the sources in the first line, then the files that were made of them. */
+const STAMP = ".built";
+/** How long a replaced program is kept. A process loads all its chunks and pages while it starts. */
+const KEEP_MS = 60 * 60 * 1_000;
+
+/** @type {(file: string) => string} */
+function published(file) {
+  try {
+    return readFileSync(join(DIST, file), "utf8");
+  } catch {
+    return "";
+  }
+}
+
+/** @type {(sources: string) => boolean} */
+export function isBuilt(sources) {
+  const [built, ...files] = published(STAMP).split("\n");
+  return built === sources && files.every((file) => existsSync(join(DIST, file)));
+}
+
+/** @type {(directory: string, isUnused: (name: string) => boolean) => void} */
+export function removeExpired(directory, isUnused) {
+  for (const name of readdirSync(directory).filter(isUnused)) {
+    const path = join(directory, name);
+    const found = statSync(path, { throwIfNoEntry: false });
+    if (found !== undefined && Date.now() - found.mtimeMs > KEEP_MS)
+      rmSync(path, { recursive: true, force: true });
+  }
+}
+
+/** Starts the time that the present program is kept for. */
+function retireProgram() {
+  const [path] = /program\/\w+(?=\/)/.exec(published(ENTRY)) ?? [];
+  if (path !== undefined && existsSync(join(DIST, path)))
+    utimesSync(join(DIST, path), new Date(), new Date());
+}
+
+/** @type {(stage: string, program: string, sources: string) => void} */
+export function publish(stage, program, sources) {
+  const hash = hashOf(program, filesIn(program));
+  // A package gets only the present program.
+  writeText(join(stage, "program", ".npmignore"), `/*\n!/${hash}\n`);
+  renameSync(program, join(stage, "program", hash));
+  const files = new Set([...filesIn(stage), "program/.npmignore", ENTRY]);
+  writeText(join(stage, ENTRY), `#!/usr/bin/env node\nimport "./program/${hash}/dist/jangada.js";\n`);
+  // In a clone, `npx` keeps the path that it found first, which may be the unbundled entry.
+  for (const file of [ENTRY, "src/cli/jangada.js"]) chmodSync(join(stage, file), 0o755);
+  writeText(join(stage, STAMP), [sources, ...files].join("\n"));
+
+  // The stamp goes first and returns last, so a build that is killed in between is repeated.
+  rmSync(join(DIST, STAMP), { force: true });
+  retireProgram();
+  for (const file of [...files, STAMP]) {
+    mkdirSync(dirname(join(DIST, file)), { recursive: true });
+    renameSync(join(stage, file), join(DIST, file));
+  }
+  for (const file of filesIn(DIST)) {
+    if (!files.has(file) && !file.startsWith("program/")) rmSync(join(DIST, file), { force: true });
+  }
+  removeExpired(PROGRAMS, (name) => name !== hash);
+}
