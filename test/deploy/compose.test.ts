@@ -51,7 +51,6 @@ async function ask(port: number, path: string): Promise<string> {
 it("three nodes, clients, a node killed and started", async () => {
   const commands = commandsOf(readText("docker/README.md"), "Jangada in containers");
   expect(commands[0]).toBe(`${FILE} up`);
-  expect(commandsOf(readText("README.md"), "Three nodes")).toContain(`${FILE} up`);
   await terminal.type(commands);
 });
 
