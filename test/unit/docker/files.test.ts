@@ -63,6 +63,16 @@ describe("docker-compose.cluster.yml", () => {
   });
 });
 
+it("docker-compose.yml gives one node settings that it takes, and publishes its ports on loopback", () => {
+  const node = (parse(readText("docker-compose.yml")) as typeof compose).services["jangada"];
+  const environment = { ...imageEnvironment(), ...node?.environment };
+  expect(loadConfig({ argv: [], environment, readFile: () => "" })).toMatchObject({
+    singleNode: true,
+    dataDir: "/data",
+  });
+  expect(node?.ports).toEqual([1883, 8080].map((port) => expect.stringMatching(`:-127.0.0.1}:.*:${port}$`)));
+});
+
 describe("Dockerfile", () => {
   it("runs without root, on its volume, with a health check that needs no other program", () => {
     expect(dockerfile).toMatch(/^USER \$\{UID\}/m);

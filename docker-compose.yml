@@ -1,0 +1,26 @@
+# One node with its data in a volume: `docker compose up`. The dashboard is at http://127.0.0.1:8080/.
+# There is no authentication, so the ports are published on loopback. docker/README.md lists the variables.
+services:
+  jangada:
+    image: ${BROKER_IMAGE:-jangada}
+    build:
+      context: .
+      args:
+        BASE_IMAGE: ${BASE_IMAGE:-node:24-bookworm-slim}
+    # The image is on no registry.
+    pull_policy: build
+    environment:
+      JANGADA_ALLOW_ANONYMOUS: "true"
+    ports:
+      - "${BIND_ADDRESS:-127.0.0.1}:${MQTT_PORT:-1883}:1883"
+      - "${BIND_ADDRESS:-127.0.0.1}:${HTTP_PORT:-8080}:8080"
+    volumes: ["data:/data"]
+    restart: unless-stopped
+    # A node stops within 10 s by itself.
+    stop_grace_period: 15s
+    read_only: true
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+
+volumes:
+  data: {}
