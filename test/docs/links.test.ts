@@ -48,3 +48,7 @@ it("README has at most 80 lines of 100 characters", () => {
   expect(lines.length).toBeLessThanOrEqual(80);
   expect(lines.filter((line) => line.length > 100)).toEqual([]);
 });
+
+it("README leads to every page of docs", () => {
+  expect(linksOf("README.md").map(({ file }) => file)).toEqual(expect.arrayContaining(pagesIn("docs")));
+});

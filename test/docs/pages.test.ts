@@ -33,7 +33,7 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm run check$/, ".ci/run"],
   [/^npm run (?!build|cluster)/, "test/deploy/campaigns.test.ts (npm run test:deploy)"],
   [/^docker compose /, "test/deploy/compose.test.ts (npm run test:deploy)"],
-  [/^docker (run|build) /, "test/deploy/docker-run.test.ts (npm run test:deploy)"],
+  [/^docker run /, "test/deploy/docker-run.test.ts (npm run test:deploy)"],
   [
     /^(npm (pack|install)|npx --package|pip install|python3) /,
     "test/deploy/clients.test.ts (npm run test:deploy)",
