@@ -34,10 +34,8 @@ const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm run (?!build|cluster)/, "test/deploy/campaigns.test.ts (npm run test:deploy)"],
   [/^docker compose /, "test/deploy/compose.test.ts (npm run test:deploy)"],
   [/^docker run /, "test/deploy/docker-run.test.ts (npm run test:deploy)"],
-  [
-    /^(npm (pack|install)|npx --package|pip install|python3) /,
-    "test/deploy/clients.test.ts (npm run test:deploy)",
-  ],
+  [/^npm (pack|install) /, "test/install/packages.test.ts (npm run test:install)"],
+  [/^(pip install|python3) /, "test/deploy/clients.test.ts (npm run test:deploy)"],
   [/^npx jangada chat /, "test/browser/chat.test.ts, test/cli/chat.test.ts"],
   [
     /^(nginx|caddy|mosquitto -c) |-p 1888 |'site-7\/#'/,
