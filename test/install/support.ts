@@ -12,6 +12,8 @@ const READY_MS_MAX = 200_000;
 const NPM = {
   npm_config_prefer_offline: "true",
   npm_config_audit: "false",
+  // `npm run --silent` hands its level down, which would hide the errors.
+  npm_config_loglevel: "warn",
   npm_config_update_notifier: "false",
 };
 
