@@ -1,5 +1,5 @@
 /**
- * `npm run bench:connections -- [--rounds N] [--count 10000] [--write]`: what idle MQTT connections cost on one node, in time and in memory,
+ * `npm run bench:connections -- [--rounds N] [--count 10000] [--old PROGRAM] [--write]`: what idle MQTT connections cost on one node, in time and in memory,
  * beside mosquitto in the same run. A whole run (or --write) regenerates its part of load/RESULTS.md.
  */
 import { loadavg } from "node:os";
@@ -86,7 +86,7 @@ function tableOf(outcomes: readonly Outcome<ConnectionsSample>[], count: number)
   );
   return {
     title: `${formatNumber(count)} idle MQTT connections on one node`,
-    columns: ["", "jangada", "mosquitto", "jangada is", "spread"],
+    columns: ["", "jangada", peer?.name ?? "-", "jangada is", "spread"],
     rows: FIGURES.map(([name, figure]) => [
       name,
       cellOf(ours, figure),
@@ -102,12 +102,17 @@ function tableOf(outcomes: readonly Outcome<ConnectionsSample>[], count: number)
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["rounds", "count"], ["write"]);
+  const given = new Options(["rounds", "count", "old"], ["write"]);
   const rounds = given.number("rounds", 3);
   const count = given.number("count", COUNT);
   setDeadline(rounds * 2 * ROUND_SECONDS_MAX * 1000, "bench:connections");
   const busyBefore = (loadavg()[0] ?? 0).toFixed(1);
-  const options = { rounds, seconds: 0, profile: false };
+  const options = {
+    rounds,
+    seconds: 0,
+    profile: false,
+    old: given.has("old") ? given.text("old", "") : undefined,
+  };
   const title = `${count} connections`;
   const outcomes = await runRounds(
     title,
@@ -118,7 +123,8 @@ async function main(): Promise<number> {
   );
   const table = tableOf(outcomes, count);
   console.log(`\n${renderText(table)}`);
-  if ((given.has("rounds") || given.has("count")) && !given.has("write")) return 0;
+  if (given.has("old")) console.log(`\n${renderText(tableOf(outcomes.toSpliced(1, 1), count))}`);
+  if ((given.has("old") || given.has("rounds") || given.has("count")) && !given.has("write")) return 0;
   const head = [
     "# Connections",
     "",

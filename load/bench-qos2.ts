@@ -1,5 +1,5 @@
 /**
- * `npm run bench:qos2 -- [--rounds N] [--seconds N] [--windows 1,100] [--quick] [--write]`: QoS 2 from a publisher on one of three nodes to
+ * `npm run bench:qos2 -- [--rounds N] [--seconds N] [--windows 1,100] [--old PROGRAM] [--quick] [--write]`: QoS 2 from a publisher on one of three nodes to
  * a subscriber on another, beside mosquitto on one node in the same run. A whole run (or --write) regenerates its part of load/RESULTS.md.
  */
 import { loadavg } from "node:os";
@@ -14,7 +14,7 @@ import { renderMarkdown, renderText } from "./lib/table.js";
 const CELL_OVERHEAD_SECONDS_MAX = 40;
 
 async function main(): Promise<number> {
-  const given = new Options(["rounds", "seconds", "windows"], ["quick", "write"]);
+  const given = new Options(["rounds", "seconds", "windows", "old"], ["quick", "write"]);
   const quick = given.has("quick");
   const options: Qos2Options = {
     rounds: given.number("rounds", quick ? 1 : 3),
@@ -25,10 +25,13 @@ async function main(): Promise<number> {
   const cells = options.rounds * options.windows.length * 4;
   setDeadline(cells * (options.measureMs / 1000 + CELL_OVERHEAD_SECONDS_MAX) * 1000, "bench:qos2");
   const busyBefore = (loadavg()[0] ?? 0).toFixed(1);
-  const outcomes = await runQos2Rounds(qos2Contestants(), options);
+  const outcomes = await runQos2Rounds(
+    qos2Contestants(given.has("old") ? given.text("old", "") : undefined),
+    options,
+  );
   const tables = qos2Tables(outcomes, options);
   for (const table of tables) console.log(`\n${renderText(table)}`);
-  if ((quick || given.has("windows")) && !given.has("write")) return 0;
+  if ((quick || given.has("old") || given.has("windows")) && !given.has("write")) return 0;
   const head = [
     "# QoS 2 from end to end",
     "",

@@ -1,6 +1,6 @@
 /**
  * The benchmark against peers, in one run: `npm run bench -- [--only http,mqtt-fanout,mqtt-qos1,mqtt-qos0] [--seconds N]
- * [--rounds N] [--subs 0,50,...] [--profile] [--write]`. A run of everything (or --write) regenerates load/RESULTS.md.
+ * [--rounds N] [--subs 0,50,...] [--old PROGRAM] [--profile] [--write]`. A run of everything (or --write) regenerates load/RESULTS.md.
  */
 import { runHttp } from "./bench/http.js";
 import { runFanout, runQos0, runQos1 } from "./bench/mqtt.js";
@@ -17,13 +17,14 @@ const SUBSCRIBERS = [0, 50, 100, 500, 1000, 2000];
 const OVERHEAD_SECONDS_MAX = 120;
 
 async function main(): Promise<number> {
-  const given = new Options(["only", "seconds", "rounds", "subs"], ["profile", "write"]);
+  const given = new Options(["only", "seconds", "rounds", "subs", "old"], ["profile", "write"]);
   const only = given.words("only", SCENARIOS);
   const subscribers = given.numbers("subs", SUBSCRIBERS);
   const options: BenchOptions = {
     rounds: given.number("rounds", 3),
     seconds: given.number("seconds", 5),
     profile: given.has("profile"),
+    old: given.has("old") ? given.text("old", "") : undefined,
   };
   const measurements = (subscribers.length * 2 + 9) * options.rounds;
   setDeadline(measurements * (options.seconds + OVERHEAD_SECONDS_MAX) * 1000, "bench");
@@ -38,7 +39,7 @@ async function main(): Promise<number> {
   const tables: Table[] = [];
   for (const scenario of only) tables.push(await run[scenario]());
   for (const table of tables) console.log(`\n${renderText(table)}`);
-  const everything = !given.has("only") && !given.has("subs") && !options.profile;
+  const everything = !given.has("only") && !given.has("subs") && !given.has("old") && !options.profile;
   if (everything || given.has("write")) console.log(`\nwritten: ${writeResults(tables, options)}`);
   return 0;
 }

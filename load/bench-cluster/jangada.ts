@@ -104,11 +104,12 @@ async function prove(
   return found.find((wrong) => wrong !== null) ?? "ok";
 }
 
-export async function startThree(group: ServerGroup): Promise<readonly Server[]> {
+export async function startThree(group: ServerGroup, program?: string): Promise<readonly Server[]> {
   const peerPorts = await freePorts(NODES);
   const founders = peerPorts.map((port, index) => `${index + 1}=${HOST}:${port}`).join(",");
   const starting = peerPorts.map((_, index) =>
     startServer({
+      program,
       dataDir: group.directory(index),
       flags: ["--node-id", String(index + 1), "--initial-cluster", founders],
     }).then((server) => {

@@ -20,10 +20,10 @@ export interface Qos2Contestant {
 }
 
 /** The publisher on one node that does not lead, the subscriber on the other: every message crosses all three. */
-async function startOurs(): Promise<Ends> {
+async function startOurs(program?: string): Promise<Ends> {
   const group = new ServerGroup("bench-qos2");
   try {
-    const servers = await startThree(group);
+    const servers = await startThree(group, program);
     const leader = await leaderOf(servers);
     return {
       publisher: at(servers, (leader + 1) % NODES).mqtt,
@@ -36,11 +36,15 @@ async function startOurs(): Promise<Ends> {
   }
 }
 
-export function qos2Contestants(): readonly Qos2Contestant[] {
+/** `old`: `dist/jangada.js` of another build. */
+export function qos2Contestants(old?: string): readonly Qos2Contestant[] {
   // Not pinned to a core: ours are not either.
   const peer = mosquitto({ pinned: false });
   return [
     { name: "jangada, three nodes", isOurs: true, missing: null, start: startOurs },
+    ...(old === undefined
+      ? []
+      : [{ name: "old build, three nodes", isOurs: true, missing: null, start: () => startOurs(old) }]),
     {
       name: "mosquitto, one node",
       isOurs: false,

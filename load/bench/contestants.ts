@@ -24,15 +24,15 @@ export interface Contestant {
   start(): Promise<Running>;
 }
 
-/** The node under test with its default configuration: every commit is fsynced. `profileDir` gets a CPU profile of it. */
-export function jangada(profileDir?: string): Contestant {
+/** The node under test with its default configuration: every commit is fsynced. `profileDir` gets a CPU profile of it; `program` is that of an older build. */
+export function jangada(profileDir?: string, program?: string): Contestant {
   const nodeArgs = profileDir === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${profileDir}`];
   return {
-    name: "jangada",
+    name: program === undefined ? "jangada" : "old build",
     missing: null,
     async start() {
       const dataDir = temporaryDirectory("bench");
-      const { child, http, mqtt } = await startServer({ dataDir, cpu: SERVER_CPU, nodeArgs });
+      const { child, http, mqtt } = await startServer({ dataDir, cpu: SERVER_CPU, nodeArgs, program });
       const stop = async (): Promise<void> => {
         // A profile is only written when the process ends by itself.
         await child.stop(profileDir === undefined ? "SIGKILL" : "SIGTERM", 20_000);

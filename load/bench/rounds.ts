@@ -14,6 +14,8 @@ export interface BenchOptions {
   readonly seconds: number;
   /** Only the node under test, once, with a CPU profile. */
   readonly profile: boolean;
+  /** `dist/jangada.js` of another build, which is measured last in each round. */
+  readonly old?: string | undefined;
 }
 
 /** What one contestant reached in all rounds. */
@@ -64,6 +66,7 @@ export async function runRounds<Sample>(
 ): Promise<readonly Outcome<Sample>[]> {
   const profileDir = options.profile ? temporaryDirectory("profile") : undefined;
   const contestants = options.profile ? [jangada(profileDir)] : [jangada(), ...peers];
+  if (options.old !== undefined) contestants.push(jangada(undefined, options.old));
   const outcomes = contestants.map(
     ({ name }): MutableOutcome<Sample> => ({ name, samples: [], failure: null }),
   );
