@@ -105,6 +105,8 @@ export interface Broker {
 
   subscribe(request: SubscribeRequest): Subscription;
 
+  /** The rules by which the group decides, as applied here (state-machine/behaviour.ts). */
+  readonly behaviour: number;
   /** The present state of a session; valid until the next turn of the event loop. */
   session(number: number): Session | undefined;
   sessionOf(clientId: string): Session | undefined;

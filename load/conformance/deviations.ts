@@ -139,6 +139,13 @@ export const DEVIATIONS: readonly Deviation[] = [
     reason:
       "a filter that nobody may subscribe to is answered with 0x87, not authorized; the test wants 0x80, for which there is no better reason",
   },
+  {
+    suite: PAHO_5,
+    pattern: /^test_subscribe_identifiers$/,
+    clause: "MQTT-3.3.4-5",
+    reason:
+      "the server may send a copy for each subscription, and Node-RED and libmosquitto need that; the test wants one packet with both identifiers",
+  },
   ...OF_SEQUENCES.map((one) => ({ ...one, suite: SEQUENCES })),
   ...OF_MQTTJS.map((one) => ({ ...one, suite: MQTTJS_TESTS })),
 ];

@@ -185,6 +185,26 @@ export interface SessionProgress extends OfSession {
   readonly received: readonly number[];
   /** Above `through`: PUBACK or PUBCOMP came, or never to be sent. */
   readonly done: readonly number[];
+  /** Replaces the listing that the session has of this source. Since behaviour 3. */
+  readonly listing?: Listing;
+}
+
+/** The open exchanges of a source up to a position; every other delivery up to there is done. Of a share: those of QoS 2, and `through` is 0. */
+export interface Listing {
+  readonly through: number;
+  readonly exchanges: readonly OpenExchange[];
+}
+
+/** An exchange with a client, with all that another node needs to go on with it. */
+export interface OpenExchange {
+  readonly source: number;
+  readonly position: number;
+  readonly packetId: number;
+  readonly qos: 1 | 2;
+  /** The identifier that this copy of the message carries, 0 for none; `null` for those of all subscriptions that match. */
+  readonly subscriptionId: number | null;
+  /** PUBREC came. */
+  readonly received: boolean;
 }
 
 /** What clients of one node acknowledged, gathered. Entries of displaced epochs are passed over. */

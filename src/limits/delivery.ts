@@ -18,11 +18,10 @@ export const deliveryLimits = {
    * mark of a stream, 64 KiB in newer versions of Node: only a stream that was above it says when it has drained.
    */
   backlogBytesStart: 64 * KIB,
-  /**
-   * Messages that a kept session was sent above the oldest that it has not acknowledged, or that are acknowledged and not committed: one lost
-   * acknowledgement must not make its state grow without bound.
-   */
+  /** Exchanges of a kept session that are open, or over and not yet committed. */
   unsettledMax: 4_096,
+  /** Copies of one message for subscriptions with different identifiers. Past it the message goes once, with all identifiers. */
+  copiesMax: 64,
   /** Messages of shares at QoS 0 that wait for one member to take them: it has nothing to slow the publishers with. */
   sharedWaitingMax: 4_096,
   /** What clients acknowledged is committed this often, gathered; the cursors of sessions that nothing is sent to this seldom. */

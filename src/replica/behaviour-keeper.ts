@@ -32,6 +32,8 @@ export class BehaviourKeeper {
 
   start(): void {
     this.#cancel = this.#options.clock.every(this.#options.periodMs, () => void this.#look());
+    // A lone node has the newest behaviour before its first client.
+    void this.#look();
   }
 
   stop(): void {

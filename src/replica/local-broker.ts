@@ -108,6 +108,10 @@ export class LocalBroker implements Broker {
     return this.#options.brokers.subscribe(request);
   }
 
+  get behaviour(): number {
+    return this.#options.replica.machine.behaviour;
+  }
+
   session(number: number): Session | undefined {
     return this.#options.replica.machine.session(number);
   }

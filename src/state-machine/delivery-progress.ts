@@ -8,12 +8,14 @@ const NONE: readonly number[] = Object.freeze([]);
 /** What is told of one source; positions at or below `through` say nothing new. */
 export interface ProgressNews {
   readonly through: number;
+  readonly listedThrough?: number;
   readonly received: readonly number[];
   readonly done: readonly number[];
 }
 
 export class DeliveryProgress implements DeliveryState {
   through: number;
+  listedThrough = 0;
   done: readonly number[] = NONE;
   received: readonly number[] = NONE;
 
@@ -21,11 +23,18 @@ export class DeliveryProgress implements DeliveryState {
     this.through = through;
   }
 
+  /** Up to here no position is kept by itself. */
+  protected get floor(): number {
+    return Math.max(this.through, this.listedThrough);
+  }
+
   take(news: ProgressNews): void {
-    const through = Math.max(this.through, news.through);
-    const isAbove = (position: number): boolean => position > through;
-    if (through > this.through) {
-      this.through = through;
+    const before = this.floor;
+    const floor = Math.max(before, news.through, news.listedThrough ?? 0);
+    this.through = Math.max(this.through, news.through);
+    this.listedThrough = floor > this.through ? floor : 0;
+    const isAbove = (position: number): boolean => position > floor;
+    if (floor > before) {
       this.done = thinned(this.done, isAbove);
       this.received = thinned(this.received, isAbove);
     }
@@ -64,12 +73,12 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
     super.take(news);
     if (this.gone.length === 0) return;
     const isKnown = new Set([...this.done, ...this.received]);
-    this.gone = thinned(this.gone, (position) => position > this.through && !isKnown.has(position));
+    this.gone = thinned(this.gone, (position) => position > this.floor && !isKnown.has(position));
   }
 
   /** The message at this position, which it matches at QoS 2, is gone. Returns whether that is news. */
   lose(position: number): boolean {
-    if (position <= this.through || this.received.includes(position)) return false;
+    if (position <= this.floor || this.received.includes(position)) return false;
     const { done, gone } = this;
     const isNotBelow = (other: number): boolean => other >= position;
     if (done[firstIndex(done, isNotBelow)] === position) return false;

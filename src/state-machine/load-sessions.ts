@@ -53,6 +53,7 @@ export class SessionLoader {
     if (progress !== undefined) {
       session.sentThrough = progress.sentThrough;
       session.live = progress.live;
+      session.listed = progress.listed;
       if (progress.passes.length > 0) session.passes = progress.passes;
       for (const packetId of progress.incoming) session.addIncoming(packetId);
     } else session.live.through = session.openedAt;

@@ -15,6 +15,10 @@ export function applyProgress(state: State, command: ProgressCommand): CommandRe
   for (const entry of command.entries) {
     const session = state.sessions.byNumber(entry.session);
     if (session?.epoch !== entry.epoch) continue;
+    if (entry.listing !== undefined && session.isKept) {
+      session.list(entry.source, entry.listing.exchanges);
+      state.sessions.touch(session, CHANGED_PROGRESS);
+    }
     if (entry.source === 0) takeLive(state, session, entry);
     else if (!takePass(state, session, entry)) {
       state.shares.progress(session, entry.source, entry.received, entry.done);
@@ -27,7 +31,8 @@ function takeLive(state: State, session: SessionState, entry: SessionProgress): 
   if (!session.isKept) return;
   const through = Math.min(entry.through, state.head);
   session.sentThrough = Math.max(session.sentThrough, Math.min(entry.sentThrough, state.head));
-  session.live.take({ through, received: entry.received, done: entry.done });
+  const listedThrough = Math.min(entry.listing?.through ?? 0, state.head);
+  session.live.take({ through, listedThrough, received: entry.received, done: entry.done });
   state.sessions.touch(session, CHANGED_PROGRESS);
   forgetPassed(state, session);
 }
@@ -36,7 +41,7 @@ function takeLive(state: State, session: SessionState, entry: SessionProgress): 
 function takePass(state: State, session: SessionState, entry: SessionProgress): boolean {
   const pass = session.passes.find(({ source }) => source === entry.source);
   if (pass === undefined) return false;
-  pass.take(entry);
+  pass.take({ ...entry, listedThrough: entry.listing?.through ?? 0 });
   if (pass.through >= pass.asOf) state.passes.finish(session, pass);
   state.sessions.touch(session, CHANGED_PROGRESS);
   return true;

@@ -7,6 +7,7 @@ import type {
   Envelope,
   OpenSessionCommand,
 } from "../commands/command.js";
+import { LISTINGS_SINCE } from "./behaviour.js";
 import type { EffectList } from "./effect-list.js";
 import type { CommandResult } from "./effects.js";
 import { nodeOf } from "./node-commands.js";
@@ -32,6 +33,7 @@ export function applyOpen(
   const present = known === undefined ? undefined : goesOn(state, known, command.cleanStart, effects);
   const isKept = command.expirySeconds > 0;
   const session = present ?? state.sessions.create(clientId, isKept, state.timeMs, state.head);
+  if (present === undefined && isKept && state.behaviour >= LISTINGS_SINCE) session.list(0, []);
   session.epoch += 1;
   session.expirySeconds = command.expirySeconds;
   session.endsAtMs = 0;

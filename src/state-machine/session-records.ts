@@ -6,17 +6,19 @@
  *                  count subscription...
  *     will         flags topic contentType expirySeconds delaySeconds properties payload
  *     subscription flags filter since end [share source] [subscriptionId]
- *     p/<number>   sentThrough state count (source asOf state count option... [count gone...])... count packetId...
+ *     p/<number>   sentThrough state count (source asOf state count option... [count gone...])... count packetId... [listed]
+ *     listed       listedThrough... count (source exchange)...   one listedThrough for the live stream and for each pass
  *     state        through count done... count received...
  *     option       flags filter [subscriptionId]
  *     n/<node>     flags incarnation mqtt
  */
 import type { ByteReader } from "../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../commands/codec/byte-writer.js";
+import { readExchange, writeExchange } from "../commands/codec/open-exchange.js";
 import { ownedCopy } from "../commands/codec/owned-copy.js";
-import type { SubscriptionOptions, Will } from "../commands/command.js";
+import type { OpenExchange, SubscriptionOptions, Will } from "../commands/command.js";
 import { DeliveryProgress, PassProgress } from "./delivery-progress.js";
-import { openRecord, RECORD_VERSION, RECORD_VERSION_GONE } from "./records.js";
+import { openRecord, RECORD_VERSION, RECORD_VERSION_GONE, RECORD_VERSION_LISTED } from "./records.js";
 import { SessionState } from "./session-state.js";
 import { StoredSubscription, termsOf } from "./subscription.js";
 
@@ -161,33 +163,53 @@ export interface ProgressRecord {
   readonly live: DeliveryProgress;
   readonly passes: readonly PassProgress[];
   readonly incoming: readonly number[];
+  readonly listed: readonly OpenExchange[] | null;
 }
 
 export function encodeProgress(writer: ByteWriter, session: SessionState): void {
-  const hasGone = session.passes.some(({ gone }) => gone.length > 0);
-  writer.byte(hasGone ? RECORD_VERSION_GONE : RECORD_VERSION);
+  const version = progressVersion(session);
+  writer.byte(version);
   writer.varint(session.sentThrough);
   encodeState(writer, session.live);
   writer.varint(session.passes.length);
   for (const pass of session.passes) {
     encodePass(writer, pass);
-    if (hasGone) encodePositions(writer, pass.gone, pass.through);
+    if (version >= RECORD_VERSION_GONE) encodePositions(writer, pass.gone, pass.through);
   }
   // A set is in the order in which its members came: equal states are equal bytes.
   const incoming = [...session.incoming].sort((a, b) => a - b);
   writer.varint(incoming.length);
   for (const packetId of incoming) writer.varint(packetId);
+  if (session.listed === null) return;
+  for (const { listedThrough } of [session.live, ...session.passes]) writer.varint(listedThrough);
+  writer.varint(session.listed.length);
+  for (const exchange of session.listed) {
+    writer.varint(exchange.source);
+    writeExchange(writer, exchange);
+  }
+}
+
+/** The oldest that can say it. */
+function progressVersion({ listed, passes }: SessionState): number {
+  if (listed !== null) return RECORD_VERSION_LISTED;
+  return passes.some(({ gone }) => gone.length > 0) ? RECORD_VERSION_GONE : RECORD_VERSION;
 }
 
 export function decodeProgress(value: Uint8Array): ProgressRecord {
-  const reader = openRecord(value, RECORD_VERSION_GONE);
+  const reader = openRecord(value, RECORD_VERSION_LISTED);
   const sentThrough = reader.varint();
   const live = decodeState(reader, new DeliveryProgress(0));
-  const hasGone = value[0] === RECORD_VERSION_GONE;
-  const passes = listOf(reader, () => decodePass(reader, hasGone));
+  const version = value[0] ?? 0;
+  const passes = listOf(reader, () => decodePass(reader, version >= RECORD_VERSION_GONE));
   const incoming = listOf(reader, () => reader.varint());
+  const listed = version === RECORD_VERSION_LISTED ? decodeListed(reader, [live, ...passes]) : null;
   reader.end();
-  return { sentThrough, live, passes, incoming };
+  return { sentThrough, live, passes, incoming, listed };
+}
+
+function decodeListed(reader: ByteReader, sources: readonly DeliveryProgress[]): readonly OpenExchange[] {
+  for (const source of sources) source.listedThrough = reader.varint();
+  return listOf(reader, () => readExchange(reader, reader.varint()));
 }
 
 function encodePass(writer: ByteWriter, pass: PassProgress): void {

@@ -2,7 +2,7 @@
  * One session as the machine changes it. Most sessions are asleep most of the time: whatever is empty is a constant that all of
  * them share. Whoever changes one calls `Sessions.touch`.
  */
-import { SESSION_NEVER_EXPIRES, type Will } from "../commands/command.js";
+import { type OpenExchange, SESSION_NEVER_EXPIRES, type Will } from "../commands/command.js";
 import { DeliveryProgress, type PassProgress } from "./delivery-progress.js";
 import type { SessionOwner, SharedItem } from "./effects.js";
 import type { Session } from "./session-view.js";
@@ -36,6 +36,7 @@ export class SessionState implements Session {
   passes: readonly PassProgress[] = NONE;
   /** In shares: its own subscriptions, and what it has to finish. */
   memberships: readonly SharedMember[] = NONE;
+  listed: readonly OpenExchange[] | null = null;
   openedAt = 0;
   closedAt = 0;
   sentThrough = 0;
@@ -53,6 +54,12 @@ export class SessionState implements Session {
 
   get shared(): readonly SharedItem[] {
     return sharedItems(this.memberships);
+  }
+
+  /** Replaces the listed exchanges of one source. */
+  list(source: number, exchanges: readonly OpenExchange[]): void {
+    const all = [...(this.listed ?? NONE).filter((it) => it.source !== source), ...exchanges];
+    this.listed = all.length === 0 ? NONE : all;
   }
 
   /** When something happens to it by itself; 0 for never. */

@@ -2,7 +2,7 @@
  * What others may look at of a session: the client's part of the replicated state, from which any node can go on serving it. Live objects:
  * valid until the next envelope is applied.
  */
-import type { SubscriptionOptions, Will } from "../commands/command.js";
+import type { OpenExchange, SubscriptionOptions, Will } from "../commands/command.js";
 import type { SessionOwner, SharedItem } from "./effects.js";
 
 /** A subscription and the part of the stream that it is about: positions above `since`, up to `until`. */
@@ -18,9 +18,11 @@ export interface SessionSubscription extends SubscriptionOptions {
 export interface DeliveryState {
   /** Everything up to here is dealt with. */
   readonly through: number;
-  /** Above that, acknowledged out of order; ascending. */
+  /** So is everything up to here, but for the exchanges that the session lists; 0 when `through` says as much. */
+  readonly listedThrough: number;
+  /** Above both, acknowledged out of order; ascending. */
   readonly done: readonly number[];
-  /** Above that, PUBREC came and PUBCOMP did not; in the order of the PUBRECs. */
+  /** Above both, PUBREC came and PUBCOMP did not; in the order of the PUBRECs. */
   readonly received: readonly number[];
 }
 
@@ -62,6 +64,8 @@ export interface Session {
   readonly passes: readonly RetainedPass[];
   /** Those of QoS 1 and 2: received ones first, in the order of their PUBRECs, then the others in the order in which they were given. */
   readonly shared: readonly SharedItem[];
+  /** The listed exchanges of all sources. `null` for a session from before behaviour 3, until its first listing. */
+  readonly listed: readonly OpenExchange[] | null;
   /** Head of the stream when the present connection began: QoS 0 messages up to here are not sent any more. */
   readonly openedAt: number;
   /** Head of the stream when the last connection ended. */

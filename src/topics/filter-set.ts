@@ -2,6 +2,7 @@
  * The filters of one subscriber as a value: two subscribers with the same filters and options have equal keys and share one topic
  * broker, and so every encoded byte.
  */
+import { limits } from "../limits.js";
 import { filterMatches, isWildcard } from "./topic-name.js";
 
 /** One filter with what it was granted. Edges that know no QoS use 0 and leave the rest out. */
@@ -27,6 +28,8 @@ export interface Grant {
    * error and comes back for the same message again and again, and MQTT.js gives a list where programs compare a number.
    */
   readonly subscriptionIds: readonly number[];
+  /** Where there are several identifiers: a grant for each, and one for the filters that have none (MQTT-3.3.4-5). */
+  readonly copies?: readonly Grant[];
 }
 
 /** Answers remembered by topic; forgotten all at once when there are too many. */
@@ -118,6 +121,17 @@ function uniformGrant(filters: readonly Filter[]): Grant | null {
 
 function combined(filters: readonly Filter[]): Grant | null {
   if (filters.length === 0) return null;
+  const grant = joined(filters);
+  const { length } = grant.subscriptionIds;
+  if (length < 2 || length > limits.copiesMax) return grant;
+  const ids = new Set(filters.map(({ subscriptionId = 0 }) => subscriptionId));
+  const copies = [...ids].map((id) =>
+    joined(filters.filter(({ subscriptionId = 0 }) => subscriptionId === id)),
+  );
+  return { ...grant, copies };
+}
+
+function joined(filters: readonly Filter[]): Grant {
   let qos: 0 | 1 | 2 = 0;
   let retainAsPublished = false;
   const subscriptionIds: number[] = [];

@@ -100,6 +100,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     // A part when it joined between a publish and its flush.
     const part = this.#fanout.slices.of(batch, this.#cursor, batch.through);
     if (part.messages.length > 0 && !this.#handOver(part)) this.fallBehind();
+    if (this.#isOpen()) this.#sink.moved?.(this.behind ? this.#cursor : batch.through);
   }
 
   /** Leaves the live ones, to go on from its cursor as soon as the sink lets it. */
@@ -124,6 +125,12 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
 
   /** Behind: a few steps towards the present. */
   pump(): "more" | "full" | "done" {
+    const outcome = this.#step();
+    if (this.#isOpen()) this.#sink.moved?.(this.cursor);
+    return outcome;
+  }
+
+  #step(): "more" | "full" | "done" {
     for (let step = 0; step < STEPS_PER_TURN; step += 1) {
       if (!this.#canStep() || this.#join()) return "done";
       const page = this.#nextPage();

@@ -106,6 +106,8 @@ export interface SubscriberSink {
    * between the two comes all the same. Told once for a trim, before the first batch that lacks something.
    */
   gap(after: number, resumedAt: number): void;
+  /** The cursor is here now, with or without a batch. */
+  moved?(cursor: number): void;
   /** The one exact topic that this subscription is about was deleted. No call follows. */
   topicDeleted(): void;
   /** Reading the store failed, or a method of the sink threw; the edge closes the connection. No call follows. */

@@ -1,6 +1,8 @@
 /** What the group holds of a session: its subscriptions are committed before they are answered, and so is what PUBREL relies on. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../src/limits.js";
+import { FIRST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+import { FakeBroker } from "../support/fake-broker.js";
 import { startEdge, type TestEdge, until } from "./support/edge.js";
 import { packet, RawClient, text, subscribePacket as v3Subscribe } from "./support/raw-client.js";
 import {
@@ -125,6 +127,9 @@ describe("its subscriptions", () => {
   });
 
   it("past their ceiling (3.9.3: quota)", async () => {
+    await server.close();
+    server = await startEdge({ broker: new FakeBroker(undefined, undefined, FIRST_BEHAVIOUR) });
+    client = await connected(server.port, "c", KEPT);
     const many = Array.from(
       { length: limits.subscriptionsPerConnectionMax },
       (_, i) => [`f${i}`, 0] as const,

@@ -1,6 +1,8 @@
 /** QoS 2 towards the server (MQTT 3.1.1 and 5.0, 4.3.3): once per packet identifier until PUBREL, byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../src/limits.js";
+import { FIRST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+import { FakeBroker } from "../support/fake-broker.js";
 import { startEdge, type TestEdge, until } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
 import { type ConnectOptions, connack, connected, connectPacket, KEPT, publishPacket } from "./support/v5.js";
@@ -259,6 +261,8 @@ describe("5.0, a session that is kept, when the broker takes nothing", () => {
   });
 
   it("one that a full session has no room for is refused, and the connection goes on: only its client can make room", async () => {
+    await server.close();
+    server = await startEdge({ broker: new FakeBroker(undefined, undefined, FIRST_BEHAVIOUR) });
     const lost = await connected(server.port, "publisher", KEPT);
     const full = Array.from({ length: limits.unreleasedMax }, (_, i) =>
       publishPacket("a", "x", { id: i + 1, qos: 2 }),

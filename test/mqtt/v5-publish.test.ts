@@ -322,12 +322,14 @@ describe("limits of the client", () => {
   });
 });
 
-it("subscriptions that overlap give one PUBLISH with all their identifiers and the highest QoS (MQTT-3.3.4-2 to 3.3.4-5)", async () => {
+it("subscriptions that overlap give a PUBLISH for each identifier, at its own QoS (MQTT-3.3.4-2 to 3.3.4-5)", async () => {
   await subscribe(subscriber, "a/+", 1, "0b 01");
   await subscribe(subscriber, "a/#", 0, "0b 80 01");
   await subscribe(subscriber, "a/b", 0);
   await publish(publisher, "a/b", "hi");
-  await subscriber.expect(publishPacket("a/b", "hi", { id: 1, properties: "0b 80 01 0b 01" }));
+  await subscriber.expect(publishPacket("a/b", "hi", { properties: "0b 80 01" }));
+  await subscriber.expect(publishPacket("a/b", "hi", { id: 1, properties: "0b 01" }));
+  await subscriber.expect(publishPacket("a/b", "hi"));
   await publish(publisher, "a", "yo");
   await subscriber.expect(publishPacket("a", "yo", { properties: "0b 80 01" }));
 });

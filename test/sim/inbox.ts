@@ -3,6 +3,7 @@
  * one may come in the next.
  */
 import type { IPublishPacket } from "mqtt-packet";
+import { PACKET_IDS } from "../../src/edges/mqtt/delivery/packet-id.js";
 import { filterMatches } from "../../src/topics/topic-name.js";
 import { Interest } from "./interest.js";
 import { type Fact, identityOf, payloadOf } from "./ledger.js";
@@ -55,10 +56,12 @@ export class Inbox {
 
   /** What expired, or is retained no longer, is taken back where the client may have it, and it need not have it. */
   #mayBeTakenBack(messageId: number): boolean {
-    const { ledger } = this.#options.setting;
-    const fact = ledger.at(messageId);
-    if (fact === undefined) return false;
-    return fact.expiresAtMs > 0 || (fact.retain && ledger.retainedUntil(fact) < ledger.head);
+    const { ledger, profile } = this.#options.setting;
+    // Spare identifiers are taken from the top, and may stand for any message.
+    const isUsual = messageId <= ledger.head && profile.packetIds === PACKET_IDS;
+    return (isUsual ? ledger.facts.slice(messageId - 1, messageId) : ledger.facts).some(
+      (fact) => fact.expiresAtMs > 0 || (fact.retain && ledger.retainedUntil(fact) < ledger.head),
+    );
   }
 
   /** PUBLISH, at a connection of which the log knows. */
@@ -70,8 +73,8 @@ export class Inbox {
     const what = `${topic} "${String(packet.payload)}"`;
     world.counts.deliveries += 1;
     if (fact === undefined) {
-      // What has neither content type nor packet identifier may be one of many.
-      const isNameless = level === 4 && qos === 0;
+      // Without a content type a short payload may be that of many messages.
+      const isNameless = level === 4 && qos < 2 && !packet.payload.includes(".");
       world.check(isNameless, () => `${name} gets ${what}, which nobody has seen`);
       return;
     }
@@ -94,11 +97,14 @@ export class Inbox {
     this.#known.add(messageId);
   }
 
-  /** 3.1.1 has no content type; there it is found by its identifier, which follows from the position (ARCHITECTURE.md). */
+  /** 3.1.1 has no content type; there it is found by its payload. */
   #factOf(packet: IPublishPacket): Fact | undefined {
-    const { properties, messageId = 0, qos } = packet;
+    const { properties, payload } = packet;
     const { ledger } = this.#options.setting;
-    if (this.#options.level === 4) return qos === 0 ? undefined : ledger.at(messageId);
+    if (this.#options.level === 4) {
+      const fact = ledger.find(String(payload).replace(/\.+$/, ""));
+      return fact?.bytes === payload.length && isNamedByPayload(fact) ? fact : undefined;
+    }
     const contentType = String(properties?.contentType ?? "");
     return ledger.find(identityOf({ contentType, payload: bytesOf(packet) }));
   }
@@ -119,10 +125,21 @@ export class Inbox {
   }
 
   #newInterest(): Interest {
-    const { name, setting, filter } = this.#options;
+    const { name, setting, filter, level } = this.#options;
     const { world, ledger } = setting;
-    return new Interest({ name, world, ledger, filter });
+    return new Interest({
+      name,
+      world,
+      ledger,
+      filter,
+      isKnown: level === 4 ? isNamedByPayload : () => true,
+    });
   }
+}
+
+/** Publishers cut the identity off where the payload is short; MQTT clients, who alone use QoS 2, do not. */
+function isNamedByPayload({ id, bytes, qos }: Fact): boolean {
+  return bytes > id.length || qos === 2;
 }
 
 function bytesOf({ payload }: IPublishPacket): Buffer {

@@ -33,6 +33,8 @@ export interface InterestOptions {
   readonly world: World;
   readonly ledger: Ledger;
   readonly filter: string;
+  /** Whether the client can tell this message from others. */
+  readonly isKnown: (fact: Fact) => boolean;
 }
 
 export class Interest {
@@ -160,7 +162,7 @@ export class Interest {
     for (const position of ledger.retained().values()) {
       const fact = ledger.at(position);
       if (fact === undefined || fact.qos === 0 || ledger.mayStayAway(fact)) continue;
-      if (!filterMatches(this.#options.filter, fact.topic)) continue;
+      if (!filterMatches(this.#options.filter, fact.topic) || !this.#options.isKnown(fact)) continue;
       const due = this.#passes.filter(({ isDue, low }) => isDue && position <= low).length;
       if ((this.#retained.get(position)?.all ?? 0) < due) return `${fact.id}, which is retained`;
     }
@@ -184,6 +186,6 @@ export class Interest {
     const { ledger, filter } = this.#options;
     const fact = ledger.at(position);
     if (fact === undefined || fact.qos === 0 || this.#got.has(position)) return true;
-    return !filterMatches(filter, fact.topic) || ledger.mayStayAway(fact);
+    return !filterMatches(filter, fact.topic) || !this.#options.isKnown(fact) || ledger.mayStayAway(fact);
   }
 }

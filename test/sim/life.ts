@@ -151,6 +151,7 @@ export class Life {
       broker: this.broker,
       clock: this.clock,
       random: seededRandom(Math.floor(host.random() * 2 ** 31)),
+      packetIds: host.setting.profile.packetIds,
       onError: (text, error) => {
         if (!host.explains(error)) host.setting.world.fail(`node ${host.id}: ${text}`);
       },

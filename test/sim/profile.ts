@@ -21,6 +21,8 @@ export interface Profile {
   readonly roamers: number;
   /** And those that are in one share. */
   readonly members: number;
+  /** Packet identifiers that deliveries have: few of them collide all the time. */
+  readonly packetIds: number;
   /** Between two commands of one publisher. */
   readonly thinkMs: number;
   /** Between two reads. */
@@ -188,6 +190,7 @@ export function profileOf(
     subscribers: chance.whole(1, 4),
     clients: chance.whole(0, 3),
     ...roamersOf(chance.stream("roamers")),
+    packetIds: chance.stream("packet identifiers").pick([31, 65_535]),
     retentionBytes: chance.of(0.25) ? chance.whole(300, 3_000) : PLENTY,
     topicRetention: chance.stream("topic retention").of(0.15),
     retentionAgeMs: retentionAgeOf(chance.stream("retention age")),

@@ -3,10 +3,9 @@
  * standard asks of it (packet identifiers of QoS 2, both ways). What it gets and what becomes of what it sends is checked.
  */
 import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
-import { filterMatches } from "../../src/topics/topic-name.js";
 import type { Chance } from "./chance.js";
-import { InOrder } from "./in-order.js";
-import { contentTypeOf, type Fact, identityOf, payloadOf } from "./ledger.js";
+import { type Filters, Handler } from "./handler.js";
+import { contentTypeOf, identityOf, payloadOf } from "./ledger.js";
 import type { Life } from "./life.js";
 import { MqttConnection } from "./mqtt-client.js";
 import { Outbox } from "./outbox.js";
@@ -26,8 +25,7 @@ export class SessionClient {
   readonly #setting: Setting;
   readonly #chance: Chance;
   readonly #nodes: () => readonly Life[];
-  /** One, or two that may match the same. */
-  readonly #filters: readonly { readonly filter: string; readonly qos: 1 | 2 }[];
+  readonly #handlers: readonly Handler[];
   readonly #receiveMax: number;
   readonly #delayMs: number;
   #connection: MqttConnection | null = null;
@@ -35,14 +33,6 @@ export class SessionClient {
   #askedMs = 0;
   /** Whether the session is there: not before the first CONNECT, perhaps until one is answered. */
   #session: "none" | "perhaps" | "there" = "none";
-  /** Every match above is due; `null` before SUBACK. */
-  #dueAbove: number | null = null;
-  /** The first SUBSCRIBE was sent when the stream was this long: nothing at or below is due to come. */
-  #maybeAbove: number | null = null;
-  /** Whatever came at least once, by position. */
-  readonly #got = new Set<number>();
-  #highest = 0;
-  readonly #order: InOrder;
   /** Earlier connections that were left standing. */
   #abandoned: MqttConnection[] = [];
   /** QoS 2 packet identifiers that wait for PUBREL, with what they stand for (MQTT 5.0, 4.3.3). */
@@ -62,10 +52,12 @@ export class SessionClient {
     this.#setting = setting;
     this.#chance = setting.world.chance.stream(`client ${name}`);
     this.#nodes = nodes;
-    this.#filters = this.#pickFilters();
+    const filters = this.#pickFilters();
+    this.#handlers = this.#chance.of(0.4)
+      ? [new Handler(name, setting, 0, filters)]
+      : filters.map((filter, index) => new Handler(name, setting, index + 1, [filter]));
     this.#receiveMax = this.#chance.pick([1, 3, 20, 65_535]);
     this.#delayMs = this.#chance.pick([0.2, 2, 10]);
-    this.#order = new InOrder(name, setting.world, setting.ledger);
     this.#outbox = new Outbox(name, setting, this.#chance);
     this.#live();
   }
@@ -73,10 +65,7 @@ export class SessionClient {
   /** What it still waits for; `null` when it has everything. */
   get lacks(): string | null {
     if (!this.#isReady) return "a connection";
-    if (this.#dueAbove === null) return "its subscription";
-    const missed = this.#missed();
-    if (missed !== null) return `position ${missed}`;
-    if (this.#order.owed !== null) return `position ${this.#order.owed} once more`;
+    for (const { lacks } of this.#handlers) if (lacks !== null) return lacks;
     for (const id of this.#incoming.values()) return `PUBREL for ${id}`;
     if (this.#abandoned.some(({ stands }) => stands)) return "the end of an earlier connection";
     if (this.#outbox.open !== null) return `the end of ${this.#outbox.open}`;
@@ -163,7 +152,7 @@ export class SessionClient {
     if (isWillDue && this.#isReady && this.#will !== null) this.#dueWills.add(this.#will);
     this.#connection = null;
     this.#isReady = false;
-    this.#order.ends();
+    for (const { order } of this.#handlers) order.ends();
   }
 
   #leave(): void {
@@ -186,7 +175,7 @@ export class SessionClient {
     const { world, ledger } = this.#setting;
     this.#restsUntilMs = world.nowMs + REST_MS;
     // What it waits for may be refused and cost it the connection before it is heard.
-    const mayBeCutOff = !this.#outbox.isEmpty || this.#dueAbove === null || !life.isServing;
+    const mayBeCutOff = !this.#outbox.isEmpty || this.#asking !== undefined || !life.isServing;
     if (will === null || !life.isAlone || mayBeCutOff) return;
     // A node that stops publishes the wills of those whose goodbye it has not heard.
     const isUnsaid = (): boolean => !life.isServing || ledger.find(will) === undefined;
@@ -214,7 +203,7 @@ export class SessionClient {
         this.#connected(connection, packet);
         return;
       case "suback":
-        this.#subscribed(packet.granted);
+        this.#subscribed(connection, packet.granted);
         return;
       case "publish":
         this.#published(connection, packet);
@@ -254,17 +243,30 @@ export class SessionClient {
     this.#session = "there";
     this.#isReady = true;
     this.#outbox.sendAgain(connection);
-    this.#order.begins(this.#dueAbove !== null);
-    if (this.#dueAbove !== null) return;
-    this.#maybeAbove ??= this.#setting.ledger.head;
+    for (const { order, dueAbove } of this.#handlers) order.begins(dueAbove !== null);
+    this.#subscribe(connection);
+  }
+
+  /** The handler that subscribes next. */
+  get #asking(): Handler | undefined {
+    return this.#handlers.find(({ dueAbove }) => dueAbove === null);
+  }
+
+  #subscribe(connection: MqttConnection): void {
+    const handler = this.#asking;
+    if (handler === undefined) return;
+    const { filters, subscriptionId } = handler;
+    handler.maybeAbove ??= this.#setting.ledger.head;
     connection.send({
       cmd: "subscribe",
       messageId: this.#outbox.nextPacketId(),
-      subscriptions: this.#filters.map(({ filter, qos }) => ({ topic: filter, qos, rh: 2 })),
+      properties: subscriptionId === 0 ? {} : { subscriptionIdentifier: subscriptionId },
+      subscriptions: filters.map(({ filter, qos }) => ({ topic: filter, qos, rh: 2 })),
     });
   }
 
-  #subscribed(granted: readonly unknown[]): void {
+  #subscribed(connection: MqttConnection, granted: readonly unknown[]): void {
+    const handler = this.#asking!;
     const { world, ledger } = this.#setting;
     if (granted.some((reason) => Number(reason) >= 0x80)) {
       // Too much waits to be committed: it asks again when it comes again.
@@ -272,24 +274,21 @@ export class SessionClient {
       this.#ended("is refused its subscription", true);
       return;
     }
-    const asked = this.#filters.map(({ qos }) => qos);
+    const asked = handler.filters.map(({ qos }) => qos);
     world.check(String(granted) === String(asked), () => `${this.name} is granted ${granted} for ${asked}`);
-    this.#dueAbove ??= ledger.head;
-    const filters = this.#filters.map(({ filter, qos }) => `${filter} at QoS ${qos}`);
-    this.#tell(`has subscribed to ${filters.join(" and ")}, above ${this.#dueAbove}`);
+    handler.dueAbove = ledger.head;
+    const filters = handler.filters.map(({ filter, qos }) => `${filter} at QoS ${qos}`);
+    this.#tell(`has subscribed to ${filters.join(" and ")}, above ${handler.dueAbove}`);
+    this.#subscribe(connection);
   }
 
-  #pickFilters(): { filter: string; qos: 1 | 2 }[] {
+  /** One, or two that may match the same. */
+  #pickFilters(): Filters {
     const chance = this.#chance;
     const first = { filter: chance.pick(FILTERS), qos: chance.pick([1, 2] as const) };
     if (chance.of(0.6)) return [first];
     const others = FILTERS.filter((filter) => filter !== first.filter);
     return [first, { filter: chance.pick(others), qos: chance.pick([1, 2] as const) }];
-  }
-
-  /** The highest that a message may come at; 0 for one that it did not ask for. */
-  #qosFor(topic: string): number {
-    return Math.max(0, ...this.#filters.map(({ filter, qos }) => (filterMatches(filter, topic) ? qos : 0)));
   }
 
   #published(connection: MqttConnection, packet: IPublishPacket): void {
@@ -305,73 +304,41 @@ export class SessionClient {
     }
     this.#tell(`gets ${id} at ${fact.position}, QoS ${qos}${dup ? " again" : ""} as ${messageId}`);
     world.counts.deliveries += 1;
-    const most = this.#qosFor(packet.topic);
+    const ids = [packet.properties?.subscriptionIdentifier ?? 0].flat();
+    const handlers = this.#handlers.filter(({ subscriptionId }) => ids.includes(subscriptionId));
+    const most = Math.max(0, ...handlers.map((handler) => handler.qosFor(packet.topic)));
+    if (qos > 0 && (fact.position - messageId) % this.#setting.profile.packetIds !== 0)
+      world.counts["unusual identifiers"] += 1;
     const bytes = payloadOf(id, fact.bytes);
     const isIt = fact.topic === packet.topic && Buffer.compare(bytes, Buffer.from(packet.payload)) === 0;
     world.check(isIt, () => `${this.name} gets something else as ${id}`);
     world.check(most > 0, () => `${this.name} gets ${packet.topic} unasked`);
     world.check(qos === Math.min(fact.qos, most), () => `${this.name} gets ${id} at QoS ${qos}`);
-    this.#order.took(fact, qos, dup);
+    for (const { order } of handlers) order.took(fact, qos, dup);
     const present = this.#incoming.get(messageId);
     if (qos === 2 && present !== undefined) {
       world.check(
         present === id,
         () => `${this.name} gets ${id} as ${messageId}, which stands for ${present}`,
       );
-    } else this.#took(fact, qos, dup);
+    } else for (const handler of handlers) handler.took(fact, qos, dup);
     if (qos === 2) this.#incoming.set(messageId, id);
-    if (qos > 0) this.#acknowledge(connection, qos === 1 ? "puback" : "pubrec", messageId, fact.position);
-  }
-
-  /** A message that counts as new for it. One that may stay away may come late: one node has it still, others leave it out. */
-  #took(fact: Fact, qos: number, dup: boolean): void {
-    const { world, ledger } = this.#setting;
-    const { id, position } = fact;
-    const isLate = dup && ledger.mayStayAway(fact);
-    const isRepeat = this.#got.has(position);
-    world.check(
-      position > (this.#maybeAbove ?? 0),
-      () => `${this.name} gets ${id}, older than what it asked for`,
-    );
-    world.check(!isRepeat || qos === 1, () => `${this.name} gets ${id} twice at QoS ${qos}`);
-    world.check(!isRepeat || dup, () => `${this.name} gets ${id} again, without DUP`);
-    world.check(
-      isRepeat || isLate || position > this.#highest,
-      () => `${this.name} gets ${id} after ${this.#highest}`,
-    );
-    this.#got.add(position);
-    this.#highest = Math.max(this.#highest, position);
-  }
-
-  /** Sooner or later, if the connection lasts. */
-  #acknowledge(
-    connection: MqttConnection,
-    cmd: "puback" | "pubrec",
-    messageId: number,
-    position: number,
-  ): void {
-    const isSlow = !this.isCalm && this.#chance.of(0.1);
-    this.#setting.world.after(this.#chance.around(isSlow ? 100 : 1), () => {
-      if (this.#connection !== connection) return;
-      this.#order.acknowledges(position);
-      connection.send({ cmd, messageId, reasonCode: 0 });
+    if (qos === 0) return;
+    this.#acknowledge(connection, () => {
+      for (const { order } of handlers) order.acknowledges(fact.position);
+      connection.send({ cmd: qos === 1 ? "puback" : "pubrec", messageId, reasonCode: 0 });
     });
   }
 
-  /** The first position that is due and did not come. */
-  #missed(): number | null {
-    const { ledger } = this.#setting;
-    for (let at = (this.#dueAbove ?? 0) + 1; at <= ledger.head; at += 1) {
-      if (!this.#got.has(at) && this.#isDue(at)) return at;
-    }
-    return null;
-  }
-
-  #isDue(position: number): boolean {
-    const { ledger } = this.#setting;
-    const fact = ledger.at(position);
-    if (fact === undefined || fact.qos === 0 || ledger.mayStayAway(fact)) return false;
-    return this.#qosFor(fact.topic) > 0;
+  /** Sooner or later, if the connection lasts. A job is now and then open for a good part of the run. */
+  #acknowledge(connection: MqttConnection, acknowledge: () => void): void {
+    const { world, profile } = this.#setting;
+    const isSlow = !this.isCalm && this.#chance.of(0.1);
+    const slowMs =
+      isSlow && this.#chance.of(0.2) ? Math.min(profile.hostileMs / 3, profile.hostileMs - world.nowMs) : 0;
+    world.after(Math.max(slowMs, this.#chance.around(isSlow ? 100 : 1)), () => {
+      if (this.#connection === connection) acknowledge();
+    });
   }
 
   #tell(what: string): void {

@@ -24,11 +24,18 @@ export interface SimEdgeOptions {
   readonly broker: Broker;
   readonly clock: Clock;
   readonly random: Random;
+  readonly packetIds?: number;
   /** The edge logged an error: nothing that a client does may bring that about. */
   readonly onError: (text: string, error: unknown) => void;
 }
 
-export function createSimEdge({ broker, clock, random, onError }: SimEdgeOptions): MqttEdge {
+export function createSimEdge({
+  broker,
+  clock,
+  random,
+  packetIds = 65_535,
+  onError,
+}: SimEdgeOptions): MqttEdge {
   const error = (facts: object, text: string): void =>
     "err" in facts
       ? onError(`${text}: ${String(facts.err)}`, facts.err)
@@ -39,6 +46,7 @@ export function createSimEdge({ broker, clock, random, onError }: SimEdgeOptions
     logger: { ...silentLogger, error },
     clock,
     random,
+    packetIds,
     host: "",
     port: null,
     payloadBytesMax: 1 << 20,

@@ -29,6 +29,7 @@ export interface Counts {
   refusals: number;
   "sessions expired": number;
   "clean starts": number;
+  "unusual identifiers": number;
   "delayed wills": number;
   "delayed wills called off": number;
   "messages of shares": number;
@@ -51,6 +52,7 @@ export const NO_COUNTS: Readonly<Counts> = {
   refusals: 0,
   "sessions expired": 0,
   "clean starts": 0,
+  "unusual identifiers": 0,
   "delayed wills": 0,
   "delayed wills called off": 0,
   "messages of shares": 0,

@@ -19,6 +19,7 @@ import { figuresOf } from "../../src/replica/node-figures.js";
 import { SessionEvents } from "../../src/replica/session-events.js";
 import { type Clock, systemClock } from "../../src/runtime/clock.js";
 import { createMetrics } from "../../src/runtime/metrics.js";
+import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
 import type { CommandResult, Effect, StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import { Machine, type Topic } from "../../src/state-machine/machine.js";
 import type { Session } from "../../src/state-machine/session-view.js";
@@ -53,7 +54,7 @@ export class FakeBroker implements Broker {
   #drained: (() => void)[] = [];
 
   /** Metrics last as long as the process: whoever makes many brokers hands them the same. */
-  constructor(clock: Clock = systemClock, metrics = createMetrics()) {
+  constructor(clock: Clock = systemClock, metrics = createMetrics(), behaviour = NEWEST_BEHAVIOUR) {
     this.#submitter = new Submitter({
       origin: "1",
       incarnation: () => 1,
@@ -65,6 +66,8 @@ export class FakeBroker implements Broker {
       limits,
     });
     const { machine } = this;
+    const commands = [{ kind: "adopt-behaviour" as const, behaviour }];
+    machine.apply({ origin: "leader", incarnation: 1, sequence: 1, timeMs: 0, commands }, 1);
     this.brokers = new TopicBrokers({
       store: this.store,
       topics: {
@@ -192,6 +195,10 @@ export class FakeBroker implements Broker {
 
   subscribe(request: SubscribeRequest): Subscription {
     return this.brokers.subscribe(request);
+  }
+
+  get behaviour(): number {
+    return this.machine.behaviour;
   }
 
   session(number: number): Session | undefined {

@@ -19,6 +19,7 @@ const RUNTIME = "src/runtime/";
 /** What a message, a command and an effect are. */
 const VALUES = [
   "src/commands/command.ts",
+  "src/state-machine/behaviour.ts",
   "src/state-machine/effects.ts",
   "src/state-machine/session-view.ts",
 ];
@@ -27,6 +28,7 @@ const VALUES = [
 const BYTES = [
   "src/commands/codec/byte-reader.ts",
   "src/commands/codec/byte-writer.ts",
+  "src/commands/codec/open-exchange.ts",
   "src/commands/codec/owned-copy.ts",
 ];
 

@@ -10,6 +10,7 @@ import {
 } from "../command.js";
 import type { ByteReader } from "./byte-reader.js";
 import * as format from "./format.js";
+import { readExchange } from "./open-exchange.js";
 import { readPacketId } from "./packet-id.js";
 import * as session from "./session-format.js";
 
@@ -17,6 +18,7 @@ import * as session from "./session-format.js";
 const SUBSCRIPTION_BYTES_MIN = 2;
 const FILTER_BYTES_MIN = 2;
 const ENTRY_BYTES_MIN = 3;
+const EXCHANGE_BYTES_MIN = 3;
 const POSITION_BYTES_MIN = 1;
 
 const NO_POSITIONS: readonly number[] = Object.freeze([]);
@@ -144,7 +146,21 @@ function decodeEntry(reader: ByteReader): SessionProgress {
   const sentThrough = (flags & session.PROGRESS_SENT_THROUGH) !== 0 ? reader.varint() : 0;
   const received = (flags & session.PROGRESS_RECEIVED) !== 0 ? readPositions(reader) : NO_POSITIONS;
   const done = (flags & session.PROGRESS_DONE) !== 0 ? readPositions(reader) : NO_POSITIONS;
-  return { ...connection, source, through, sentThrough, received, done };
+  const entry = {
+    session: connection.session,
+    epoch: connection.epoch,
+    source,
+    through,
+    sentThrough,
+    received,
+    done,
+  };
+  if ((flags & session.PROGRESS_LISTING) === 0) return entry;
+  const listing = {
+    through: reader.varint(),
+    exchanges: readList(reader, EXCHANGE_BYTES_MIN, () => readExchange(reader, source)),
+  };
+  return { ...entry, listing };
 }
 
 function readPositions(reader: ByteReader): readonly number[] {

@@ -12,6 +12,7 @@ import type {
 } from "../command.js";
 import type { ByteWriter } from "./byte-writer.js";
 import * as format from "./format.js";
+import { writeExchange } from "./open-exchange.js";
 import { writePacketId } from "./packet-id.js";
 import * as session from "./session-format.js";
 
@@ -145,13 +146,14 @@ function encodeProgress(writer: ByteWriter, command: ProgressCommand): void {
 }
 
 function encodeEntry(writer: ByteWriter, entry: SessionProgress): void {
-  const { source, through, sentThrough, received, done } = entry;
+  const { source, through, sentThrough, received, done, listing } = entry;
   let flags = 0;
   if (source !== 0) flags |= session.PROGRESS_SOURCE;
   if (through !== 0) flags |= session.PROGRESS_THROUGH;
   if (sentThrough !== 0) flags |= session.PROGRESS_SENT_THROUGH;
   if (received.length !== 0) flags |= session.PROGRESS_RECEIVED;
   if (done.length !== 0) flags |= session.PROGRESS_DONE;
+  if (listing !== undefined) flags |= session.PROGRESS_LISTING;
   writer.byte(flags);
   writeConnection(writer, entry);
   if (source !== 0) writer.varint(source);
@@ -159,6 +161,10 @@ function encodeEntry(writer: ByteWriter, entry: SessionProgress): void {
   if (sentThrough !== 0) writer.varint(sentThrough);
   if (received.length !== 0) writePositions(writer, received);
   if (done.length !== 0) writePositions(writer, done);
+  if (listing === undefined) return;
+  writer.varint(listing.through);
+  writer.varint(listing.exchanges.length);
+  for (const exchange of listing.exchanges) writeExchange(writer, exchange);
 }
 
 function writePositions(writer: ByteWriter, positions: readonly number[]): void {

@@ -23,6 +23,7 @@ export class EnvelopeEncoder {
   readonly #writer: ByteWriter;
   #count = 0;
   #begun = false;
+  #version = format.FORMAT_VERSION_USUAL;
   #lastTopic: string | null = null;
 
   /** `capacityHint`: bytes of a usual envelope. Larger ones work too. */
@@ -48,7 +49,7 @@ export class EnvelopeEncoder {
     this.#count = 0;
     this.#lastTopic = null;
     writer.skip(format.HEADER_BYTES);
-    writer.byteAt(0, format.FORMAT_VERSION_USUAL);
+    this.#version = format.FORMAT_VERSION_USUAL;
     writer.byteAt(format.FLAGS_AT, 0);
     writer.uint64At(format.INCARNATION_AT, incarnation);
     writer.text(origin);
@@ -78,6 +79,7 @@ export class EnvelopeEncoder {
   finish(sequence: number, timeMs: number): Uint8Array {
     if (!this.#begun) throw new FatalError("invalid_command", "an envelope has to be begun first");
     const writer = this.#writer;
+    writer.byteAt(0, this.#version);
     writer.uint32At(format.COUNT_AT, this.#count);
     writer.uint64At(format.SEQUENCE_AT, sequence);
     writer.uint64At(format.TIME_AT, timeMs);
@@ -110,7 +112,12 @@ export class EnvelopeEncoder {
       case "adopt-behaviour":
       case "end-topics":
         encodeUpkeep(writer, command);
-        writer.byteAt(0, format.FORMAT_VERSION);
+        this.#version = Math.max(this.#version, format.FORMAT_VERSION_UPKEEP);
+        return;
+      case "progress":
+        encodeSessionCommand(writer, command);
+        if (command.entries.some(({ listing }) => listing !== undefined))
+          this.#version = format.FORMAT_VERSION;
         return;
       default:
         encodeSessionCommand(writer, command);

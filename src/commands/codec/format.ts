@@ -1,5 +1,5 @@
 /**
- * The bytes of an envelope, version 3. Header: version u8, flags u8 (0), count u32, sequence u64, time u64, incarnation u64
+ * The bytes of an envelope, version 4. Header: version u8, flags u8 (0), count u32, sequence u64, time u64, incarnation u64
  * (little endian, so that sequence and time are filled in last), origin text. Then the commands, each led by a byte:
  * its kind in the low three bits, flags above. Numbers are varints, texts and payloads led by their length.
  *
@@ -13,12 +13,13 @@
  *     session   what is above the kind says which: session-format.ts
  *     upkeep    the same: upkeep.ts
  *
- * Version 1 is the same without publisher, receipt, properties and the commands of sessions, version 2 without upkeep: one decoder reads all. An
- * envelope without upkeep is written in version 2, which nodes of the first release read.
+ * Version 1 is the same without publisher, receipt, properties and the commands of sessions, version 2 without upkeep, version 3 without listings
+ * in progress: one decoder reads all. An envelope is written in the oldest version from 2 on that can say it, so that older nodes read it.
  */
 
-/** The newest version that this code reads; it is written for upkeep alone. */
-export const FORMAT_VERSION = 3;
+/** The newest version that this code reads; it is written for listings alone. */
+export const FORMAT_VERSION = 4;
+export const FORMAT_VERSION_UPKEEP = 3;
 /** What all else is written in. */
 export const FORMAT_VERSION_USUAL = 2;
 

@@ -39,8 +39,10 @@ interface SessionJson {
 
 const isStanding = ({ until }: SessionSubscription): boolean => until === Number.POSITIVE_INFINITY;
 
-function receivedOf({ live, passes }: Session): number {
-  return passes.reduce((sum, { received }) => sum + received.length, live.received.length);
+function receivedOf({ live, passes, listed }: Session): number {
+  const own = new Set([0, ...passes.map(({ source }) => source)]);
+  const inListings = listed?.filter(({ source, received }) => received && own.has(source)).length ?? 0;
+  return [live, ...passes].reduce((sum, { received }) => sum + received.length, inListings);
 }
 
 function sessionJson({ head }: Pick<Broker, "head">, session: Session): SessionJson {

@@ -161,7 +161,11 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
     const type = packetType(first);
     if (type === PacketType.Publish) handlePublish(this, first, bytes, start, end, skipped);
-    else handlePacket(this, type, bytes, start, end);
+    else {
+      // An acknowledgement makes room: more is sent when the chunk is read.
+      this.#isPumpAsked = true;
+      handlePacket(this, type, bytes, start, end);
+    }
   }
 
   /** What was heard takes effect once for all packets of a chunk. */
@@ -205,11 +209,6 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
   /** Answers with a packet that may be too long for the client: then it is left out (MQTT-3.1.2-24, 3.1.2-25). */
   answer(packet: Buffer): void {
     if (packet.length <= this.connect.packetBytesMax) this.connection.reply(packet);
-  }
-
-  /** What was acknowledged makes room: more is sent when the chunk was read. */
-  pumpSoon(): void {
-    this.#isPumpAsked = true;
   }
 
   /** A SUBSCRIBE or UNSUBSCRIBE waits for commit. */

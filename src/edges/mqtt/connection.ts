@@ -7,7 +7,7 @@ import { FatalError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { EdgeContext } from "./context.js";
 import type { Flushable } from "./flusher.js";
-import { type FrameHandler, Framer } from "./framer.js";
+import { Framer } from "./framer.js";
 import { Hold } from "./hold.js";
 import { meaningOf } from "./packets/error-reasons.js";
 import type { Reason } from "./packets/reason-codes.js";
@@ -31,11 +31,11 @@ export interface ConnectionOptions {
   readonly onGone: () => void;
 }
 
-export class Connection implements FrameHandler, Flushable {
+export class Connection implements Flushable {
   readonly context: EdgeContext;
   readonly address: string;
   readonly #stream: Duplex;
-  readonly #framer = new Framer(this);
+  readonly #framer: Framer;
   readonly #onGone: () => void;
   #speaker: Speaker;
   #isOpen = true;
@@ -50,7 +50,6 @@ export class Connection implements FrameHandler, Flushable {
   #isFlushAsked = false;
   /** Answers written since the stream was last empty. */
   #replyBytes = 0;
-  #frames = 0;
 
   constructor({ context, stream, address, greet, onGone }: ConnectionOptions) {
     this.context = context;
@@ -58,6 +57,7 @@ export class Connection implements FrameHandler, Flushable {
     this.#stream = stream;
     this.#onGone = onGone;
     this.#speaker = greet(this);
+    this.#framer = new Framer(this.#speaker);
     stream.on("data", (chunk: Buffer) => this.#read(chunk));
     stream.on("drain", () => this.#drained());
     // A reset is an ordinary end; "close" follows.
@@ -78,15 +78,7 @@ export class Connection implements FrameHandler, Flushable {
   /** From now on packets are for `speaker`. */
   become(speaker: Speaker): void {
     this.#speaker = speaker;
-  }
-
-  header(first: number, remainingLength: number, lengthBytes: number): void {
-    this.#speaker.header(first, remainingLength, lengthBytes);
-  }
-
-  frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
-    this.#frames += 1;
-    this.#speaker.frame(first, bytes, start, end, skipped);
+    this.#framer.handler = speaker;
   }
 
   /** See `Framer.skim`: for the speaker's `header`. */
@@ -236,12 +228,12 @@ export class Connection implements FrameHandler, Flushable {
 
   /** The packets of a chunk, or (`null`) of what a hold left of one. */
   #handle(chunk: Buffer | null): void {
-    const frames = this.#frames;
+    const frames = this.#framer.frames;
     this.#isReading = true;
     try {
       if (chunk === null) this.#framer.goOn();
       else this.#framer.push(chunk);
-      const isHeard = this.#frames !== frames;
+      const isHeard = this.#framer.frames !== frames;
       if (isHeard && this.#isOpen) this.#speaker.afterRead();
       if (!isHeard && this.#framer.missingBytes >= PROGRESS_BYTES_MIN) this.#speaker.progressed();
     } catch (error) {

@@ -38,6 +38,8 @@ export interface MqttEdgeOptions {
   readonly keepAliveSecondsMax: number;
   /** Topic filters of one client; `limits.subscriptionsMax` when it is left out. */
   readonly subscriptionsMax?: number;
+  /** Packet identifiers of deliveries; all 65,535 when it is left out. */
+  readonly packetIds?: number;
   /** Topic filters that are refused, as they are written. */
   readonly denySubscribe: readonly string[];
   readonly enhancedAuthentication: EnhancedAuthentication;

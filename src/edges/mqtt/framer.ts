@@ -26,7 +26,10 @@ const FIRST_TYPE = 0x10;
 const HEADER_BYTES_MAX = 5;
 
 export class Framer {
-  readonly #handler: FrameHandler;
+  /** Takes the next packet. */
+  handler: FrameHandler;
+  /** Packets handed on so far. */
+  frames = 0;
   /** The beginning of a packet that straddles chunks. */
   #gathered: Buffer | null = null;
   #gatheredBytes = 0;
@@ -46,7 +49,7 @@ export class Framer {
   #bodyKept = 0;
 
   constructor(handler: FrameHandler) {
-    this.#handler = handler;
+    this.handler = handler;
   }
 
   /**
@@ -149,7 +152,8 @@ export class Framer {
   #handOn(bytes: Buffer): void {
     const start = this.#bodyStart;
     const kept = this.#bodyKept;
-    this.#handler.frame(this.#first, bytes, start, start + kept, this.#bodyLength - kept);
+    this.frames += 1;
+    this.handler.frame(this.#first, bytes, start, start + kept, this.#bodyLength - kept);
   }
 
   /** The packet whose header was read last is gathered, from its first byte at `at` on. */
@@ -200,7 +204,7 @@ export class Framer {
     this.#bodyStart = next;
     this.#bodyLength = length;
     this.#bodyKept = length;
-    this.#handler.header(this.#first, length, next - at - 1);
+    this.handler.header(this.#first, length, next - at - 1);
     return true;
   }
 }

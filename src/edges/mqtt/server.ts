@@ -81,7 +81,14 @@ class MqttServer implements MqttEdge, SessionListener {
       clients,
       topics: new TopicCache(),
       flusher: new Flusher(),
-      delivery: createDeliveryContext({ broker, metrics, logger, clock, turnBudget }),
+      delivery: createDeliveryContext({
+        broker,
+        metrics,
+        logger,
+        clock,
+        turnBudget,
+        packetIds: options.packetIds,
+      }),
       closer,
       lostOpens: new LostOpens({ broker, clock, clients, closer }),
     };

@@ -58,7 +58,9 @@ export const target: Target = {
   name: "commands",
   inputBytesMax: 1_024,
   seeds: () =>
-    [...goldenCases("envelopes-v1.txt"), ...goldenCases("envelopes-v2.txt")].map(([, bytes]) => bytes),
+    [1, 2, 3, 4]
+      .flatMap((version) => [...goldenCases(`envelopes-v${version}.txt`)])
+      .map(([, bytes]) => bytes),
   dictionary: [
     "a",
     "b/#",

@@ -2,6 +2,7 @@
 import type { Mutant } from "./mutant.js";
 import { MUTANTS_OF_CONSENSUS } from "./of-consensus.js";
 import { MUTANTS_OF_DISKS } from "./of-disks.js";
+import { MUTANTS_OF_LISTINGS } from "./of-listings.js";
 import { MUTANTS_OF_MEMBERSHIP } from "./of-membership.js";
 import { MUTANTS_OF_SESSION_CLIENTS } from "./of-session-clients.js";
 import { MUTANTS_OF_SESSIONS } from "./of-sessions.js";
@@ -16,4 +17,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...MUTANTS_OF_SESSION_CLIENTS,
   ...MUTANTS_OF_DISKS,
   ...MUTANTS_OF_UPKEEP,
+  ...MUTANTS_OF_LISTINGS,
 ];

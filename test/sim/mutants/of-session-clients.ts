@@ -232,9 +232,9 @@ export const MUTANTS_OF_SESSION_CLIENTS: readonly Mutant[] = [
     rule: "MQTT-3.3.1-9, 3.3.1-12",
     nodes: 1,
     edits: edit(
-      `${MQTT}/delivery/retained-feed.js`,
-      "message?.position === plan.positionAt(pass.next)",
-      "message !== undefined",
+      `${MQTT}/delivery/retained-source.js`,
+      "message?.position !== plan.positionAt(next)",
+      "message === undefined",
     ),
     shows: /as retained, which it was not|as retained once more/,
   }),
@@ -264,11 +264,7 @@ export const MUTANTS_OF_SESSION_CLIENTS: readonly Mutant[] = [
     name: "a session goes on behind what was sent to it, acknowledged or not",
     rule: "reliability 7; MQTT-4.4.0-1",
     nodes: 1,
-    edits: edit(
-      `${MQTT}/delivery/own-subscription.js`,
-      "resume({ subscriptions, live, sentThrough }) {",
-      "resume({ subscriptions, live: before, sentThrough }) {\n        const live = { ...before, through: Math.max(before.through, sentThrough) };",
-    ),
+    edits: edit(`${MQTT}/delivery/live-source.js`, "this.#wayFrom(state.through)", "this.#wayFrom(sent)"),
     shows: /once more|lacks position|never got position|PUBREL for/,
   }),
   mutant({

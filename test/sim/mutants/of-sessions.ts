@@ -32,8 +32,8 @@ export const MUTANTS_OF_SESSIONS: readonly Mutant[] = [
     rule: "reliability 4 and 7: redelivery is marked",
     nodes: 1,
     edits: edit(
-      `${MQTT}/delivery/live-feed.js`,
-      "const again = qos > 0 && this.#resumption?.mayBeSent(position) === true;",
+      `${MQTT}/delivery/live-source.js`,
+      "const again = position <= this.resendsThrough;",
       "const again = false;",
     ),
     shows: /without DUP|twice|stands for|not within/,

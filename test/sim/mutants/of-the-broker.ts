@@ -28,8 +28,8 @@ export const MUTANTS_OF_THE_BROKER: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       `${MACHINE}/progress-commands.js`,
-      "session.live.take({ through, received: entry.received, done: entry.done });",
-      "session.live.take({ through: Math.max(through, session.sentThrough), received: entry.received, done: entry.done });",
+      "session.live.take({ through,",
+      "session.live.take({ through: Math.max(through, session.sentThrough),",
     ),
     shows: /never got|lacks position|not within/,
   }),
@@ -149,10 +149,10 @@ export const MUTANTS_OF_THE_BROKER: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       "dist/src/edges/mqtt/delivery/packet-id.js",
-      "return ((position - 1) % ids) + 1;",
-      "const shift = (globalThis.__shift = (globalThis.__shift ?? 0) + 1) >> 6; return ((position - 1 + shift) % ids) + 1;",
+      "return ((position - 1) % packetIds) + 1;",
+      "const shift = (globalThis.__shift = (globalThis.__shift ?? 0) + 1) >> 6; return ((position - 1 + shift) % packetIds) + 1;",
     ),
-    shows: /lacks position/,
+    shows: /lacks position|lacks PUBREL|twice at QoS 2|stands for/,
   }),
   mutant({
     name: "PUBREL is sent before PUBREC is committed",

@@ -6,6 +6,7 @@ import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/codec.js";
 import type { Envelope, SessionProgress, SubscriptionOptions, Will } from "../../../src/commands/command.js";
 import { readGolden } from "../../golden/read-golden.js";
+import { progress } from "../state-machine/session-script.js";
 import { codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.js";
 
 /** Each has its line in both files. */
@@ -236,14 +237,31 @@ describe("envelope bytes of version 2", () => {
   });
 });
 
-describe("envelope bytes of version 3", () => {
-  const golden = readGolden("envelopes-v3.txt");
+const LISTING = {
+  through: 9,
+  exchanges: [
+    { source: 5, position: 7, packetId: 65_535, qos: 2, subscriptionId: null, received: true },
+    { source: 5, position: 8, packetId: 1, qos: 1, subscriptionId: 0, received: false },
+  ],
+} as const;
+const SINCE_4: Record<string, Envelope> = {
+  "listing-beside-upkeep": envelopeOf(progress(1, 2, { source: 5, listing: LISTING }), {
+    kind: "adopt-behaviour",
+    behaviour: 3,
+  }),
+};
+
+describe.each([
+  [3, SINCE_3],
+  [4, SINCE_4],
+])("envelope bytes of version %i", (version, cases) => {
+  const golden = readGolden(`envelopes-v${version}.txt`);
 
   it("has a golden line for each case and no other", () => {
-    expect([...golden.keys()]).toEqual(Object.keys(SINCE_3));
+    expect([...golden.keys()]).toEqual(Object.keys(cases));
   });
 
-  it.each(Object.entries(SINCE_3))("%s", (name, envelope) => {
+  it.each(Object.entries(cases))("%s", (name, envelope) => {
     expect(Buffer.from(encodeEnvelope(envelope)).toString("hex")).toBe(golden.get(name)?.toString("hex"));
     expect(decodeEnvelope(golden.get(name)!)).toEqual(envelope);
   });

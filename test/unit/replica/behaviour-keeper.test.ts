@@ -24,6 +24,9 @@ beforeEach(() => {
   known = 2;
   isLeader = true;
   behaviour = 1;
+});
+
+function start(): void {
   new BehaviourKeeper({
     clock,
     submit: (command, done) => {
@@ -38,10 +41,17 @@ beforeEach(() => {
     periodMs: 1_000,
     logger: silentLogger,
   }).start();
+}
+
+it("a lone node does not wait for the first period", async () => {
+  start();
+  await new Promise((resolve) => setImmediate(resolve));
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", behaviour: 2 }]);
 });
 
 it("as soon as all say that they know it, and never again", async () => {
   known = null;
+  start();
   await pass(3);
   known = 1;
   await pass(3);
@@ -53,6 +63,7 @@ it("as soon as all say that they know it, and never again", async () => {
 
 it("no other node does", async () => {
   isLeader = false;
+  start();
   await pass(3);
   expect(submitted).toEqual([]);
 });

@@ -87,3 +87,28 @@ export function upkeptDriver(): Driver {
   driver.apply(publishOf("reply/2", "again"));
   return driver;
 }
+
+/** test/golden/state-v4-listed.txt: since behaviour 3, with listed exchanges of the live stream and of a pass. */
+export function listedDriver(): Driver {
+  const driver = goneDriver();
+  const live = {
+    source: 0,
+    position: 5,
+    packetId: 65_535,
+    qos: 2,
+    subscriptionId: null,
+    received: true,
+  } as const;
+  const retained = {
+    source: 2,
+    position: 2,
+    packetId: 9,
+    qos: 1,
+    subscriptionId: 7,
+    received: false,
+  } as const;
+  driver.apply({ kind: "adopt-behaviour", behaviour: 3 });
+  driver.apply(progress(1, 1, { listing: { through: 6, exchanges: [live] } }));
+  driver.apply(progress(1, 1, { source: 2, listing: { through: 2, exchanges: [retained] } }));
+  return driver;
+}

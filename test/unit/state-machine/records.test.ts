@@ -6,13 +6,13 @@ import { Machine, type StateRecord } from "../../../src/state-machine/machine.js
 import {
   RECORD_VERSION,
   RECORD_VERSION_BEHAVIOUR,
-  RECORD_VERSION_GONE,
+  RECORD_VERSION_LISTED,
   RECORD_VERSION_NAMED,
 } from "../../../src/state-machine/records.js";
 import { readGolden } from "../../golden/read-golden.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver, START_MS } from "./driver.js";
-import { firstGoldenDriver, goldenDriver, goneDriver, upkeptDriver } from "./golden-state.js";
+import { firstGoldenDriver, goldenDriver, goneDriver, listedDriver, upkeptDriver } from "./golden-state.js";
 
 const recordsIn = (...files: string[]): StateRecord[] => {
   const byKey = new Map(files.flatMap((file) => [...readGolden(file)]));
@@ -104,6 +104,19 @@ describe("records of version 2", () => {
     expect(Math.max(...keys.map((key) => key.length))).toBeLessThan(511);
     driver.restart();
     expect(driver.machine.topicById(1)?.name).toBe("ç".repeat(512));
+  });
+});
+
+it("records with listed exchanges are what they were, and give the state that they were written from", () => {
+  const driver = listedDriver();
+  driver.checkpoint();
+  expect(hex(driver.records())).toEqual(hex(goldenRecords("state-v4-listed.txt")));
+  const loaded = Machine.load(goldenRecords("state-v4-listed.txt"));
+  expect(loaded.sessions(0, 9)).toEqual(driver.machine.sessions(0, 9));
+  expect(loaded.session(1)).toMatchObject({
+    live: { through: 4, listedThrough: 6 },
+    passes: [{ listedThrough: 0 }, { through: 1, listedThrough: 2, gone: [3] }],
+    listed: [{ packetId: 65_535 }, { packetId: 9 }],
   });
 });
 
@@ -228,7 +241,7 @@ describe("damaged records", () => {
 
   it.each(keys)("%s of a newer version asks for a newer release", (key) => {
     const newest =
-      { p: RECORD_VERSION_GONE, m: RECORD_VERSION_BEHAVIOUR, t: RECORD_VERSION_NAMED }[key[0] ?? ""] ??
+      { p: RECORD_VERSION_LISTED, m: RECORD_VERSION_BEHAVIOUR, t: RECORD_VERSION_NAMED }[key[0] ?? ""] ??
       RECORD_VERSION;
     const newer = changed(key, (value) => Buffer.concat([Buffer.of(newest + 1), value.subarray(1)]));
     expect(codeOf(newer)).toBe("store_version");

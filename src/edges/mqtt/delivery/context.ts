@@ -1,9 +1,11 @@
-/** What the deliveries of all clients of one edge share: made once, handed to every `Delivery`. */
+/** The surroundings of a delivery: the parts that all clients of an edge share, and the facts of one connection. */
 import type { Broker } from "../../../broker.js";
 import type { Clock } from "../../../runtime/clock.js";
 import type { Logger } from "../../../runtime/logger.js";
 import type { EdgeMetrics } from "../../../runtime/metrics.js";
+import type { Session } from "../../../state-machine/session-view.js";
 import type { TurnBudget } from "../turn-budget.js";
+import { PACKET_IDS } from "./packet-id.js";
 import { ProgressGatherer } from "./progress-gatherer.js";
 import { PublishEncoder } from "./publish-encoder.js";
 
@@ -15,9 +17,12 @@ export interface DeliveryContextOptions {
   readonly clock: Clock;
   /** Looking through all retained messages is done here. */
   readonly turnBudget: TurnBudget;
+  /** How many packet identifiers there are. A simulation has few, so that they collide. */
+  readonly packetIds?: number | undefined;
 }
 
 export interface DeliveryContext extends DeliveryContextOptions {
+  readonly packetIds: number;
   /** By protocol level. */
   readonly encoders: Readonly<Record<4 | 5, PublishEncoder>>;
   readonly progress: ProgressGatherer;
@@ -26,9 +31,11 @@ export interface DeliveryContext extends DeliveryContextOptions {
 /** One per edge. */
 export function createDeliveryContext(options: DeliveryContextOptions): DeliveryContext {
   const nowMs = (): number => options.broker.nowMs();
+  const { packetIds = PACKET_IDS } = options;
   return {
     ...options,
-    encoders: { 4: new PublishEncoder(4, nowMs), 5: new PublishEncoder(5, nowMs) },
+    packetIds,
+    encoders: { 4: new PublishEncoder(4, nowMs, packetIds), 5: new PublishEncoder(5, nowMs, packetIds) },
     progress: new ProgressGatherer(options),
   };
 }
@@ -39,4 +46,31 @@ export interface Outlet {
   /** Bytes written and not yet taken by the operating system. */
   readonly backlogBytes: number;
   send(bytes: Buffer): void;
+}
+
+export interface DeliveryOptions {
+  readonly context: DeliveryContext;
+  readonly outlet: Outlet;
+  readonly level: 4 | 5;
+  readonly session: { readonly number: number; readonly epoch: number; readonly isKept: boolean };
+  readonly clientId: string;
+  /** Receive Maximum of CONNECT (MQTT 5.0, 3.1.2.11.3); 65,535 when it does not say. */
+  readonly receiveMax: number;
+  /** Maximum Packet Size of CONNECT (3.1.2.11.4); Infinity when it does not say. */
+  readonly packetBytesMax: number;
+  /** Topic Alias Maximum of CONNECT (3.1.2.11.5); 0 when it does not say. */
+  readonly topicAliasMax: number;
+  /** Delivery cannot go on (the store failed, say): the connection is to be closed. */
+  readonly onFailed: (error: unknown) => void;
+}
+
+/** The delivery, as a part of it asks for more to be sent. */
+export interface Pump {
+  pump(): void;
+}
+
+/** The session as it is now, while it is this connection's. */
+export function presentSession({ context, session }: DeliveryOptions): Session | undefined {
+  const present = context.broker.session(session.number);
+  return present?.epoch === session.epoch ? present : undefined;
 }

@@ -4,7 +4,7 @@
  */
 import { limits } from "../../../limits.js";
 import type { Cancel, Clock } from "../../../runtime/clock.js";
-import type { Exchanges } from "./exchanges.js";
+import type { ExchangeTable } from "./exchange-table.js";
 
 /** A message whose acknowledgement tells how quick the line is. One at a time: a clock is not read for each. */
 interface Probe {
@@ -27,7 +27,7 @@ const GROWTH_MAX = 8;
 
 export class LineWindow {
   readonly #clock: Clock;
-  readonly #exchanges: Exchanges;
+  readonly #exchanges: ExchangeTable;
   readonly #onWider: () => void;
   #bytesMax = limits.lineBytesStart;
   #probe: Probe | null = null;
@@ -42,7 +42,7 @@ export class LineWindow {
   #cancelSilence: Cancel | null = null;
 
   /** `onWider` is called when more may be sent although nothing was acknowledged. */
-  constructor(clock: Clock, exchanges: Exchanges, onWider: () => void) {
+  constructor(clock: Clock, exchanges: ExchangeTable, onWider: () => void) {
     this.#clock = clock;
     this.#exchanges = exchanges;
     this.#onWider = onWider;

@@ -9,12 +9,10 @@ import type { Cancel, Clock } from "../../../runtime/clock.js";
 
 /** One client's connection, as the gatherer asks it. */
 export interface ProgressReporter {
-  /** What is new since it was asked last; one of the two below tells what became of it. Empty for nothing new: no call follows. */
+  /** All news that are not committed. After a refusal the gatherer asks again; after an empty answer no call follows. */
   takeProgress(): readonly SessionProgress[];
   /** It is committed, and applied here. */
   progressApplied(): void;
-  /** Whether it will be applied is not known, or it will not: it is asked for again. */
-  progressRefused(): void;
 }
 
 export interface ProgressGathererOptions {
@@ -38,9 +36,9 @@ const SWEEP_STEP_MS = 5;
 
 export class ProgressGatherer {
   readonly #options: ProgressGathererOptions;
-  /** Everybody whose cursor is told now and then. */
+  /** Connections whose cursor is told now and then. */
   readonly #members = new Set<ProgressReporter>();
-  /** Whoever has news, and of them those whose client waits. */
+  /** Connections with news, and of them those whose client waits. */
   #waiting = new Set<ProgressReporter>();
   #urgent = new Set<ProgressReporter>();
   /** Their report is on its way. */
@@ -61,14 +59,13 @@ export class ProgressGatherer {
     this.#cancelSweep ??= this.#options.clock.every(limits.cursorPeriodMs, () => this.#sweep());
   }
 
-  /** Its connection is over: what it has to tell is told at once, in case nobody else does. No call to it follows. */
+  /** Its connection is over: its news are submitted at once. No call to it follows. */
   leave(reporter: ProgressReporter): void {
+    const entries = reporter.takeProgress();
     this.#members.delete(reporter);
     this.#waiting.delete(reporter);
     this.#urgent.delete(reporter);
-    // Nobody will hear whether it was taken: it is told again.
-    if (this.#reporting.delete(reporter)) reporter.progressRefused();
-    const entries = reporter.takeProgress();
+    this.#reporting.delete(reporter);
     // Whatever the answer: the next connection begins with what was committed.
     if (entries.length > 0) this.#options.broker.submit({ kind: "progress", entries }, () => undefined);
     if (this.#members.size > 0) return;
@@ -136,11 +133,8 @@ export class ProgressGatherer {
       if (isRefused) this.#notBeforeMs = this.#options.clock.monotonicMs() + RETRY_MS;
       for (const reporter of reporters) {
         if (!this.#reporting.delete(reporter)) continue;
-        if (!isRefused) reporter.progressApplied();
-        else {
-          reporter.progressRefused();
-          this.#waiting.add(reporter);
-        }
+        if (isRefused) this.#waiting.add(reporter);
+        else reporter.progressApplied();
       }
       if (this.#urgent.size > 0) this.#askSoon();
       else if (this.#waiting.size > 0) this.#askLater(limits.progressPeriodMs);
@@ -167,7 +161,7 @@ class Gathered {
     this.reporters.push(reporter);
     for (const entry of entries) {
       this.entries.push(entry);
-      this.#positions += entry.received.length + entry.done.length;
+      this.#positions += entry.received.length + entry.done.length + (entry.listing?.exchanges.length ?? 0);
     }
   }
 

@@ -5,7 +5,7 @@
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Grant } from "../../../topics/filter-set.js";
 import type { BatchEncoder } from "../../../topics/subscriber.js";
-import { packetIdOf } from "./packet-id.js";
+import { PACKET_IDS, packetIdOf } from "./packet-id.js";
 import { type AliasUse, PublishPacket, TextFields } from "./publish-packet.js";
 
 /** A batch in wire form. */
@@ -22,6 +22,8 @@ export interface EncodedPublishes {
   readonly positions: Float64Array;
   readonly ids: Uint16Array;
   readonly qos: Uint8Array;
+  /** A message is to go once for each subscription identifier, which these bytes do not do. */
+  readonly hasCopies: boolean;
   /** From then on an expiry in it is wrong, or a message has expired. */
   readonly staleAtMs: number;
 }
@@ -37,10 +39,12 @@ export function isExpired({ expiresAtMs }: StoredMessage, nowMs: number): boolea
 export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   readonly #level: 4 | 5;
   readonly #nowMs: () => number;
+  readonly #packetIds: number;
   readonly #texts = new TextFields();
   readonly #packet: PublishPacket;
 
-  constructor(level: 4 | 5, nowMs: () => number) {
+  constructor(level: 4 | 5, nowMs: () => number, packetIds = PACKET_IDS) {
+    this.#packetIds = packetIds;
     this.#level = level;
     this.#nowMs = nowMs;
     this.#packet = new PublishPacket(level, this.#texts);
@@ -61,7 +65,13 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
         continue;
       }
       packet.plan(message, grant, message.retain && grant.retainAsPublished, nowMs);
-      encoded.add(index, message, packet);
+      encoded.add(
+        index,
+        message,
+        packet,
+        packet.qos === 0 ? 0 : packetIdOf(message.position, this.#packetIds),
+      );
+      if (grant.copies !== undefined) encoded.hasCopies = true;
       if (message.expiresAtMs !== 0) encoded.expires(this.#staleAtMs(message, nowMs));
     }
     return encoded.finish();
@@ -87,14 +97,21 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
       positions: encoded.positions.subarray(first, last),
       ids: encoded.ids.subarray(first, last),
       qos: encoded.qos.subarray(first, last),
+      hasCopies: encoded.hasCopies,
       staleAtMs: encoded.staleAtMs,
     };
   }
 
   /** One message that has not expired, for one client. */
-  single(message: StoredMessage, grant: Grant, retain: boolean, alias: AliasUse | null): Buffer {
+  single(
+    message: StoredMessage,
+    grant: Grant,
+    retain: boolean,
+    alias: AliasUse | null,
+    packetId: number,
+  ): Buffer {
     const bytes = Buffer.allocUnsafe(this.#packet.plan(message, grant, retain, this.#nowMs(), alias));
-    return bytes.subarray(0, this.#packet.write(bytes, 0));
+    return bytes.subarray(0, this.#packet.write(bytes, 0, packetId));
   }
 
   #bytesMax(messages: readonly StoredMessage[], filters: FilterSet): number {
@@ -118,6 +135,7 @@ function grantOf(filters: FilterSet, { topic, publisher }: StoredMessage): Grant
 
 /** The arrays while they are filled. Those about exchanges are made for the first: most batches of QoS 0 have none. */
 class Encoding {
+  hasCopies = false;
   readonly #bytes: Buffer;
   readonly #ends: Uint32Array;
   #exchanges: Pick<EncodedPublishes, "indexes" | "positions" | "ids" | "qos"> = NO_EXCHANGES;
@@ -136,13 +154,13 @@ class Encoding {
     this.#ends[index] = this.#at;
   }
 
-  add(index: number, { position }: StoredMessage, packet: PublishPacket): void {
-    const end = packet.write(this.#bytes, this.#at);
+  add(index: number, { position }: StoredMessage, packet: PublishPacket, packetId: number): void {
+    const end = packet.write(this.#bytes, this.#at, packetId);
     this.#packetBytesMax = Math.max(this.#packetBytesMax, end - this.#at);
     this.#packets += 1;
     this.#at = end;
     this.#ends[index] = end;
-    if (packet.qos > 0) this.#addExchange(index, position, packet.qos);
+    if (packet.qos > 0) this.#addExchange(index, position, packet.qos, packetId);
   }
 
   expires(staleAtMs: number): void {
@@ -162,17 +180,18 @@ class Encoding {
       positions: isFull ? positions : positions.subarray(0, count),
       ids: isFull ? ids : ids.subarray(0, count),
       qos: isFull ? qos : qos.subarray(0, count),
+      hasCopies: this.hasCopies,
       staleAtMs: this.#staleAtMs,
     };
   }
 
-  #addExchange(index: number, position: number, qos: number): void {
+  #addExchange(index: number, position: number, qos: number, packetId: number): void {
     if (this.#exchangeCount === 0) this.#exchanges = exchangeArrays(this.#ends.length);
     const at = this.#exchangeCount;
     this.#exchangeCount += 1;
     this.#exchanges.indexes[at] = index;
     this.#exchanges.positions[at] = position;
-    this.#exchanges.ids[at] = packetIdOf(position);
+    this.#exchanges.ids[at] = packetId;
     this.#exchanges.qos[at] = qos;
   }
 }

@@ -4,7 +4,6 @@
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { Grant } from "../../../topics/filter-set.js";
-import { packetIdOf } from "./packet-id.js";
 
 const PUBLISH = 0x30;
 const DUP = 0x08;
@@ -96,7 +95,7 @@ export class PublishPacket {
   }
 
   /** Writes what was planned; gives where it ends. */
-  write(bytes: Buffer, start: number): number {
+  write(bytes: Buffer, start: number, packetId: number): number {
     const message = this.#message;
     if (message === null) return start;
     bytes[start] = this.#flags;
@@ -104,9 +103,8 @@ export class PublishPacket {
     bytes.set(this.#topic, at);
     at += this.#topic.length;
     if (this.#qos > 0) {
-      const id = packetIdOf(message.position);
-      bytes[at] = id >> 8;
-      bytes[at + 1] = id & 255;
+      bytes[at] = packetId >> 8;
+      bytes[at + 1] = packetId & 255;
       at += PACKET_ID_BYTES;
     }
     if (this.#level === 5) at = this.#writeProperties(message, bytes, at);

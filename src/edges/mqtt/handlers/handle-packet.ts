@@ -1,10 +1,11 @@
 /** Every packet of a client but PUBLISH finds its handler here. */
 import type { Client } from "../client.js";
+import { decodeAck } from "../packets/acknowledgement.js";
 import { PacketType, PINGRESP } from "../packets/protocol.js";
 import { PacketRefused } from "../refusal.js";
-import { handlePuback, handlePubcomp, handlePubrec, handlePubrel } from "./handle-acks.js";
 import { handleAuth } from "./handle-auth.js";
 import { handleDisconnect } from "./handle-disconnect.js";
+import { handlePubrel } from "./handle-pubrel.js";
 import { handleSubscribe } from "./handle-subscribe.js";
 import { handleUnsubscribe } from "./handle-unsubscribe.js";
 
@@ -12,16 +13,17 @@ import { handleUnsubscribe } from "./handle-unsubscribe.js";
 export function handlePacket(client: Client, type: number, bytes: Buffer, start: number, end: number): void {
   switch (type) {
     case PacketType.Puback:
-      handlePuback(client, bytes, start, end);
-      break;
     case PacketType.Pubrec:
-      handlePubrec(client, bytes, start, end);
+    case PacketType.Pubcomp: {
+      const { exchanges } = client.delivery;
+      const { packetId, reason } = decodeAck(client.level, type, bytes, start, end);
+      if (type === PacketType.Puback) exchanges.puback(packetId);
+      else if (type === PacketType.Pubrec) exchanges.pubrec(packetId, reason);
+      else exchanges.pubcomp(packetId);
       break;
+    }
     case PacketType.Pubrel:
       handlePubrel(client, bytes, start, end);
-      break;
-    case PacketType.Pubcomp:
-      handlePubcomp(client, bytes, start, end);
       break;
     case PacketType.Subscribe:
       handleSubscribe(client, bytes, start, end);

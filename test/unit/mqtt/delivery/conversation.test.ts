@@ -27,8 +27,8 @@ describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $i
     peer.subscribe(options("a", 1));
     node.publish("a");
     expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1"]);
-    expect(peer.delivery.puback(1, 0)).toBe(true);
-    expect(peer.delivery.puback(1, 0)).toBe(false);
+    peer.delivery.exchanges.puback(1);
+    peer.delivery.exchanges.puback(1);
     expect(peer.receive()).toEqual([]);
   });
 
@@ -39,8 +39,8 @@ describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $i
     expect(peer.receive()).toEqual(["PUBLISH a m1 q2 id=1"]);
     peer.pubrec(1);
     expect(peer.receive()).toEqual(["PUBREL 1"]);
-    expect(peer.delivery.pubcomp(1, 0)).toBe(true);
-    expect(peer.delivery.pubcomp(1, 0)).toBe(false);
+    peer.delivery.exchanges.pubcomp(1);
+    peer.delivery.exchanges.pubcomp(1);
     expect(peer.receive()).toEqual([]);
   });
 
@@ -49,7 +49,7 @@ describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $i
     peer.subscribe(options("a", 2));
     node.publish("a", { qos: 2, count: 2 });
     expect(peer.receive()).toEqual(["PUBLISH a m1 q2 id=1"]);
-    expect(peer.delivery.pubrec(1, 0x97)).toBe(true);
+    peer.delivery.exchanges.pubrec(1, 0x97);
     peer.delivery.pump();
     expect(peer.receive()).toEqual(["PUBLISH a m2 q2 id=2"]);
   });
@@ -59,7 +59,7 @@ describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $i
     [4, "PUBREL 9"],
   ] as const)("a PUBREC that belongs to nothing, version %i", (level, answer) => {
     const peer = connect({ isKept, level });
-    expect(peer.delivery.pubrec(9, 0)).toBe(false);
+    peer.delivery.exchanges.pubrec(9, 0);
     expect(peer.receive()).toEqual([answer]);
   });
 
@@ -134,7 +134,7 @@ describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $i
     expect(peer.receive()).toEqual([]);
   });
 
-  test("options of MQTT 5: identifiers of all that match, Retain As Published, No Local", () => {
+  test("options of MQTT 5: a copy for each identifier, Retain As Published, No Local", () => {
     const peer = connect({ isKept });
     const { number } = peer.session;
     peer.subscribe(options("a/+", 1, { subscriptionId: 3, retainAsPublished: true }));
@@ -143,7 +143,8 @@ describe.each([{ isKept: true }, { isKept: false }])("a session that is kept: $i
     node.publish("n", { publisher: number });
     node.publish("n", { publisher: number + 1 });
     expect(peer.receive()).toEqual([
-      "PUBLISH a/b m1 q1 id=1 retain subscriptionIdentifier=[3,300]",
+      "PUBLISH a/b m1 q1 id=1 retain subscriptionIdentifier=3",
+      "PUBLISH a/b m1 q0 subscriptionIdentifier=300",
       "PUBLISH n m3 q1 id=3",
     ]);
   });

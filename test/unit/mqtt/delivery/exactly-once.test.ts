@@ -7,18 +7,9 @@ import { expect, test, vi } from "vitest";
 import type { SubscriptionOptions } from "../../../../src/commands/command.js";
 import { limits } from "../../../../src/limits.js";
 import { filterMatches } from "../../../../src/topics/topic-name.js";
-import { type Client, OWN, REPLACED, type Seen, World } from "./support/lives.js";
+import { type Client, identifierOf, OWN, REPLACED, type Seen, World } from "./support/lives.js";
 import { options } from "./support/session.js";
 
-vi.mock(import("../../../../src/edges/mqtt/delivery/packet-id.js"), async (original) => {
-  const real = await original();
-  const { scale } = await import("./support/scale.js");
-  return {
-    packetIdOf: (position) => real.packetIdOf(position, scale.ids),
-    isSharedWithin: (position, after, through) => real.isSharedWithin(position, after, through, scale.ids),
-    positionAbove: (after, id) => real.positionAbove(after, id, scale.ids),
-  };
-});
 vi.mock(import("../../../../src/limits.js"), async (original) => {
   const real = await original();
   const { scale } = await import("./support/scale.js");
@@ -55,11 +46,12 @@ const STEPS_BY_WEIGHT: readonly (readonly [number, (world: World, client: Client
   [1, (_, client) => client.lost()],
   [8, (_, client) => reconnect(client)],
   [1, (world) => world.die()],
+  [1, (world) => world.state.adopt(3)],
   [1, (_, client) => client.connect()],
 ];
 
 function own(filter: string, qos: 1 | 2): SubscriptionOptions {
-  return options(filter, qos, { subscriptionId: OWN });
+  return options(filter, qos, { subscriptionId: identifierOf(filter) });
 }
 
 function reconnect(client: Client): void {
@@ -87,9 +79,9 @@ function live(seed: number, isNarrow: boolean): World {
 
 /** Everything is committed, read and acknowledged, until nothing comes any more. */
 function calm(world: World): void {
-  for (const client of world.clients) reconnect(client);
   for (let round = 0; round < 400; round += 1) {
     for (const client of world.clients) {
+      reconnect(client);
       client.stall(false);
       client.read(100);
       client.answer(100);
@@ -106,7 +98,8 @@ function check(world: World): void {
     expect(state.passes).toEqual([]);
     expect(state.live).toMatchObject({ done: [], received: [] });
     expect(client.unreleased, "wait for PUBREL").toEqual([]);
-    checkLive(world, client);
+    expect(state.listed ?? []).toEqual([]);
+    for (const subscriptionId of OWN) checkLive(world, client, subscriptionId);
     checkRetained(world, client);
   }
   checkShared(world);
@@ -117,27 +110,30 @@ function isShared({ topic }: { topic: string }): boolean {
   return topic === "s";
 }
 
-function isWanted(client: Client, topic: string, position: number): boolean {
+function isWanted(client: Client, topic: string, position: number, id: number): boolean {
   return client.spans.some(
-    ({ filter, since, until }) => since < position && position <= until && filterMatches(filter, topic),
+    ({ filter, since, until, subscriptionId }) =>
+      subscriptionId === id && since < position && position <= until && filterMatches(filter, topic),
   );
 }
 
-function checkLive(world: World, client: Client): void {
-  const counts = countsOf(client, "live");
+function checkLive(world: World, client: Client, id: number): void {
+  const seen = client.seen.filter(({ kind, subscriptionId }) => kind === "live" && subscriptionId === id);
+  const counts = countsOf(seen);
   const wanted: number[] = [];
   for (const [index, message] of world.published.entries()) {
     const position = index + 1;
     if (isShared(message)) continue;
     const count = counts.get(position) ?? 0;
-    if (!isWanted(client, message.topic, position)) expect(count, `${position} was not asked for`).toBe(0);
+    if (!isWanted(client, message.topic, position, id))
+      expect(count, `${position} was not asked for`).toBe(0);
     else if (message.qos === 0) expect(count).toBeLessThanOrEqual(1);
     else if (!message.isExcused && (count > 0 || !client.forgone.has(position))) {
       wanted.push(position);
       expect(count, `${position} is missing`).toBeGreaterThanOrEqual(1);
     }
   }
-  const live = client.seen.filter(({ kind, qos }) => kind === "live" && qos > 0);
+  const live = seen.filter(({ qos }) => qos > 0);
   const own = live.filter(({ position }) => !isShared(world.published[position - 1]!));
   for (const { position, qos } of own) {
     if (qos === 2) expect(counts.get(position), `${position} came more than once`).toBe(1);
@@ -165,7 +161,9 @@ function checkShared(world: World): void {
     if (!isShared(message)) continue;
     const position = index + 1;
     const ofPosition = world.clients.flatMap(({ seen }) => seen.filter((it) => it.position === position));
-    const wanting = world.clients.filter((client) => isWanted(client, message.topic, position));
+    const wanting = world.clients.filter((client) =>
+      isWanted(client, message.topic, position, identifierOf("#")),
+    );
     const copies = wanting.length + 1;
     const once = ofPosition.filter(({ qos }) => qos !== 1).length;
     expect(once, `copies of ${position}`).toBeLessThanOrEqual(copies);
@@ -175,11 +173,9 @@ function checkShared(world: World): void {
   }
 }
 
-function countsOf(client: Client, kind: Seen["kind"]): Map<number, number> {
+function countsOf(seen: readonly Seen[]): Map<number, number> {
   const counts = new Map<number, number>();
-  for (const seen of client.seen) {
-    if (seen.kind === kind) counts.set(seen.position, 1 + (counts.get(seen.position) ?? 0));
-  }
+  for (const { position } of seen) counts.set(position, 1 + (counts.get(position) ?? 0));
   return counts;
 }
 

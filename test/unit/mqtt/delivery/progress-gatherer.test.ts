@@ -33,6 +33,8 @@ class Reporter implements ProgressReporter {
   readonly log: string[] = [];
   readonly #number: number;
   news = 0;
+  asked = 0;
+  #taken = 0;
 
   constructor(number: number, news = 1) {
     this.#number = number;
@@ -49,22 +51,15 @@ class Reporter implements ProgressReporter {
       received: [],
       done: [],
     };
-    return Array.from({ length: this.news }, () => entry).slice(0, this.#take());
+    this.asked += 1;
+    this.#taken += this.news;
+    this.news = 0;
+    return Array.from({ length: this.#taken }, () => entry);
   }
 
   progressApplied(): void {
     this.log.push("applied");
-  }
-
-  progressRefused(): void {
-    this.log.push("refused");
-    this.news = 1;
-  }
-
-  #take(): number {
-    const { news } = this;
-    this.news = 0;
-    return news;
+    this.#taken = 0;
   }
 }
 
@@ -162,7 +157,7 @@ describe("refused", () => {
     gatherer.soon(reporter);
     clock.turn();
     answer(0, { kind: "failed", code: "not_ready" });
-    expect(reporter.log).toEqual(["refused"]);
+    expect(reporter.log).toEqual([]);
     gatherer.soon(new Reporter(2));
     clock.advance(limits.progressPeriodMs);
     expect(sessions()).toEqual([]);
@@ -179,8 +174,8 @@ describe("refused", () => {
     refusing.soon(reporter);
     clock.turn();
     clock.advance(1_000);
-    expect(reporter.log.length).toBeGreaterThan(2);
-    expect(new Set(reporter.log)).toEqual(new Set(["refused"]));
+    expect(reporter.asked).toBeGreaterThan(2);
+    expect(reporter.log).toEqual([]);
   });
 });
 
@@ -190,11 +185,11 @@ describe("leaving", () => {
     gatherer.soon(reporter);
     clock.turn();
     gatherer.leave(reporter);
-    expect(reporter.log).toEqual(["refused"]);
+    expect(reporter.log).toEqual([]);
     expect(sessions()).toEqual([[1], [1]]);
     answer(1);
     answer(0);
-    expect(reporter.log).toEqual(["refused"]);
+    expect(reporter.log).toEqual([]);
   });
 
   test("with nothing to tell makes no command", () => {

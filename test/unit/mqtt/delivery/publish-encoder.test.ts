@@ -172,7 +172,7 @@ function wantedOf(message: StoredMessage, version: 4 | 5, granted: 0 | 1 | 2, id
   const { topic, payload, expiresAtMs, contentType, properties, position } = message;
   const sentQos = Math.min(message.qos, granted);
   const wanted: unknown[] = [[topic.name, Buffer.from(payload).toString("hex"), sentQos, false, false]];
-  if (sentQos > 0) wanted.push(packetIdOf(position));
+  if (sentQos > 0) wanted.push(packetIdOf(position, 65_535));
   if (version === 4) return wanted;
   wanted.push({
     ...(expiresAtMs === 0 ? {} : { messageExpiryInterval: Math.ceil((expiresAtMs - NOW_MS) / 1000) }),
@@ -214,7 +214,7 @@ it("one message by itself is its packet in a batch, but for an alias", () => {
   const [message] = messages([{ topic: "long/name", properties: Buffer.from("0101", "hex") }]);
   const grant = { qos: 1, retainAsPublished: false, subscriptionIds: [] } as const;
   const hex = (alias: { alias: number; isKnown: boolean } | null): string =>
-    encoders[5].single(message!, grant, false, alias).toString("hex");
+    encoders[5].single(message!, grant, false, alias, 1).toString("hex");
   expect(hex(null)).toBe(encoders[5].encode([message!], filters(["#", 1])).bytes.toString("hex"));
   const name = Buffer.from("long/name").toString("hex");
   expect(hex({ alias: 3, isKnown: false })).toBe(`32140009${name}000105230003010178`);

@@ -69,7 +69,7 @@ describe("retained messages of a kept session", () => {
       nodes.die();
       end();
       const after = nodes.connect();
-      after.delivery.pubrec(2, 0);
+      after.delivery.exchanges.pubrec(2, 0);
       nodes.commitProgress();
       expect(after.receive().filter((words) => !words.startsWith("PUBLISH r/1"))).toEqual([
         "PUBLISH r/2 m2 q2 id=2 dup retain",
@@ -147,8 +147,9 @@ describe("retained messages of a kept session", () => {
     expect(after.receive()).toEqual(["PUBREL 1"]);
     after.pubcomp(1);
     nodes.commitProgress();
-    // Now the retained copy, which it never had.
-    expect(after.receive()).toEqual(["PUBREL 1"]);
+    // The retained copy cannot have been sent under an identifier that was taken.
+    expect(after.receive()).toEqual([]);
+    expect(after.state.passes).toEqual([]);
   });
 
   test("retained messages do not wait for live ones that have nothing to do with them", () => {
@@ -194,7 +195,8 @@ describe("retained messages of a kept session", () => {
         nodes.commitProgress();
         peer.receive();
       }
-      expect(peer.state.passes[0]?.done.length).toBe(limits.unsettledMax - 1);
+      expect(peer.state.passes).toMatchObject([{ listedThrough: count, done: [], gone: [] }]);
+      expect(peer.state.listed).toMatchObject([{ position: 1 }]);
     });
   });
 

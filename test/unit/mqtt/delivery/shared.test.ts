@@ -153,12 +153,20 @@ test("of QoS 0 only so many wait for a slow member, and what is dropped is count
   expect(edge.metrics.of("dropped slow_member")).toBe(3);
 });
 
-test("a message that comes by a share and by a subscription of its own comes twice, one after the other", () => {
+test("a message that comes by a share and by a subscription of its own comes twice, under two identifiers", () => {
   const peer = member("one");
   peer.subscribe(share("a", 1), options("a", 1));
   node.publish("a");
-  expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1"]);
-  peer.puback(1);
-  commitProgress();
-  expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1"]);
+  expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1", "PUBLISH a m1 q1 id=65535"]);
+});
+
+test("a slow member that unsubscribes is not sent the messages of QoS 0 that waited", () => {
+  const peer = member("one");
+  peer.subscribe(share("a", 0));
+  peer.wire.backlogBytes = 1_000_000;
+  node.publish("a", { qos: 0, count: 3 });
+  peer.unsubscribe("a", "s");
+  peer.wire.backlogBytes = 0;
+  peer.delivery.pump();
+  expect(peer.receive()).toEqual([]);
 });

@@ -105,6 +105,23 @@ test("nor after messages that came later: those wait until the state has what wa
   expect(takeAll(next).map((words) => words.split(" ")[2])).toEqual(["m1", "m5"]);
 });
 
+test("new messages do not wait for the acknowledgement of old ones, and the node's death brings none back that was given up", () => {
+  const peer = nodes.connect();
+  peer.subscribe(options("#", 1));
+  nodes.node.publish("a");
+  expect(peer.receive()).toEqual(["PUBLISH a m1 q1 id=1"]);
+  peer.wire.backlogBytes = 1_000_000;
+  nodes.node.publish("a", { count: 2 });
+  peer.unsubscribe("#");
+  peer.subscribe(options("new", 1));
+  nodes.node.publish("new");
+  peer.wire.backlogBytes = 0;
+  peer.delivery.pump();
+  expect(peer.receive()).toEqual(["PUBLISH new m4 q1 id=4"]);
+  nodes.die();
+  expect(takeAll(nodes.connect())).toEqual(["PUBLISH a m1 q1 id=1 dup", "PUBLISH new m4 q1 id=4 dup"]);
+});
+
 test("an exchange of QoS 2 that had begun is completed at the next connection", () => {
   const peer = behind(true, 2);
   peer.unsubscribe("#");

@@ -18,7 +18,8 @@ const RETAINED = ["r/1", "r/2", "r/3", "r/4"];
 /** Their retained messages are replaced and deleted, and expire: the first few, or all where little may be unsettled. */
 export const REPLACED = Array.from({ length: 20 }, (_, index) => `q/${index + 1}`);
 /** Identifiers of subscriptions: what a copy of a message comes from. */
-export const OWN = 1;
+export const OWN = [1, 2];
+export const identifierOf = (filter: string): number => (filter === "#" ? 2 : 1);
 const SHARED = 9;
 /** Payloads that some connections do not take. */
 const LARGE = 100;
@@ -37,7 +38,8 @@ interface Published {
 }
 
 export class World {
-  readonly state = new Replicated();
+  readonly state: Replicated;
+  readonly packetIds: number;
   readonly unit: () => number;
   readonly clients: Client[];
   node: TestNode;
@@ -52,10 +54,12 @@ export class World {
   /** With `isNarrow` few messages may be unsettled at a time, and there are more to be replaced than that. */
   constructor(seed: number, isNarrow: boolean) {
     this.unit = seededRandom(seed).unit;
-    Object.assign(scale, REAL, isNarrow ? NARROW : {}, { ids: this.pick([3, 7, 31]) });
+    Object.assign(scale, REAL, isNarrow ? NARROW : {});
+    this.packetIds = this.pick([3, 7, 31]);
+    this.state = new Replicated(this.pick([2, 3, 3]));
     this.replaced = REPLACED.slice(0, isNarrow ? REPLACED.length : 3);
     this.node = this.#start();
-    this.edge = new TestEdge(this.node);
+    this.edge = new TestEdge(this.node, this.packetIds);
     this.clients = ["c", "d"].map((id) => new Client(this, id));
     for (const topic of [...RETAINED, ...this.replaced]) this.publish(topic, true);
     for (const client of this.clients) client.connect();
@@ -107,7 +111,7 @@ export class World {
     for (const client of this.clients) client.lost();
     this.node.die(this.below(this.node.pending.length + 1));
     this.node = this.#start();
-    this.edge = new TestEdge(this.node);
+    this.edge = new TestEdge(this.node, this.packetIds);
   }
 
   turn(): void {
@@ -150,6 +154,7 @@ export interface Seen {
   readonly position: number;
   readonly kind: "live" | "retained" | "shared";
   readonly qos: number;
+  readonly subscriptionId: number;
 }
 
 export class Client {
@@ -158,7 +163,7 @@ export class Client {
   /** What the application was given, in order. */
   readonly seen: Seen[] = [];
   /** Filters with the part of the stream that they are about. */
-  readonly spans: { filter: string; since: number; until: number }[] = [];
+  readonly spans: { filter: string; subscriptionId: number; since: number; until: number }[] = [];
   /** Positions that had not come when it unsubscribed from a filter that matches them: these may stay away. */
   readonly forgone = new Set<number>();
   /** By position: how often it was retained as it was asked for. */
@@ -222,14 +227,14 @@ export class Client {
     peer.node.submit(command, () => peer.delivery.subscriptionsChanged());
   }
 
-  subscribed({ filter, share }: SubscriptionOptions, head: number): void {
+  subscribed({ filter, share, subscriptionId }: SubscriptionOptions, head: number): void {
     if (share !== "") return;
     if (filter.startsWith("r/")) this.retainedWanted += 1;
     for (const { position } of this.#retainedNow(filter, head)) {
       this.asked.set(position, 1 + (this.asked.get(position) ?? 0));
     }
     this.#endSpan(filter, head);
-    this.spans.push({ filter, since: head, until: Number.POSITIVE_INFINITY });
+    this.spans.push({ filter, subscriptionId, since: head, until: Number.POSITIVE_INFINITY });
   }
 
   /** As of a head: what was retained since comes live. */
@@ -241,7 +246,9 @@ export class Client {
 
   unsubscribed(filter: string, head: number): void {
     this.#endSpan(filter, head);
-    const live = this.seen.filter(({ kind }) => kind === "live");
+    const live = this.seen.filter(
+      ({ kind, subscriptionId }) => kind === "live" && subscriptionId === identifierOf(filter),
+    );
     const seen = new Set(live.map(({ position }) => position));
     for (const [index, { topic }] of this.world.published.entries()) {
       if (filterMatches(filter, topic) && !seen.has(index + 1)) this.forgone.add(index + 1);
@@ -264,7 +271,7 @@ export class Client {
     if (peer === null) return;
     for (const [kind, id] of this.#acks.splice(0, count)) {
       if (kind !== "pubrec") this.#open.delete(id);
-      if (!this.#isHeard(() => peer.delivery[kind](id, 0))) return;
+      if (!this.#isHeard(() => peer.delivery.exchanges[kind](id, 0))) return;
     }
     peer.delivery.pump();
   }
@@ -275,7 +282,7 @@ export class Client {
     const id = [...this.#held.keys()].find((it) => !this.#open.has(it));
     if (id === undefined || peer === null) return;
     this.#hasRepeated = true;
-    if (this.#isHeard(() => peer.delivery.pubrec(id, 0))) peer.delivery.pump();
+    if (this.#isHeard(() => peer.delivery.exchanges.pubrec(id, 0))) peer.delivery.pump();
   }
 
   /**
@@ -340,12 +347,13 @@ export class Client {
     const position = this.world.positions.get(payload.toString())!;
     const subscription = [packet.properties?.subscriptionIdentifier ?? 0].flat();
     const kind = retain ? "retained" : subscription.includes(SHARED) ? "shared" : "live";
+    const seen = subscription.map((subscriptionId): Seen => ({ position, kind, qos, subscriptionId }));
     if (qos === 0) {
-      this.seen.push({ position, kind, qos });
+      this.seen.push(...seen);
       return;
     }
     const id = packet.messageId ?? 0;
-    const copy = `${position} ${kind}`;
+    const copy = `${position} ${kind} ${subscription}`;
     expect(this.#open.has(id), `${inWords(packet)}: the identifier is in use`).toBe(false);
     this.#open.set(id, position);
     expect(this.#open.size).toBeLessThanOrEqual(this.#receiveMax);
@@ -353,12 +361,12 @@ export class Client {
     if (kind === "live" && this.#arrived.has(copy)) expect(dup, inWords(packet)).toBe(true);
     this.#arrived.add(copy);
     if (qos === 1) {
-      this.seen.push({ position, kind, qos });
+      this.seen.push(...seen);
       this.#acks.push(["puback", id]);
       return;
     }
     const held = this.#held.get(id);
-    if (held === undefined) this.seen.push({ position, kind, qos });
+    if (held === undefined) this.seen.push(...seen);
     else expect(held, `${inWords(packet)} is taken for another message`).toBe(position);
     this.#held.set(id, position);
     this.#acks.push(["pubrec", id]);

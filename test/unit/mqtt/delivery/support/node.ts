@@ -6,6 +6,7 @@ import type { Broker, NodeFigures, NodeStatus, Readiness, TopicView } from "../.
 import type { Command, OutgoingMessage } from "../../../../../src/commands/command.js";
 import type { ErrorCode } from "../../../../../src/errors.js";
 import { figuresOf } from "../../../../../src/replica/node-figures.js";
+import { NEWEST_BEHAVIOUR } from "../../../../../src/state-machine/behaviour.js";
 import type {
   CommandResult,
   Effect,
@@ -29,6 +30,16 @@ export class Replicated {
   readonly machine = new Machine();
   readonly store = new ArrayMessageStore();
   lives = 0;
+
+  constructor(behaviour = NEWEST_BEHAVIOUR) {
+    this.adopt(behaviour);
+  }
+
+  adopt(behaviour: number): void {
+    const index = this.machine.appliedIndex + 1;
+    const commands = [{ kind: "adopt-behaviour" as const, behaviour }];
+    this.machine.apply({ origin: "leader", incarnation: index, sequence: 1, timeMs: 0, commands }, index);
+  }
 }
 
 interface Pending {
@@ -182,6 +193,10 @@ export class TestNode implements Broker {
 
   subscribe(request: SubscribeRequest): Subscription {
     return this.brokers.subscribe(request);
+  }
+
+  get behaviour(): number {
+    return this.state.machine.behaviour;
   }
 
   session(number: number): Session | undefined {

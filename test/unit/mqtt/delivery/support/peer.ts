@@ -4,8 +4,9 @@ import type { SubscriptionOptions } from "../../../../../src/commands/command.js
 import {
   createDeliveryContext,
   type DeliveryContext,
+  type DeliveryOptions,
 } from "../../../../../src/edges/mqtt/delivery/context.js";
-import { Delivery, type DeliveryOptions } from "../../../../../src/edges/mqtt/delivery/delivery.js";
+import { Delivery } from "../../../../../src/edges/mqtt/delivery/delivery.js";
 import { TurnBudget } from "../../../../../src/edges/mqtt/turn-budget.js";
 import { silentLogger } from "../../../../../src/runtime/logger.js";
 import type { Session } from "../../../../../src/state-machine/session-view.js";
@@ -61,7 +62,7 @@ export class TestEdge {
   readonly metrics = new CountingMetrics();
   readonly context: DeliveryContext;
 
-  constructor(node: TestNode) {
+  constructor(node: TestNode, packetIds?: number) {
     this.node = node;
     const { clock } = node.state;
     const turnBudget = new TurnBudget(clock);
@@ -71,6 +72,7 @@ export class TestEdge {
       logger: silentLogger,
       clock,
       turnBudget,
+      packetIds,
     });
   }
 }
@@ -109,7 +111,7 @@ export class Peer {
       context: edge.context,
       outlet: this.wire,
       level,
-      session,
+      session: { ...this.session, isKept: session.isKept },
       clientId,
       receiveMax: options.receiveMax ?? 65_535,
       packetBytesMax: options.packetBytesMax ?? Number.POSITIVE_INFINITY,
@@ -174,17 +176,17 @@ export class Peer {
 
   /** A chunk of acknowledgements. */
   puback(...ids: number[]): void {
-    for (const id of ids) this.delivery.puback(id, 0);
+    for (const id of ids) this.delivery.exchanges.puback(id);
     this.delivery.pump();
   }
 
   pubrec(...ids: number[]): void {
-    for (const id of ids) this.delivery.pubrec(id, 0);
+    for (const id of ids) this.delivery.exchanges.pubrec(id, 0);
     this.delivery.pump();
   }
 
   pubcomp(...ids: number[]): void {
-    for (const id of ids) this.delivery.pubcomp(id, 0);
+    for (const id of ids) this.delivery.exchanges.pubcomp(id);
     this.delivery.pump();
   }
 

@@ -4,9 +4,15 @@ import { Replicated, TestNode } from "./node.js";
 import { type ConnectOptions, Peer, TestEdge } from "./peer.js";
 
 export class Succession {
-  readonly state = new Replicated();
-  node = new TestNode(this.state);
-  edge = new TestEdge(this.node);
+  readonly state: Replicated;
+  node: TestNode;
+  edge: TestEdge;
+
+  constructor(behaviour?: number) {
+    this.state = new Replicated(behaviour);
+    this.node = new TestNode(this.state);
+    this.edge = new TestEdge(this.node);
+  }
 
   connect(options: ConnectOptions = {}): Peer {
     return new Peer(this.edge, options);

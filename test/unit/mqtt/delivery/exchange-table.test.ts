@@ -1,7 +1,8 @@
 /** The table of open exchanges, beside a map that says the same. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { Exchanges, LIVE, Stage } from "../../../../src/edges/mqtt/delivery/exchanges.js";
+import { ExchangeTable, Stage } from "../../../../src/edges/mqtt/delivery/exchange-table.js";
+import { LIVE } from "../../../../src/edges/mqtt/delivery/progress.js";
 
 const id = fc.oneof(
   fc.integer({ min: 1, max: 40 }),
@@ -9,7 +10,7 @@ const id = fc.oneof(
   fc.constant(16_384),
 );
 const step = fc.oneof(
-  fc.record({ kind: fc.constant("open" as const), id, source: fc.constantFrom(LIVE, 3, -1) }),
+  fc.record({ kind: fc.constant("open" as const), id, source: fc.constantFrom(LIVE, 3, 4) }),
   fc.record({ kind: fc.constant("settle" as const), id }),
   fc.record({ kind: fc.constant("remove" as const), id }),
 );
@@ -17,7 +18,7 @@ const step = fc.oneof(
 it("has what was opened and not removed, under its identifier, and counts its window and its bytes", () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
-      const exchanges = new Exchanges(10);
+      const exchanges = new ExchangeTable(10);
       const model = new Map<number, { position: number; source: number; stage: Stage; bytes: number }>();
       for (const [index, each] of steps.entries()) {
         const slot = exchanges.find(each.id);
@@ -25,7 +26,15 @@ it("has what was opened and not removed, under its identifier, and counts its wi
         expect(slot >= 0).toBe(known !== undefined);
         if (each.kind === "open") {
           const bytes = 100 + index;
-          const opened = exchanges.open(each.id, index, Stage.AwaitsPuback, each.source, bytes);
+          const { id: packetId, source } = each;
+          const opened =
+            source === LIVE
+              ? exchanges.openLive(packetId, index, Stage.AwaitsPuback, bytes)
+              : exchanges.open(
+                  { source, position: index, packetId, qos: 1, subscriptionId: 7, received: false },
+                  Stage.Unsent,
+                );
+          if (opened && source !== LIVE) exchanges.sent(packetId, bytes);
           expect(opened).toBe(known === undefined);
           if (!opened) continue;
           model.set(each.id, { position: index, source: each.source, stage: Stage.AwaitsPuback, bytes });
@@ -33,16 +42,20 @@ it("has what was opened and not removed, under its identifier, and counts its wi
         else if (each.kind === "remove") {
           exchanges.remove(slot);
           model.delete(each.id);
-        } else if (known.stage !== Stage.Settled) {
-          exchanges.advance(slot, Stage.Settled);
-          known.stage = Stage.Settled;
+        } else if (known.stage !== Stage.Done) {
+          exchanges.advance(slot, Stage.Done);
+          known.stage = Stage.Done;
           known.bytes = 0;
         }
-        const inWindow = [...model.values()].filter(({ stage }) => stage !== Stage.Settled).length;
+        const inWindow = [...model.values()].filter(({ stage }) => stage !== Stage.Done).length;
         expect([exchanges.size, exchanges.free]).toEqual([model.size, 10 - inWindow]);
         const unheardBytes = [...model.values()].reduce((sum, { bytes }) => sum + bytes, 0);
         expect(exchanges.unheardBytes).toBe(unheardBytes);
       }
+      const open = [...exchanges.openBySource().values()].flat().map(({ packetId }) => packetId);
+      expect(open.sort()).toEqual(
+        [...model.keys()].filter((it) => model.get(it)?.stage !== Stage.Done).sort(),
+      );
       for (const [each, { position, source, stage }] of model) {
         const slot = exchanges.find(each);
         expect([exchanges.positionAt(slot), exchanges.sourceAt(slot), exchanges.stageAt(slot)]).toEqual([
@@ -56,8 +69,8 @@ it("has what was opened and not removed, under its identifier, and counts its wi
 });
 
 it("knows nothing of identifier 0", () => {
-  const exchanges = new Exchanges(10);
+  const exchanges = new ExchangeTable(10);
   expect(exchanges.find(0)).toBe(-1);
-  exchanges.open(1, 1, Stage.AwaitsPuback, LIVE);
-  expect(exchanges.isUsed(0)).toBe(false);
+  exchanges.openLive(1, 1, Stage.AwaitsPuback, 0);
+  expect(exchanges.find(0)).toBe(-1);
 });

@@ -1,0 +1,242 @@
+/**
+ * The QoS 1 and 2 exchanges that are open with a client, by packet identifier: each in use once at a time (MQTT-2.2.1-4), and as many
+ * as the client's window takes. A slot is found by the low bits of the identifier and costs no object: it is touched twice for each message. Two
+ * that want one slot are rare, since identifiers of one time are near each other; the second has an object aside.
+ */
+import type { OpenExchange } from "../../../commands/command.js";
+import { LIVE } from "./progress.js";
+
+/** How far an exchange is. The first two are the QoS of the PUBLISH. */
+export const Stage = {
+  /** PUBLISH at QoS 1 was sent. */
+  AwaitsPuback: 1,
+  /** PUBLISH at QoS 2 was sent. */
+  AwaitsPubrec: 2,
+  /** PUBREC came; PUBREL waits until that is committed. */
+  Received: 3,
+  /** PUBREL was sent. */
+  AwaitsPubcomp: 4,
+  /** Over for the client, but the identifier is not free before that is committed. */
+  Done: 5,
+  /** The identifier is taken, and this connection has not sent PUBLISH yet. */
+  Unsent: 6,
+} as const;
+export type Stage = (typeof Stage)[keyof typeof Stage];
+
+function isInWindow(stage: Stage): boolean {
+  return stage < Stage.Done;
+}
+
+const SLOTS_MIN = 16;
+
+/** Above all slots: the exchange is one of those aside, and its identifier this much less. */
+const ASIDE = 0x1_0000;
+
+/** What a client has to which nothing was sent at QoS 1 or 2: all of them the same. */
+const NO_IDS = new Uint16Array(0);
+const NO_POSITIONS = new Float64Array(0);
+const NO_STAGES = new Uint8Array(0);
+const NO_BYTES = new Uint32Array(0);
+const NONE_ASIDE = new Map<number, { position: number; stage: Stage; bytes: number }>();
+const NO_DETAILS = new Map<number, OpenExchange>();
+
+export class ExchangeTable {
+  readonly #windowMax: number;
+  /** Parallel arrays; id 0 marks a free slot. */
+  #ids = NO_IDS;
+  #positions = NO_POSITIONS;
+  #stages = NO_STAGES;
+  /** Of the PUBLISH packet, until it is acknowledged. */
+  #bytes = NO_BYTES;
+  #mask = -1;
+  #aside = NONE_ASIDE;
+  /** By id, as they were opened; live messages that went as shared bytes have none. */
+  #details = NO_DETAILS;
+  #size = 0;
+  #inWindow = 0;
+  #unheardBytes = 0;
+  /** The most at a time since it was last empty. */
+  #sizePeak = 0;
+
+  /** `windowMax` exchanges at most are not over for the client (Receive Maximum: MQTT 5.0, 4.9). */
+  constructor(windowMax: number) {
+    this.#windowMax = windowMax;
+  }
+
+  /** How many more messages the client takes; negative when a resumed session has more open than that. */
+  get free(): number {
+    return this.#windowMax - this.#inWindow;
+  }
+
+  /** Identifiers in use. */
+  get size(): number {
+    return this.#size;
+  }
+
+  /** Of PUBLISH packets that are not acknowledged. */
+  get unheardBytes(): number {
+    return this.#unheardBytes;
+  }
+
+  /** Begins an exchange; false when the identifier is in use. */
+  open(exchange: OpenExchange, stage: Stage): boolean {
+    if (!this.openLive(exchange.packetId, exchange.position, stage, 0)) return false;
+    if (this.#details === NO_DETAILS) this.#details = new Map();
+    this.#details.set(exchange.packetId, exchange);
+    return true;
+  }
+
+  /** The same for a live message whose PUBLISH of so many bytes is sent now. */
+  openLive(id: number, position: number, stage: Stage, bytes: number): boolean {
+    if (this.#size > this.#mask) this.#resize(Math.max(SLOTS_MIN, 2 * this.#ids.length));
+    const slot = id & this.#mask;
+    const taken = this.#ids[slot];
+    if (taken === id || (this.#aside.size > 0 && this.#aside.has(id))) return false;
+    if (taken === 0) this.#put(slot, id, position, stage, bytes);
+    else this.#putAside(id, position, stage, bytes);
+    this.#unheardBytes += bytes;
+    this.#size += 1;
+    if (isInWindow(stage)) this.#inWindow += 1;
+    if (this.#size > this.#sizePeak) this.#sizePeak = this.#size;
+    return true;
+  }
+
+  /** Where the exchange of this identifier is, until the next change of the table; -1 when there is none. */
+  find(id: number): number {
+    if (id === 0 || this.#size === 0) return -1;
+    const slot = id & this.#mask;
+    if (this.#ids[slot] === id) return slot;
+    return this.#aside.size > 0 && this.#aside.has(id) ? ASIDE + id : -1;
+  }
+
+  /** The PUBLISH of an exchange that was `Unsent` goes out. */
+  sent(id: number, bytes: number): void {
+    const slot = this.find(id);
+    this.advance(slot, this.#details.get(id)?.qos ?? Stage.AwaitsPuback);
+    this.#unheardBytes += bytes;
+    const aside = slot < ASIDE ? undefined : this.#aside.get(id);
+    if (aside === undefined) this.#bytes[slot] = bytes;
+    else aside.bytes = bytes;
+  }
+
+  /** The exchanges that are not over. */
+  openBySource(): ReadonlyMap<number, readonly OpenExchange[]> {
+    const bySource = new Map<number, OpenExchange[]>();
+    const add = (slot: number): void => {
+      if (this.stageAt(slot) === Stage.Done) return;
+      const exchange = this.#exchangeAt(slot);
+      const others = bySource.get(exchange.source);
+      if (others === undefined) bySource.set(exchange.source, [exchange]);
+      else others.push(exchange);
+    };
+    for (let slot = 0; slot <= this.#mask; slot += 1) if (this.#ids[slot] !== 0) add(slot);
+    for (const id of this.#aside.keys()) add(ASIDE + id);
+    return bySource;
+  }
+
+  stageAt(slot: number): Stage {
+    return (slot < ASIDE ? this.#stages[slot] : this.#aside.get(slot - ASIDE)?.stage) as Stage;
+  }
+
+  positionAt(slot: number): number {
+    return (slot < ASIDE ? this.#positions[slot] : this.#aside.get(slot - ASIDE)?.position) ?? 0;
+  }
+
+  sourceAt(slot: number): number {
+    return this.#detailsAt(slot)?.source ?? LIVE;
+  }
+
+  /** The next step of an exchange; `Done` makes room in the window. */
+  advance(slot: number, stage: Stage): void {
+    this.#heard(slot);
+    this.#inWindow += Number(isInWindow(stage)) - Number(isInWindow(this.stageAt(slot)));
+    if (slot < ASIDE) {
+      this.#stages[slot] = stage;
+      return;
+    }
+    const aside = this.#aside.get(slot - ASIDE);
+    if (aside !== undefined) aside.stage = stage;
+  }
+
+  /** Ends an exchange: its identifier is free. */
+  remove(slot: number): void {
+    if (isInWindow(this.stageAt(slot))) this.#inWindow -= 1;
+    this.#heard(slot);
+    if (this.#details.size > 0) this.#details.delete(this.#idAt(slot));
+    if (slot < ASIDE) this.#ids[slot] = 0;
+    else this.#aside.delete(slot - ASIDE);
+    this.#size -= 1;
+    if (this.#size === 0) this.#emptied();
+  }
+
+  /** The client has it, or will not get it. */
+  #heard(slot: number): void {
+    const aside = slot < ASIDE ? undefined : this.#aside.get(slot - ASIDE);
+    if (aside === undefined) {
+      this.#unheardBytes -= this.#bytes[slot] ?? 0;
+      this.#bytes[slot] = 0;
+    } else {
+      this.#unheardBytes -= aside.bytes;
+      aside.bytes = 0;
+    }
+  }
+
+  #idAt(slot: number): number {
+    return slot < ASIDE ? (this.#ids[slot] ?? 0) : slot - ASIDE;
+  }
+
+  #putAside(id: number, position: number, stage: Stage, bytes: number): void {
+    if (this.#aside === NONE_ASIDE) this.#aside = new Map();
+    this.#aside.set(id, { position, stage, bytes });
+  }
+
+  #detailsAt(slot: number): OpenExchange | undefined {
+    return this.#details.size === 0 ? undefined : this.#details.get(this.#idAt(slot));
+  }
+
+  #exchangeAt(slot: number): OpenExchange {
+    const stage = this.stageAt(slot);
+    const details = this.#detailsAt(slot);
+    return {
+      source: details?.source ?? LIVE,
+      position: this.positionAt(slot),
+      packetId: this.#idAt(slot),
+      qos: details?.qos ?? (stage === Stage.AwaitsPuback ? 1 : 2),
+      subscriptionId: details?.subscriptionId ?? null,
+      received: stage === Stage.Received || stage === Stage.AwaitsPubcomp,
+    };
+  }
+
+  #put(slot: number, id: number, position: number, stage: number, bytes: number): void {
+    this.#ids[slot] = id;
+    this.#positions[slot] = position;
+    this.#stages[slot] = stage;
+    this.#bytes[slot] = bytes;
+  }
+
+  /** What a burst needed is given back bit by bit. */
+  #emptied(): void {
+    if (this.#ids.length > SLOTS_MIN && 8 * this.#sizePeak < this.#ids.length) {
+      this.#resize(this.#ids.length / 2);
+    }
+    this.#sizePeak = 0;
+  }
+
+  #resize(slots: number): void {
+    const [ids, positions, stages, bytes] = [this.#ids, this.#positions, this.#stages, this.#bytes];
+    this.#ids = new Uint16Array(slots);
+    this.#positions = new Float64Array(slots);
+    this.#stages = new Uint8Array(slots);
+    this.#bytes = new Uint32Array(slots);
+    this.#mask = slots - 1;
+    for (const [slot, id] of ids.entries()) {
+      if (id !== 0) this.#put(id & this.#mask, id, positions[slot] ?? 0, stages[slot] ?? 0, bytes[slot] ?? 0);
+    }
+    for (const [id, { position, stage, bytes: own }] of this.#aside) {
+      const slot = id & this.#mask;
+      if (this.#ids[slot] !== 0) continue;
+      this.#put(slot, id, position, stage, own);
+      this.#aside.delete(id);
+    }
+  }
+}

@@ -1,0 +1,297 @@
+/**
+ * The messages that a client's own subscriptions match (not its shares), from the live stream or from the store while the client is behind. A kept
+ * session has the filters that the replicated state gives each part of the stream; any other has those of its connection.
+ */
+import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { Session } from "../../../state-machine/session-view.js";
+import { type Filter, FilterSet } from "../../../topics/filter-set.js";
+import type {
+  DeliveryBatch,
+  FilterWay,
+  SubscribeRequest,
+  SubscriberSink,
+  Subscription,
+} from "../../../topics/subscriber.js";
+import type { DeliveryOptions } from "./context.js";
+import { LIVE, Progress } from "./progress.js";
+import { boundaries, filtersAbove, removedThrough, type Stretch, stillOwed, wayOf } from "./schedule.js";
+import type { Offer, Sender } from "./sender.js";
+
+/** The delivery, as the live source asks it. */
+export interface LiveOwner {
+  liveCeiling(): number;
+  liveMoved(cursor: number): void;
+  knowsSubscriptions(): boolean;
+}
+
+const NO_FILTERS = new FilterSet([]);
+const NONE_ADDED: ReadonlyMap<string, number> = new Map();
+
+export class LiveSource implements SubscriberSink {
+  readonly #options: DeliveryOptions;
+  readonly #sender: Sender;
+  readonly #owner: LiveOwner;
+  /** Of a kept session. */
+  #progress: Progress | null = null;
+  #filters = NO_FILTERS;
+  #running: Subscription | null = null;
+  /** The cursor while nothing runs. */
+  #stoppedAt = 0;
+  /** The broker ended the subscription, and it is about to begin again. */
+  #isEnded = false;
+  /** The position that had to wait, 0 for none, and whether it waits for the client's window. */
+  #blockedAt = 0;
+  #awaitsWindow = false;
+  /** UNSUBSCRIBE gave up messages up to here. Until that is committed, another node could not tell them from sent ones and would send them. */
+  #gaveUpThrough = 0;
+  /** Of a session that is not kept: the positions after which filters count that were added while it was behind. */
+  #addedAt = NONE_ADDED;
+  /** Of a kept session: the position of the last change of filters that is known here. */
+  #changedAt = 0;
+
+  constructor(options: DeliveryOptions, sender: Sender, owner: LiveOwner) {
+    this.#options = options;
+    this.#sender = sender;
+    this.#owner = owner;
+  }
+
+  /** In force at the head. */
+  get filters(): FilterSet {
+    return this.#filters;
+  }
+
+  /** Without a subscription it is the head. */
+  get cursor(): number {
+    return this.#running?.cursor ?? (this.#isEnded ? this.#stoppedAt : this.#options.context.broker.head);
+  }
+
+  get sentThrough(): number {
+    return this.#progress?.sentThrough ?? 0;
+  }
+
+  get resendsThrough(): number {
+    return this.#progress?.resendsThrough ?? 0;
+  }
+
+  get isBehind(): boolean {
+    return this.#running?.behind ?? false;
+  }
+
+  /** Whether a node that resumed the session now would come to this head by the same messages as this one did. */
+  hasPassed(asOf: number): boolean {
+    return this.cursor >= asOf && (this.#progress?.committed ?? 0) >= Math.min(asOf, this.#gaveUpThrough);
+  }
+
+  deliver(batch: DeliveryBatch): number {
+    const { messages, filters } = batch;
+    const { outbox } = this.#sender;
+    const ceiling = this.#owner.liveCeiling();
+    const isUsual = batch.through <= ceiling && this.#orderOf(batch.through) === "usual";
+    let taken = isUsual ? this.#sender.sendBatch(batch, this.#progress) : 0;
+    let next = messages[taken];
+    while (next !== undefined && next.position <= ceiling && this.#offer(next, filters)) {
+      taken += 1;
+      next = messages[taken];
+    }
+    if (this.#progress !== null && taken > 0) this.#progress.sentThrough = messages[taken - 1]?.position ?? 0;
+    // Messages of QoS 0 go on while the window is full (MQTT 5.0, 4.9), so the cause of the wait matters.
+    this.#awaitsWindow =
+      next !== undefined && next.position <= ceiling && outbox.isWritable && outbox.room <= 0;
+    outbox.flush();
+    if (next === undefined) return batch.through;
+    this.#blockedAt = next.position;
+    return next.position - 1;
+  }
+
+  isWritable(): boolean {
+    const { isWritable } = this.#sender.outbox;
+    if (!isWritable) this.#blockedAt = 1;
+    return isWritable;
+  }
+
+  moved(cursor: number): void {
+    this.#owner.liveMoved(cursor);
+  }
+
+  gap(after: number, resumedAt: number): void {
+    const { context, clientId } = this.#options;
+    // Positions count all topics: this many at most were for the client.
+    context.metrics.dropped("trimmed", resumedAt - after);
+    context.logger.warn(
+      { clientId, after, resumedAt },
+      "a subscriber missed messages that retention dropped",
+    );
+    // Another node may still have them.
+    if (this.#sender.exchanges.canList) this.#gaveUpThrough = Math.max(this.#gaveUpThrough, resumedAt);
+  }
+
+  /** The filter stays, since a topic of that name may come: the subscription begins again, outside the broker's call. */
+  topicDeleted(): void {
+    this.#stop();
+    this.#isEnded = true;
+    this.#options.context.clock.soon(() => {
+      if (!this.#isEnded) return;
+      this.#isEnded = false;
+      this.#subscribe(this.#wayFrom(this.#stoppedAt));
+      this.moved(this.cursor);
+    });
+  }
+
+  failed(error: unknown): void {
+    this.#options.onFailed(error);
+  }
+
+  /** Asks for the message that had to wait, if it has a chance now. */
+  pump(): void {
+    const { outbox } = this.#sender;
+    if (this.#blockedAt === 0 || !outbox.isWritable || (this.#awaitsWindow && outbox.room <= 0)) return;
+    if (this.#blockedAt <= this.#owner.liveCeiling()) this.#unblock();
+  }
+
+  /** Of a kept session: goes on from its committed state. */
+  resume({ subscriptions, live: state, sentThrough, openedAt, closedAt }: Session): Progress {
+    const sent = Math.max(state.through, sentThrough);
+    this.#progress = new Progress(LIVE, {
+      state,
+      cursor: () =>
+        Math.max(
+          this.sentThrough,
+          this.#owner.knowsSubscriptions() ? (this.#running?.cursor ?? this.#stoppedAt) : 0,
+        ),
+      end: Number.POSITIVE_INFINITY,
+      sentThrough,
+      quietThrough: openedAt,
+      offlineAbove: Math.min(closedAt, sent),
+    });
+    this.#gaveUpThrough = removedThrough(subscriptions, sent);
+    this.#stoppedAt = Math.max(state.through, this.#gaveUpThrough);
+    this.#noteChanges(subscriptions);
+    const way = this.#wayFrom(state.through);
+    if (way.filters.filters.length > 0) this.#subscribe(way);
+    return this.#progress;
+  }
+
+  /** Of a kept session: the state has other subscriptions now. */
+  changed({ subscriptions, live, sentThrough }: Session): void {
+    const first = this.#firstChange(subscriptions);
+    if (first === undefined) return;
+    this.#noteChanges(subscriptions);
+    const running = this.#running;
+    if (running?.behind === false && first === this.#options.context.broker.head) {
+      running.change(this.#filters);
+      if (!running.behind) return;
+    }
+    const cursor = Math.max(live.through, this.sentThrough, Math.min(this.cursor, first));
+    this.#gaveUpThrough = Math.max(
+      this.#gaveUpThrough,
+      removedThrough(subscriptions, Math.max(cursor, sentThrough)),
+    );
+    if (running !== null) this.#follow(running, cursor);
+    else if (!this.#isEnded) this.#subscribe(this.#wayFrom(cursor));
+  }
+
+  /**
+   * Of a session that is not kept: these and no others, new ones from the present head on. A client that is behind gets no more of earlier messages by
+   * filters that it took out (MQTT 5.0, 3.10.4).
+   */
+  set(filters: readonly Filter[]): void {
+    const before = this.#filters;
+    const running = this.#running;
+    this.#filters = new FilterSet(filters, this.#options.session.number);
+    if (filters.length === 0) this.close();
+    else if (running !== null) {
+      if (!running.behind) running.change(this.#filters);
+      this.#addedAt = running.behind ? this.#addedSince(before) : NONE_ADDED;
+      if (running.behind) this.#follow(running, running.cursor);
+    } else if (!this.#isEnded) this.#subscribe({ after: null, filters: this.#filters });
+  }
+
+  close(): void {
+    this.#isEnded = false;
+    this.#stop();
+  }
+
+  #offer(message: StoredMessage, filters: FilterSet): boolean {
+    const { position, topic, publisher } = message;
+    const grant = filters.grantOfMatch(topic.name, publisher);
+    if (grant === null) return true;
+    const again = position <= this.resendsThrough;
+    const order = this.#orderOf(position);
+    return this.#sender.offer({
+      progress: this.#progress,
+      position,
+      message,
+      grant,
+      isRetained: false,
+      again,
+      order,
+    });
+  }
+
+  #orderOf(position: number): Offer["order"] {
+    const committed = this.#progress?.committed ?? 0;
+    if (committed >= this.#gaveUpThrough) return "usual";
+    if (this.#sender.exchanges.canList) return "unusual";
+    // Without listings the part that was given up is committed by going through it, as far as no identifier comes twice.
+    return position <= Math.min(this.#gaveUpThrough, committed + this.#options.context.packetIds)
+      ? "usual"
+      : "unusual";
+  }
+
+  #unblock(): void {
+    this.#blockedAt = 0;
+    this.#awaitsWindow = false;
+    this.#running?.resume();
+  }
+
+  #follow(running: Subscription, after: number): void {
+    running.follow(this.#wayFrom(after));
+    this.#unblock();
+  }
+
+  #subscribe(request: Omit<SubscribeRequest, "sink">): void {
+    this.#running = this.#options.context.broker.subscribe({ ...request, sink: this });
+  }
+
+  #stop(): void {
+    if (this.#running === null) return;
+    this.#running.close();
+    this.#stoppedAt = this.#running.cursor;
+    this.#running = null;
+  }
+
+  #wayFrom(after: number): FilterWay {
+    return wayOf(() => this.#stretches(), after, this.#options.session.number);
+  }
+
+  #stretches(): readonly Stretch[] {
+    const { session, context } = this.#options;
+    if (session.isKept) {
+      const { subscriptions = [], sentThrough = 0 } = context.broker.session(session.number) ?? {};
+      return stillOwed(subscriptions, Math.max(sentThrough, this.sentThrough));
+    }
+    return this.#filters.filters.map((filter) => {
+      const since = this.#addedAt.get(filter.filter) ?? 0;
+      return { ...filter, share: "", since, until: Number.POSITIVE_INFINITY };
+    });
+  }
+
+  /** `#addedAt` as it is now that `before` was replaced. */
+  #addedSince(before: FilterSet): ReadonlyMap<string, number> {
+    const { head } = this.#options.context.broker;
+    const known = new Set(before.filters.map(({ filter }) => filter));
+    const sinceOf = (filter: string): number => (known.has(filter) ? (this.#addedAt.get(filter) ?? 0) : head);
+    return new Map(this.#filters.filters.map(({ filter }) => [filter, sinceOf(filter)]));
+  }
+
+  /** The lowest position above which other filters are in force than is known here. It may be that of the last change. */
+  #firstChange(subscriptions: Session["subscriptions"]): number | undefined {
+    const { key } = filtersAbove(subscriptions, this.#changedAt, this.#options.session.number);
+    return key === this.#filters.key ? boundaries(subscriptions, this.#changedAt)[0] : this.#changedAt;
+  }
+
+  #noteChanges(subscriptions: Session["subscriptions"]): void {
+    this.#changedAt = boundaries(subscriptions, this.#changedAt).at(-1) ?? this.#changedAt;
+    this.#filters = filtersAbove(subscriptions, this.#changedAt, this.#options.session.number);
+  }
+}

@@ -1,0 +1,242 @@
+/**
+ * Packets on their way to one client's socket, in the order in which they were added. A packet waits here only for a commit, or for a place in
+ * the client's window when it is a further copy of a message; all else waits in its source.
+ */
+import { limits } from "../../../limits.js";
+import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { Grant } from "../../../topics/filter-set.js";
+import { encodeAck } from "../packets/acknowledgement.js";
+import { PacketType } from "../packets/protocol.js";
+import { Reason } from "../packets/reason-codes.js";
+import type { DeliveryOptions, Pump } from "./context.js";
+import { ExchangeTable } from "./exchange-table.js";
+import { LineWindow } from "./line-window.js";
+import { type EncodedPublishes, endOfWrite, type PublishEncoder, packetsIn } from "./publish-encoder.js";
+import { markDuplicate } from "./publish-packet.js";
+import { StreamWindow } from "./stream-window.js";
+import { TopicAliases } from "./topic-aliases.js";
+
+/** PUBREL (MQTT 5.0, 3.6) with its required flags. */
+const PUBREL = 0x62;
+const PUBREL_BYTES = 4;
+
+/** Packets are gathered up to here before they are written. */
+const GATHERED_BYTES_MAX = 65_536;
+
+interface Held {
+  readonly packet: Buffer;
+  /** 0 at QoS 0. */
+  readonly packetId: number;
+  /** The number of the report that has to be committed first. */
+  readonly report: number;
+}
+
+export class Outbox {
+  readonly encoder: PublishEncoder;
+  readonly table: ExchangeTable;
+  readonly #options: DeliveryOptions;
+  readonly #delivery: Pump;
+  /** Made for the first message of QoS 1 or 2. */
+  #line: LineWindow | null = null;
+  readonly #stream: StreamWindow;
+  readonly #aliases: TopicAliases | null;
+  readonly #held: Held[] = [];
+  #heldBytes = 0;
+  #awaitedReport = 0;
+  #committedReport = 0;
+  /** For the next write. */
+  #gathered: Buffer[] = [];
+  #gatheredBytes = 0;
+  #releases: number[] = [];
+  #isClosed = false;
+
+  constructor(options: DeliveryOptions, delivery: Pump) {
+    const { context, level, receiveMax, topicAliasMax } = options;
+    this.#options = options;
+    this.#delivery = delivery;
+    this.encoder = context.encoders[level];
+    this.table = new ExchangeTable(Math.min(receiveMax, limits.inflightMax));
+    this.#stream = new StreamWindow(context.clock);
+    this.#aliases = topicAliasMax > 0 ? new TopicAliases(topicAliasMax) : null;
+  }
+
+  get isOpen(): boolean {
+    return !this.#isClosed && this.#options.outlet.isOpen;
+  }
+
+  /** It takes another packet. */
+  get isWritable(): boolean {
+    const { bytesMax } = this.#stream;
+    return this.isOpen && this.#options.outlet.backlogBytes < bytesMax && this.#heldBytes < bytesMax;
+  }
+
+  /** How many more messages of QoS 1 and 2 it takes; not above 0 when the client has to acknowledge something first. */
+  get room(): number {
+    return this.#window - this.#held.length;
+  }
+
+  /** Whether `writeShared` may be called. */
+  get takesSharedBytes(): boolean {
+    return this.#aliases === null && this.#held.length === 0 && this.#awaitedReport <= this.#committedReport;
+  }
+
+  /** The packet for this client, to be added next; `null`, and counted, when it is larger than the client takes (MQTT-3.1.2-24). */
+  encode(message: StoredMessage, grant: Grant, isRetained: boolean, packetId: number): Buffer | null {
+    const { packetBytesMax, context } = this.#options;
+    const retain = isRetained || (message.retain && grant.retainAsPublished);
+    const alias = this.#aliases?.use(message.topic.name) ?? null;
+    let packet = this.encoder.single(message, grant, retain, alias, packetId);
+    if (alias !== null) {
+      if (packet.length <= packetBytesMax) this.#aliases?.sent(message.topic.name, alias);
+      // An alias takes three bytes: more than it saves the first time, and always more than a name of one or two.
+      else packet = this.encoder.single(message, grant, retain, null, packetId);
+    }
+    if (packet.length <= packetBytesMax) return packet;
+    context.metrics.dropped("packet_too_large", 1);
+    return null;
+  }
+
+  /** A PUBLISH whose exchange is in the table, or with `packetId` 0 one of QoS 0. */
+  add(packet: Buffer, packetId: number, again: boolean): void {
+    if (again && packetId !== 0) markDuplicate(packet);
+    this.#held.push({ packet, packetId, report: this.#awaitedReport });
+    this.#heldBytes += packet.length;
+    this.#letGo();
+  }
+
+  /** Packets that are added from now on wait until the report of this number is committed. */
+  holdFor(report: number): void {
+    this.#awaitedReport = report;
+  }
+
+  committed(report: number): void {
+    this.#committedReport = report;
+  }
+
+  /** Writes live messages as all subscribers get them, until a window is full or an identifier is taken. Returns how many went. */
+  writeShared(encoded: EncodedPublishes): number {
+    const { ends, indexes } = encoded;
+    let [taken, exchange] = [0, 0];
+    while (taken < ends.length && this.isWritable) {
+      const end = endOfWrite(ends, taken, this.#stream.bytesMax);
+      exchange = this.#openShared(encoded, exchange, end);
+      const blocked = indexes[exchange] ?? end;
+      this.#writePart(encoded, taken, Math.min(blocked, end));
+      if (blocked < end) return blocked;
+      taken = end;
+    }
+    return taken;
+  }
+
+  /** PUBACK or PUBREC came. */
+  acknowledged(packetId: number): void {
+    this.#line?.acknowledged(packetId);
+  }
+
+  /** PUBREL goes out with the next `flush`. */
+  release(packetId: number): void {
+    this.#releases.push(packetId);
+  }
+
+  /** Answers a PUBREC that belongs to nothing (MQTT 5.0, 3.6.2.1). */
+  releaseUnknown(packetId: number): void {
+    const { outlet, level } = this.#options;
+    if (this.isOpen)
+      outlet.send(encodeAck(level, PacketType.Pubrel, packetId, Reason.PacketIdentifierNotFound));
+  }
+
+  /** Writes all packets that may go. */
+  flush(): void {
+    this.#stream.look(this.#options.outlet.backlogBytes);
+    this.#letGo();
+    this.#writeGathered();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#held.length = 0;
+    this.#line?.close();
+  }
+
+  get #window(): number {
+    return this.#line?.isOpen === false ? 0 : this.table.free;
+  }
+
+  #ensureLine(): LineWindow {
+    this.#line ??= new LineWindow(this.#options.context.clock, this.table, () => this.#delivery.pump());
+    return this.#line;
+  }
+
+  #letGo(): void {
+    for (let first = this.#held[0]; first !== undefined; first = this.#held[0]) {
+      const { packet, packetId, report } = first;
+      if (report > this.#committedReport || (packetId !== 0 && this.#window <= 0)) return;
+      this.#held.shift();
+      this.#heldBytes -= packet.length;
+      if (packetId !== 0) {
+        this.table.sent(packetId, packet.length);
+        this.#ensureLine().sent(packetId);
+      }
+      this.#gathered.push(packet);
+      this.#gatheredBytes += packet.length;
+      if (this.#gatheredBytes >= GATHERED_BYTES_MAX) this.#writeGathered();
+    }
+  }
+
+  /** Opens exchanges from the `first` on, of messages before `end`; returns the first that is not opened. */
+  #openShared({ ends, indexes, ids, positions, qos }: EncodedPublishes, first: number, end: number): number {
+    if (first === indexes.length) return first;
+    const { table } = this;
+    const line = this.#ensureLine();
+    const last = Math.min(indexes.length, first + table.free, first + limits.unsettledMax - table.size);
+    for (let i = first; i < last; i += 1) {
+      const index = indexes[i] ?? 0;
+      if (index >= end || !line.isOpen) return i;
+      const packetId = ids[i] ?? 0;
+      const bytes = (ends[index] ?? 0) - (ends[index - 1] ?? 0);
+      if (!table.openLive(packetId, positions[i] ?? 0, qos[i] === 1 ? 1 : 2, bytes)) return i;
+      line.sent(packetId);
+    }
+    return Math.max(first, last);
+  }
+
+  #writePart({ bytes, ends, packets }: EncodedPublishes, from: number, to: number): void {
+    const start = ends[from - 1] ?? 0;
+    const end = ends[to - 1] ?? 0;
+    if (end - start === bytes.length) this.#write(bytes, packets);
+    else this.#write(bytes.subarray(start, end), packetsIn(ends.subarray(from, to), start));
+  }
+
+  #writeGathered(): void {
+    this.#writeReleases();
+    const gathered = this.#gathered;
+    const first = gathered[0];
+    if (first === undefined) return;
+    this.#gathered = [];
+    this.#gatheredBytes = 0;
+    this.#write(gathered.length === 1 ? first : Buffer.concat(gathered), gathered.length);
+  }
+
+  #writeReleases(): void {
+    const releases = this.#releases;
+    if (releases.length === 0 || !this.isOpen) return;
+    this.#releases = [];
+    const bytes = Buffer.allocUnsafe(PUBREL_BYTES * releases.length);
+    for (const [index, packetId] of releases.entries()) {
+      const at = PUBREL_BYTES * index;
+      bytes[at] = PUBREL;
+      bytes[at + 1] = 2;
+      bytes.writeUInt16BE(packetId, at + 2);
+    }
+    this.#options.outlet.send(bytes);
+  }
+
+  #write(bytes: Buffer, packets: number): void {
+    if (packets === 0 || this.#isClosed) return;
+    const { outlet, context } = this.#options;
+    outlet.send(bytes);
+    this.#stream.look(outlet.backlogBytes);
+    context.metrics.messagesOut.inc(packets);
+    context.metrics.bytesOut.inc(bytes.length);
+  }
+}

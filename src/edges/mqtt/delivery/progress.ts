@@ -1,0 +1,212 @@
+/**
+ * How far a session is with one source: the part that earlier connections dealt with, and the news that the replicated state lacks.
+ *
+ *     cursor        the source has offered every message up to here
+ *     sentThrough   the client may have been sent messages up to here
+ *     committed     the state knows the fate of every message up to here: done, or listed
+ */
+import type { OpenExchange, SessionProgress } from "../../../commands/command.js";
+import { limits } from "../../../limits.js";
+import type { DeliveryState } from "../../../state-machine/session-view.js";
+
+/** The number of the live stream among the sources of a session. */
+export const LIVE = 0;
+
+/** A source that is read in position order: the live stream, or a pass over retained messages. A share is none. */
+export interface Reading {
+  /** As committed when the connection began. */
+  readonly state: DeliveryState;
+  readonly cursor: () => number;
+  /** The source's last position. */
+  readonly end: number;
+  /** By earlier connections. */
+  readonly sentThrough: number;
+  /** Up to here messages of QoS 0 are not sent; those above `offlineAbove` were not sent before either. */
+  readonly quietThrough: number;
+  readonly offlineAbove: number;
+}
+
+type Connection = { readonly number: number; readonly epoch: number };
+
+/** When this part of `unsettledMax` is done above an open exchange, a listing of the open ones takes their place in the state. */
+const LISTING_SHARE = 1 / 16;
+
+export class Progress {
+  readonly source: number;
+  /** By this connection; only the live source says it. */
+  sentThrough = 0;
+  readonly #reading: Reading | null;
+  /** Earlier connections dealt with these, but for the listed exchanges that are still to be sent again. */
+  readonly #doneThrough: number;
+  readonly #doneAbove: ReadonlySet<number> | null;
+  readonly #newAbove: number;
+  #toResend: Map<number, OpenExchange[]> | null = null;
+  /** An earlier connection had no more under way, wherever `sentThrough` stands: after the death of a node that is the head. */
+  #resendsLeft = limits.unsettledMax;
+  /** News: they stay until a report with them is committed. */
+  readonly #received: number[] = [];
+  readonly #done: number[] = [];
+  #listingsAsked = 0;
+  /** As in the state. */
+  #through: number;
+  #listedThrough: number;
+  #hasListed = false;
+  #doneInState: readonly number[];
+  /** The last report, and how many news it took. */
+  #reported: { entry: SessionProgress; received: number; done: number; listings: number } | null = null;
+
+  constructor(source: number, reading: Reading | null) {
+    const { through = 0, listedThrough = 0, done = [], received = [] } = reading?.state ?? {};
+    this.source = source;
+    this.#reading = reading;
+    this.#through = through;
+    this.#listedThrough = listedThrough;
+    this.#doneInState = done;
+    this.#doneThrough = this.committed;
+    this.#doneAbove = done.length + received.length === 0 ? null : new Set([...done, ...received]);
+    this.#newAbove = Math.max(this.committed, reading?.sentThrough ?? 0, done.at(-1) ?? 0, ...received);
+  }
+
+  get committed(): number {
+    return Math.max(this.#through, this.#listedThrough);
+  }
+
+  /** Up to here the source may still have messages that an earlier connection sent. */
+  get resendsThrough(): number {
+    return this.#resendsLeft > 0 ? (this.#reading?.sentThrough ?? 0) : 0;
+  }
+
+  get offlineAbove(): number {
+    return this.#reading?.offlineAbove ?? 0;
+  }
+
+  /** The state has as many single positions as it may. Only a session that cannot list stays so. */
+  get isFull(): boolean {
+    return this.#doneInState.length + this.#done.length >= limits.unsettledMax;
+  }
+
+  /** Whether earlier connections had nothing to do with messages of QoS 1 and 2 above this position. */
+  isNewAbove(position: number): boolean {
+    return position >= this.#newAbove;
+  }
+
+  isDone(position: number): boolean {
+    return position <= this.#doneThrough || this.#doneAbove?.has(position) === true;
+  }
+
+  /** QoS 0 goes out once, and not to a client that was away. */
+  dropsQos0(position: number): boolean {
+    return position <= (this.#reading?.quietThrough ?? 0);
+  }
+
+  /** An exchange was begun that an earlier connection may have had. */
+  sentAgain(): void {
+    this.#resendsLeft -= 1;
+  }
+
+  /** An exchange that an earlier connection listed. */
+  inherit(exchange: OpenExchange): void {
+    this.#hasListed = true;
+    if (exchange.received) return;
+    this.#toResend ??= new Map();
+    this.#toResend.set(exchange.position, [...(this.listedAt(exchange.position) ?? []), exchange]);
+  }
+
+  /** Inherited exchanges whose PUBLISH is still to be sent again. */
+  listedAt(position: number): readonly OpenExchange[] | undefined {
+    return this.#toResend?.get(position);
+  }
+
+  resent(position: number): void {
+    this.#toResend?.delete(position);
+  }
+
+  /** Takes out inherited exchanges that the cursor has passed: their messages are gone. */
+  takeOrphans(): readonly OpenExchange[] {
+    if (this.#toResend === null || this.#reading === null) return [];
+    const cursor = this.#reading.cursor();
+    const orphans = [...this.#toResend.values()].flat().filter(({ position }) => position <= cursor);
+    for (const { position } of orphans) this.resent(position);
+    return orphans;
+  }
+
+  /** PUBREC came. */
+  received(position: number): void {
+    this.#received.push(position);
+  }
+
+  /** An exchange is over, or a message will never be sent. Returns whether so many are that the report should not wait. */
+  done(position: number): boolean {
+    const max = this.#reading === null ? limits.sharedOutstandingMax : limits.unsettledMax;
+    return this.#done.push(position) % (max / 4) === 0;
+  }
+
+  /** The next report lists the open exchanges up to the cursor. */
+  list(): void {
+    this.#listingsAsked += 1;
+  }
+
+  /** All news that are not committed; `null` for none. `open` has the source's exchanges that are not over. */
+  report(
+    { number, epoch }: Connection,
+    open: readonly OpenExchange[],
+    canList: boolean,
+  ): SessionProgress | null {
+    const cursor = Math.max(this.#reading?.cursor() ?? 0, this.committed);
+    const through = open.reduce((lowest, { position }) => Math.min(lowest, position - 1), cursor);
+    if (!this.#hasNews && through <= this.#through) return null;
+    if (canList && this.#reading !== null && this.#hasManyDoneAbove(through)) this.list();
+    const listedThrough = this.#listingsAsked > 0 ? cursor : this.#listedThrough;
+    const isAbove = (position: number): boolean => position > through && position > listedThrough;
+    const { source, sentThrough } = this;
+    const received = this.#received.filter(isAbove);
+    const done = this.#done.filter(isAbove);
+    let entry: SessionProgress = { session: number, epoch, source, through, sentThrough, received, done };
+    if (this.#listingsAsked > 0 || this.#hasListed) {
+      // A share takes its messages of QoS 1 back when the connection ends.
+      const exchanges = open.filter(({ position, qos }) =>
+        this.#reading === null ? qos === 2 : position <= listedThrough,
+      );
+      entry = {
+        ...entry,
+        listing: { through: listedThrough, exchanges: exchanges.sort((a, b) => a.position - b.position) },
+      };
+    }
+    this.#reported = {
+      entry,
+      received: this.#received.length,
+      done: this.#done.length,
+      listings: this.#listingsAsked,
+    };
+    return entry;
+  }
+
+  /** The last report was committed. */
+  commit(): void {
+    if (this.#reported === null) return;
+    const { entry, received, done, listings } = this.#reported;
+    this.#reported = null;
+    this.#received.splice(0, received);
+    this.#done.splice(0, done);
+    this.#listingsAsked -= listings;
+    this.#through = Math.max(this.#through, entry.through);
+    this.#listedThrough = entry.listing?.through ?? this.#listedThrough;
+    this.#hasListed = (entry.listing?.exchanges.length ?? 0) > 0;
+    if (this.#reading === null) return;
+    this.#doneInState = [...this.#doneInState, ...entry.done].filter((position) => position > this.committed);
+  }
+
+  /** Without an open exchange there is nothing left to report of the source. */
+  get isOver(): boolean {
+    return !this.#hasNews && this.#through >= (this.#reading?.end ?? 0);
+  }
+
+  #hasManyDoneAbove(through: number): boolean {
+    const news = this.#done.filter((position) => position > through);
+    return this.#doneInState.length + news.length > LISTING_SHARE * limits.unsettledMax;
+  }
+
+  get #hasNews(): boolean {
+    return this.#received.length + this.#done.length + this.#listingsAsked > 0;
+  }
+}

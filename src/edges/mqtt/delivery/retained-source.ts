@@ -1,0 +1,187 @@
+/**
+ * The retained messages that a client asked for (MQTT-3.3.1-9): one pass for each SUBSCRIBE, oldest message first. A pass looks each message up
+ * just before it goes, so a slow client holds no payloads, and a message that was deleted or replaced does not come back.
+ */
+import { clientNumberOf, type StoredMessage } from "../../../state-machine/effects.js";
+import type { RetainedPass } from "../../../state-machine/session-view.js";
+import { type Filter, FilterSet, type Grant } from "../../../topics/filter-set.js";
+import { isWildcard } from "../../../topics/topic-name.js";
+import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
+import type { LiveSource } from "./live-source.js";
+import { PassPlan } from "./pass-plan.js";
+import { Progress } from "./progress.js";
+import { qosOf } from "./publish-packet.js";
+import type { Offer, Sender } from "./sender.js";
+
+interface Pass {
+  /** The head at SUBSCRIBE. */
+  readonly asOf: number;
+  readonly filters: FilterSet;
+  /** `null` at a session that is not kept. */
+  readonly progress: Progress | null;
+  /** Made when the pass begins. */
+  plan: PassPlan | null;
+  /** Index into the plan. */
+  next: number;
+  cursor: number;
+}
+
+/** Messages looked up in one turn of the event loop. */
+const LOOKED_UP_PER_TURN = 1_024;
+
+/** Passes of a session that is not kept; past it the newest are made one. */
+const PASSES_MAX = 64;
+
+export class RetainedSource {
+  readonly #options: DeliveryOptions;
+  readonly #sender: Sender;
+  readonly #live: LiveSource;
+  readonly #delivery: Pump;
+  /** Stands for the client in retained messages that it published. */
+  readonly #clientNumber: number;
+  /** Oldest first. */
+  readonly #passes: Pass[] = [];
+  #newestSource = 0;
+  /** It goes on in a later turn. */
+  #isScheduled = false;
+
+  constructor(options: DeliveryOptions, sender: Sender, live: LiveSource, delivery: Pump) {
+    this.#options = options;
+    this.#sender = sender;
+    this.#live = live;
+    this.#delivery = delivery;
+    this.#clientNumber = clientNumberOf(options.clientId);
+  }
+
+  /** The head at which the next pass was asked for. */
+  get nextAsOf(): number | undefined {
+    return this.#passes[0]?.asOf;
+  }
+
+  /** A message waits that an earlier connection may have sent. */
+  get isResuming(): boolean {
+    return this.#passes.some(({ progress }) => progress !== null && progress.resendsThrough > 0);
+  }
+
+  /** A pass of a session that is not kept. */
+  want(wanted: readonly Filter[]): void {
+    const joined = this.#passes.length >= PASSES_MAX ? this.#passes.pop() : undefined;
+    const filters = new FilterSet([...(joined?.filters.filters ?? []), ...wanted], this.#clientNumber);
+    const asOf = this.#options.context.broker.head;
+    this.#passes.push({ asOf, filters, progress: null, plan: null, next: 0, cursor: 0 });
+  }
+
+  /** Takes the new ones among the passes of a kept session. An earlier connection may have sent all of one that is resumed. */
+  add(passes: readonly RetainedPass[], isResumed: boolean): void {
+    for (const state of passes) {
+      const { source, asOf, subscriptions, through } = state;
+      if (source <= this.#newestSource) continue;
+      this.#newestSource = source;
+      const sentThrough = isResumed ? asOf : 0;
+      const cursor = (): number => pass.cursor;
+      const reading = {
+        state,
+        cursor,
+        end: asOf,
+        sentThrough,
+        quietThrough: sentThrough,
+        offlineAbove: asOf,
+      };
+      const progress = this.#sender.exchanges.track(new Progress(source, reading));
+      const filters = new FilterSet(subscriptions, this.#clientNumber);
+      const pass: Pass = { asOf, filters, progress, plan: null, next: 0, cursor: through };
+      this.#passes.push(pass);
+    }
+  }
+
+  /** Offers messages until one has to wait. Those of passes above the head `asOfMax` go only if they are listed. */
+  pump(asOfMax: number): void {
+    for (let left = LOOKED_UP_PER_TURN; !this.#isScheduled && this.#sender.outbox.isWritable; left -= 1) {
+      const pass = this.#passes[0];
+      if (pass === undefined) return;
+      if (left === 0) this.#goOnLater();
+      else if (pass.plan === null) this.#makePlan(pass);
+      else if (pass.next === pass.plan.size) this.#finish(pass);
+      else if (!this.#offerNext(pass, pass.plan, asOfMax)) return;
+    }
+  }
+
+  #offerNext(pass: Pass, plan: PassPlan, asOfMax: number): boolean {
+    const { progress, asOf } = pass;
+    const position = plan.positionAt(pass.next);
+    const { message, grant } = this.#next(pass, plan);
+    const again = position <= (progress?.resendsThrough ?? 0);
+    const ownOrder = this.#live.hasPassed(asOf) ? "usual" : "unusual";
+    const order = asOf > asOfMax ? "later" : ownOrder;
+    if (!this.#sender.offer({ progress, position, message, grant, isRetained: true, again, order }))
+      return false;
+    pass.cursor = position;
+    pass.next += 1;
+    return true;
+  }
+
+  #next({ next, filters }: Pass, plan: PassPlan): Pick<Offer, "message" | "grant"> {
+    const topic = plan.topicAt(next);
+    const message = topic === null ? undefined : this.#lookUp(topic);
+    // A newer message of the topic comes live. Of the old one only a PUBREL may be owed.
+    if (message?.position !== plan.positionAt(next)) return nothingAt(plan.wasForTwo(next) ? 2 : 0);
+    const grant = filters.grantOfMatch(message.topic.name, message.publisher);
+    if (grant === null) return nothingAt(0);
+    return this.#live.filters.matches(message.topic.name)
+      ? { message, grant }
+      : nothingAt(qosOf(message, grant));
+  }
+
+  #finish(pass: Pass): void {
+    pass.cursor = pass.asOf;
+    this.#passes.shift();
+    if (pass.progress !== null) this.#sender.exchanges.reportLater();
+  }
+
+  /** At once, or in a later turn when many clients subscribe. */
+  #makePlan(pass: Pass): void {
+    this.#isScheduled = true;
+    let isAtOnce = true;
+    this.#options.context.turnBudget.run(() => {
+      this.#isScheduled = false;
+      if (!this.#sender.outbox.isOpen) return;
+      pass.plan = this.#planOf(pass);
+      if (!isAtOnce) this.#delivery.pump();
+    });
+    isAtOnce = false;
+  }
+
+  /** Exact filters are looked up; only wildcards are worth a look at all retained messages. */
+  #planOf({ progress, filters, asOf, cursor }: Pass): PassPlan {
+    const names = filters.filters.map(({ filter }) => filter);
+    const messages = names.some(isWildcard)
+      ? this.#options.context.broker.retained(filters, true)
+      : names.flatMap((name) => this.#lookUp(name) ?? []);
+    const isAhead = (position: number): boolean => position > cursor && position <= asOf;
+    const inOrder = messages
+      .filter(({ position }) => isAhead(position))
+      .sort((a, b) => a.position - b.position);
+    const state = presentSession(this.#options)?.passes.find(({ source }) => source === progress?.source);
+    return new PassPlan(filters, inOrder, state?.gone.filter(isAhead) ?? []);
+  }
+
+  /** Expired or not. */
+  #lookUp(topic: string): StoredMessage | undefined {
+    return this.#options.context.broker.retained(new FilterSet([{ filter: topic, qos: 0 }]), true)[0];
+  }
+
+  #goOnLater(): void {
+    const { clock, turnBudget } = this.#options.context;
+    this.#isScheduled = true;
+    clock.soon(() =>
+      turnBudget.run(() => {
+        this.#isScheduled = false;
+        this.#delivery.pump();
+      }),
+    );
+  }
+}
+
+function nothingAt(qos: Grant["qos"]): Pick<Offer, "message" | "grant"> {
+  return { message: null, grant: { qos, retainAsPublished: false, subscriptionIds: [] } };
+}

@@ -1,0 +1,153 @@
+/** Decides about each message that a source has for the client: whether it goes, when, how often, and under which packet identifiers. */
+import type { OpenExchange } from "../../../commands/command.js";
+import type { StoredMessage } from "../../../state-machine/effects.js";
+import type { Grant } from "../../../topics/filter-set.js";
+import type { DeliveryBatch } from "../../../topics/subscriber.js";
+import type { DeliveryOptions } from "./context.js";
+import type { Exchanges } from "./exchanges.js";
+import type { Outbox } from "./outbox.js";
+import type { Progress } from "./progress.js";
+import { isExpired } from "./publish-encoder.js";
+import { qosOf } from "./publish-packet.js";
+
+/** The next message of a source. */
+export interface Offer {
+  /** `null` when the replicated state keeps nothing of the source. */
+  readonly progress: Progress | null;
+  readonly position: number;
+  /** `null` when it is gone or no longer wanted; the grant then has the QoS at which it would have gone. */
+  readonly message: StoredMessage | null;
+  readonly grant: Grant;
+  /** It goes as a retained message (MQTT-3.3.1-9). */
+  readonly isRetained: boolean;
+  /** An earlier connection may have sent it. */
+  readonly again: boolean;
+  /** "unusual": a node that resumes the session might send it at another place. "later": another source has to go first. */
+  readonly order: "usual" | "unusual" | "later";
+}
+
+export class Sender {
+  readonly outbox: Outbox;
+  readonly exchanges: Exchanges;
+  readonly #options: DeliveryOptions;
+
+  constructor(options: DeliveryOptions, outbox: Outbox, exchanges: Exchanges) {
+    this.#options = options;
+    this.outbox = outbox;
+    this.exchanges = exchanges;
+  }
+
+  /** False when the message has to wait, and its source with it. Packets are written by the outbox's next `flush`. */
+  offer(offer: Offer): boolean {
+    const { progress, position, message, grant } = offer;
+    if (!this.outbox.isWritable) return false;
+    const listed = progress?.listedAt(position);
+    if (listed !== undefined) return this.#resend(offer, listed);
+    if (progress?.isDone(position) === true) return true;
+    if (offer.order === "later") return false;
+    const qos = message === null ? grant.qos : qosOf(message, grant);
+    if (qos > 0 && !this.exchanges.hasPlace(progress, offer.again)) return false;
+    if (!this.#isAlive(message)) {
+      this.#passOver(offer, qos);
+      return true;
+    }
+    if (qos === 0 && progress?.dropsQos0(position) === true) {
+      if (position > progress.offlineAbove) this.#options.context.metrics.dropped("offline", 1);
+      return true;
+    }
+    return this.#send(offer, message, qos);
+  }
+
+  /**
+   * The short cut for live messages that would all come out of the ladder as usual ones: the bytes that every subscriber gets are written as
+   * they are. Returns how many messages went; the others are to be offered.
+   */
+  sendBatch(batch: DeliveryBatch, progress: Progress | null): number {
+    const { outbox } = this;
+    if (progress?.isNewAbove(batch.after) === false || !outbox.takesSharedBytes) return 0;
+    const encoded = batch.encodedBy(outbox.encoder);
+    if (encoded.hasCopies || encoded.packetBytesMax > this.#options.packetBytesMax) return 0;
+    if (progress !== null) {
+      const leavesOut = encoded.packets < encoded.ends.length;
+      const dropsQos0 = encoded.packets > encoded.ids.length && progress.dropsQos0(batch.after + 1);
+      if (leavesOut || dropsQos0 || progress.isFull) return 0;
+    }
+    return outbox.writeShared(encoded);
+  }
+
+  #send(offer: Offer, message: StoredMessage, qos: 0 | 1 | 2): boolean {
+    const { progress, position, grant } = offer;
+    const { exchanges, outbox } = this;
+    const { level, session } = this.#options;
+    const copies = !session.isKept || exchanges.canList ? grant.copies : undefined;
+    const grants = level === 5 && copies !== undefined ? copies : [grant];
+    if (qos > 0 && (outbox.room <= 0 || !exchanges.hasIdentifiers(grants.length))) return false;
+    const isUnusual =
+      offer.order === "unusual" || (qos > 0 && (copies !== undefined || exchanges.isTaken(position)));
+    if (isUnusual && session.isKept && progress !== null && !exchanges.list(progress)) return false;
+    for (const copy of grants) this.#sendCopy(offer, message, copy);
+    return true;
+  }
+
+  #sendCopy(offer: Offer, message: StoredMessage, grant: Grant): void {
+    const { progress, position, again } = offer;
+    const qos = qosOf(message, grant);
+    if (qos === 0 && progress?.dropsQos0(position) === true) return;
+    const packetId = qos === 0 ? 0 : this.exchanges.freeIdentifier(position);
+    const packet = this.outbox.encode(message, grant, offer.isRetained, packetId);
+    if (packet === null) {
+      this.#passOver(offer, qos);
+      return;
+    }
+    if (qos !== 0) {
+      const [first = 0, second] = grant.subscriptionIds;
+      const subscriptionId = second === undefined ? first : null;
+      this.exchanges.open({
+        source: progress?.source ?? 0,
+        position,
+        packetId,
+        qos,
+        subscriptionId,
+        received: false,
+      });
+      if (again) progress?.sentAgain();
+    }
+    this.outbox.add(packet, packetId, again);
+  }
+
+  /** Listed exchanges go on as they were begun (MQTT-4.4.0-1). */
+  #resend(
+    { progress, position, message, grant, isRetained }: Offer,
+    listed: readonly OpenExchange[],
+  ): boolean {
+    if (this.outbox.room <= 0) return false;
+    for (const exchange of listed) {
+      const { packetId } = exchange;
+      const packet = this.#isAlive(message)
+        ? this.outbox.encode(message, grantOf(exchange, grant), isRetained, packetId)
+        : null;
+      if (packet === null) this.exchanges.abandon(exchange);
+      else this.outbox.add(packet, packetId, true);
+    }
+    progress?.resent(position);
+    return true;
+  }
+
+  #passOver({ progress, position, again }: Offer, qos: 0 | 1 | 2): void {
+    if (progress !== null && qos > 0) this.exchanges.passOver(progress, position, again && qos === 2);
+  }
+
+  #isAlive(message: StoredMessage | null): message is StoredMessage {
+    return (
+      message !== null &&
+      (message.expiresAtMs === 0 || !isExpired(message, this.#options.context.broker.nowMs()))
+    );
+  }
+}
+
+/** The part of a grant that a listed exchange was begun for. */
+function grantOf({ qos, subscriptionId }: OpenExchange, grant: Grant): Grant {
+  if (subscriptionId === null) return { ...grant, qos };
+  const copy = grant.copies?.find(({ subscriptionIds: [id = 0] }) => id === subscriptionId) ?? grant;
+  return { ...copy, qos, subscriptionIds: subscriptionId === 0 ? [] : [subscriptionId] };
+}
