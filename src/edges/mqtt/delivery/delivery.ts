@@ -24,7 +24,9 @@ import { RetainedSource } from "./retained-source.js";
 import { Sender } from "./sender.js";
 import { SharedSource } from "./shared-source.js";
 
+/** Heads above and below all others. */
 const NEVER = Number.POSITIVE_INFINITY;
+const NONE = -1;
 
 /** Made when the session is open; sends nothing before `resume`. */
 export class Delivery implements Pump, LiveOwner {
@@ -81,8 +83,9 @@ export class Delivery implements Pump, LiveOwner {
     if (!this.#isRunning) return;
     this.#outbox.flush();
     if (!this.#isUpToDate()) return;
-    if (this.#keepsOrder()) this.#pumpInOrder();
-    if (!this.#keepsOrder()) {
+    if (this.#keepsOrder) this.#pumpInOrder();
+    this.#relaxOrder();
+    if (!this.#keepsOrder) {
       this.#retained?.pump(NEVER);
       this.#shared?.pump(NEVER);
     }
@@ -92,10 +95,11 @@ export class Delivery implements Pump, LiveOwner {
 
   /** Live messages above this position have to wait. */
   liveCeiling(): number {
-    if (!this.#isUpToDate()) return 0;
-    if (this.#keepsOrder()) return Math.min(this.#nextPass, this.#nextItem);
+    if (!this.#isUpToDate()) return NONE;
+    this.#relaxOrder();
+    if (this.#keepsOrder) return Math.min(this.#nextPass, this.#nextItem);
     // Retained messages do not wait for a backlog.
-    return this.#live.isBehind && this.#nextPass !== NEVER ? 0 : this.#nextPass;
+    return this.#live.isBehind && this.#nextPass !== NEVER ? NONE : this.#nextPass;
   }
 
   liveMoved(cursor: number): void {
@@ -185,23 +189,29 @@ export class Delivery implements Pump, LiveOwner {
    * Whether only the usual order is safe: until every message that an earlier connection may have sent has its identifier again, and as
    * long as the session cannot list.
    */
-  #keepsOrder(): boolean {
+  get #keepsOrder(): boolean {
+    return this.#options.session.isKept && (this.exchanges.isResuming || !this.exchanges.canList);
+  }
+
+  /** Notes that the sources have sent everything again, and lets the session list from then on if the group allows it. */
+  #relaxOrder(): void {
+    if (!this.#keepsOrder) return;
     const { exchanges } = this;
-    if (!this.#options.session.isKept) return false;
     exchanges.isResuming &&=
       this.#live.resendsThrough > this.#live.cursor ||
       this.#retained?.isResuming === true ||
       (!exchanges.canList && this.#shared?.isResuming === true);
     if (!exchanges.isResuming) exchanges.beginListing();
-    return exchanges.isResuming || !exchanges.canList;
+    // The other sources may have waited for this.
+    if (!this.#keepsOrder && (this.#retained ?? this.#shared) !== null) this.#pumpSoon();
   }
 
   /** At one head the live message goes first, then those of shares, then retained ones. */
   #pumpInOrder(): void {
     const { cursor, resendsThrough } = this.#live;
-    for (let pass = -1; pass !== this.#nextPass; ) {
+    for (let pass = NONE; pass !== this.#nextPass; ) {
       pass = this.#nextPass;
-      this.#shared?.pump(this.exchanges.canList ? -1 : Math.min(cursor, pass));
+      this.#shared?.pump(this.exchanges.canList ? NONE : Math.min(cursor, pass));
       this.#retained?.pump(Math.min(cursor, this.#nextItem - 1));
     }
     const ahead = [this.#nextPass, this.#nextItem, resendsThrough].filter((position) => position > cursor);

@@ -159,7 +159,7 @@ export class LiveSource implements SubscriberSink {
           this.#owner.knowsSubscriptions() ? (this.#running?.cursor ?? this.#stoppedAt) : 0,
         ),
       end: Number.POSITIVE_INFINITY,
-      sentThrough,
+      resendsThrough: sentThrough,
       quietThrough: openedAt,
       offlineAbove: Math.min(closedAt, sent),
     });

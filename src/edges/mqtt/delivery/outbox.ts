@@ -1,6 +1,6 @@
 /**
- * Packets on their way to one client's socket, in the order in which they were added. A packet waits here only for a commit, or for a place in
- * the client's window when it is a further copy of a message; all else waits in its source.
+ * Packets on their way to one client's socket, in the order in which they were added. A packet waits here only for a commit, or for room in
+ * window and socket when it is a further copy of a message; all else waits in its source.
  */
 import { limits } from "../../../limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
@@ -23,8 +23,15 @@ const PUBREL_BYTES = 4;
 /** Packets are gathered up to here before they are written. */
 const GATHERED_BYTES_MAX = 65_536;
 
+/** The copies of a message share its payload until they are written. */
+export interface Packet {
+  readonly head: Buffer;
+  readonly payload: Uint8Array;
+  readonly length: number;
+}
+
 interface Held {
-  readonly packet: Buffer;
+  readonly packet: Packet;
   /** 0 at QoS 0. */
   readonly packetId: number;
   /** The number of the report that has to be committed first. */
@@ -44,8 +51,8 @@ export class Outbox {
   #heldBytes = 0;
   #awaitedReport = 0;
   #committedReport = 0;
-  /** For the next write. */
-  #gathered: Buffer[] = [];
+  /** For the next write: head and payload of each packet. */
+  #gathered: Uint8Array[] = [];
   #gatheredBytes = 0;
   #releases: number[] = [];
   #isClosed = false;
@@ -81,24 +88,26 @@ export class Outbox {
   }
 
   /** The packet for this client, to be added next; `null`, and counted, when it is larger than the client takes (MQTT-3.1.2-24). */
-  encode(message: StoredMessage, grant: Grant, isRetained: boolean, packetId: number): Buffer | null {
+  encode(message: StoredMessage, grant: Grant, isRetained: boolean, packetId: number): Packet | null {
     const { packetBytesMax, context } = this.#options;
     const retain = isRetained || (message.retain && grant.retainAsPublished);
     const alias = this.#aliases?.use(message.topic.name) ?? null;
-    let packet = this.encoder.single(message, grant, retain, alias, packetId);
+    const { payload, topic } = message;
+    const headBytesMax = packetBytesMax - payload.length;
+    let head = this.encoder.head(message, grant, retain, alias, packetId);
     if (alias !== null) {
-      if (packet.length <= packetBytesMax) this.#aliases?.sent(message.topic.name, alias);
+      if (head.length <= headBytesMax) this.#aliases?.sent(topic.name, alias);
       // An alias takes three bytes: more than it saves the first time, and always more than a name of one or two.
-      else packet = this.encoder.single(message, grant, retain, null, packetId);
+      else head = this.encoder.head(message, grant, retain, null, packetId);
     }
-    if (packet.length <= packetBytesMax) return packet;
+    if (head.length <= headBytesMax) return { head, payload, length: head.length + payload.length };
     context.metrics.dropped("packet_too_large", 1);
     return null;
   }
 
   /** A PUBLISH whose exchange is in the table, or with `packetId` 0 one of QoS 0. */
-  add(packet: Buffer, packetId: number, again: boolean): void {
-    if (again && packetId !== 0) markDuplicate(packet);
+  add(packet: Packet, packetId: number, again: boolean): void {
+    if (again && packetId !== 0) markDuplicate(packet.head);
     this.#held.push({ packet, packetId, report: this.#awaitedReport });
     this.#heldBytes += packet.length;
     this.#letGo();
@@ -171,13 +180,14 @@ export class Outbox {
     for (let first = this.#held[0]; first !== undefined; first = this.#held[0]) {
       const { packet, packetId, report } = first;
       if (report > this.#committedReport || (packetId !== 0 && this.#window <= 0)) return;
+      if (this.#options.outlet.backlogBytes >= this.#stream.bytesMax) return;
       this.#held.shift();
       this.#heldBytes -= packet.length;
       if (packetId !== 0) {
         this.table.sent(packetId, packet.length);
         this.#ensureLine().sent(packetId);
       }
-      this.#gathered.push(packet);
+      this.#gathered.push(packet.head, packet.payload);
       this.#gatheredBytes += packet.length;
       if (this.#gatheredBytes >= GATHERED_BYTES_MAX) this.#writeGathered();
     }
@@ -210,11 +220,10 @@ export class Outbox {
   #writeGathered(): void {
     this.#writeReleases();
     const gathered = this.#gathered;
-    const first = gathered[0];
-    if (first === undefined) return;
+    if (gathered.length === 0) return;
     this.#gathered = [];
     this.#gatheredBytes = 0;
-    this.#write(gathered.length === 1 ? first : Buffer.concat(gathered), gathered.length);
+    this.#write(Buffer.concat(gathered), gathered.length / 2);
   }
 
   #writeReleases(): void {

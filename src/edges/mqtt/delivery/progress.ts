@@ -19,8 +19,8 @@ export interface Reading {
   readonly cursor: () => number;
   /** The source's last position. */
   readonly end: number;
-  /** By earlier connections. */
-  readonly sentThrough: number;
+  /** The `sentThrough` of earlier connections. */
+  readonly resendsThrough: number;
   /** Up to here messages of QoS 0 are not sent; those above `offlineAbove` were not sent before either. */
   readonly quietThrough: number;
   readonly offlineAbove: number;
@@ -35,6 +35,7 @@ export class Progress {
   readonly source: number;
   /** By this connection; only the live source says it. */
   sentThrough = 0;
+  /** `null` for a share. */
   readonly #reading: Reading | null;
   /** Earlier connections dealt with these, but for the listed exchanges that are still to be sent again. */
   readonly #doneThrough: number;
@@ -64,7 +65,7 @@ export class Progress {
     this.#doneInState = done;
     this.#doneThrough = this.committed;
     this.#doneAbove = done.length + received.length === 0 ? null : new Set([...done, ...received]);
-    this.#newAbove = Math.max(this.committed, reading?.sentThrough ?? 0, done.at(-1) ?? 0, ...received);
+    this.#newAbove = Math.max(this.committed, reading?.resendsThrough ?? 0, done.at(-1) ?? 0, ...received);
   }
 
   get committed(): number {
@@ -73,7 +74,7 @@ export class Progress {
 
   /** Up to here the source may still have messages that an earlier connection sent. */
   get resendsThrough(): number {
-    return this.#resendsLeft > 0 ? (this.#reading?.sentThrough ?? 0) : 0;
+    return this.#resendsLeft > 0 ? (this.#reading?.resendsThrough ?? 0) : 0;
   }
 
   get offlineAbove(): number {
@@ -162,7 +163,9 @@ export class Progress {
     const received = this.#received.filter(isAbove);
     const done = this.#done.filter(isAbove);
     let entry: SessionProgress = { session: number, epoch, source, through, sentThrough, received, done };
-    if (this.#listingsAsked > 0 || this.#hasListed) {
+    const touchesListed =
+      this.#reading === null || [...this.#received, ...this.#done].some((it) => it <= listedThrough);
+    if (this.#listingsAsked > 0 || (this.#hasListed && touchesListed)) {
       // A share takes its messages of QoS 1 back when the connection ends.
       const exchanges = open.filter(({ position, qos }) =>
         this.#reading === null ? qos === 2 : position <= listedThrough,
@@ -190,8 +193,10 @@ export class Progress {
     this.#done.splice(0, done);
     this.#listingsAsked -= listings;
     this.#through = Math.max(this.#through, entry.through);
-    this.#listedThrough = entry.listing?.through ?? this.#listedThrough;
-    this.#hasListed = (entry.listing?.exchanges.length ?? 0) > 0;
+    if (entry.listing !== undefined) {
+      this.#listedThrough = entry.listing.through;
+      this.#hasListed = entry.listing.exchanges.length > 0;
+    }
     if (this.#reading === null) return;
     this.#doneInState = [...this.#doneInState, ...entry.done].filter((position) => position > this.committed);
   }

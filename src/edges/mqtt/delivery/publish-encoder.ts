@@ -102,16 +102,18 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
     };
   }
 
-  /** One message that has not expired, for one client. */
-  single(
+  /** The packet of a message that has not expired, for one client, up to its payload. */
+  head(
     message: StoredMessage,
     grant: Grant,
     retain: boolean,
     alias: AliasUse | null,
     packetId: number,
   ): Buffer {
-    const bytes = Buffer.allocUnsafe(this.#packet.plan(message, grant, retain, this.#nowMs(), alias));
-    return bytes.subarray(0, this.#packet.write(bytes, 0, packetId));
+    const bytes = Buffer.allocUnsafe(
+      this.#packet.plan(message, grant, retain, this.#nowMs(), alias) - message.payload.length,
+    );
+    return bytes.subarray(0, this.#packet.writeHead(bytes, 0, packetId));
   }
 
   #bytesMax(messages: readonly StoredMessage[], filters: FilterSet): number {

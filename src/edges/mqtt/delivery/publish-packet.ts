@@ -96,6 +96,14 @@ export class PublishPacket {
 
   /** Writes what was planned; gives where it ends. */
   write(bytes: Buffer, start: number, packetId: number): number {
+    const at = this.writeHead(bytes, start, packetId);
+    const payload = this.#message?.payload ?? [];
+    bytes.set(payload, at);
+    return at + payload.length;
+  }
+
+  /** The same without the payload. */
+  writeHead(bytes: Buffer, start: number, packetId: number): number {
     const message = this.#message;
     if (message === null) return start;
     bytes[start] = this.#flags;
@@ -107,9 +115,7 @@ export class PublishPacket {
       bytes[at + 1] = packetId & 255;
       at += PACKET_ID_BYTES;
     }
-    if (this.#level === 5) at = this.#writeProperties(message, bytes, at);
-    bytes.set(message.payload, at);
-    return at + message.payload.length;
+    return this.#level === 5 ? this.#writeProperties(message, bytes, at) : at;
   }
 
   #planProperties(message: StoredMessage, grant: Grant, nowMs: number): number {
@@ -157,7 +163,7 @@ export function qosOf(message: StoredMessage, grant: Grant): 0 | 1 | 2 {
   return Math.min(message.qos, grant.qos) as 0 | 1 | 2;
 }
 
-/** Marks a packet as sent before (MQTT-3.3.1-1): of bytes that nobody else has. */
+/** Marks a packet as sent before (MQTT-3.3.1-1): the bytes must not be shared. */
 export function markDuplicate(packet: Buffer): Buffer {
   packet[0] = (packet[0] ?? PUBLISH) | DUP;
   return packet;

@@ -77,14 +77,14 @@ export class RetainedSource {
       const { source, asOf, subscriptions, through } = state;
       if (source <= this.#newestSource) continue;
       this.#newestSource = source;
-      const sentThrough = isResumed ? asOf : 0;
+      const resendsThrough = isResumed ? asOf : 0;
       const cursor = (): number => pass.cursor;
       const reading = {
         state,
         cursor,
         end: asOf,
-        sentThrough,
-        quietThrough: sentThrough,
+        resendsThrough,
+        quietThrough: resendsThrough,
         offlineAbove: asOf,
       };
       const progress = this.#sender.exchanges.track(new Progress(source, reading));

@@ -102,6 +102,10 @@ test("the state has the open job, not the thousands that were done after it", ()
     expect(peer.state.live.done.length).toBeLessThanOrEqual(256);
   }
   expect(sent).toBe(10_000);
+  nodes.node.publish("a");
+  peer.receive();
+  complete(peer, 1, 10_001);
+  expect(nodes.node.submitted.at(-1)).not.toHaveProperty("entries.0.listing");
   expect(peer.state.listed).toMatchObject([{ position: 1, packetId: 1 }]);
   nodes.die();
   expect(nodes.connect().receive()).toEqual(["PUBLISH a m1 q1 id=1 dup"]);
@@ -130,6 +134,21 @@ describe.each([1, 2] as const)("subscriptions with different identifiers, QoS %i
     complete(peer, qos, 1);
     nodes.die();
     expect(nodes.connect().receive()).toEqual([second(` dup${retain}`)]);
+  });
+
+  test("a further copy of a large message waits for the socket", () => {
+    const peer = nodes.connect();
+    peer.subscribe(...both);
+    const send = peer.wire.send.bind(peer.wire);
+    peer.wire.send = (bytes) => {
+      peer.wire.backlogBytes += bytes.length;
+      send(bytes);
+    };
+    nodes.node.publish("x/a", { qos: 0, payload: Buffer.alloc(500_000) });
+    expect(peer.receive()).toHaveLength(1);
+    peer.wire.backlogBytes = 0;
+    peer.delivery.pump();
+    expect(peer.receive()).toHaveLength(1);
   });
 
   test("copies whose topic was deleted meanwhile are ended", () => {

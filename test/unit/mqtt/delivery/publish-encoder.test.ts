@@ -214,7 +214,7 @@ it("one message by itself is its packet in a batch, but for an alias", () => {
   const [message] = messages([{ topic: "long/name", properties: Buffer.from("0101", "hex") }]);
   const grant = { qos: 1, retainAsPublished: false, subscriptionIds: [] } as const;
   const hex = (alias: { alias: number; isKnown: boolean } | null): string =>
-    encoders[5].single(message!, grant, false, alias, 1).toString("hex");
+    Buffer.concat([encoders[5].head(message!, grant, false, alias, 1), message!.payload]).toString("hex");
   expect(hex(null)).toBe(encoders[5].encode([message!], filters(["#", 1])).bytes.toString("hex"));
   const name = Buffer.from("long/name").toString("hex");
   expect(hex({ alias: 3, isKnown: false })).toBe(`32140009${name}000105230003010178`);
