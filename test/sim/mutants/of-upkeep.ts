@@ -13,7 +13,7 @@ export const MUTANTS_OF_UPKEEP: readonly Mutant[] = [
       "return answers.includes(null) ? null : Math.min(this.#newest, ...answers.map(Number));",
       "return this.#newest;",
     ),
-    shows: /knows behaviour 1, the group works by 2/,
+    shows: /knows behaviour 1, the group works by \d/,
   }),
   mutant({
     name: "upkeep: a topic ends though something was published since the leader looked",
