@@ -38,13 +38,15 @@ async function bundleLmdb(directory) {
     ...OPTIONS,
     absWorkingDir: ROOT,
     stdin: { contents: 'export * from "lmdb";', resolveDir: ROOT },
-    outfile: join(directory, "index.js"),
+    outfile: join(directory, "lmdb.js"),
     format: "cjs",
     banner: { js: '"use strict"; const moduleUrl = require("node:url").pathToFileURL(__filename).href;' },
     // The store keeps plain bytes, so lmdb's MessagePack decoder needs no native part.
     define: { "import.meta.url": "moduleUrl", "process.env.MSGPACKR_NATIVE_ACCELERATION_DISABLED": '"true"' },
     external: ["msgpackr-extract"],
   });
+  // Node scans an imported CommonJS file for its exports, which for the whole bundle costs 5 MiB of resident memory.
+  writeText(join(directory, "index.js"), 'exports.open = require("./lmdb.js").open;\n');
   const { name, version } = manifestOf(join(ROOT, "node_modules", "lmdb"));
   writeText(join(directory, "package.json"), JSON.stringify({ name, version, main: "index.js" }));
   return Object.keys(metafile.inputs).map((file) => resolve(ROOT, file));

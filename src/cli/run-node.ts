@@ -12,13 +12,9 @@ import { createLogger, type Logger, type LogLevel } from "../runtime/logger.js";
 import { greeting } from "./greeting.js";
 
 async function loggerFor(level: LogLevel): Promise<Logger> {
-  if (!process.stdout.isTTY) return createLogger(level, false);
+  if (!process.stdout.isTTY) return createLogger(level);
   const { default: pretty } = await import("pino-pretty");
-  return createLogger(
-    level,
-    false,
-    pretty({ translateTime: "SYS:HH:MM:ss.l", singleLine: true, sync: true }),
-  );
+  return createLogger(level, pretty({ translateTime: "SYS:HH:MM:ss.l", singleLine: true, sync: true }));
 }
 
 /** Runs a node until it is told to stop or has to; gives the exit code. Throws `ConfigError` for a bad secret file, before anything runs. */

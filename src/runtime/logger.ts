@@ -12,12 +12,12 @@ export interface Logger {
 
 export type LogLevel = "debug" | "info" | "warn" | "error" | "fatal" | "silent";
 
-/** A logger that writes JSON lines to standard output; on a terminal they are made pretty. */
-export function createLogger(level: LogLevel, pretty: boolean, destination?: DestinationStream): Logger {
-  const options = { level, base: null, timestamp: pino.stdTimeFunctions.isoTime };
-  if (destination !== undefined) return pino(options, destination);
-  if (!pretty) return pino(options, pino.destination({ dest: 1, sync: true }));
-  return pino({ ...options, transport: { target: "pino-pretty", options: { translateTime: "HH:MM:ss.l" } } });
+/** A logger that writes JSON lines, to standard output unless a destination is given. */
+export function createLogger(
+  level: LogLevel,
+  destination: DestinationStream = pino.destination({ dest: 1, sync: true }),
+): Logger {
+  return pino({ level, base: null, timestamp: pino.stdTimeFunctions.isoTime }, destination);
 }
 
 /** Says nothing. */
