@@ -95,7 +95,7 @@ export class FailingCalls {
   readonly #at: number;
   readonly #failure: Failure;
 
-  /** `at`: which call fails, from 1; 0 for none. */
+  /** The first call from number `at` on that can fail in this way does; 0 for none. */
   constructor(directory: string, at: number, failure: Failure) {
     this.#directory = directory;
     this.#at = at;
@@ -117,7 +117,7 @@ export class FailingCalls {
   /** Counts a call; says what is to become of it. */
   next(made: Made): Fate {
     this.calls += 1;
-    if (this.calls !== this.#at) return null;
+    if (this.#at === 0 || this.calls < this.#at || this.failed !== "") return null;
     const fate = this.#fateOf(made);
     if (fate !== null) this.failed = made.name;
     return fate;

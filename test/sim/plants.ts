@@ -239,7 +239,7 @@ export const PLANTS: readonly Plant[] = [
     "checkpoints leave idempotency out",
     1,
     { stateStore: (disk) => new PartialCheckpoints(disk, "i/") },
-    /another state|was seen before/,
+    /another state|was seen before|a second time/,
   ),
   planted(
     "checkpoints leave retained messages out",

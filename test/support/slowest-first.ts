@@ -6,6 +6,7 @@ const SLOWEST = [
   "sim/sim.",
   "sim/sim-of-many",
   "cluster/faults",
+  "cluster/open-job",
   "docs/",
   "sim/",
   "cli/serve",
