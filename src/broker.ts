@@ -2,6 +2,8 @@
  * What the edges see of the node: commands in, queries, subscriptions out. They hold sockets and decide nothing durable;
  * everything behind this interface is the same whichever edge asks.
  */
+import type { Login } from "./access/model.js";
+import type { AccessRules } from "./access/rules.js";
 import type { Command, Retention } from "./commands/command.js";
 import type { CommandResult, Effect, StoredMessage, TopicRef } from "./state-machine/effects.js";
 import type { Session } from "./state-machine/session-view.js";
@@ -73,6 +75,9 @@ export interface SessionListener {
   assigned(effect: Extract<Effect, { kind: "shared-assigned" }>): void;
 }
 
+/** `isTouched` is false for a login for which nothing has changed. */
+export type AccessListener = (isTouched: (login: Login) => boolean) => void;
+
 export interface Broker {
   /**
    * Submits a command. `done` is called exactly once: when this node has applied it, or at once with `failed` and `overloaded`,
@@ -107,6 +112,10 @@ export interface Broker {
 
   /** The rules by which the group decides, as applied here (state-machine/behaviour.ts). */
   readonly behaviour: number;
+  /** Another object after a snapshot was installed: do not keep it. */
+  readonly access: AccessRules;
+  /** The listener hears of each change of the rules, by an entry or a snapshot, before any later message can be delivered. */
+  listenToAccess(listener: AccessListener): void;
   /** The present state of a session; valid until the next turn of the event loop. */
   session(number: number): Session | undefined;
   sessionOf(clientId: string): Session | undefined;

@@ -11,6 +11,20 @@ export const ERROR_CODES = {
   invalid_request: "the request is not valid; the detail says which part",
   invalid_cursor: "the event id is not one of this stream; leave it out, or use ?from=earliest",
   forbidden: "pages of this origin may not change anything here; name it in --cors-origins",
+  login_required: "this node asks for a login: give a user name and password, or a token",
+  login_failed: "the user name, password or token is not accepted; check it, or ask an administrator",
+  not_authorized: "no grant allows this; `jangada access why` explains, `jangada grant` allows it",
+  user_exists: "a user of that name exists; change it, or choose another name",
+  user_not_found: "there is no such user; `jangada user ls` lists them",
+  grant_not_found: "there is no such grant; a revocation names the filter exactly as it was granted",
+  issuer_not_found: "there is no such issuer; `jangada issuer ls` lists them",
+  access_full: "the ceiling of users and grants is reached; remove some, or grant to groups with %u",
+  upgrade_pending:
+    "not every member is known to run a release with users; upgrade or start the others, then retry",
+  quota_exceeded:
+    "the user's limit of connections or subscriptions is reached; close some, or raise it with `jangada user limit`",
+  rate_limited:
+    "the user publishes or tries to log in faster than allowed; wait, or raise the rate with `jangada user limit`",
   misdirected_request:
     "this node does not answer to the name in Host: name it in --http-hosts, or ask for an address or localhost",
   topic_not_found: "there is no such topic; publish to it or POST /topics to create it",

@@ -3,7 +3,9 @@
  * asserted when the module loads.
  * What an operator may change is a flag (config.ts) whose default comes from here.
  */
+
 import { assertInvariant } from "./errors.js";
+import { accessLimits } from "./limits/access.js";
 import { connectLimits } from "./limits/connect.js";
 import { deliveryLimits } from "./limits/delivery.js";
 import { httpLimits } from "./limits/http.js";
@@ -17,6 +19,7 @@ const HOUR_MS = 3_600_000;
 
 export const limits = Object.freeze({
   ...stateLimits,
+  ...accessLimits,
   ...httpLimits,
   ...connectLimits,
   ...mqttLimits,

@@ -1,4 +1,5 @@
 /** Wires one node together: lock, open, connect, listen; closes in reverse order. Nothing is decided here. */
+
 import { setTimeout as wait } from "node:timers/promises";
 import type { ServeConfig } from "./config.js";
 import { type Core, type CoreParts, closingSteps, GROUP, startCore } from "./core.js";
@@ -8,6 +9,7 @@ import { HttpListener } from "./edges/http/listener.js";
 import { createHttpEdge } from "./edges/http/server.js";
 import { createMqttEdge } from "./edges/mqtt/server.js";
 import { SocketBudget } from "./edges/socket-budget.js";
+import { JangadaError } from "./errors.js";
 import { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
 import { type DataDirectory, openDataDirectory } from "./replica/data-directory.js";
@@ -20,6 +22,8 @@ import { openFilesMax, socketsWithin } from "./runtime/open-files.js";
 import { systemRandom } from "./runtime/random.js";
 import { version } from "./runtime/version.js";
 import { NO_ENHANCED_AUTHENTICATION } from "./security/enhanced-auth.js";
+import { Gate } from "./security/gate.js";
+import { registerUsage } from "./security/usage.js";
 
 /** How often the stop looks whether what it waits for is there. */
 const STOP_POLL_MS = 2;
@@ -80,6 +84,7 @@ async function startInDirectory(
   const kick = (id: string): boolean => edges.some((edge) => edge.kick(id));
   const shared = {
     broker: core.broker,
+    gate: createGate(parts, core),
     cluster: core.cluster,
     logger,
     clock: systemClock,
@@ -126,6 +131,16 @@ async function startInDirectory(
     await stop();
     throw error;
   }
+}
+
+function createGate({ metrics }: CoreParts, { broker }: Core): Gate {
+  const refuse = (): never => {
+    throw new JangadaError("login_failed");
+  };
+  const authenticator = { verify: refuse, hash: refuse, cookieOf: refuse };
+  const gate = new Gate({ broker, clock: systemClock, authenticator, startsOpen: true });
+  registerUsage(metrics, gate.usage);
+  return gate;
 }
 
 function createListener(

@@ -2,6 +2,7 @@
  * The replicated commands: the only things that change state. Small frozen values, one discriminating field.
  * They travel in an envelope that says who proposed them, so that a retry is applied once.
  */
+import type { AccessChange, Login } from "../access/model.js";
 
 /** What a publisher gives for one message. Times are milliseconds since 1970. */
 export interface OutgoingMessage {
@@ -113,6 +114,8 @@ export interface SubscriptionOptions {
   readonly retainHandling: 0 | 1 | 2;
   /** 0 for none. */
   readonly subscriptionId: number;
+  /** The parts of the filter that the client may read, where that is not all of it. No command carries it: the machine works it out. */
+  readonly within?: readonly string[] | undefined;
 }
 
 /**
@@ -127,6 +130,8 @@ export interface OpenSessionCommand {
   /** How long it outlives its connection: 0 for not at all, `SESSION_NEVER_EXPIRES`. */
   readonly expirySeconds: number;
   readonly will: Will | null;
+  /** Missing at an open node. Since behaviour 4. */
+  readonly login?: Login;
 }
 
 /** Whose connection speaks. A command with an epoch that is not the session's present one does nothing (`session_displaced`). */
@@ -269,7 +274,14 @@ export type SessionCommand =
   | NodeDownCommand
   | TickCommand;
 
+/** Changes users, grants, limits and issuers: all of the changes or none. Since behaviour 4. */
+export interface ChangeAccessCommand {
+  readonly kind: "change-access";
+  readonly changes: readonly AccessChange[];
+}
+
 export type Command =
+  | ChangeAccessCommand
   | PublishCommand
   | CreateTopicCommand
   | UpdateTopicCommand

@@ -4,6 +4,8 @@
 export interface ClientView {
   readonly id: string;
   readonly edge: "mqtt" | "sse";
+  /** "" without a login. */
+  readonly user: string;
   readonly address: string;
   readonly connectedAtMs: number;
   readonly subscriptions: readonly string[];

@@ -1,7 +1,17 @@
 /** The edges' view of this node (src/broker.ts), put together from the machine, the store, the topic brokers and the proposer. */
-import type { Broker, NodeFigures, NodeStatus, Readiness, SessionListener, TopicView } from "../broker.js";
+import type { AccessRules } from "../access/rules.js";
+import type {
+  AccessListener,
+  Broker,
+  NodeFigures,
+  NodeStatus,
+  Readiness,
+  SessionListener,
+  TopicView,
+} from "../broker.js";
 import type { Command } from "../commands/command.js";
 import type { Done, Submitter } from "../commands/submit.js";
+import { ACCESS_SINCE } from "../state-machine/behaviour.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { Session } from "../state-machine/session-view.js";
 import type { Topic } from "../state-machine/topics.js";
@@ -16,7 +26,7 @@ import type { Replica } from "./replica.js";
 import type { SessionEvents } from "./session-events.js";
 
 export interface LocalBrokerOptions {
-  readonly replica: Pick<Replica, "machine">;
+  readonly replica: Pick<Replica, "machine" | "accessEvents">;
   readonly store: Pick<MessageStore, "lastPosition" | "read" | "readRecent" | "stats" | "trimmedThrough">;
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
   readonly submitter: Pick<Submitter, "submit" | "saturated" | "onceDrained">;
@@ -40,6 +50,9 @@ export class LocalBroker implements Broker {
 
   submit(command: Command, done: Done): void {
     if (this.#wouldExceedTopics(command)) done({ kind: "failed", code: "too_many_topics" });
+    // An older member could not read the entry.
+    else if (command.kind === "change-access" && this.behaviour < ACCESS_SINCE)
+      done({ kind: "failed", code: "upgrade_pending" });
     else this.#options.submitter.submit(command, done);
   }
 
@@ -110,6 +123,14 @@ export class LocalBroker implements Broker {
 
   get behaviour(): number {
     return this.#options.replica.machine.behaviour;
+  }
+
+  get access(): AccessRules {
+    return this.#options.replica.machine.access;
+  }
+
+  listenToAccess(listener: AccessListener): void {
+    this.#options.replica.accessEvents.listen(listener);
   }
 
   session(number: number): Session | undefined {

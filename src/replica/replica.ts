@@ -3,6 +3,7 @@
  * the store and passes its effects on. Every half second what is applied becomes durable by itself (a checkpoint), so that
  * a restart replays little and the log can be compacted.
  */
+
 import { ClusterError } from "../../cluster/errors.js";
 import type { SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
@@ -12,6 +13,7 @@ import type { Applied, Effect } from "../state-machine/effects.js";
 import { Machine } from "../state-machine/machine.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { StateStore } from "../store/state-store.js";
+import { AccessEvents } from "./access-events.js";
 import { isOutgrown } from "./outgrown.js";
 import { readStateFile, STATE_FILE, writeStateFile } from "./state-file.js";
 
@@ -36,6 +38,7 @@ const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
 export class Replica implements StateMachine {
+  readonly accessEvents = new AccessEvents();
   readonly #options: ReplicaOptions;
   #machine: Machine;
   #durableIndex = 0;
@@ -180,6 +183,7 @@ export class Replica implements StateMachine {
         continue;
       }
       const applied = machine.apply(decodeEnvelope(data), index);
+      this.accessEvents.notice(machine.access);
       for (const effect of applied.effects) this.#perform(effect);
       this.#options.onApplied(applied);
     }
@@ -195,6 +199,7 @@ export class Replica implements StateMachine {
     }
     this.#machine = Machine.load(records);
     this.#durableIndex = this.#machine.appliedIndex;
+    this.accessEvents.notice(this.#machine.access);
   }
 
   /** Cut back to the mark, the store ends where the state says that the stream ends. */

@@ -126,8 +126,9 @@ export class SessionHolds {
   #addSession({ number, live, subscriptions }: Session): number {
     const { through } = live;
     if (through >= this.#through) return 0;
-    for (const { filter, share, qos, since } of subscriptions) {
-      if (share === "" && qos > 0) this.#add(number, filter, Math.max(through, since));
+    for (const { filter, share, qos, since, within = [filter] } of subscriptions) {
+      if (share !== "" || qos === 0) continue;
+      for (const part of within) this.#add(number, part, Math.max(through, since));
     }
     return subscriptions.length;
   }

@@ -6,6 +6,7 @@
  *     2   topics that a publish made end when nothing of them is left; retained messages have more room, and so have sessions for subscriptions and
  *         for messages of QoS 2 that are not released
  *     3   kept sessions list open exchanges, so that a delivery can have any packet identifier
+ *     4   users, grants, limits and issuers; sessions have a login
  */
 import type { AdoptBehaviourCommand } from "../commands/command.js";
 import { FatalError } from "../errors.js";
@@ -15,8 +16,9 @@ import { DONE } from "./topic-commands.js";
 
 /** What a group begins with: any release can be among its members. */
 export const FIRST_BEHAVIOUR = 1;
-export const NEWEST_BEHAVIOUR = 3;
+export const NEWEST_BEHAVIOUR = 4;
 export const LISTINGS_SINCE = 3;
+export const ACCESS_SINCE = 4;
 
 /** Throws `FatalError` `command_version` for one that this node does not know: it cannot decide as the others do. */
 export function applyAdopt(state: State, { behaviour }: AdoptBehaviourCommand): CommandResult {

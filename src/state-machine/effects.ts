@@ -116,8 +116,8 @@ export interface SessionOwner {
   readonly incarnation: number;
 }
 
-/** Taken over by another connection of its client id; ended by an operator; its node was thought dead. */
-export type DisplacedReason = "taken_over" | "administrative" | "node_down";
+/** Taken over by another connection of its client id; ended by an operator; its node was thought dead; it lost its login or a right in use. */
+export type DisplacedReason = "taken_over" | "administrative" | "node_down" | "revoked";
 
 /** One message of a share, given to one member. */
 export interface SharedItem {
@@ -126,8 +126,8 @@ export interface SharedItem {
   readonly topicId: number;
   readonly position: number;
   /**
-   * Head of the stream when this session was given it: where its place is among the session's other deliveries. Two that would have the same packet
-   * identifier go in this order on every node, so that no client takes one for the other.
+   * Head of the stream when this session was given it. Before behaviour 3 this is its place among the session's other deliveries, so that every node
+   * gives out the same packet identifiers.
    */
   readonly asOf: number;
   /** It goes with this QoS, whatever becomes of the subscription. What goes with QoS 0 is told once, by the effect. */

@@ -49,7 +49,7 @@ export function loadState(state: State, records: Iterable<StateRecord>): number 
       idempotency.push({ number: numberOf("i", key), value: decodeIdempotency(value) });
     else if (key.startsWith(ORIGIN_PREFIX)) {
       state.origins.load(key.slice(ORIGIN_PREFIX.length), decodeOrigin(value));
-    } else if (!sessions.take(record) && !shares.take(record)) continue;
+    } else if (!sessions.take(record) && !shares.take(record) && !state.accessRecords.take(record)) continue;
     seen += 1;
   }
   if (seen === 0) return 0;

@@ -2,8 +2,10 @@
  * The replicated state machine: envelopes in log order go in, results and effects come out, the same on every node. It reads
  * no clock, no random number and nothing outside; it performs nothing. The host keeps what `takeChanges` gives.
  */
+import type { AccessRules } from "../access/rules.js";
 import type { Command, Envelope } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
+import { applyChangeAccess } from "./access-commands.js";
 import { applyAdopt } from "./behaviour.js";
 import { EffectList } from "./effect-list.js";
 import type { Applied, CommandResult, SessionOwner, StoredMessage } from "./effects.js";
@@ -107,6 +109,10 @@ export class Machine {
   /** By which rules commands are applied: see behaviour.ts. */
   get behaviour(): number {
     return this.#state.behaviour;
+  }
+
+  get access(): AccessRules {
+    return this.#state.access;
   }
 
   get topicCount(): number {
@@ -261,16 +267,8 @@ export class Machine {
     if (this.#takenIndex === this.#appliedIndex) return NOTHING;
     this.#takenIndex = this.#appliedIndex;
     const out = new RecordBatch();
-    const { topics, pastTopics, retained, idempotency, origins, sessions, nodes, shares } = this.#state;
     this.#writeMeta(out, this.#appliedIndex);
-    topics.writeChanges(out);
-    pastTopics.writeChanges(out);
-    retained.writeChanges(out);
-    idempotency.writeChanges(out);
-    origins.writeChanges(out);
-    sessions.writeChanges(out);
-    nodes.writeChanges(out);
-    shares.writeChanges(out);
+    for (const part of this.#storedParts()) part.writeChanges(out);
     return out.take();
   }
 
@@ -284,18 +282,16 @@ export class Machine {
       for (const { key, value } of changes) if (value !== null) hash.add(key, value);
     };
     const out = new RecordBatch(HASH_CHUNK_BYTES, addAll);
-    const { topics, pastTopics, retained, idempotency, origins, sessions, nodes, shares } = this.#state;
     this.#writeMeta(out, 0);
-    topics.writeAll(out);
-    pastTopics.writeAll(out);
-    retained.writeAll(out);
-    idempotency.writeAll(out);
-    origins.writeAll(out);
-    sessions.writeAll(out);
-    nodes.writeAll(out);
-    shares.writeAll(out);
+    for (const part of this.#storedParts()) part.writeAll(out);
     addAll(out.take());
     return hash.digest();
+  }
+
+  #storedParts(): readonly Record<"writeChanges" | "writeAll", (out: RecordBatch) => void>[] {
+    const { topics, pastTopics, retained, idempotency, origins, sessions, nodes, shares, accessRecords } =
+      this.#state;
+    return [topics, pastTopics, retained, idempotency, origins, sessions, nodes, shares, accessRecords];
   }
 
   #writeMeta(out: RecordBatch, appliedIndex: number): void {
@@ -362,6 +358,8 @@ function applyCommand(
       return applyNodeUp(state, command, envelope, effects);
     case "node-down":
       return applyNodeDown(state, command, effects);
+    case "change-access":
+      return applyChangeAccess(state, command, effects);
     case "tick":
       return DONE;
     case "adopt-behaviour":

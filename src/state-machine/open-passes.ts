@@ -88,9 +88,9 @@ function forgetBeyond({ passes }: SessionState): PassProgress | null {
 function isSentAtTwo({ session, pass }: OpenPass, { position, topic, publisher }: StoredMessage): boolean {
   if (position <= pass.through) return false;
   return pass.subscriptions.some(
-    ({ filter, qos, noLocal }) =>
+    ({ filter, qos, noLocal, within = [filter] }) =>
       qos === 2 &&
-      filterMatches(filter, topic.name) &&
+      within.some((part) => filterMatches(part, topic.name)) &&
       !(noLocal && publisher === clientNumberOf(session.clientId)),
   );
 }

@@ -1,5 +1,6 @@
 /** Connecting and disconnecting: what becomes of the session of a client id, and of whoever had it before. */
 
+import { OPEN_LOGIN } from "../access/model.js";
 import { ownedCopy } from "../commands/codec/owned-copy.js";
 import type {
   CloseSessionCommand,
@@ -16,7 +17,15 @@ import { CHANGED_SESSION, type SessionState } from "./session-state.js";
 import { willBytesOf } from "./sessions.js";
 import { DISPLACED, speakerOf } from "./speaker.js";
 import type { State } from "./state.js";
+import { fitToRights } from "./subscription-commands.js";
 import { DONE } from "./topic-commands.js";
+
+const FOREIGN_SESSION: CommandResult = Object.freeze({
+  kind: "failed",
+  code: "not_authorized",
+  detail:
+    "the client id belongs to another user's session: choose another, or remove it with `jangada sessions rm`",
+});
 
 /** One live connection a client id (MQTT-3.1.4-3), Session Present (MQTT-3.2.2-2, 3.2.2-3), Clean Start (MQTT-3.1.2-4 to 3.1.2-6). */
 export function applyOpen(
@@ -25,15 +34,22 @@ export function applyOpen(
   envelope: Envelope,
   effects: EffectList,
 ): CommandResult {
-  const { clientId } = command;
+  const { clientId, login = OPEN_LOGIN } = command;
   // First: with an earlier start of the node its sessions may end, this one among them.
   const node = nodeOf(state, envelope.origin, envelope.incarnation, effects);
   const known = state.sessions.byClientId(clientId);
+  if (!state.access.admits(login))
+    return { kind: "failed", code: login.user === "" ? "login_required" : "login_failed" };
+  // A session without a user is not protected, or any visitor could occupy the client id of a device.
+  if (known !== undefined && known.login.user !== "" && known.login.user !== login.user)
+    return FOREIGN_SESSION;
   if (isTooMuch(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
   const present = known === undefined ? undefined : goesOn(state, known, command.cleanStart, effects);
   const isKept = command.expirySeconds > 0;
   const session = present ?? state.sessions.create(clientId, isKept, state.timeMs, state.head);
   if (present === undefined && isKept && state.behaviour >= LISTINGS_SINCE) session.list(0, []);
+  session.login = login;
+  fitToRights(state, session);
   session.epoch += 1;
   session.expirySeconds = command.expirySeconds;
   session.endsAtMs = 0;

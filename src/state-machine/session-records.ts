@@ -11,14 +11,23 @@
  *     state        through count done... count received...
  *     option       flags filter [subscriptionId]
  *     n/<node>     flags incarnation mqtt
+ *
+ * Version 5 has a login before the subscriptions, `flag [count part...]` after each subscription and option, and a flag before `listed`.
  */
+import { readLogin, writeLogin } from "../commands/codec/access.js";
 import type { ByteReader } from "../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../commands/codec/byte-writer.js";
 import { readExchange, writeExchange } from "../commands/codec/open-exchange.js";
 import { ownedCopy } from "../commands/codec/owned-copy.js";
 import type { OpenExchange, SubscriptionOptions, Will } from "../commands/command.js";
 import { DeliveryProgress, PassProgress } from "./delivery-progress.js";
-import { openRecord, RECORD_VERSION, RECORD_VERSION_GONE, RECORD_VERSION_LISTED } from "./records.js";
+import {
+  openRecord,
+  RECORD_VERSION,
+  RECORD_VERSION_ACCESS,
+  RECORD_VERSION_GONE,
+  RECORD_VERSION_LISTED,
+} from "./records.js";
 import { SessionState } from "./session-state.js";
 import { StoredSubscription, termsOf } from "./subscription.js";
 
@@ -40,7 +49,8 @@ export interface LoadedSession {
 
 export function encodeSession(writer: ByteWriter, session: SessionState): void {
   const { owner, endsAtMs, will, willAtMs } = session;
-  writer.byte(RECORD_VERSION);
+  const hasAccess = session.login.by !== "open" || hasNarrowed(session);
+  writer.byte(hasAccess ? RECORD_VERSION_ACCESS : RECORD_VERSION);
   writer.byte(
     (session.isKept ? SESSION_KEPT : 0) |
       (owner === null ? 0 : SESSION_OWNED) |
@@ -59,13 +69,19 @@ export function encodeSession(writer: ByteWriter, session: SessionState): void {
   if (endsAtMs !== 0) writer.varint(endsAtMs);
   if (willAtMs !== 0) writer.varint(willAtMs);
   if (will !== null) encodeWill(writer, will);
+  if (hasAccess) writeLogin(writer, session.login);
   writer.varint(session.subscriptions.length);
-  for (const subscription of session.subscriptions) encodeSubscription(writer, subscription);
+  for (const subscription of session.subscriptions) {
+    encodeSubscription(writer, subscription);
+    if (hasAccess) encodeWithin(writer, subscription);
+  }
 }
 
 /** Nothing in it is a view of `value`. */
 export function decodeSession(number: number, value: Uint8Array): LoadedSession {
-  const reader = openRecord(value);
+  const version = value[0] ?? 0;
+  // Sessions have no versions 3 and 4.
+  const reader = openRecord(value, version === RECORD_VERSION_ACCESS ? version : RECORD_VERSION);
   const flags = flagsOf(reader, SESSION_BITS);
   const clientId = reader.text();
   const epoch = reader.varint();
@@ -80,7 +96,8 @@ export function decodeSession(number: number, value: Uint8Array): LoadedSession 
   if ((flags & SESSION_ENDS) !== 0) session.endsAtMs = reader.varint();
   if ((flags & SESSION_WILL_WAITS) !== 0) session.willAtMs = reader.varint();
   if ((flags & SESSION_WILL) !== 0) session.will = decodeWill(reader);
-  const subscriptions = listOf(reader, decodeSubscription);
+  if (version === RECORD_VERSION_ACCESS) session.login = readLogin(reader);
+  const subscriptions = reader.list(() => decodeSubscription(reader, version));
   if (subscriptions.length > 0) session.subscriptions = subscriptions;
   reader.end();
   return { session, node };
@@ -134,7 +151,7 @@ function encodeSubscription(writer: ByteWriter, subscription: StoredSubscription
   if (subscriptionId !== 0) writer.varint(subscriptionId);
 }
 
-function decodeSubscription(reader: ByteReader): StoredSubscription {
+function decodeSubscription(reader: ByteReader, version: number): StoredSubscription {
   const flags = reader.byte();
   const filter = reader.sharedText();
   const since = reader.varint();
@@ -142,7 +159,7 @@ function decodeSubscription(reader: ByteReader): StoredSubscription {
   const isShared = (flags & SUBSCRIPTION_SHARE) !== 0;
   const share = isShared ? reader.sharedText() : "";
   const source = isShared ? reader.varint() : 0;
-  const terms = termsOf({ ...decodeOptions(reader, flags), share }, source);
+  const terms = termsOf({ ...decodeOptions(reader, flags), ...decodeWithin(reader, version), share }, source);
   return new StoredSubscription(filter, terms, since, end);
 }
 
@@ -173,13 +190,14 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
   encodeState(writer, session.live);
   writer.varint(session.passes.length);
   for (const pass of session.passes) {
-    encodePass(writer, pass);
+    encodePass(writer, pass, version);
     if (version >= RECORD_VERSION_GONE) encodePositions(writer, pass.gone, pass.through);
   }
   // A set is in the order in which its members came: equal states are equal bytes.
   const incoming = [...session.incoming].sort((a, b) => a - b);
   writer.varint(incoming.length);
   for (const packetId of incoming) writer.varint(packetId);
+  if (version === RECORD_VERSION_ACCESS) writer.byte(session.listed === null ? 0 : 1);
   if (session.listed === null) return;
   for (const { listedThrough } of [session.live, ...session.passes]) writer.varint(listedThrough);
   writer.varint(session.listed.length);
@@ -191,28 +209,31 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
 
 /** The oldest that can say it. */
 function progressVersion({ listed, passes }: SessionState): number {
+  if (passes.some(hasNarrowed)) return RECORD_VERSION_ACCESS;
   if (listed !== null) return RECORD_VERSION_LISTED;
   return passes.some(({ gone }) => gone.length > 0) ? RECORD_VERSION_GONE : RECORD_VERSION;
 }
 
 export function decodeProgress(value: Uint8Array): ProgressRecord {
-  const reader = openRecord(value, RECORD_VERSION_LISTED);
+  const reader = openRecord(value, RECORD_VERSION_ACCESS);
   const sentThrough = reader.varint();
   const live = decodeState(reader, new DeliveryProgress(0));
   const version = value[0] ?? 0;
-  const passes = listOf(reader, () => decodePass(reader, version >= RECORD_VERSION_GONE));
-  const incoming = listOf(reader, () => reader.varint());
-  const listed = version === RECORD_VERSION_LISTED ? decodeListed(reader, [live, ...passes]) : null;
+  const passes = reader.list(() => decodePass(reader, version));
+  const incoming = reader.list(() => reader.varint());
+  const lists =
+    version === RECORD_VERSION_ACCESS ? flagsOf(reader, 1) === 1 : version === RECORD_VERSION_LISTED;
+  const listed = lists ? decodeListed(reader, [live, ...passes]) : null;
   reader.end();
   return { sentThrough, live, passes, incoming, listed };
 }
 
 function decodeListed(reader: ByteReader, sources: readonly DeliveryProgress[]): readonly OpenExchange[] {
   for (const source of sources) source.listedThrough = reader.varint();
-  return listOf(reader, () => readExchange(reader, reader.varint()));
+  return reader.list(() => readExchange(reader, reader.varint()));
 }
 
-function encodePass(writer: ByteWriter, pass: PassProgress): void {
+function encodePass(writer: ByteWriter, pass: PassProgress, version: number): void {
   writer.varint(pass.source);
   writer.varint(pass.asOf);
   encodeState(writer, pass);
@@ -221,21 +242,27 @@ function encodePass(writer: ByteWriter, pass: PassProgress): void {
     writer.byte(optionFlags(options));
     writer.text(options.filter);
     if (options.subscriptionId !== 0) writer.varint(options.subscriptionId);
+    if (version === RECORD_VERSION_ACCESS) encodeWithin(writer, options);
   }
 }
 
-function decodePass(reader: ByteReader, hasGone: boolean): PassProgress {
+function decodePass(reader: ByteReader, version: number): PassProgress {
   const source = reader.varint();
   const asOf = reader.varint();
   const state = decodeState(reader, new DeliveryProgress(0));
-  const subscriptions = listOf(reader, () => {
+  const subscriptions = reader.list(() => {
     const flags = reader.byte();
     const filter = reader.sharedText();
-    return Object.freeze({ filter, share: "", ...decodeOptions(reader, flags) });
+    return Object.freeze({
+      filter,
+      share: "",
+      ...decodeOptions(reader, flags),
+      ...decodeWithin(reader, version),
+    });
   });
   const pass = new PassProgress(source, asOf, subscriptions);
   pass.take(state);
-  if (hasGone) pass.gone = decodeGone(reader, pass);
+  if (version >= RECORD_VERSION_GONE) pass.gone = decodeGone(reader, pass);
   return pass;
 }
 
@@ -267,7 +294,7 @@ function encodePositions(writer: ByteWriter, positions: readonly number[], throu
 }
 
 function decodePositions(reader: ByteReader, through: number): number[] {
-  return listOf(reader, () => through + reader.varint());
+  return reader.list(() => through + reader.varint());
 }
 
 /** A start of a node and whether it counts as up. */
@@ -292,13 +319,17 @@ export function decodeNode(value: Uint8Array): NodeRecord {
   return record;
 }
 
-/** Each item is a byte at least, so that a wrong count cannot ask for more memory than there are bytes. */
-function listOf<Item>(reader: ByteReader, decode: (reader: ByteReader) => Item): Item[] {
-  const count = reader.varint();
-  if (count > reader.remaining) throw reader.malformed("end reached");
-  const items: Item[] = new Array(count);
-  for (let i = 0; i < count; i += 1) items[i] = decode(reader);
-  return items;
+function encodeWithin(writer: ByteWriter, { within }: SubscriptionOptions): void {
+  writer.byte(within === undefined ? 0 : 1);
+  if (within !== undefined) writer.texts(within);
+}
+
+function decodeWithin(reader: ByteReader, version: number): Pick<SubscriptionOptions, "within"> {
+  return version === RECORD_VERSION_ACCESS && flagsOf(reader, 1) === 1 ? { within: reader.texts() } : {};
+}
+
+function hasNarrowed({ subscriptions }: Pick<PassProgress, "subscriptions">): boolean {
+  return subscriptions.some(({ within }) => within !== undefined);
 }
 
 function flagsOf(reader: ByteReader, known: number): number {

@@ -2,6 +2,7 @@
  * One session as the machine changes it. Most sessions are asleep most of the time: whatever is empty is a constant that all of
  * them share. Whoever changes one calls `Sessions.touch`.
  */
+import { type Login, OPEN_LOGIN } from "../access/model.js";
 import { type OpenExchange, SESSION_NEVER_EXPIRES, type Will } from "../commands/command.js";
 import { DeliveryProgress, type PassProgress } from "./delivery-progress.js";
 import type { SessionOwner, SharedItem } from "./effects.js";
@@ -23,6 +24,7 @@ export class SessionState implements Session {
   readonly clientId: string;
   readonly isKept: boolean;
   readonly createdAtMs: number;
+  login: Login = OPEN_LOGIN;
   epoch = 0;
   owner: SessionOwner | null = null;
   expirySeconds = 0;

@@ -2,6 +2,7 @@
  * What others may look at of a session: the client's part of the replicated state, from which any node can go on serving it. Live objects:
  * valid until the next envelope is applied.
  */
+import type { Login } from "../access/model.js";
 import type { OpenExchange, SubscriptionOptions, Will } from "../commands/command.js";
 import type { SessionOwner, SharedItem } from "./effects.js";
 
@@ -41,6 +42,8 @@ export interface RetainedPass extends DeliveryState {
 export interface Session {
   readonly number: number;
   readonly clientId: string;
+  /** Of the latest connection. Only its user can resume the session. */
+  readonly login: Login;
   /** Grows with every connection. */
   readonly epoch: number;
   /** Where the client is connected; `null` when it is not. */

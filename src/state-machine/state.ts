@@ -1,7 +1,9 @@
 /**
  * Everything that is replicated, in one place. The files beside this one change it; only the machine holds it.
  */
+import { AccessRules } from "../access/rules.js";
 import { limits } from "../limits.js";
+import { AccessRecords } from "./access-records.js";
 import { IdempotencyTable } from "./idempotency.js";
 import { Nodes } from "./nodes.js";
 import { OpenPasses } from "./open-passes.js";
@@ -42,6 +44,8 @@ export class State {
   readonly sessions = new Sessions();
   readonly passes = new OpenPasses(this.sessions);
   readonly nodes = new Nodes();
+  readonly access = new AccessRules();
+  readonly accessRecords = new AccessRecords(this.access);
   readonly shares: SharedGroups;
   /** By which rules commands are applied (behaviour.ts); it only grows. */
   behaviour = 1;

@@ -2,6 +2,9 @@
  * Subscribing and unsubscribing. A subscription is about a part of the stream; one that was replaced or removed is still there
  * for what came before, until the session's cursor has passed it.
  */
+
+import { areSameParts } from "../access/filters.js";
+import { isUnreadable, narrowedBytes, type Rights } from "../access/rights.js";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands/command.js";
 import type { ErrorCode } from "../errors.js";
 import { limits } from "../limits.js";
@@ -23,7 +26,8 @@ export function applySubscribe(state: State, command: SubscribeCommand): Command
   const session = speakerOf(state, command);
   if (session === undefined) return DISPLACED;
   const change = new SubscriptionChange(state, session);
-  const subscriptions = command.subscriptions.map((options) => change.subscribe(options));
+  const rights = state.access.rightsOf(session.login, session.clientId);
+  const subscriptions = command.subscriptions.map((options) => change.subscribe(rights.narrow(options)));
   change.finish();
   return { kind: "subscribed", subscriptions };
 }
@@ -36,6 +40,24 @@ export function applyUnsubscribe(state: State, command: UnsubscribeCommand): Com
   const existed = command.filters.map(({ filter, share }) => change.unsubscribe(filter, share));
   change.finish();
   return { kind: "unsubscribed", existed };
+}
+
+/** From the head on the session's subscriptions match the topics that its login may read now. Returns whether one of them lost any. */
+export function fitToRights(state: State, session: SessionState): boolean {
+  if (session.subscriptions.length === 0) return false;
+  const rights = state.access.rightsOf(session.login, session.clientId);
+  const unfit = session.subscriptions.filter(
+    (it) => it.stands && !areSameParts(it.within, rights.within(it.filter)),
+  );
+  if (unfit.length === 0) return false;
+  const hasLost = unfit.some(({ filter, within = [filter] }) => !rights.mayReadAll(within));
+  const change = new SubscriptionChange(state, session);
+  for (const it of unfit) {
+    if (it.share === "") change.narrow(it, rights);
+    else change.unsubscribe(it.filter, it.share);
+  }
+  change.finish();
+  return hasLost;
 }
 
 /** Forgets subscriptions that the session's cursor has passed. */
@@ -58,6 +80,8 @@ class SubscriptionChange {
   /** How many records are of the past and of QoS 0: nothing is owed for them. */
   #unowed = 0;
   #isChanged = false;
+  /** Of all records and passes. */
+  #narrowedBytes: number;
   /** By filter: those that ask for retained messages. */
   readonly #asking = new Map<string, SubscriptionOptions>();
   /** How many subscriptions of earlier commands still wait for theirs. */
@@ -78,6 +102,8 @@ class SubscriptionChange {
       if (record.stands) this.#standing.set(keyOf(record.filter, record.share), record);
       else if (record.qos === 0) this.#unowed += 1;
     }
+    this.#narrowedBytes =
+      narrowedBytes(this.#records) + narrowedBytes(session.passes.flatMap((it) => it.subscriptions));
     this.#stoodBefore = this.#standing.size;
     this.#waiting = session.passes.reduce((sum, { subscriptions }) => sum + subscriptions.length, 0);
   }
@@ -106,6 +132,18 @@ class SubscriptionChange {
     return true;
   }
 
+  /** Earlier messages keep their filters, so that a resumed session gives out the same packet identifiers. Without room it only loses parts. */
+  narrow(present: StoredSubscription, rights: Rights): void {
+    const options = rights.narrow({ ...present.terms, filter: present.filter });
+    this.#isChanged = true;
+    if (this.#hasPlace && this.#takeNarrowed(options)) this.#replace(present, options);
+    else
+      present.terms = termsOf(
+        { ...options, within: present.within?.filter((part) => rights.mayRead(part)) ?? [] },
+        0,
+      );
+  }
+
   finish(): void {
     const { sessions } = this.#state;
     const session = this.#session;
@@ -125,6 +163,8 @@ class SubscriptionChange {
 
   #whyNot(options: SubscriptionOptions, present: StoredSubscription | undefined): ErrorCode | null {
     const { filter, share } = options;
+    if (isUnreadable(options)) return "not_authorized";
+    if (!this.#takeNarrowed(options)) return "too_many_subscriptions";
     if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
     if (share === "" && !this.#session.isKept) return "invalid_request";
     // What is left of its own earlier pass comes all the same.
@@ -145,6 +185,14 @@ class SubscriptionChange {
     return this.#session.passes.some(({ subscriptions }) =>
       subscriptions.some((one) => one.filter === filter),
     );
+  }
+
+  /** Returns whether there was room for its parts. */
+  #takeNarrowed(options: SubscriptionOptions): boolean {
+    const bytes = narrowedBytes([options]);
+    if (bytes > 0 && this.#narrowedBytes + bytes > limits.narrowedBytesMax) return false;
+    this.#narrowedBytes += bytes;
+    return true;
   }
 
   get #hasPlace(): boolean {

@@ -1,6 +1,7 @@
 /**
  * Subscriptions as sessions hold them, small: there are ten times as many as sessions, and nearly all of them ask for the same few things.
  */
+import { areSameParts } from "../access/filters.js";
 import type { SubscriptionOptions } from "../commands/command.js";
 import type { SessionSubscription } from "./session-view.js";
 
@@ -15,7 +16,7 @@ const TERM_SLOTS = 1024;
 const recentTerms: (SubscriptionTerms | undefined)[] = new Array(TERM_SLOTS).fill(undefined);
 
 export function termsOf(options: Omit<SubscriptionOptions, "filter">, source: number): SubscriptionTerms {
-  const { share, qos, noLocal, retainAsPublished, retainHandling, subscriptionId } = options;
+  const { share, qos, noLocal, retainAsPublished, retainHandling, subscriptionId, within } = options;
   const flags = qos | (retainHandling << 2) | (noLocal ? 16 : 0) | (retainAsPublished ? 32 : 0);
   const slot = (flags ^ (subscriptionId << 4)) & (TERM_SLOTS - 1);
   const known = recentTerms[slot];
@@ -28,7 +29,7 @@ export function termsOf(options: Omit<SubscriptionOptions, "filter">, source: nu
   ) {
     return known;
   }
-  const terms = { share, qos, noLocal, retainAsPublished, retainHandling, subscriptionId, source };
+  const terms = { share, qos, noLocal, retainAsPublished, retainHandling, subscriptionId, source, within };
   recentTerms[slot] = Object.freeze(terms);
   return terms;
 }
@@ -42,7 +43,8 @@ export function areSameTerms(
     a.qos === b.qos &&
     a.noLocal === b.noLocal &&
     a.retainAsPublished === b.retainAsPublished &&
-    a.subscriptionId === b.subscriptionId
+    a.subscriptionId === b.subscriptionId &&
+    areSameParts(a.within, b.within)
   );
 }
 
@@ -90,6 +92,10 @@ export class StoredSubscription implements SessionSubscription {
 
   get subscriptionId(): number {
     return this.terms.subscriptionId;
+  }
+
+  get within(): readonly string[] | undefined {
+    return this.terms.within;
   }
 
   get source(): number {

@@ -7,14 +7,16 @@ import type { State } from "./state.js";
 
 /**
  * Publishes the session's will, if it has one, and takes it out of the session (MQTT-3.1.2-8, MQTT-3.1.2-10). One that cannot be
- * published is dropped: nobody is there to be told.
+ * published, or that its user may no longer write, is dropped and counted.
  */
 export function publishWill(state: State, session: SessionState, effects: EffectList): void {
   const { will } = session;
   if (will === null) return;
   state.sessions.setWill(session, null);
-  const result = applyPublish(state, publishOf(will, session.number, state.timeMs), effects);
-  if (result.kind === "published") state.counters.willsPublished += 1;
+  const isPublished =
+    state.access.rightsOf(session.login, session.clientId).mayWrite(will.topic) &&
+    applyPublish(state, publishOf(will, session.number, state.timeMs), effects).kind === "published";
+  if (isPublished) state.counters.willsPublished += 1;
   else state.counters.willsDropped += 1;
 }
 

@@ -15,6 +15,8 @@ export interface Filter {
   readonly retainAsPublished?: boolean;
   /** 0 or missing for none (3.8.2.1.2). */
   readonly subscriptionId?: number;
+  /** Only these parts of the filter match: the subscriber may not read the rest. */
+  readonly within?: readonly string[] | undefined;
 }
 
 /** How a message goes to the subscriber: what all the filters that match it grant together. */
@@ -39,7 +41,9 @@ const GRANTS_KEPT_MAX = 1_024;
 const ID_DIGITS = 6;
 
 export class FilterSet {
-  /** Sorted by filter, no filter twice. */
+  /** As subscribed: sorted by filter, no filter twice. */
+  readonly asked: readonly Filter[];
+  /** As matched: a narrowed filter is replaced by its parts, which two of them may have in common. */
   readonly filters: readonly Filter[];
   /** Whose messages do not match filters with No Local, as these have it in `publisher`; 0 when no filter has it. */
   readonly excluding: number;
@@ -60,12 +64,16 @@ export class FilterSet {
   constructor(filters: Iterable<Filter>, excluding = 0) {
     const byName = new Map<string, Filter>();
     for (const filter of filters) byName.set(filter.filter, filter);
-    this.filters = [...byName.values()].sort((a, b) => (a.filter < b.filter ? -1 : 1));
+    this.asked = [...byName.values()].sort((a, b) => (a.filter < b.filter ? -1 : 1));
+    const isNarrowed = this.asked.some(({ within }) => within !== undefined);
+    this.filters = isNarrowed ? this.asked.flatMap(partsOf) : this.asked;
     this.excluding = this.filters.some(({ noLocal }) => noLocal === true) ? excluding : 0;
     const names = this.filters.map((filter) => `${optionsKey(filter)}${filter.filter}`).join("\0");
-    this.key = this.excluding === 0 ? names : `!${this.excluding}\0${names}`;
+    const key = this.excluding === 0 ? names : `!${this.excluding}\0${names}`;
+    // A wildcard that is narrowed to one topic does not end with that topic, so it cannot share the topic's broker.
+    this.key = isNarrowed ? `~${key}` : key;
     const [only, second] = this.filters;
-    const isExact = only !== undefined && second === undefined && !isWildcard(only.filter);
+    const isExact = !isNarrowed && only !== undefined && second === undefined && !isWildcard(only.filter);
     this.exactTopic = isExact ? only.filter : null;
     this.#uniform = uniformGrant(this.filters);
     this.#isUniformlyNoLocal = only?.noLocal === true;
@@ -100,6 +108,11 @@ export class FilterSet {
     if (this.#isUniformlyNoLocal && publisher !== 0 && publisher === this.excluding) return null;
     return this.#uniform;
   }
+}
+
+function partsOf(it: Filter): Filter[] {
+  const { qos, noLocal = false, retainAsPublished = false, subscriptionId = 0, within = [it.filter] } = it;
+  return within.map((filter) => ({ filter, qos, noLocal, retainAsPublished, subscriptionId }));
 }
 
 /** QoS and options in a character, the identifier behind it where there is one. */

@@ -10,7 +10,7 @@ const HASH = 0x23;
 const DOLLAR = 0x24;
 
 /** UTF-8 length without building the bytes; the text is well-formed. */
-function utf8Bytes(text: string): number {
+export function utf8Bytes(text: string): number {
   let bytes = 0;
   for (let i = 0; i < text.length; i += 1) {
     const unit = text.charCodeAt(i);

@@ -306,7 +306,7 @@ describe("the clients of a node", () => {
     view: () => {
       viewed += 1;
       const address = "127.0.0.1:1";
-      return { id, edge, address, connectedAtMs: 5, subscriptions: [], lag: 0, behind: false };
+      return { id, edge, address, connectedAtMs: 5, subscriptions: [], user: "", lag: 0, behind: false };
     },
   });
   let viewed = 0;

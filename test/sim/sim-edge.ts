@@ -1,4 +1,5 @@
 /** The MQTT edge of a life: the production code without a listener, serving the streams that clients of the simulation make. */
+
 import type { Broker } from "../../src/broker.js";
 import { SESSION_NEVER_EXPIRES } from "../../src/commands/command.js";
 import { createMqttEdge, type MqttEdge } from "../../src/edges/mqtt/server.js";
@@ -8,6 +9,7 @@ import { silentLogger } from "../../src/runtime/logger.js";
 import type { EdgeMetrics } from "../../src/runtime/metrics.js";
 import type { Random } from "../../src/runtime/random.js";
 import { NO_ENHANCED_AUTHENTICATION } from "../../src/security/enhanced-auth.js";
+import { plainGate } from "../support/gate.js";
 
 const UNCOUNTED = { inc: () => undefined };
 const SILENT_EDGE: EdgeMetrics = {
@@ -41,6 +43,7 @@ export function createSimEdge({
       ? onError(`${text}: ${String(facts.err)}`, facts.err)
       : onError(`${text}: ${JSON.stringify(facts)}`, null);
   return createMqttEdge({
+    gate: plainGate(broker, clock),
     broker,
     metrics: SILENT_EDGE,
     logger: { ...silentLogger, error },

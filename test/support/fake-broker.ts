@@ -3,6 +3,7 @@
  * is missing: what is proposed is applied at the end of the turn, or when the test says so.
  */
 import type {
+  AccessListener,
   Broker,
   NodeFigures,
   NodeStatus,
@@ -15,6 +16,7 @@ import type { Command, PublishCommand } from "../../src/commands/command.js";
 import { Submitter } from "../../src/commands/submit.js";
 import type { ErrorCode } from "../../src/errors.js";
 import { limits } from "../../src/limits.js";
+import { AccessEvents } from "../../src/replica/access-events.js";
 import { figuresOf } from "../../src/replica/node-figures.js";
 import { SessionEvents } from "../../src/replica/session-events.js";
 import { type Clock, systemClock } from "../../src/runtime/clock.js";
@@ -31,6 +33,7 @@ import { ArrayMessageStore } from "./array-message-store.js";
 import { keepChanges, recordsOf } from "./kept-records.js";
 
 export class FakeBroker implements Broker {
+  readonly #accessEvents = new AccessEvents();
   readonly machine = new Machine();
   readonly store = new ArrayMessageStore();
   readonly brokers: TopicBrokers;
@@ -110,6 +113,7 @@ export class FakeBroker implements Broker {
     const sequence = this.machine.lastProposalOf(node).sequence + 1;
     const envelope = { origin: node, incarnation: 1, sequence, timeMs: this.timeMs, commands: [command] };
     const applied = this.machine.apply(envelope, this.machine.appliedIndex + 1);
+    this.#accessEvents.notice(this.access);
     for (const effect of applied.effects) this.#perform(effect);
     return applied.results[0] ?? { kind: "failed", code: "internal" };
   }
@@ -197,6 +201,14 @@ export class FakeBroker implements Broker {
     return this.brokers.subscribe(request);
   }
 
+  get access() {
+    return this.machine.access;
+  }
+
+  listenToAccess(listener: AccessListener): void {
+    this.#accessEvents.listen(listener);
+  }
+
   get behaviour(): number {
     return this.machine.behaviour;
   }
@@ -274,6 +286,7 @@ export class FakeBroker implements Broker {
       const payload = this.#proposed.shift();
       if (payload === undefined) return;
       const applied = this.machine.apply(decodeEnvelope(payload), this.machine.appliedIndex + 1);
+      this.#accessEvents.notice(this.access);
       for (const effect of applied.effects) this.#perform(effect);
       this.#submitter.applied(applied);
     }

@@ -2,6 +2,7 @@
  * The real HTTP edge on a free port of 127.0.0.1 over the tests' broker (production proposer, state machine and topic brokers, no
  * disk), for what a whole node cannot be told to do: refuse, hold commits, trim, be not ready.
  */
+
 import type { Readiness, TopicView } from "../../src/broker.js";
 import { createHttpEdge, type HttpEdge, type HttpEdgeOptions } from "../../src/edges/http/server.js";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
@@ -11,6 +12,7 @@ import { type Logger, silentLogger } from "../../src/runtime/logger.js";
 import { createMetrics } from "../../src/runtime/metrics.js";
 import { FakeBroker } from "./fake-broker.js";
 import { FakeCluster } from "./fake-cluster.js";
+import { plainGate } from "./gate.js";
 
 /** The tests' broker with the event ids of a node, topic counts, and a readiness in the test's hand. */
 export class HttpTestBroker extends FakeBroker {
@@ -69,6 +71,7 @@ export async function startHttpHost(
   const errors: object[] = [];
   const logger: Logger = { ...silentLogger, error: (facts) => void errors.push(facts) };
   const edge: HttpEdge = createHttpEdge({
+    gate: plainGate(broker, overrides.clock ?? systemClock),
     node: () => ({
       nodeId: "1",
       version: "0.0.0",

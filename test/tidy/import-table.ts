@@ -18,6 +18,7 @@ const RUNTIME = "src/runtime/";
 
 /** What a message, a command and an effect are. */
 const VALUES = [
+  "src/access/",
   "src/commands/command.ts",
   "src/state-machine/behaviour.ts",
   "src/state-machine/effects.ts",
@@ -26,6 +27,7 @@ const VALUES = [
 
 /** Byte encoding without Node: the state machine's records use it too. */
 const BYTES = [
+  "src/commands/codec/access.ts",
   "src/commands/codec/byte-reader.ts",
   "src/commands/codec/byte-writer.ts",
   "src/commands/codec/open-exchange.ts",
@@ -47,6 +49,7 @@ const EDGE_VIEW = [
   RUNTIME,
   "src/broker.ts",
   "src/cluster-control.ts",
+  "src/security/",
   ...EDGES_SHARE,
   "src/store/message-store.ts",
   "src/topics/subscriber.ts",
@@ -85,12 +88,14 @@ export const IMPORT_TABLE: readonly Row[] = [
   { files: "src/config.ts", may: ["src/config/", ...COMMON] },
 
   // Pure: no Node, no npm.
+  { files: "src/access/", may: [...COMMON, "src/topics/topic-name.ts"] },
   {
     files: "src/state-machine/",
     // Which shares a message is for is decided here, by the same pure tree that the edges' side of the broker uses.
     may: [
       ...COMMON,
       "src/commands/command.ts",
+      "src/access/",
       ...BYTES,
       "src/topics/topic-name.ts",
       "src/topics/topic-trie.ts",
@@ -100,7 +105,14 @@ export const IMPORT_TABLE: readonly Row[] = [
   // The only way to change state; carries commands to replication and back.
   {
     files: "src/commands/",
-    may: [...COMMON, RUNTIME, "src/state-machine/effects.ts", "cluster/types.ts", "cluster/errors.ts"],
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "src/access/",
+      "src/state-machine/effects.ts",
+      "cluster/types.ts",
+      "cluster/errors.ts",
+    ],
   },
 
   // What is kept. One file knows lmdb. Directories are synced as the log syncs them.
@@ -127,6 +139,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       ...COMMON,
       RUNTIME,
       "cluster/",
+      "src/access/",
       "src/broker.ts",
       "src/cluster-control.ts",
       "src/commands/",
@@ -161,7 +174,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "npm:zod",
     ],
   },
-  { files: "src/edges/mqtt/", may: [...EDGE_VIEW, "src/security/enhanced-auth.ts", "node:"] },
+  { files: "src/edges/mqtt/", may: [...EDGE_VIEW, "node:"] },
   // Bytes and values: pure, so that any bytes can be tried on it.
   {
     files: "src/edges/mqtt/packets/",
@@ -175,8 +188,22 @@ export const IMPORT_TABLE: readonly Row[] = [
     ],
   },
 
-  // Who may do what: ports that edges ask.
-  { files: "src/security/", may: COMMON },
+  // Who may do what: proofs of identity, and the gate that edges ask.
+  {
+    files: "src/security/",
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "src/access/",
+      "src/broker.ts",
+      "src/config/",
+      "src/topics/topic-name.ts",
+      "node:",
+      "npm:hash-wasm",
+      "npm:jose",
+      "npm:zod",
+    ],
+  },
 
   // Wiring: may know everybody but the command line. Edges in one file, what is behind them in the other.
   {
@@ -185,6 +212,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       ...COMMON,
       RUNTIME,
       "src/config.ts",
+      "src/config/",
       "src/core.ts",
       "src/edges/",
       "src/lifecycle.ts",
@@ -252,7 +280,14 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
   {
     files: "src/join.ts",
-    may: [...COMMON, RUNTIME, "src/cluster-control.ts", "node:timers/promises", "npm:zod"],
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "src/cluster-control.ts",
+      "src/security/join-proof.ts",
+      "node:timers/promises",
+      "npm:zod",
+    ],
   },
   {
     files: "src/cli/",
@@ -263,6 +298,8 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/config/",
       "src/lifecycle.ts",
       "src/node.ts",
+      "src/access/",
+      "src/security/",
       "src/topics/topic-name.ts",
       // `doctor` tries the disk with the node's own code.
       "cluster/log/node-disk.ts",
@@ -279,6 +316,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "npm:eventsource-parser",
       "npm:mqtt",
       "npm:pino-pretty",
+      "npm:yaml",
     ],
   },
 

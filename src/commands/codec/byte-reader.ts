@@ -114,6 +114,19 @@ export class ByteReader {
     return text;
   }
 
+  /** A count and its items. Each item is a byte at least, so a wrong count cannot ask for more memory than there are bytes. */
+  list<Item>(read: (reader: ByteReader) => Item): Item[] {
+    const count = this.varint();
+    if (count > this.remaining) throw this.malformed("end reached");
+    const items: Item[] = new Array(count);
+    for (let i = 0; i < count; i += 1) items[i] = read(this);
+    return items;
+  }
+
+  texts(): string[] {
+    return this.list(() => this.sharedText());
+  }
+
   /** Throws unless everything was read. */
   end(): void {
     if (this.#at !== this.#end) throw this.malformed("bytes left over");

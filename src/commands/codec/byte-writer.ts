@@ -59,6 +59,11 @@ export class ByteWriter {
     this.#length += byteLength;
   }
 
+  texts(values: readonly string[]): void {
+    this.varint(values.length);
+    for (const value of values) this.text(value);
+  }
+
   /** Length and bytes; the bytes are copied. */
   blob(value: Uint8Array): void {
     const byteLength = value.byteLength;

@@ -1,4 +1,5 @@
 /** Bytes to commands about sessions, as session-format.ts says. Nothing is believed: no count is larger than the bytes that are left. */
+
 import {
   type CloseSessionCommand,
   NO_PROPERTIES,
@@ -8,6 +9,7 @@ import {
   type SubscriptionOptions,
   type Will,
 } from "../command.js";
+import { readLogin } from "./access.js";
 import type { ByteReader } from "./byte-reader.js";
 import * as format from "./format.js";
 import { readExchange } from "./open-exchange.js";
@@ -86,7 +88,8 @@ function decodeOpen(reader: ByteReader): OpenSessionCommand {
   const expirySeconds = reader.varint();
   const will = (flags & session.OPEN_WILL) !== 0 ? decodeWill(reader) : null;
   const cleanStart = (flags & session.OPEN_CLEAN_START) !== 0;
-  return { kind: "open-session", clientId, cleanStart, expirySeconds, will };
+  const login = (flags & session.OPEN_LOGIN) === 0 ? {} : { login: readLogin(reader) };
+  return { kind: "open-session", clientId, cleanStart, expirySeconds, will, ...login };
 }
 
 function decodeWill(reader: ByteReader): Will {

@@ -2,6 +2,7 @@
  * Bytes to commands. What comes here was written by a node of the group and checked on its way, yet nothing is believed:
  * any byte string gives an envelope or one clear error, in time that grows with its length only.
  */
+
 import { FatalError } from "../../errors.js";
 import {
   type Command,
@@ -13,6 +14,7 @@ import {
   type PublishCommand,
   type UpdateTopicCommand,
 } from "../command.js";
+import { readChanges } from "./access.js";
 import { ByteReader } from "./byte-reader.js";
 import { decodeSessionCommand } from "./decode-session.js";
 import * as format from "./format.js";
@@ -74,7 +76,8 @@ function decodeCommand(reader: ByteReader, lastTopic: string | null): Command {
     case format.KIND_UPKEEP:
       return decodeUpkeep(reader, flags);
     default:
-      throw reader.malformed("unknown command");
+      if (flags !== format.CHANGE_ACCESS) throw reader.malformed("unknown command");
+      return { kind: "change-access", changes: readChanges(reader) };
   }
 }
 

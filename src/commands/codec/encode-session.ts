@@ -1,4 +1,5 @@
 /** Commands about sessions to bytes, as session-format.ts says. */
+
 import type {
   CloseSessionCommand,
   OpenSessionCommand,
@@ -10,6 +11,7 @@ import type {
   UnsubscribeCommand,
   Will,
 } from "../command.js";
+import { writeLogin } from "./access.js";
 import type { ByteWriter } from "./byte-writer.js";
 import * as format from "./format.js";
 import { writeExchange } from "./open-exchange.js";
@@ -69,15 +71,17 @@ function writeConnection(writer: ByteWriter, of: { readonly session: number; rea
 }
 
 function encodeOpen(writer: ByteWriter, command: OpenSessionCommand): void {
-  const { will } = command;
+  const { will, login } = command;
   let flags = 0;
   if (command.cleanStart) flags |= session.OPEN_CLEAN_START;
   if (will !== null) flags |= session.OPEN_WILL;
+  if (login !== undefined) flags |= session.OPEN_LOGIN;
   lead(writer, session.SESSION_OPEN);
   writer.byte(flags);
   writer.text(command.clientId);
   writer.varint(command.expirySeconds);
   if (will !== null) encodeWill(writer, will);
+  if (login !== undefined) writeLogin(writer, login);
 }
 
 function encodeWill(writer: ByteWriter, will: Will): void {

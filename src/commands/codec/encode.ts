@@ -2,6 +2,7 @@
  * Commands to bytes. Each is encoded when it is added, so that its payload may be used again at once; the envelope's
  * sequence and time are filled in when it is finished.
  */
+
 import { FatalError } from "../../errors.js";
 import type {
   Command,
@@ -10,6 +11,7 @@ import type {
   PublishCommand,
   UpdateTopicCommand,
 } from "../command.js";
+import { writeChanges } from "./access.js";
 import { ByteWriter } from "./byte-writer.js";
 import { encodeSessionCommand } from "./encode-session.js";
 import * as format from "./format.js";
@@ -117,7 +119,16 @@ export class EnvelopeEncoder {
       case "progress":
         encodeSessionCommand(writer, command);
         if (command.entries.some(({ listing }) => listing !== undefined))
-          this.#version = format.FORMAT_VERSION;
+          this.#version = Math.max(this.#version, format.FORMAT_VERSION_LISTING);
+        return;
+      case "change-access":
+        writer.byte(format.CHANGE_ACCESS);
+        writeChanges(writer, command.changes);
+        this.#version = format.FORMAT_VERSION;
+        return;
+      case "open-session":
+        encodeSessionCommand(writer, command);
+        if (command.login !== undefined) this.#version = format.FORMAT_VERSION;
         return;
       default:
         encodeSessionCommand(writer, command);

@@ -2,7 +2,7 @@
  * The bytes of commands about sessions. The first byte has `KIND_SESSION` in its low three bits and one of the commands below above
  * them. Numbers are varints, texts and payloads led by their length, lists by their count; a flag says whether a field in brackets is there.
  *
- *     open         flags clientId expirySeconds [will]
+ *     open         flags clientId expirySeconds [will] [login]   (access.ts)
  *     will         flags topic [contentType] [expirySeconds] [properties] [delaySeconds] payload
  *     close        flags session epoch [expirySeconds] sentThrough
  *     displace     flags clientId
@@ -32,7 +32,8 @@ export const SESSION_TICK = 10;
 /** Flags of an open. */
 export const OPEN_CLEAN_START = 0x01;
 export const OPEN_WILL = 0x02;
-export const OPEN_BITS = 0x03;
+export const OPEN_LOGIN = 0x04;
+export const OPEN_BITS = 0x07;
 
 /** Flags of a will are those of a message and this one. */
 export const WILL_DELAY = 0x40;

@@ -1,4 +1,5 @@
 /** What the routes share. */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Broker } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
@@ -7,6 +8,7 @@ import { JangadaError } from "../../errors.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import type { EdgeMetrics, Metrics } from "../../runtime/metrics.js";
+import type { Gate } from "../../security/gate.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { ConnectedClient } from "../edge.js";
 import type { AnswerBudget } from "./answer-budget.js";
@@ -29,6 +31,7 @@ export interface NodeFacts {
 export interface HttpContext {
   readonly node: () => NodeFacts;
   readonly broker: Broker;
+  readonly gate: Gate;
   readonly cluster: ClusterControl;
   readonly metrics: EdgeMetrics;
   readonly expose: Metrics["expose"];

@@ -22,7 +22,10 @@ export type { ServeMqtt } from "./websocket.js";
 
 /** What the edge is given; times are milliseconds. */
 export interface HttpEdgeOptions
-  extends Pick<HttpContext, "node" | "broker" | "cluster" | "metrics" | "expose" | "logger" | "clock"> {
+  extends Pick<
+    HttpContext,
+    "node" | "broker" | "gate" | "cluster" | "metrics" | "expose" | "logger" | "clock"
+  > {
   readonly host: string;
   /** 0 picks a free one. */
   readonly port: number;

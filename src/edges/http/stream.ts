@@ -165,6 +165,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
       edge: this.edge,
       address: this.#address,
       connectedAtMs,
+      user: "",
       subscriptions: filters.filters.map(({ filter }) => filter),
       lag: Math.max(0, head - (this.#subscription?.cursor ?? head)),
       behind: this.#subscription?.behind ?? false,

@@ -2,12 +2,14 @@
  * A connected client: what exists between CONNACK and the end of its connection. What outlives that is in the replicated session; this
  * is one connection of it, told from the others by its epoch.
  */
+
 import type { SubscriptionOptions } from "../../commands/command.js";
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { DisplacedReason } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/session-view.js";
 import type { ClientView, ConnectedClient } from "../edge.js";
+import { type ClientAccess, REVOKED } from "./client-access.js";
 import type { Authentication } from "./connect/authentication.js";
 import { goodbye } from "./connect/farewells.js";
 import type { Connection } from "./connection.js";
@@ -17,7 +19,7 @@ import { handlePacket } from "./handlers/handle-packet.js";
 import { handlePublish } from "./handlers/handle-publish.js";
 import { Hold } from "./hold.js";
 import { KeepAlive } from "./keep-alive.js";
-import { LocalSubscriptions, nameOf, type SubscriptionChanges } from "./local-subscriptions.js";
+import { LocalSubscriptions, nameOf } from "./local-subscriptions.js";
 import type { ConnectPacket } from "./packets/connect.js";
 import { checkHeader, checkLength, publishBytesMax } from "./packets/fixed-header.js";
 import { PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
@@ -39,6 +41,7 @@ export interface ClientOptions {
   /** As granted. */
   readonly keepAliveSeconds: number;
   readonly session: Session;
+  readonly access: ClientAccess;
 }
 
 /** A connection of a session. */
@@ -53,11 +56,18 @@ const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]
   taken_over: ["taken_over", "another connection has the same client id"],
   administrative: ["kicked", "disconnected by an operator"],
   node_down: ["node_down", "the group had not heard of this node"],
+  revoked: REVOKED,
 };
 
 /** A client is not silent while the server does not listen. It is while it does not take its answers. */
 const NOT_HEARD =
-  Hold.Publishes | Hold.Saturated | Hold.Subscriptions | Hold.Authentication | Hold.Opening | Hold.Resting;
+  Hold.Publishes |
+  Hold.Saturated |
+  Hold.Subscriptions |
+  Hold.Authentication |
+  Hold.Opening |
+  Hold.Resting |
+  Hold.Rate;
 
 /** What a change of subscriptions may take without a rest after it, and how much longer than the change that rest is. */
 const CHANGE_MS = 10;
@@ -71,6 +81,7 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
   readonly level: ProtocolLevel;
   /** This connection of the session: what every command that speaks for it carries. */
   readonly session: SessionPart;
+  readonly access: ClientAccess;
   readonly publishes: PublishWindow;
   readonly aliases = new TopicAliases(limits.topicAliasesMax);
   /** Those of a session that is not kept; they end with the connection. */
@@ -92,9 +103,10 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
   /** From DISCONNECT. */
   #expirySeconds: number | null = null;
 
-  constructor({ connection, connect, id, keepAliveSeconds, session }: ClientOptions) {
+  constructor({ connection, connect, id, keepAliveSeconds, session, access }: ClientOptions) {
     const { context } = connection;
     this.id = id;
+    this.access = access;
     this.context = context;
     this.connection = connection;
     this.connect = connect;
@@ -140,6 +152,7 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     return {
       id: this.id,
       edge: this.edge,
+      user: this.access.login.user,
       address: this.connection.address,
       connectedAtMs: this.#connectedAtMs,
       subscriptions: this.#filters(),
@@ -171,9 +184,22 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
   /** What was heard takes effect once for all packets of a chunk. */
   afterRead(): void {
     this.#keepAlive.heard();
-    const changes = this.subscriptions.takeChanges();
-    if (changes !== null) this.#setFilters(changes);
+    this.#takeFilters();
     this.#pump();
+  }
+
+  /** Its subscriptions may match more topics now. */
+  rightsChanged(): void {
+    this.#takeFilters();
+    this.#isPumpAsked = true;
+    this.connection.wake();
+    if (this.context.sysBoard.isWatching(this)) this.watchSys([]);
+  }
+
+  /** Tells the user's account how many subscriptions the client has or waits for. */
+  countSubscriptions(): void {
+    if (this.#isEnded) return;
+    this.access.countSubscriptions(this.subscriptions.size + this.#replicated().length + this.filtersAsked);
   }
 
   progressed(): void {
@@ -186,7 +212,7 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     if (publishes.isFull) connection.hold(Hold.Publishes);
     if (!context.broker.saturated || connection.isHeldBy(Hold.Saturated)) return;
     connection.hold(Hold.Saturated);
-    context.broker.onceDrained(() => this.#release(Hold.Saturated));
+    context.broker.onceDrained(() => this.release(Hold.Saturated));
   }
 
   flush(): void {
@@ -198,7 +224,7 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     }
     if (this.#isEnded) return;
     this.#pump();
-    if (this.connection.isHeldBy(Hold.Publishes) && this.publishes.hasRoom) this.#release(Hold.Publishes);
+    if (this.connection.isHeldBy(Hold.Publishes) && this.publishes.hasRoom) this.release(Hold.Publishes);
     if (this.isIdle) this.connection.idle();
   }
 
@@ -220,14 +246,15 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
   /** It was committed, or refused. */
   answered(): void {
     this.#unanswered -= 1;
+    this.countSubscriptions();
     this.#isPumpAsked = true;
     this.connection.wake();
-    if (this.#unanswered <= limits.subscribesInFlightMax / 2) this.#release(Hold.Subscriptions);
+    if (this.#unanswered <= limits.subscribesInFlightMax / 2) this.release(Hold.Subscriptions);
   }
 
   /** Its subscriptions to `$SYS` have changed, or are known again; of those in `wanted` it gets what there is now. */
   watchSys(wanted: readonly SubscriptionOptions[]): void {
-    this.context.sysBoard.watch(this, this.#standing().filter(isSysFilter), wanted);
+    this.context.sysBoard.watch(this, this.standing().filter(isSysFilter), wanted);
   }
 
   announce(...args: Parameters<SysWatcher["announce"]>): void {
@@ -261,6 +288,7 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     this.flush();
     this.#isEnded = true;
     this.#keepAlive.stop();
+    this.access.end();
     const { sentThrough } = this.delivery.close();
     this.context.clients.remove(this);
     this.context.sysBoard.leave(this);
@@ -280,14 +308,16 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
    * Takes as long as all subscriptions are many, however few are new. A client that asks for thousands one by one would keep the node from everybody
    * else: it is not read for some time after each.
    */
-  #setFilters({ all, wanted }: SubscriptionChanges): void {
+  #takeFilters(): void {
+    const changes = this.subscriptions.takeChanges();
+    if (changes === null) return;
     const { clock } = this.context;
     const startMs = clock.monotonicMs();
-    this.delivery.setFilters(all, wanted);
+    this.delivery.setFilters(changes.all, changes.wanted);
     const tookMs = clock.monotonicMs() - startMs;
     if (tookMs < CHANGE_MS) return;
     this.connection.hold(Hold.Resting);
-    clock.after(REST_FACTOR * tookMs, () => this.#release(Hold.Resting));
+    clock.after(REST_FACTOR * tookMs, () => this.release(Hold.Resting));
   }
 
   #pump(): void {
@@ -296,7 +326,7 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     this.delivery.pump();
   }
 
-  #release(hold: Hold): void {
+  release(hold: Hold): void {
     this.#keepAlive.heard();
     this.connection.release(hold);
   }
@@ -309,16 +339,17 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
 
   /** As they were written in SUBSCRIBE. */
   #filters(): readonly string[] {
-    return this.#standing().map(nameOf).sort();
+    return this.standing().map(nameOf).sort();
   }
 
   /** Its subscriptions, wherever they are. */
-  #standing(): readonly SubscriptionOptions[] {
-    const replicated = this.context.broker.session(this.session.number)?.subscriptions ?? [];
-    return [
-      ...this.subscriptions.all(),
-      ...replicated.filter(({ until }) => until === Number.POSITIVE_INFINITY),
-    ];
+  standing(): readonly SubscriptionOptions[] {
+    return [...this.subscriptions.all(), ...this.#replicated()];
+  }
+
+  #replicated(): readonly SubscriptionOptions[] {
+    const all = this.context.broker.session(this.session.number)?.subscriptions ?? [];
+    return all.filter(({ until }) => until === Number.POSITIVE_INFINITY);
   }
 
   #createDelivery(): Delivery {
@@ -327,6 +358,7 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     return new Delivery({
       context: context.delivery,
       outlet: connection,
+      access: this.access,
       level,
       session,
       clientId,

@@ -1,10 +1,12 @@
 /** What all connections of one MQTT edge share. */
+
 import type { Broker } from "../../broker.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import type { EdgeMetrics } from "../../runtime/metrics.js";
 import type { Random } from "../../runtime/random.js";
 import type { EnhancedAuthentication } from "../../security/enhanced-auth.js";
+import type { Gate } from "../../security/gate.js";
 import type { SocketBudget } from "../socket-budget.js";
 import type { ClientRegistry } from "./client-registry.js";
 import type { DeliveryContext } from "./delivery/context.js";
@@ -18,6 +20,7 @@ import type { TopicCache } from "./topic-cache.js";
 /** What the node gives the edge. */
 export interface MqttEdgeOptions {
   readonly broker: Broker;
+  readonly gate: Gate;
   readonly metrics: EdgeMetrics;
   readonly logger: Logger;
   readonly clock: Clock;

@@ -1,4 +1,5 @@
 /** The topic filters of a session that is not kept: nobody but its connection knows them. */
+import type { Rights } from "../../access/rights.js";
 import type { SubscriptionOptions } from "../../commands/command.js";
 
 /** A filter as it was written in SUBSCRIBE. */
@@ -55,6 +56,15 @@ export class LocalSubscriptions {
     this.#isChanged = true;
     this.#wanted = this.#wanted.filter((wanted) => wanted.filter !== filter);
     return true;
+  }
+
+  /** From now on each matches the topics that these rights allow. */
+  narrow(rights: Rights): void {
+    for (const before of this.all()) {
+      const narrowed = rights.narrow(before);
+      this.#byFilter?.set(before.filter, narrowed);
+      this.#isChanged ||= narrowed !== before;
+    }
   }
 
   /** `null` when nothing has changed. */

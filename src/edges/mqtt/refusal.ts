@@ -31,8 +31,8 @@ export type RefusalCode =
   | "node_down"
   /** The CONNECT names an authentication method that is not served (MQTT 5.0, 4.12). */
   | "bad_authentication_method"
-  /** It asked for what it may not have. */
-  | "not_authorized"
+  /** Its token has expired. */
+  | "login_expired"
   /** Properties of a message above our ceilings. */
   | "properties_too_large"
   /** A topic alias that is 0 or above Topic Alias Maximum (MQTT 5.0, 3.3.2.3.4). */

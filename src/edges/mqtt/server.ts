@@ -94,6 +94,11 @@ class MqttServer implements MqttEdge, SessionListener {
     };
     this.#lobby = new Lobby(clock);
     broker.listenToSessions(this);
+    options.gate.onChange((isTouched) => {
+      for (const client of clients.all()) {
+        if (isTouched(client.access.login)) client.connection.attempt(() => client.access.renew(client));
+      }
+    });
     this.#server = this.#createServer();
     this.#second = this.#createServer();
   }

@@ -9,6 +9,7 @@ import type { EdgeMetrics } from "../../../src/runtime/metrics.js";
 import { seededRandom } from "../../../src/runtime/random.js";
 import { NO_ENHANCED_AUTHENTICATION } from "../../../src/security/enhanced-auth.js";
 import { FakeBroker } from "../../support/fake-broker.js";
+import { plainGate } from "../../support/gate.js";
 
 /** What was counted. */
 export class CountingMetrics implements EdgeMetrics {
@@ -54,6 +55,7 @@ export async function startEdge(
   const { broker = new FakeBroker() } = overrides;
   const metrics = new CountingMetrics();
   const edge = createMqttEdge({
+    gate: plainGate(broker, overrides.clock ?? systemClock),
     metrics,
     logger: silentLogger,
     clock: systemClock,

@@ -1,5 +1,7 @@
 /** What edges read through the broker's front, over a real machine and a real store that keeps nothing in memory, or everything. */
+
 import { afterEach, describe, expect, it } from "vitest";
+import { AccessEvents } from "../../../src/replica/access-events.js";
 import { LocalBroker } from "../../../src/replica/local-broker.js";
 import { topicsOf } from "../../../src/replica/topic-directory.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
@@ -31,6 +33,7 @@ class Home {
     const { driver, store } = this;
     this.broker = new LocalBroker({
       replica: {
+        accessEvents: new AccessEvents(),
         get machine() {
           return driver.machine;
         },

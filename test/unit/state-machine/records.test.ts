@@ -5,8 +5,8 @@ import { FatalError } from "../../../src/errors.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import {
   RECORD_VERSION,
+  RECORD_VERSION_ACCESS,
   RECORD_VERSION_BEHAVIOUR,
-  RECORD_VERSION_LISTED,
   RECORD_VERSION_NAMED,
 } from "../../../src/state-machine/records.js";
 import { readGolden } from "../../golden/read-golden.js";
@@ -241,8 +241,12 @@ describe("damaged records", () => {
 
   it.each(keys)("%s of a newer version asks for a newer release", (key) => {
     const newest =
-      { p: RECORD_VERSION_LISTED, m: RECORD_VERSION_BEHAVIOUR, t: RECORD_VERSION_NAMED }[key[0] ?? ""] ??
-      RECORD_VERSION;
+      {
+        p: RECORD_VERSION_ACCESS,
+        s: RECORD_VERSION_ACCESS,
+        m: RECORD_VERSION_BEHAVIOUR,
+        t: RECORD_VERSION_NAMED,
+      }[key[0] ?? ""] ?? RECORD_VERSION;
     const newer = changed(key, (value) => Buffer.concat([Buffer.of(newest + 1), value.subarray(1)]));
     expect(codeOf(newer)).toBe("store_version");
   });

@@ -1,8 +1,10 @@
 /** A client is let in: CONNACK (MQTT 3.1.1 and 5.0, 3.2), and what its session has waiting. */
+
 import { limits } from "../../../limits.js";
 import type { Opened } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/session-view.js";
 import { Client } from "../client.js";
+import type { ClientAccess } from "../client-access.js";
 import type { Connection } from "../connection.js";
 import { lostMessages } from "../delivery/lost.js";
 import { Hold } from "../hold.js";
@@ -23,6 +25,7 @@ export interface Accepted {
   readonly authData: Uint8Array | null;
   readonly opened: Opened;
   readonly session: Session;
+  readonly access: ClientAccess;
 }
 
 /** User property of CONNACK: so many messages at most of those that the session missed are gone. */
@@ -34,12 +37,14 @@ const RESPONSE_PREFIX = "_response";
 
 /** The connection is a client's from now on. To be called while the log entry that opened the session is the last that was applied. */
 export function accept(accepted: Accepted): void {
-  const { connection, connect, clientId: id, session } = accepted;
+  const { connection, connect, clientId: id, session, access } = accepted;
   const { will: _will, password: _password, ...known } = connect;
   const { context } = connection;
   const keepAliveSeconds = grantedKeepAlive(connect.keepAliveSeconds, context.keepAliveSecondsMax);
   const connack = encodeConnack(connect.level, connackOf(accepted, keepAliveSeconds), connect.packetBytesMax);
-  const client = new Client({ connection, connect: known, id, keepAliveSeconds, session });
+  // The rules may have changed while the session was opened.
+  access.rights = context.gate.rightsOf(access.login, id);
+  const client = new Client({ connection, connect: known, id, keepAliveSeconds, session, access });
   context.clients.add(client);
   connection.become(client);
   if (connack === null) {
@@ -47,6 +52,7 @@ export function accept(accepted: Accepted): void {
     return;
   }
   connection.reply(connack);
+  client.countSubscriptions();
   client.delivery.resume(session);
   if (session.subscriptions.some(isSysFilter)) client.watchSys([]);
   connection.release(Hold.Opening);

@@ -2,8 +2,12 @@
  * CONNECT (MQTT 3.1.1 and 5.0, 3.1): who is there, whether it may stay, and the session that it gets. Nothing is said before the group
  * has committed that the session is this connection's; until then what the client sends waits.
  */
+
 import type { Duplex } from "node:stream";
+import type { Login } from "../../../access/model.js";
+import { ACCESS_SINCE } from "../../../state-machine/behaviour.js";
 import type { CommandResult, Opened } from "../../../state-machine/effects.js";
+import type { ClientAccess } from "../client-access.js";
 import type { Connection } from "../connection.js";
 import { Hold } from "../hold.js";
 import { decodeAuth } from "../packets/auth.js";
@@ -13,11 +17,13 @@ import { checkHeader, checkLength } from "../packets/fixed-header.js";
 import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "../packets/protocol.js";
 import { Reason } from "../packets/reason-codes.js";
 import { PacketRefused } from "../refusal.js";
+import { logDenied } from "../refused-log.js";
 import type { Refusal, Speaker } from "../speaker.js";
 import { accept } from "./accept.js";
 import { Authentication } from "./authentication.js";
 import { refusalConnack } from "./farewells.js";
 import { type Lobby, Visit } from "./lobby.js";
+import { admit, logIn } from "./log-in.js";
 
 /** What follows "jangada-" in an id that the server assigns. */
 const ASSIGNED_ID_CHARACTERS = 20;
@@ -35,6 +41,7 @@ export class Stranger implements Speaker {
   /** How many bytes said the length of the packet that comes: whether they were too many depends on the level. */
   #lengthBytes = 0;
   #isOpening = false;
+  #access: ClientAccess | null = null;
 
   constructor(connection: Connection, stream: Duplex, lobby: Lobby) {
     this.#connection = connection;
@@ -76,6 +83,7 @@ export class Stranger implements Speaker {
   drained(): void {}
 
   farewell(refusal: Refusal): Buffer | null {
+    logDenied(this.#connection, this.#clientId, this.#connect?.userName ?? "", refusal);
     return this.#level === null
       ? null
       : refusalConnack(this.#connection.context, this.#level, this.#connect, refusal);
@@ -83,6 +91,7 @@ export class Stranger implements Speaker {
 
   ended(): void {
     this.#visit.leave();
+    this.#access?.end();
   }
 
   /** Throws `PacketRefused` for what cannot be read, and for what is not served. */
@@ -105,8 +114,9 @@ export class Stranger implements Speaker {
     }
     this.#clientId =
       connect.clientId === "" ? `jangada-${context.random.tag(ASSIGNED_ID_CHARACTERS)}` : connect.clientId;
+    const open = (): void => logIn(connection, connect, (login) => this.#open(connect, login));
     if (method === null) {
-      this.#open();
+      open();
       return;
     }
     const subject = { clientId: this.#clientId, userName, password, address, isAgain: false };
@@ -116,7 +126,7 @@ export class Stranger implements Speaker {
     }
     const onSuccess = (data: Uint8Array | null): void => {
       this.#authData = data;
-      this.#open();
+      connection.attempt(open);
     };
     this.#authentication = new Authentication({ connection, conversation, method, onSuccess });
     this.#authentication.hear(connect.authData);
@@ -135,12 +145,12 @@ export class Stranger implements Speaker {
     authentication.hear(data);
   }
 
-  #open(): void {
+  #open(connect: ConnectPacket, login: Login): void {
     const connection = this.#connection;
     const { context } = connection;
-    const connect = this.#connect;
-    if (connect === null) return;
     this.#visit.leave();
+    const access = admit(connection, connect, this.#clientId, login);
+    this.#access = access;
     if (!context.clients.takePlace(this.#clientId, context.connectionsMax)) {
       connection.refuse("too_many_connections", `${context.connectionsMax} clients are connected`);
       return;
@@ -149,18 +159,20 @@ export class Stranger implements Speaker {
     connection.hold(Hold.Opening);
     const { cleanStart, will } = connect;
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
+    // Before behaviour 4 there are no users, and only the local administrator has a login.
+    const proved = login.by === "open" || context.broker.behaviour < ACCESS_SINCE ? {} : { login };
     context.broker.submit(
-      { kind: "open-session", clientId: this.#clientId, cleanStart, expirySeconds, will },
+      { kind: "open-session", clientId: this.#clientId, cleanStart, expirySeconds, will, ...proved },
       (result) => {
         this.#isOpening = false;
         context.clients.givePlace();
         if (result.kind !== "opened") this.#notOpened(result);
-        else connection.attempt(() => this.#opened(connect, expirySeconds, result));
+        else connection.attempt(() => this.#opened(connect, expirySeconds, access, result));
       },
     );
   }
 
-  #opened(connect: ConnectPacket, expirySeconds: number, opened: Opened): void {
+  #opened(connect: ConnectPacket, expirySeconds: number, access: ClientAccess, opened: Opened): void {
     const connection = this.#connection;
     const { broker, closer } = connection.context;
     const session = broker.session(opened.session);
@@ -168,7 +180,7 @@ export class Stranger implements Speaker {
     if (isPresent && connection.isOpen) {
       const authData = this.#authData;
       const clientId = this.#clientId;
-      accept({ connection, connect, clientId, expirySeconds, authData, opened, session });
+      accept({ connection, connect, clientId, expirySeconds, authData, opened, session, access });
     } else if (isPresent) {
       // It left before it was let in; a will that was taken has to be published all the same (MQTT-3.1.2-8).
       const of = { session: session.number, epoch: session.epoch };
@@ -180,9 +192,10 @@ export class Stranger implements Speaker {
   }
 
   #notOpened(result: CommandResult): void {
-    const code = result.kind === "failed" ? result.code : "internal";
+    const { code, detail = "the session could not be opened" } =
+      result.kind === "failed" ? result : ({ code: "internal" } as const);
     if (code !== "outcome_unknown") {
-      this.#connection.refuse(code, "the session could not be opened");
+      this.#connection.refuse(code, detail);
       return;
     }
     this.#connection.context.lostOpens.add(this.#clientId);

@@ -1,4 +1,5 @@
 /** The surroundings of a delivery: the parts that all clients of an edge share, and the facts of one connection. */
+import type { Rights } from "../../../access/rights.js";
 import type { Broker } from "../../../broker.js";
 import type { Clock } from "../../../runtime/clock.js";
 import type { Logger } from "../../../runtime/logger.js";
@@ -51,6 +52,8 @@ export interface Outlet {
 export interface DeliveryOptions {
   readonly context: DeliveryContext;
   readonly outlet: Outlet;
+  /** Has the present rights of the client. */
+  readonly access: { readonly rights: Rights };
   readonly level: 4 | 5;
   readonly session: { readonly number: number; readonly epoch: number; readonly isKept: boolean };
   readonly clientId: string;

@@ -167,7 +167,7 @@ export class LiveSource implements SubscriberSink {
     this.#stoppedAt = Math.max(state.through, this.#gaveUpThrough);
     this.#noteChanges(subscriptions);
     const way = this.#wayFrom(state.through);
-    if (way.filters.filters.length > 0) this.#subscribe(way);
+    if (way.filters.asked.length > 0) this.#subscribe(way);
     return this.#progress;
   }
 
@@ -270,7 +270,7 @@ export class LiveSource implements SubscriberSink {
       const { subscriptions = [], sentThrough = 0 } = context.broker.session(session.number) ?? {};
       return stillOwed(subscriptions, Math.max(sentThrough, this.sentThrough));
     }
-    return this.#filters.filters.map((filter) => {
+    return this.#filters.asked.map((filter) => {
       const since = this.#addedAt.get(filter.filter) ?? 0;
       return { ...filter, share: "", since, until: Number.POSITIVE_INFINITY };
     });
@@ -279,9 +279,9 @@ export class LiveSource implements SubscriberSink {
   /** `#addedAt` as it is now that `before` was replaced. */
   #addedSince(before: FilterSet): ReadonlyMap<string, number> {
     const { head } = this.#options.context.broker;
-    const known = new Set(before.filters.map(({ filter }) => filter));
+    const known = new Set(before.asked.map(({ filter }) => filter));
     const sinceOf = (filter: string): number => (known.has(filter) ? (this.#addedAt.get(filter) ?? 0) : head);
-    return new Map(this.#filters.filters.map(({ filter }) => [filter, sinceOf(filter)]));
+    return new Map(this.#filters.asked.map(({ filter }) => [filter, sinceOf(filter)]));
   }
 
   /** The lowest position above which other filters are in force than is known here. It may be that of the last change. */

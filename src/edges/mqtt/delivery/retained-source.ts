@@ -66,7 +66,7 @@ export class RetainedSource {
   /** A pass of a session that is not kept. */
   want(wanted: readonly Filter[]): void {
     const joined = this.#passes.length >= PASSES_MAX ? this.#passes.pop() : undefined;
-    const filters = new FilterSet([...(joined?.filters.filters ?? []), ...wanted], this.#clientNumber);
+    const filters = new FilterSet([...(joined?.filters.asked ?? []), ...wanted], this.#clientNumber);
     const asOf = this.#options.context.broker.head;
     this.#passes.push({ asOf, filters, progress: null, plan: null, next: 0, cursor: 0 });
   }

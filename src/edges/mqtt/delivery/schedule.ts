@@ -94,6 +94,15 @@ class LaterChange implements FilterChange {
 
 /** With the fields by name: those of the replicated state are getters. */
 function cutAt(it: Stretch, until: number): Stretch {
-  const { filter, share, qos, noLocal = false, retainAsPublished = false, subscriptionId = 0, since } = it;
-  return { filter, share, qos, noLocal, retainAsPublished, subscriptionId, since, until };
+  const {
+    filter,
+    share,
+    qos,
+    noLocal = false,
+    retainAsPublished = false,
+    subscriptionId = 0,
+    since,
+    within,
+  } = it;
+  return { filter, share, qos, noLocal, retainAsPublished, subscriptionId, since, until, within };
 }

@@ -1,7 +1,8 @@
 /** Decides about each message that a source has for the client: whether it goes, when, how often, and under which packet identifiers. */
+import type { Rights } from "../../../access/rights.js";
 import type { OpenExchange } from "../../../commands/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
-import type { Grant } from "../../../topics/filter-set.js";
+import type { FilterSet, Grant } from "../../../topics/filter-set.js";
 import type { DeliveryBatch } from "../../../topics/subscriber.js";
 import type { DeliveryOptions } from "./context.js";
 import type { Exchanges } from "./exchanges.js";
@@ -30,6 +31,8 @@ export class Sender {
   readonly outbox: Outbox;
   readonly exchanges: Exchanges;
   readonly #options: DeliveryOptions;
+  /** The last filters that were found wholly readable. */
+  #readable: { readonly filters: FilterSet; readonly rights: Rights } | null = null;
 
   constructor(options: DeliveryOptions, outbox: Outbox, exchanges: Exchanges) {
     this.#options = options;
@@ -47,7 +50,7 @@ export class Sender {
     if (offer.order === "later") return false;
     const qos = message === null ? grant.qos : qosOf(message, grant);
     if (qos > 0 && !this.exchanges.hasPlace(progress, offer.again)) return false;
-    if (!this.#isAlive(message)) {
+    if (!this.#canGo(message)) {
       this.#passOver(offer, qos);
       return true;
     }
@@ -65,6 +68,7 @@ export class Sender {
   sendBatch(batch: DeliveryBatch, progress: Progress | null): number {
     const { outbox } = this;
     if (progress?.isNewAbove(batch.after) === false || !outbox.takesSharedBytes) return 0;
+    if (!this.#mayRead(batch.filters)) return 0;
     const encoded = batch.encodedBy(outbox.encoder);
     if (encoded.hasCopies || encoded.packetBytesMax > this.#options.packetBytesMax) return 0;
     if (progress !== null) {
@@ -123,7 +127,7 @@ export class Sender {
     if (this.outbox.room <= 0) return false;
     for (const exchange of listed) {
       const { packetId } = exchange;
-      const packet = this.#isAlive(message)
+      const packet = this.#canGo(message)
         ? this.outbox.encode(message, grantOf(exchange, grant), isRetained, packetId)
         : null;
       if (packet === null) this.exchanges.abandon(exchange);
@@ -137,9 +141,20 @@ export class Sender {
     if (progress !== null && qos > 0) this.exchanges.passOver(progress, position, again && qos === 2);
   }
 
-  #isAlive(message: StoredMessage | null): message is StoredMessage {
+  /** False only for a backlog from before a revocation: subscriptions are narrowed from its position on. */
+  #mayRead(filters: FilterSet): boolean {
+    const { rights } = this.#options.access;
+    if (rights.isAdmin || (this.#readable?.filters === filters && this.#readable.rights === rights))
+      return true;
+    if (!rights.mayReadAll(filters.filters.map(({ filter }) => filter))) return false;
+    this.#readable = { filters, rights };
+    return true;
+  }
+
+  #canGo(message: StoredMessage | null): message is StoredMessage {
     return (
       message !== null &&
+      this.#options.access.rights.mayRead(message.topic.name) &&
       (message.expiresAtMs === 0 || !isExpired(message, this.#options.context.broker.nowMs()))
     );
   }

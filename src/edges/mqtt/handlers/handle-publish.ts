@@ -5,10 +5,12 @@
 
 import { ERROR_CODES } from "../../../errors.js";
 import { limits } from "../../../limits.js";
+import { hasRates } from "../../../security/usage.js";
 import type { Client } from "../client.js";
 import type { AckType } from "../packets/acknowledgement.js";
-import { PacketType } from "../packets/protocol.js";
+import { LEVEL_5, PacketType } from "../packets/protocol.js";
 import { type MessageFault, type PublishPacket, readPublish } from "../packets/publish.js";
+import { PacketRefused } from "../refusal.js";
 import { refuseMessage } from "../refused-message.js";
 
 /**
@@ -33,6 +35,11 @@ export function handlePublish(
   const payloadBytes = payload.length + skipped;
   if (topic === null || packet.fault !== null || payloadBytes > context.payloadBytesMax) {
     refuse(client, packet, topic ?? textOf(packet, bytes), payloadBytes, faultOf(client, packet, topic));
+    return;
+  }
+  const denied = denialOf(client, topic, packet);
+  if (denied !== null) {
+    refuse(client, packet, topic, payloadBytes, denied);
     return;
   }
   if (qos === 2 && isRepeated(client, packetId)) return;
@@ -60,6 +67,27 @@ export function handlePublish(
     publishes.open(answerType(qos), packetId, payload.length, topic),
   );
   client.slowDown();
+}
+
+const NOT_AUTHORIZED: MessageFault = { code: "not_authorized", detail: ERROR_CODES.not_authorized };
+const RATE_LIMITED: MessageFault = { code: "rate_limited", detail: ERROR_CODES.rate_limited };
+
+/** Why the user may not publish this; `null` when it may, and the message then counts against its rates. */
+function denialOf(
+  client: Client,
+  topic: string,
+  { qos, payload, properties }: PublishPacket,
+): MessageFault | null {
+  const { access } = client;
+  if (!access.rights.mayWrite(topic)) return NOT_AUTHORIZED;
+  if (!hasRates(access.rights.limits)) return null;
+  // 3.1.1 has no way to refuse, so its clients are only ever slowed down.
+  if (client.level === LEVEL_5 && !access.account.mayPublish()) {
+    if (qos === 0) throw new PacketRefused(RATE_LIMITED.code, RATE_LIMITED.detail);
+    return RATE_LIMITED;
+  }
+  access.pace(client, payload.length + properties.length);
+  return null;
 }
 
 function answerType(qos: 0 | 1 | 2): AckType | 0 {

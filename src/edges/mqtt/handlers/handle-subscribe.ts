@@ -2,8 +2,12 @@
  * SUBSCRIBE (MQTT 3.1.1 and 5.0, 3.8): filters are granted, or refused one by one in SUBACK. Those of a session that is kept, and shared ones of
  * any, are the group's: SUBACK waits until it has committed them. The others stand when the chunk was read.
  */
+
+import { isUnreadable, narrowedBytes } from "../../../access/rights.js";
 import type { SubscriptionOptions } from "../../../commands/command.js";
+import { ERROR_CODES } from "../../../errors.js";
 import { limits } from "../../../limits.js";
+import type { Account } from "../../../security/usage.js";
 import type { CommandResult } from "../../../state-machine/effects.js";
 import type { Client } from "../client.js";
 import { subscriptionOfBridge } from "../connect/bridge.js";
@@ -15,7 +19,11 @@ import { isNoAnswer, type RefusalCode } from "../refusal.js";
 import { logRefused } from "../refused-log.js";
 import { isSysFilter } from "../sys/sys-board.js";
 
-const TOO_MANY = "the client has as many filters as it may: use wildcards, or raise --max-subscriptions";
+const NO_ROOM = {
+  too_many_subscriptions:
+    "the client has as many filters as it may: use wildcards, or raise --max-subscriptions",
+  quota_exceeded: ERROR_CODES.quota_exceeded,
+} as const;
 
 /** A subscription that the group has to commit, and its place in SUBACK. */
 interface Replicated {
@@ -30,14 +38,16 @@ export function handleSubscribe(client: Client, bytes: Buffer, start: number, en
   const replicated: Replicated[] = [];
   const room = new Room(client, subscriptions.length);
   const sys = new SysPart();
-  const codes = subscriptions.map((options, at): Reason => {
-    if (options === null) return refused(client, "invalid_filter", "");
+  const codes = subscriptions.map((wanted, at): Reason => {
+    if (wanted === null) return refused(client, "invalid_filter", "");
+    const options = client.access.rights.narrow(wanted);
     const { filter, share, qos } = options;
-    if (client.context.denySubscribe.includes(filter)) return refused(client, "not_authorized", filter);
+    if (isUnreadable(options) || client.context.denySubscribe.includes(filter))
+      return refused(client, "not_authorized", filter);
     const isHere = !client.session.isKept && share === "";
     const existed = isHere && client.subscriptions.has(filter);
-    if (!existed && !room.takes(options))
-      return refused(client, "too_many_subscriptions", nameOf(options), TOO_MANY);
+    const lack = existed ? null : room.take(options);
+    if (lack !== null) return refused(client, lack, nameOf(options), NO_ROOM[lack]);
     if (isHere) {
       client.subscriptions.add(options);
       sys.add(options, existed);
@@ -46,6 +56,7 @@ export function handleSubscribe(client: Client, bytes: Buffer, start: number, en
   });
   if (replicated.length === 0) client.answer(encodeSuback(client.level, packetId, codes));
   else subscribe(client, packetId, codes, replicated);
+  client.countSubscriptions();
   sys.watchAt(client);
 }
 
@@ -72,22 +83,32 @@ class SysPart {
  */
 class Room {
   readonly #replicated: Set<string> | null = null;
+  readonly #account: Account;
   #left: number;
+  #taken = 0;
+  #narrowedBytes: number;
 
-  constructor({ context, session, subscriptions, filtersAsked }: Client, filters: number) {
+  constructor({ context, session, subscriptions, filtersAsked, access }: Client, filters: number) {
+    this.#account = access.account;
+    this.#narrowedBytes = access.rights.isAdmin ? 0 : narrowedBytes(subscriptions.all());
     const max = context.subscriptionsMax ?? limits.subscriptionsMax;
     const records = context.broker.session(session.number)?.subscriptions ?? [];
     this.#left = max - subscriptions.size - filtersAsked - records.length;
-    if (this.#left >= filters) return;
+    if (this.#left >= filters && access.rights.limits.subscriptions === 0) return;
     const standing = records.filter(({ until }) => until === Number.POSITIVE_INFINITY);
     this.#replicated = new Set(standing.map(nameOf));
     this.#left += records.length - standing.length;
   }
 
-  takes(options: SubscriptionOptions): boolean {
-    if (this.#replicated?.has(nameOf(options)) === true) return true;
-    this.#left -= 1;
-    return this.#left >= 0;
+  /** `null` when there was room. */
+  take(options: SubscriptionOptions): keyof typeof NO_ROOM | null {
+    if (this.#replicated?.has(nameOf(options)) === true) return null;
+    this.#narrowedBytes += narrowedBytes([options]);
+    if (this.#taken >= this.#left || this.#narrowedBytes > limits.narrowedBytesMax)
+      return "too_many_subscriptions";
+    if (!this.#account.hasRoom("subscriptions", this.#taken + 1)) return "quota_exceeded";
+    this.#taken += 1;
+    return null;
   }
 }
 

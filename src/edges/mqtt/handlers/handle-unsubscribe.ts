@@ -28,6 +28,7 @@ export function handleUnsubscribe(client: Client, bytes: Buffer, start: number, 
     }
     return existed(client.subscriptions.remove(name.filter));
   });
+  client.countSubscriptions();
   if (client.context.sysBoard.isWatching(client)) client.watchSys([]);
   if (replicated.length === 0) client.answer(encodeUnsuback(client.level, packetId, codes));
   else unsubscribe(client, packetId, codes, replicated);

@@ -2,9 +2,17 @@
  * A node for tests of delivery: the production state machine and topic brokers over an array of messages, on a clock in hand. Instead of a log there
  * is a list of what was submitted: the test says when it is committed, and whether the node lives to see it.
  */
-import type { Broker, NodeFigures, NodeStatus, Readiness, TopicView } from "../../../../../src/broker.js";
+import type {
+  AccessListener,
+  Broker,
+  NodeFigures,
+  NodeStatus,
+  Readiness,
+  TopicView,
+} from "../../../../../src/broker.js";
 import type { Command, OutgoingMessage } from "../../../../../src/commands/command.js";
 import type { ErrorCode } from "../../../../../src/errors.js";
+import { AccessEvents } from "../../../../../src/replica/access-events.js";
 import { figuresOf } from "../../../../../src/replica/node-figures.js";
 import { NEWEST_BEHAVIOUR } from "../../../../../src/state-machine/behaviour.js";
 import type {
@@ -48,6 +56,7 @@ interface Pending {
 }
 
 export class TestNode implements Broker {
+  readonly #accessEvents = new AccessEvents();
   readonly state: Replicated;
   readonly brokers: TopicBrokers;
   /** What was submitted and is not committed, oldest first. */
@@ -195,6 +204,14 @@ export class TestNode implements Broker {
     return this.brokers.subscribe(request);
   }
 
+  get access() {
+    return this.state.machine.access;
+  }
+
+  listenToAccess(listener: AccessListener): void {
+    this.#accessEvents.listen(listener);
+  }
+
   get behaviour(): number {
     return this.state.machine.behaviour;
   }
@@ -273,6 +290,7 @@ export class TestNode implements Broker {
       this.onApplied(command, result, head);
       if (result.kind === "published") head = Math.max(head, result.lastPosition);
     }
+    this.#accessEvents.notice(this.access);
     for (const effect of applied.effects) this.#perform(effect);
     return applied.results;
   }

@@ -1,5 +1,7 @@
 /** A client at the far end of a delivery: what it is sent in words, read by a codec that nobody here wrote. */
+
 import { type Packet, parser } from "mqtt-packet";
+import { ALL_RIGHTS } from "../../../../../src/access/rights.js";
 import type { SubscriptionOptions } from "../../../../../src/commands/command.js";
 import {
   createDeliveryContext,
@@ -108,6 +110,7 @@ export class Peer {
     this.session = { number: opened.session, epoch: opened.epoch };
     const session = this.state;
     this.delivery = new Delivery({
+      access: { rights: ALL_RIGHTS },
       context: edge.context,
       outlet: this.wire,
       level,

@@ -1,4 +1,5 @@
 /** Sessions made by hand: what the state machine would show of them. */
+import { OPEN_LOGIN } from "../../../../../src/access/model.js";
 import type { SubscriptionOptions } from "../../../../../src/commands/command.js";
 import type { Session, SessionSubscription } from "../../../../../src/state-machine/session-view.js";
 
@@ -21,6 +22,7 @@ export function standing(
 export function keptSession(more: Partial<Session> = {}): Session {
   return {
     number: 7,
+    login: OPEN_LOGIN,
     clientId: "c",
     epoch: 1,
     owner: { node: "1", incarnation: 1 },

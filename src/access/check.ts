@@ -1,0 +1,81 @@
+/** Which names and changes are valid. The state machine decides by this, so a rule may change only with a new behaviour. */
+import { limits } from "../limits.js";
+import { isPrintable, isTopicFilter, utf8Bytes } from "../topics/topic-name.js";
+import { type AccessChange, ANONYMOUS, EVERYONE, LIMIT_NAMES, USERS, type User } from "./model.js";
+
+const NAME_RULE = `1 to ${limits.accessNameBytesMax} bytes without control characters`;
+
+function isName(name: string): boolean {
+  return (
+    name !== "" && name.isWellFormed() && isPrintable(name) && utf8Bytes(name) <= limits.accessNameBytesMax
+  );
+}
+
+export function isUserName(name: string): boolean {
+  return isName(name) && !name.startsWith("@");
+}
+
+export function isGroupName(name: string): boolean {
+  return isName(name) && name.startsWith("@") && name.length > 1;
+}
+
+/** The members of these groups follow from the login alone. */
+export function isImpliedGroup(name: string): boolean {
+  return name === EVERYONE || name === USERS || name === ANONYMOUS;
+}
+
+/** Why the change is not valid, for people; `null` when it is. */
+export function problemOfChange(change: AccessChange): string | null {
+  switch (change.op) {
+    case "add-user":
+    case "set-user":
+    case "remove-user":
+      return problemOfUser(change);
+    case "grant":
+    case "revoke":
+      return problemOfSubject(change.to) ?? problemOfFilter(change.filter);
+    case "set-limits":
+      return LIMIT_NAMES.every(
+        (name) => Number.isSafeInteger(change.limits[name]) && change.limits[name] >= 0,
+      )
+        ? problemOfSubject(change.to)
+        : "a limit is a whole number, or 0 for none";
+    case "set-issuer":
+    case "remove-issuer":
+      return isName(change.name) ? null : `an issuer's name is ${NAME_RULE}`;
+    case "set-key":
+      return null;
+  }
+}
+
+function problemOfUser({ name, groups = [] }: Pick<User, "name"> & Partial<User>): string | null {
+  if (!isUserName(name)) return `${quoted(name)} is not a user's name: ${NAME_RULE}, not beginning with @`;
+  if (groups.length > limits.groupsPerUserMax)
+    return `a user is in at most ${limits.groupsPerUserMax} groups`;
+  for (const group of groups) {
+    if (!isGroupName(group)) return `${quoted(group)} is not a group's name: ${NAME_RULE}, beginning with @`;
+    if (isImpliedGroup(group)) return `${group} cannot be joined: its members follow from their login`;
+  }
+  return null;
+}
+
+function problemOfSubject(name: string): string | null {
+  return isUserName(name) || isGroupName(name)
+    ? null
+    : `${quoted(name)} is not a user or a @group: ${NAME_RULE}`;
+}
+
+function problemOfFilter(filter: string): string | null {
+  if (isTopicFilter(filter)) return null;
+  return `${quoted(filter)} is not a topic filter: '#' only as the last level, '+' only as a whole level`;
+}
+
+function quoted(text: string): string {
+  return JSON.stringify(text.slice(0, limits.accessNameBytesMax));
+}
+
+/** Taking rights away never counts as growth, so that it works at every ceiling and on a full disk. */
+export function addsRule(change: AccessChange): boolean {
+  if (change.op === "set-user") return change.blocked !== true;
+  return change.op === "add-user" || change.op === "grant" || change.op === "set-issuer";
+}

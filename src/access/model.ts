@@ -1,0 +1,94 @@
+/** The values of access control: users, grants, limits and issuers as the replicated state has them, their changes, and logins. */
+
+/** With or without a login. */
+export const EVERYONE = "@everyone";
+/** Without a login only, as the first `topic` lines of a mosquitto ACL file. */
+export const ANONYMOUS = "@anonymous";
+/** With a login. */
+export const USERS = "@users";
+/** Every right. Tokens and certificates never confer it. */
+export const ADMINS = "@admins";
+
+export interface User {
+  readonly name: string;
+  /** A hash that names its scheme (security/passwords.ts); "" for a user of tokens or certificates. */
+  readonly password: string;
+  /** With their `@`, sorted. */
+  readonly groups: readonly string[];
+  readonly blocked: boolean;
+}
+
+export type Right = "read" | "write";
+
+export interface AccessGrant {
+  /** A user, who need not have a record, or a group. */
+  readonly to: string;
+  readonly right: Right;
+  /** `%u` stands for the user and `%c` for the client id; `%%` is a percent sign. */
+  readonly filter: string;
+}
+
+export const LIMIT_NAMES = ["connections", "subscriptions", "publishesPerSecond", "bytesPerSecond"] as const;
+
+/** Ceilings of one user on each node: whole numbers, 0 where none is set. */
+export type UserLimits = Readonly<Record<(typeof LIMIT_NAMES)[number], number>>;
+
+export const NO_LIMITS: UserLimits = Object.freeze({
+  connections: 0,
+  subscriptions: 0,
+  publishesPerSecond: 0,
+  bytesPerSecond: 0,
+});
+
+export interface Issuer {
+  /** The `iss` claim of its tokens. */
+  readonly name: string;
+  /** JSON that the state machine does not read (security/issuers.ts). */
+  readonly settings: string;
+}
+
+/** Only `add-user` can fail because of the state; the others may be repeated. */
+export type AccessChange =
+  /** Fails with `user_exists`. The user who closes the cluster joins `@admins`. */
+  | ({ readonly op: "add-user" } & User)
+  /** Makes the user if necessary, and leaves missing fields as they are. */
+  | ({ readonly op: "set-user"; readonly name: string } & Partial<User>)
+  /** With the user's grants, limits and sessions. */
+  | { readonly op: "remove-user"; readonly name: string }
+  | ({ readonly op: "grant" | "revoke" } & AccessGrant)
+  /** Limits of a group hold for each of its users. `NO_LIMITS` removes them. */
+  | { readonly op: "set-limits"; readonly to: string; readonly limits: UserLimits }
+  | ({ readonly op: "set-issuer" } & Issuer)
+  | { readonly op: "remove-issuer"; readonly name: string }
+  /** The random key that signs cookies. Only the first counts. */
+  | { readonly op: "set-key"; readonly key: string };
+
+/** "open": the node asked for none. "local": the secret in the data directory. The order is part of the stored format. */
+export const PROOFS = ["open", "none", "password", "token", "certificate", "local"] as const;
+
+/** The identity that a connection or a request has proved. It holds no secret. */
+export interface Login {
+  readonly by: (typeof PROOFS)[number];
+  /** "" without a proof. */
+  readonly user: string;
+  /** Conferred by the token or the certificate, with their `@`. */
+  readonly groups: readonly string[];
+  /** Of a token; else "". */
+  readonly issuer: string;
+  /** Of the rules from which the hash or the keys were read. A later password, block or issuer ends the login. */
+  readonly revision: number;
+  /** 0 for never. The edges watch it; it is not replicated. */
+  readonly expiresAtMs: number;
+}
+
+export const NO_LOGIN: Login = Object.freeze({
+  by: "none",
+  user: "",
+  groups: [],
+  issuer: "",
+  revision: 0,
+  expiresAtMs: 0,
+});
+export const OPEN_LOGIN: Login = Object.freeze({ ...NO_LOGIN, by: "open" });
+/** No user's name begins with `@`. */
+export const LOCAL_LOGIN: Login = Object.freeze({ ...NO_LOGIN, by: "local", user: "@local" });

@@ -1,0 +1,74 @@
+/** The user name and password of CONNECT (MQTT 5.0, 3.1.3.5 and 3.1.3.6), and whether the login may have the connection that it asks for. */
+import type { Login } from "../../../access/model.js";
+import { ERROR_CODES, JangadaError } from "../../../errors.js";
+import type { Credentials } from "../../../security/credentials.js";
+import { ClientAccess } from "../client-access.js";
+import type { Connection } from "../connection.js";
+import { Hold } from "../hold.js";
+import type { ConnectPacket } from "../packets/connect.js";
+import { PacketRefused } from "../refusal.js";
+
+/** Calls `onLogin`, at once or after a slow check during which the connection is not read; or refuses the connection. */
+export function logIn(connection: Connection, connect: ConnectPacket, onLogin: (login: Login) => void): void {
+  let login: Login | Promise<Login>;
+  try {
+    login = connection.context.gate.logIn(credentialsOf(connect), connection.address);
+  } catch (error) {
+    throw refusalOf(error);
+  }
+  if (!(login instanceof Promise)) {
+    onLogin(login);
+    return;
+  }
+  connection.hold(Hold.Opening);
+  const goOn = (step: () => void): void => {
+    if (connection.isOpen) connection.attempt(step);
+  };
+  login.then(
+    (proved) => goOn(() => onLogin(proved)),
+    (error) =>
+      goOn(() => {
+        throw refusalOf(error);
+      }),
+  );
+}
+
+/** Many devices send empty fields where none are configured. */
+function credentialsOf({ userName, password }: ConnectPacket): Credentials | null {
+  if (!userName && !password?.length) return null;
+  return { kind: "password", user: userName ?? "", password: password ?? new Uint8Array(0) };
+}
+
+function refusalOf(error: unknown): unknown {
+  return error instanceof JangadaError ? new PacketRefused(error.code, error.message) : error;
+}
+
+/** Throws `PacketRefused`. The state machine checks the login again, and the owner of the session. */
+export function admit(
+  connection: Connection,
+  { will }: ConnectPacket,
+  clientId: string,
+  login: Login,
+): ClientAccess {
+  const { gate, clients } = connection.context;
+  if (!gate.admits(login)) {
+    const code = login.user === "" ? "login_required" : "login_failed";
+    throw new PacketRefused(code, ERROR_CODES[code]);
+  }
+  const rights = gate.rightsOf(login, clientId);
+  if (will !== null && !rights.mayWrite(will.topic)) {
+    throw new PacketRefused(
+      "not_authorized",
+      `the will needs a grant to write ${JSON.stringify(will.topic)}`,
+    );
+  }
+  // A device that comes back takes the place of its own dead connection.
+  const replaces = clients.get(clientId)?.access.login.user === login.user;
+  if (!replaces && !gate.usage.of(login.user, rights.limits).hasRoom("connections", 1)) {
+    throw new PacketRefused(
+      "quota_exceeded",
+      `the user may have ${rights.limits.connections} connections to this node`,
+    );
+  }
+  return new ClientAccess(connection, login, rights);
+}

@@ -1,0 +1,17 @@
+/** Users and their rights. Those of the first block decide a command's result, so they are the same on every node. A part of `limits`. */
+export const accessLimits = {
+  /** A name of a user, group or issuer, UTF-8 bytes: room for an e-mail address. */
+  accessNameBytesMax: 256,
+  groupsPerUserMax: 1_000,
+  /** Users, grants, limits and issuers together, in memory on every node at about 300 bytes each. */
+  accessRulesMax: 2_000_000,
+  /** Grants of one user or group: they are one record of the state. */
+  grantsPerSubjectMax: 20_000,
+  /** The readable parts of all narrowed subscriptions of one session, UTF-8 bytes: each wildcard may stand for every grant. */
+  narrowedBytesMax: 4 * 1024 * 1024,
+
+  /** A user with a rate may publish this much of it at once. */
+  userBurstMs: 1_000,
+  /** A user is slowed down up to this wait, and refused beyond it. */
+  userWaitMsMax: 5_000,
+};

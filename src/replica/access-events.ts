@@ -1,0 +1,20 @@
+/** Tells the edges that the access rules have changed, whether an entry or a snapshot did it. */
+import type { AccessRules } from "../access/rules.js";
+import type { AccessListener } from "../broker.js";
+
+export class AccessEvents {
+  readonly #listeners: AccessListener[] = [];
+  #revision = 0;
+
+  listen(listener: AccessListener): void {
+    this.#listeners.push(listener);
+  }
+
+  /** To be called as soon as the state may be another, before anything of it is delivered. */
+  notice(rules: AccessRules): void {
+    const before = this.#revision;
+    if (rules.revision === before) return;
+    this.#revision = rules.revision;
+    for (const listener of this.#listeners) listener((login) => rules.touchedSince(before, login));
+  }
+}

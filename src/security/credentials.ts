@@ -1,0 +1,21 @@
+/** Port: from the secrets that a client shows to its login. */
+import type { Login } from "../access/model.js";
+
+export type Credentials =
+  /** MQTT and HTTP Basic. The password may also be a token or the local secret, under any name. */
+  | { readonly kind: "password"; readonly user: string; readonly password: Uint8Array }
+  /** A token, or the local secret. */
+  | { readonly kind: "bearer"; readonly token: string }
+  | { readonly kind: "cookie"; readonly value: string };
+
+export interface Authenticator {
+  /**
+   * Answers without a promise where no slow hash or key is needed. `address` is the client's, for the throttle on guesses. Throws or rejects with
+   * `JangadaError` `login_failed`, or with `rate_limited`, `overloaded` or `not_ready` where a later attempt may succeed.
+   */
+  verify(credentials: Credentials, address: string): Login | Promise<Login>;
+  /** The hash to store of a password that a person chose. */
+  hash(password: Uint8Array): Promise<string>;
+  /** A value that every node takes for this login until `expiresAtMs`. */
+  cookieOf(login: Login): { readonly value: string; readonly expiresAtMs: number };
+}

@@ -1,0 +1,84 @@
+/** The edges' one way to access control: logging in, the rights of a login, and the news that they may have changed. */
+import { type Login, NO_LOGIN, OPEN_LOGIN } from "../access/model.js";
+import { NO_RIGHTS, type Rights } from "../access/rights.js";
+import type { AccessListener, Broker } from "../broker.js";
+import type { Cancel, Clock } from "../runtime/clock.js";
+import type { Authenticator, Credentials } from "./credentials.js";
+import { Usage } from "./usage.js";
+
+export interface GateOptions {
+  readonly broker: Pick<Broker, "access" | "listenToAccess">;
+  readonly authenticator: Authenticator;
+  readonly clock: Clock;
+  /** The node listens on loopback or has `--allow-anonymous`. This counts until there is a user. */
+  readonly startsOpen: boolean;
+}
+
+/** An expiry is by the wall clock, which may jump, so it is looked at again after this long. */
+const EXPIRY_LOOK_MS = 60_000;
+
+export class Gate {
+  readonly authenticator: Authenticator;
+  readonly usage: Usage;
+  readonly #options: GateOptions;
+  /** HTTP asks with every request. */
+  #withoutClientId = new WeakMap<Login, Rights>();
+
+  constructor(options: GateOptions) {
+    this.#options = options;
+    this.authenticator = options.authenticator;
+    this.usage = new Usage(options.clock);
+    this.onChange(() => {
+      this.#withoutClientId = new WeakMap();
+    });
+  }
+
+  get isOpen(): boolean {
+    return this.#options.startsOpen && !this.#options.broker.access.isClosed;
+  }
+
+  /** Throws or rejects as `Authenticator.verify` does. An open node looks at no credentials. */
+  logIn(credentials: Credentials | null, address: string): Login | Promise<Login> {
+    if (this.isOpen) return OPEN_LOGIN;
+    return credentials === null ? NO_LOGIN : this.authenticator.verify(credentials, address);
+  }
+
+  admits(login: Login): boolean {
+    return !this.#isExpired(login) && this.#options.broker.access.admits(login);
+  }
+
+  /** None for a login that is not admitted. */
+  rightsOf(login: Login, clientId = ""): Rights {
+    if (this.#isExpired(login)) return NO_RIGHTS;
+    const known = clientId === "" ? this.#withoutClientId.get(login) : undefined;
+    if (known !== undefined) return known;
+    const { access } = this.#options.broker;
+    const rights = access.admits(login) ? access.rightsOf(login, clientId) : NO_RIGHTS;
+    if (clientId === "") this.#withoutClientId.set(login, rights);
+    return rights;
+  }
+
+  /** As `Broker.listenToAccess`. */
+  onChange(listener: AccessListener): void {
+    this.#options.broker.listenToAccess(listener);
+  }
+
+  /** Runs `task` when the login expires, if it ever does. */
+  atExpiry(login: Login, task: () => void): Cancel {
+    if (login.expiresAtMs === 0) return nothing;
+    const { clock } = this.#options;
+    const wait = (): Cancel =>
+      clock.after(Math.max(0, Math.min(login.expiresAtMs - clock.nowMs(), EXPIRY_LOOK_MS)), () => {
+        if (this.#isExpired(login)) task();
+        else cancel = wait();
+      });
+    let cancel = wait();
+    return () => cancel();
+  }
+
+  #isExpired({ expiresAtMs }: Login): boolean {
+    return expiresAtMs !== 0 && expiresAtMs <= this.#options.clock.nowMs();
+  }
+}
+
+function nothing(): void {}

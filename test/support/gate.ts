@@ -1,0 +1,22 @@
+/** A gate for edges in tests: the stored "hash" of a password is the password itself. */
+import { NO_LOGIN } from "../../src/access/model.js";
+import { JangadaError } from "../../src/errors.js";
+import type { Clock } from "../../src/runtime/clock.js";
+import type { Authenticator } from "../../src/security/credentials.js";
+import { Gate, type GateOptions } from "../../src/security/gate.js";
+
+export function plainGate(broker: GateOptions["broker"], clock: Clock): Gate {
+  const authenticator: Authenticator = {
+    verify(credentials) {
+      const { access } = broker;
+      if (credentials.kind !== "password") throw new JangadaError("login_failed");
+      const { user, password } = credentials;
+      if (access.user(user)?.password !== Buffer.from(password).toString())
+        throw new JangadaError("login_failed");
+      return { ...NO_LOGIN, by: "password", user, revision: access.revision };
+    },
+    hash: async (password) => Buffer.from(password).toString(),
+    cookieOf: () => ({ value: "", expiresAtMs: 0 }),
+  };
+  return new Gate({ broker, clock, authenticator, startsOpen: true });
+}
