@@ -34,7 +34,7 @@ import type { Presence } from "./replica/presence.js";
 import { Replica } from "./replica/replica.js";
 import { SessionEvents } from "./replica/session-events.js";
 import type { Timekeeper } from "./replica/timekeeper.js";
-import { topicsOf } from "./replica/topic-directory.js";
+import { topicsBefore, topicsOf } from "./replica/topic-directory.js";
 import { keepAlive, systemClock } from "./runtime/clock.js";
 import { everyStep } from "./runtime/every-step.js";
 import type { Logger } from "./runtime/logger.js";
@@ -111,7 +111,7 @@ export async function startCore(parts: CoreParts): Promise<Core> {
     onRestored: (before) => {
       const { incarnation, sequence } = replica.machine.lastProposalOf(config.nodeId);
       submitter.restored(incarnation, sequence);
-      brokers.restored(topicsOf(() => before));
+      brokers.restored(topicsBefore(before, replica.machine));
       sessions.restored(before, replica.machine);
     },
     diskLeftBytes: () => disk.leftBytes,

@@ -15,3 +15,16 @@ export function topicsOf(machine: () => Machine): TopicDirectory {
     },
   };
 }
+
+/** The topics from before a snapshot, without those that may have ended by themselves since: their subscribers wait for the name to come back. */
+export function topicsBefore(before: Machine, now: Machine): Pick<TopicDirectory, "byName"> {
+  return {
+    byName(name) {
+      const topic = before.topicByName(name);
+      if (topic === undefined || topic.isNamed || topic.newestPosition === 0) return topic?.ref;
+      return Math.max(now.forgottenThrough, now.pastThrough([name])) >= topic.newestPosition
+        ? undefined
+        : topic.ref;
+    },
+  };
+}

@@ -18,7 +18,7 @@ import type { Presence } from "../../src/replica/presence.js";
 import { Replica } from "../../src/replica/replica.js";
 import { SessionEvents } from "../../src/replica/session-events.js";
 import type { Timekeeper } from "../../src/replica/timekeeper.js";
-import { topicsOf } from "../../src/replica/topic-directory.js";
+import { topicsBefore, topicsOf } from "../../src/replica/topic-directory.js";
 import { seededRandom } from "../../src/runtime/random.js";
 import type { Effect } from "../../src/state-machine/effects.js";
 import type { MessageStore } from "../../src/store/message-store.js";
@@ -95,7 +95,7 @@ export class Life {
       onRestored: (before) => {
         const { incarnation, sequence } = this.replica.machine.lastProposalOf(host.id);
         this.#submitter.restored(incarnation, sequence);
-        this.#brokers.restored(topicsOf(() => before));
+        this.#brokers.restored(topicsBefore(before, this.replica.machine));
         this.#sessions.restored(before, this.replica.machine);
       },
       // Every snapshot that would free anything is taken.
