@@ -53,6 +53,26 @@ async function bundleLmdb(directory) {
 }
 
 /**
+ * The hashing thread as one script without imports, which a node reads at its start and runs from memory. The copy in `stage` serves the
+ * unbundled modules.
+ * @type {(stage: string, program: string) => Promise<string[]>}
+ */
+async function bundleHashWorker(stage, program) {
+  const outfile = join(stage, "hash-worker.cjs");
+  const { metafile } = await build({
+    ...OPTIONS,
+    absWorkingDir: stage,
+    entryPoints: ["src/security/hash-worker.js"],
+    outfile,
+    format: "cjs",
+    // hash-wasm's ES module, from which unused algorithms can be left out.
+    mainFields: ["module", "main"],
+  });
+  cpSync(outfile, join(program, "dist", "hash-worker.cjs"));
+  return Object.keys(metafile.inputs).map((file) => resolve(stage, file));
+}
+
+/**
  * Makes the directory `program` from the compiled modules and pages in `stage`, and returns the files that were bundled. The directory is laid out
  * as a package, so that `packageRoot()` leads a process to the pages and the version of its own build.
  * @type {(stage: string, program: string) => Promise<string[]>}
@@ -76,5 +96,6 @@ export async function bundle(stage, program) {
   writeText(join(program, "package.json"), JSON.stringify({ name, version, type: "module" }));
   cpSync(join(stage, "pages"), join(program, "dist", "pages"), { recursive: true });
   const ofLmdb = await bundleLmdb(join(program, "node_modules", "lmdb"));
-  return [...ofLmdb, ...Object.keys(metafile.inputs).map((file) => resolve(stage, file))];
+  const ofWorker = await bundleHashWorker(stage, program);
+  return [...ofLmdb, ...ofWorker, ...Object.keys(metafile.inputs).map((file) => resolve(stage, file))];
 }

@@ -1,0 +1,117 @@
+/** Tells passwords, tokens, cookies and the local secret apart, and makes a login of each. The gate decides whether that login is admitted. */
+import { LOCAL_LOGIN, type Login, NO_LOGIN } from "../access/model.js";
+import type { AccessRules } from "../access/rules.js";
+import { JangadaError } from "../errors.js";
+import { loginLimits } from "../limits/login.js";
+import type { Clock } from "../runtime/clock.js";
+import type { Logger } from "../runtime/logger.js";
+import { isSameSecret, readCookie, writeCookie } from "./cookies.js";
+import type { Authenticator, Credentials } from "./credentials.js";
+import { HashThread } from "./hash-thread.js";
+import { LOCAL_SECRET_PREFIX } from "./local-secret.js";
+import { PasswordChecker } from "./password-checker.js";
+import { readToken, TokenChecker } from "./token-checker.js";
+
+export interface AuthenticatorOptions {
+  readonly rules: () => AccessRules;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly localSecret: string;
+}
+
+/** A JSON object in base64url begins with "e". The white space is the line end of a token that was read from a file. */
+const TOKEN_AS_PASSWORD = /^(?:[Bb]earer )?(e[\w=-]+\.[\w=-]+\.[\w=-]*)\s*$/;
+
+export function createAuthenticator(options: AuthenticatorOptions): Authenticator & { close(): void } {
+  return new NodeAuthenticator(options);
+}
+
+class NodeAuthenticator implements Authenticator {
+  readonly #rules: () => AccessRules;
+  readonly #clock: Clock;
+  readonly #localSecret: Buffer;
+  readonly #thread: HashThread;
+  readonly #passwords: PasswordChecker;
+  readonly #tokens: TokenChecker;
+
+  constructor({ rules, clock, logger, localSecret }: AuthenticatorOptions) {
+    this.#rules = rules;
+    this.#clock = clock;
+    this.#localSecret = Buffer.from(localSecret);
+    this.#thread = new HashThread(clock, logger);
+    this.#passwords = new PasswordChecker(this.#thread, clock);
+    this.#tokens = new TokenChecker(rules, clock, logger);
+  }
+
+  verify(credentials: Credentials, address: string): Login | Promise<Login> {
+    if (credentials.kind === "password")
+      return this.#byPassword(credentials.user, credentials.password, address);
+    if (credentials.kind === "cookie") return this.#byCookie(credentials.value);
+    const token = credentials.token.trim();
+    if (isSameSecret(Buffer.from(token), this.#localSecret)) return LOCAL_LOGIN;
+    return (
+      this.#tokens.logIn(token, address) ??
+      refuse(token, "the bearer token is not a signed JWT; send a password with HTTP Basic")
+    );
+  }
+
+  hash(password: Uint8Array): Promise<string> {
+    return this.#passwords.hash(password);
+  }
+
+  cookieOf(login: Login): { readonly value: string; readonly expiresAtMs: number } {
+    const { key } = this.#rules();
+    if (key === "")
+      throw new JangadaError(
+        "invalid_request",
+        "there are no cookies before the first user: jangada user add NAME",
+      );
+    const latestMs = this.#clock.nowMs() + loginLimits.cookieMs;
+    const expiresAtMs = Math.min(login.expiresAtMs || latestMs, latestMs);
+    const value = writeCookie({ ...login, expiresAtMs }, key);
+    if (value.length <= loginLimits.cookieBytesMax) return { value, expiresAtMs };
+    throw new JangadaError(
+      "invalid_request",
+      "the token has too many groups for a cookie; send it in Authorization, or issue it with fewer",
+    );
+  }
+
+  close(): void {
+    this.#thread.close();
+  }
+
+  #byPassword(user: string, password: Uint8Array, address: string): Login | Promise<Login> {
+    if (isSameSecret(password, this.#localSecret)) return LOCAL_LOGIN;
+    const text = Buffer.from(password).toString("latin1");
+    const token = TOKEN_AS_PASSWORD.exec(text)?.[1];
+    const byToken = token === undefined ? null : this.#tokens.logIn(token, address);
+    if (byToken !== null) return byToken;
+    const rules = this.#rules();
+    const login: Login = { ...NO_LOGIN, by: "password", user, revision: rules.revision };
+    const answer = (isRight: boolean): Login =>
+      isRight ? login : refuse(token ?? text, "the name or the password is wrong");
+    const verdict = this.#passwords.fits(user, rules.user(user)?.password ?? "", password, address);
+    return typeof verdict === "boolean" ? answer(verdict) : verdict.then(answer);
+  }
+
+  #byCookie(value: string): Login {
+    const login = readCookie(value, this.#rules().key);
+    if (login !== null && login.expiresAtMs > this.#clock.nowMs()) return login;
+    throw new JangadaError(
+      "login_failed",
+      "the cookie has expired or is not from this cluster; log in again",
+    );
+  }
+}
+
+/** The message depends on the form of the secret alone, so it does not show which users exist. */
+function refuse(secret: string, otherwise: string): never {
+  if (secret.startsWith(LOCAL_SECRET_PREFIX)) {
+    throw new JangadaError(
+      "login_failed",
+      "the local secret is of another node or an earlier start; use this node's data directory",
+    );
+  }
+  const unknownIssuer = 'the token names no known issuer: its "iss" must equal a name in `jangada issuer ls`';
+  throw new JangadaError("login_failed", readToken(secret) === null ? otherwise : unknownIssuer);
+}
