@@ -42,13 +42,7 @@ export function checkTogether(config: ServeConfig, placeOf: PlaceOf): void {
 }
 
 function checkDoors(judge: Judge): void {
-  const { host, allowAnonymous, mqttPort, httpPort } = judge.config;
-  judge.refuse(
-    !isLoopback(host) && !allowAnonymous,
-    "host",
-    `${host} can be reached from other machines and there is no authentication; ` +
-      "add --allow-anonymous to let everybody in, or listen on 127.0.0.1",
-  );
+  const { mqttPort, httpPort } = judge.config;
   judge.refuse(
     mqttPort !== 0 && mqttPort === httpPort,
     "httpPort",

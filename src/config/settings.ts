@@ -73,7 +73,7 @@ const identity = {
     name: "host",
     kind: listenAddress(),
     defaultValue: "127.0.0.1",
-    help: "address that MQTT and HTTP listen on (127.0.0.1 and localhost: ::1 as well); other than loopback needs --allow-anonymous",
+    help: "address that MQTT and HTTP listen on (127.0.0.1 and localhost: ::1 as well); on any but loopback, clients must log in",
   },
   mqttPort: {
     name: "mqtt-port",
@@ -91,7 +91,7 @@ const identity = {
     name: "allow-anonymous",
     kind: toggle(),
     defaultValue: false,
-    help: "let everybody who can reach a non-loopback address publish, subscribe and delete",
+    help: "on a non-loopback address, allow every client everything until the first user is added",
   },
   corsOrigins: {
     name: "cors-origins",
@@ -276,7 +276,13 @@ export const CONFIG_FILE = {
 } as const;
 
 /** Variables that the client commands read; `serve` leaves them alone. */
-export const CLIENT_VARIABLES: readonly string[] = ["JANGADA_URL", "JANGADA_MQTT_URL"];
+export const CLIENT_VARIABLES: readonly string[] = [
+  "JANGADA_URL",
+  "JANGADA_MQTT_URL",
+  "JANGADA_USER",
+  "JANGADA_PASSWORD",
+  "JANGADA_TOKEN",
+];
 
 const VARIABLE_PREFIX = "JANGADA_";
 

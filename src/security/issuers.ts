@@ -64,7 +64,7 @@ export function keysOfFile(bytes: Uint8Array, algorithms: readonly string[]): JW
   const pinned = checkAlgorithms(algorithms);
   const encoding = markedEncoding(bytes);
   const text = new TextDecoder(encoding ?? "utf-8").decode(bytes);
-  if (/^\s*\{\s*"/.test(text)) return checkKeys(keysOfJson(text), pinned);
+  if (/^[\s[]*\{\s*"/.test(text)) return checkKeys(keysOfJson(text), pinned);
   if (!pinned.some(isHmac)) return checkKeys(keysOfPem(text), pinned);
   const isText = encoding !== null || isUtf8(bytes);
   const secret = isText ? Buffer.from(text.replace(/[\r\n]+$/, "")) : Buffer.from(bytes);
@@ -74,7 +74,7 @@ export function keysOfFile(bytes: Uint8Array, algorithms: readonly string[]): JW
 function keysOfJson(text: string): unknown {
   try {
     const parsed: JWK = JSON.parse(text);
-    return parsed["keys"] ?? [parsed];
+    return parsed["keys"] ?? [parsed].flat();
   } catch {
     // The parser's message would quote the file.
     return refuse("the key file begins like JSON but is not valid JSON");

@@ -80,6 +80,9 @@ describe("sources", () => {
       PATH: "/bin",
       JANGADA_URL: "http://x",
       JANGADA_MQTT_URL: "mqtt://x",
+      JANGADA_USER: "x",
+      JANGADA_PASSWORD: "x",
+      JANGADA_TOKEN: "x",
       MQTT_PORT: "x",
     };
     expect(load([], environment)).toEqual(defaultConfig());
@@ -297,19 +300,12 @@ describe("doors", () => {
     ["127.0.0.1.example.org", false],
   ])("%s is loopback: %s", (host, expected) => {
     expect(isLoopback(host)).toBe(expected);
-    if (expected) expect(load(["--host", host]).host).toBe(host);
-    else expect(complaint(["--host", host])).toContain("add --allow-anonymous");
-  });
-
-  it("says where the address was written", () => {
-    expect(complaint([], { JANGADA_HOST: "0.0.0.0" })).toMatch(
-      /^variable JANGADA_HOST: 0\.0\.0\.0 can be reached/,
-    );
+    expect(load(["--host", host])).toMatchObject({ host, allowAnonymous: false });
   });
 
   it("opens with --allow-anonymous, from any source", () => {
-    expect(load(["--host", "0.0.0.0", "--allow-anonymous"]).host).toBe("0.0.0.0");
-    expect(load(["--host", "::"], { JANGADA_ALLOW_ANONYMOUS: "true" }).host).toBe("::");
+    expect(load(["--host", "0.0.0.0", "--allow-anonymous"]).allowAnonymous).toBe(true);
+    expect(load(["--host", "::"], { JANGADA_ALLOW_ANONYMOUS: "true" }).allowAnonymous).toBe(true);
     expect(load(["--host", "[::1]"]).host).toBe("::1");
   });
 });

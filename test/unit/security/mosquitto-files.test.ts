@@ -1,0 +1,55 @@
+import { expect, it } from "vitest";
+import { changesOfMosquitto, type MosquittoFiles } from "../../../src/security/mosquitto-files.js";
+import { HASHES, user } from "./support.js";
+
+const HASH = HASHES["2.0"];
+const passwords = `a:${HASH}\n`;
+
+it("reads a password file as editors leave it", () => {
+  const text = `\ufeff# devices\r\n\r\n zoë b : ${HASH} \r\nc:${HASH}:note`;
+  expect(changesOfMosquitto({ passwords: text }, true)).toEqual([user("zoë b", HASH), user("c", HASH)]);
+});
+
+it.each<[MosquittoFiles, string[]]>([
+  [
+    { acl: "user a b\n  topic  read  c  d \ntopic e\ntopic read e" },
+    ["a b|read|c  d", "a b|read|e", "a b|write|e"],
+  ],
+  [
+    { acl: "user a\ntopic read %u/5%\npattern write %u/5%/%%c" },
+    ["a|read|%%u/5%%", "@users|write|%u/5%%/%%%c"],
+  ],
+  [{ acl: "topic read a\npattern read b" }, ["@users|read|b"]],
+  [{ acl: "topic read a\npattern read b", anonymous: true }, ["@anonymous|read|a", "@everyone|read|b"]],
+  [
+    { acl: "user a\ntopic $SYS/#\ntopic read $share/g/x\npattern write $SYS/broker/connection/%c/state" },
+    ["a|read|$SYS/#"],
+  ],
+  [{ passwords }, ["@users|read|#", "@users|write|#", "@users|read|$SYS/#"]],
+])("makes grants: %#", (files, expected) => {
+  const grants = changesOfMosquitto(files).flatMap((one) =>
+    one.op === "grant" ? `${one.to}|${one.right}|${one.filter}` : [],
+  );
+  expect(grants).toEqual(expected);
+});
+
+it.each<[MosquittoFiles, string | RegExp]>([
+  [{ anonymous: true }, "give a password file"],
+  [{ passwords: "" }, "the password file is empty"],
+  [{ passwords, acl: "" }, "the ACL file is empty"],
+  [{ passwords, acl: "# rules\n" }, "the ACL file is empty"],
+  [{ passwords: `${passwords}b` }, "password file, line 2: expected NAME:HASH"],
+  [{ passwords: passwords.slice(0, -9) }, "line 1: the hash is cut short"],
+  [{ passwords: passwords + passwords }, "line 2: the same user is in line 1"],
+  [{ passwords: "a:hunter2" }, /^(?!.*hunter2).*mosquitto_passwd -U/],
+  [{ passwords: `zo\ufffd:${HASH}` }, "not UTF-8"],
+  [{ acl: "user a\n\ntopic deny b\npattern deny c" }, /ACL file, line 3: deny.*line 4: deny/],
+  [{ acl: "user @everyone\ntopic #" }, "line 1: the user's name"],
+  [{ acl: "user" }, "line 1: the user's name"],
+  [{ acl: "topic read" }, "the topic is missing"],
+  [{ acl: "topic a b" }, "expected read, write or readwrite"],
+  [{ acl: "topic read a # note" }, "filter is not valid"],
+  [{ acl: "top\n".repeat(12) }, /line 10: expected user, topic or pattern; and 2 more$/],
+])("refuses all for one bad line: %#", (files, message) => {
+  expect(() => changesOfMosquitto(files)).toThrow(message);
+});

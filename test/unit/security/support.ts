@@ -1,0 +1,64 @@
+/** An authenticator over rules and a clock that the test moves. */
+import { onTestFinished } from "vitest";
+import type { AccessChange, Login } from "../../../src/access/model.js";
+import { AccessRules } from "../../../src/access/rules.js";
+import { JangadaError } from "../../../src/errors.js";
+import { silentLogger } from "../../../src/runtime/logger.js";
+import { createAuthenticator } from "../../../src/security/authenticator.js";
+import { newLocalSecret } from "../../../src/security/local-secret.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+export const PASSWORD = "pässword 1";
+/** Written for `PASSWORD` by mosquitto_passwd 1.6.15, 2.0.11 and 2.1.2. */
+export const HASHES = {
+  "1.6":
+    "$6$JqQbtBHdmRbOWgJi$YmEiAbeTUbPBaSptMQvKXXk9KsehteRelKZi2quPCAgt3QReVaiOPpJr6IYv5P7R52Z/30bajyoUFb1hOWF3Gw==",
+  "2.0":
+    "$7$101$SgVbaq0NHXp3cxzz$cwnhfxQ2I7ld0HKDeclgYdqmOiVtgaJt2yVhkzkZlCaxbSyISUhCrZRajqyV3L3YJDQD3D+A+vgS/9aeaZwfug==",
+  "2.1":
+    "$7$1000$C7IQBKfk6zgiY5nRYasnEA4Tjd286tcoFCig3Qvnk+OS57aDdXVquCj2xR7uMvzuHJAzBJsX96QN5wkO5vRvsg==$314c/ZuN7FA9JYSrbd9KAiywM8odFkTlGFIK6wv05hWLk5A9sY5ZXqjF0EdG0Ua2iTTBuhuBbA1MHGO1TVXwCg==",
+  "2.1 sha512":
+    "$6$A6sP3czvJeWlt0Xg9GApSyAgROupEgWeeE58hJMDdKkMJEf4KgI164QiVPCiqRKYbrpnFs/2rIRA70uc9LxAnQ==$ceZzqGaaNn4mP2NL2HCUXm9mf0zXG6XKhFcQmsQUqpN2SU1FWHZT3Qv2jyYUz3bkzSO4VKoLDKe2+fMaMXYQHA==",
+  "2.1 argon2id":
+    "$argon2id$v=19$m=47104,t=1,p=1$jg0uqvdlpKHXPbYt4iziVUfGbyN59UdQx9lE/pdwTu4zsN1HNS8h2OcuRV63eCSkQZY8PybhGCC/kG/YvhYv6Q$qCmdHzjTRLjMpX2G225+xSuQ5GB3AkKlo6rPo1FzyClRDVryUCZdLD1cVkowGonPXXR8CAjAYKyKLbm+XAViqw",
+};
+
+export class Stage {
+  readonly rules = new AccessRules();
+  readonly clock = new ManualClock();
+  readonly localSecret = newLocalSecret();
+  readonly warnings: object[] = [];
+  readonly authenticator = createAuthenticator({
+    rules: () => this.rules,
+    clock: this.clock,
+    localSecret: this.localSecret,
+    logger: { ...silentLogger, warn: (facts) => this.warnings.push(facts) },
+  });
+
+  constructor(...changes: AccessChange[]) {
+    this.rules.advance(changes);
+    onTestFinished(() => this.authenticator.close());
+  }
+
+  password(user: string, password: string, address = "192.0.2.1"): Login | Promise<Login> {
+    return this.authenticator.verify({ kind: "password", user, password: Buffer.from(password) }, address);
+  }
+
+  bearer(token: string): Login | Promise<Login> {
+    return this.authenticator.verify({ kind: "bearer", token }, "192.0.2.1");
+  }
+}
+
+export function user(name: string, password: string): AccessChange {
+  return { op: "set-user", name, password };
+}
+
+/** The user's name, or the code and message of the refusal. */
+export async function outcome(attempt: () => Login | Promise<Login>): Promise<string> {
+  try {
+    return (await attempt()).user;
+  } catch (error) {
+    if (error instanceof JangadaError) return `${error.code}: ${error.message}`;
+    throw error;
+  }
+}
