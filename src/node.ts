@@ -1,6 +1,7 @@
 /** Wires one node together: lock, open, connect, listen; closes in reverse order. Nothing is decided here. */
-
 import { setTimeout as wait } from "node:timers/promises";
+import { isLoopback } from "./config/doors.js";
+import { readClusterSecret } from "./config/secret-file.js";
 import type { ServeConfig } from "./config.js";
 import { type Core, type CoreParts, closingSteps, GROUP, startCore } from "./core.js";
 import type { ConnectedClient, Edge } from "./edges/edge.js";
@@ -9,7 +10,6 @@ import { HttpListener } from "./edges/http/listener.js";
 import { createHttpEdge } from "./edges/http/server.js";
 import { createMqttEdge } from "./edges/mqtt/server.js";
 import { SocketBudget } from "./edges/socket-budget.js";
-import { JangadaError } from "./errors.js";
 import { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
 import { type DataDirectory, openDataDirectory } from "./replica/data-directory.js";
@@ -21,8 +21,11 @@ import { createMetrics, type EdgeMetrics } from "./runtime/metrics.js";
 import { openFilesMax, socketsWithin } from "./runtime/open-files.js";
 import { systemRandom } from "./runtime/random.js";
 import { version } from "./runtime/version.js";
+import { createAuthenticator } from "./security/authenticator.js";
+import type { Authenticator } from "./security/credentials.js";
 import { NO_ENHANCED_AUTHENTICATION } from "./security/enhanced-auth.js";
 import { Gate } from "./security/gate.js";
+import { LocalSecretFile } from "./security/local-secret.js";
 import { registerUsage } from "./security/usage.js";
 
 /** How often the stop looks whether what it waits for is there. */
@@ -31,6 +34,11 @@ const STOP_POLL_MS = 2;
 const STOP_PATIENCE_MS = 1_000;
 /** Of the time that a node has for stopping, what files and links may need at the end. */
 const CLOSING_MS = 4_000;
+
+const OPEN_TO_ALL = "everybody who reaches this address may publish, subscribe and delete topics";
+const NO_USER_YET =
+  "clients must log in, and there is no user yet: run `jangada user add NAME` on this machine (in a container with `docker exec`; " +
+  "with the node's --data-dir, if it has one), or start with --allow-anonymous to let every client in";
 
 export interface RunningNode {
   readonly nodeId: string;
@@ -57,10 +65,13 @@ export interface StartOptions {
  */
 export async function startNode(config: ServeConfig, options: StartOptions): Promise<RunningNode> {
   const directory = await openDataDirectory(config.dataDir, config.nodeId, GROUP, systemClock.nowMs());
+  const local = new LocalSecretFile(directory.root, options.logger);
+  // Removed under the lock: afterwards the file may be another node's.
+  const unlock = once(() => local.remove().then(directory.unlock));
   try {
-    return await startInDirectory(config, options, directory);
+    return await startInDirectory(config, options, { ...directory, unlock }, local);
   } catch (error) {
-    await directory.unlock();
+    await unlock();
     throw error;
   }
 }
@@ -69,6 +80,7 @@ async function startInDirectory(
   config: ServeConfig,
   { logger, stopAsked }: StartOptions,
   directory: DataDirectory,
+  local: LocalSecretFile,
 ): Promise<RunningNode> {
   const lifecycle = new Lifecycle(systemClock);
   void stopAsked?.then(() => lifecycle.stopAsked());
@@ -77,23 +89,20 @@ async function startInDirectory(
   const httpMetrics = metrics.edge("http");
   const parts = { config, logger, directory, metrics, lifecycle };
   const listener = createListener(parts, sockets, httpMetrics);
-  const core = await coreBehind(listener, parts);
+  const logins = createAuthenticator({
+    rules: () => core.broker.access,
+    clock: systemClock,
+    logger,
+    localSecret: local.secret,
+  });
+  const clusterSecret =
+    config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile).bytes;
+  const core = await coreBehind(listener, parts, local);
   let mqttAddress = "";
   const edges: Edge[] = [];
   const clients = (): readonly ConnectedClient[] => edges.flatMap((edge) => edge.clients());
   const kick = (id: string): boolean => edges.some((edge) => edge.kick(id));
-  const shared = {
-    broker: core.broker,
-    gate: createGate(parts, core),
-    cluster: core.cluster,
-    logger,
-    clock: systemClock,
-    host: config.host,
-    payloadBytesMax: config.payloadBytesMax,
-    connectionsMax: config.connectionsMax,
-    autoCreate: config.autoCreate,
-    sockets,
-  };
+  const shared = { ...edgeOptions(parts, core, logins), sockets, clusterSecret };
   const mqtt = createMqttEdge({
     ...config,
     ...shared,
@@ -120,9 +129,10 @@ async function startInDirectory(
   );
   edges.push(mqtt, http);
   registerGauges(metrics, { ...core, clients, logBytes: () => core.log.bytes() });
-  const stop = once(() => stopNode(core, edges, directory, lifecycle));
+  const stop = once(() => stopNode(core, edges, directory, lifecycle).finally(() => logins.close()));
   try {
     mqttAddress = await mqtt.start();
+    await local.write(await listener.open(), mqttAddress);
     const httpAddress = await http.start();
     void core.presence.announce(reachable(config, mqttAddress));
     const addresses = { mqtt: mqttAddress, http: httpAddress, peer: core.peer };
@@ -133,13 +143,37 @@ async function startInDirectory(
   }
 }
 
-function createGate({ metrics }: CoreParts, { broker }: Core): Gate {
-  const refuse = (): never => {
-    throw new JangadaError("login_failed");
+/** The options that both edges take. */
+function edgeOptions(parts: CoreParts, core: Core, authenticator: Authenticator) {
+  const { host, payloadBytesMax, connectionsMax, autoCreate } = parts.config;
+  return {
+    broker: core.broker,
+    gate: createGate(parts, core, authenticator),
+    cluster: core.cluster,
+    logger: parts.logger,
+    clock: systemClock,
+    host,
+    payloadBytesMax,
+    connectionsMax,
+    autoCreate,
   };
-  const authenticator = { verify: refuse, hash: refuse, cookieOf: refuse };
-  const gate = new Gate({ broker, clock: systemClock, authenticator, startsOpen: true });
+}
+
+function createGate(
+  { config, logger, metrics }: CoreParts,
+  { broker }: Core,
+  authenticator: Authenticator,
+): Gate {
+  const { host, allowAnonymous } = config;
+  const gate = new Gate({
+    broker,
+    clock: systemClock,
+    authenticator,
+    startsOpen: allowAnonymous || isLoopback(host),
+  });
   registerUsage(metrics, gate.usage);
+  if (!isLoopback(host) && !broker.access.isClosed)
+    logger.warn({ host }, gate.isOpen ? OPEN_TO_ALL : NO_USER_YET);
   return gate;
 }
 
@@ -175,12 +209,14 @@ function factsOf(config: ServeConfig, { disk }: Core, mqttAddress: string): Node
 }
 
 /** The core may wait for other nodes: whoever asks over HTTP meanwhile is told that the node lives. */
-async function coreBehind(listener: HttpListener, parts: CoreParts): Promise<Core> {
-  const { joinUrl } = parts.config;
+async function coreBehind(listener: HttpListener, parts: CoreParts, local: LocalSecretFile): Promise<Core> {
+  const { joinUrl, mqttPort } = parts.config;
   if (joinUrl !== null && parts.directory.ticket === null) {
     parts.lifecycle.awaited = () => `the member at ${new URL(joinUrl).origin} to let this node join`;
   }
-  await listener.open();
+  const http = await listener.open();
+  // Already now, because a command may be waiting for the node to become ready.
+  await local.write(http, http.replace(/\d+$/, String(mqttPort)));
   try {
     return await startCore(parts);
   } catch (error) {

@@ -64,7 +64,8 @@ the command line; \`--no-\` before one (\`JANGADA_NO_\`, \`no-\`) turns it off. 
 (1000s). Times are milliseconds, or carry a unit: \`90s\`, \`24h\`, \`7d\`.
 
 What is unknown or wrong ends the program with exit code 2 and one line that says which setting, where it was written and
-why. That goes for \`JANGADA_\` variables too, except \`JANGADA_URL\` and \`JANGADA_MQTT_URL\`, which the client commands read.
+why. That goes for \`JANGADA_\` variables too, except those that the client commands read: \`JANGADA_URL\`, \`JANGADA_MQTT_URL\`,
+\`JANGADA_USER\`, \`JANGADA_PASSWORD\` and \`JANGADA_TOKEN\`.
 What Kubernetes says of a Service called \`jangada\` or \`jangada-mqtt\` (\`JANGADA_SERVICE_HOST\`, \`JANGADA_MQTT_PORT=tcp://...\`) is no
 setting either and is passed over.
 `;

@@ -171,7 +171,7 @@ const behaviour = {
     name: "log-level",
     kind: oneOf(["debug", "info", "warn", "error", "fatal", "silent"]),
     defaultValue: "info",
-    help: "the least severe lines that are logged",
+    help: "the least severe lines that are logged; audit lines come at every level but silent",
   },
   payloadBytesMax: {
     name: "max-payload-bytes",

@@ -74,7 +74,7 @@ export function keysOfFile(bytes: Uint8Array, algorithms: readonly string[]): JW
 function keysOfJson(text: string): unknown {
   try {
     const parsed: JWK = JSON.parse(text);
-    return parsed["keys"] ?? [parsed].flat();
+    return Array.isArray(parsed) ? parsed : (parsed["keys"] ?? [parsed]);
   } catch {
     // The parser's message would quote the file.
     return refuse("the key file begins like JSON but is not valid JSON");

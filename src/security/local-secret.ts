@@ -31,37 +31,48 @@ export function readLocalSecret(dataDir: string): LocalSecret | null {
   }
 }
 
-/** Takes the addresses that the node listens on. A failure is only logged, because the node can serve without the file. */
-export async function writeLocalSecret(
-  dataDir: string,
-  { secret, http, mqtt }: LocalSecret,
-  logger: Logger,
-): Promise<void> {
-  const file = join(dataDir, LOCAL_SECRET_FILE);
-  const aside = `${file}.tmp`;
-  const text = `${JSON.stringify({ version: 1, secret, http: dialled(http), mqtt: dialled(mqtt) })}\n`;
-  try {
-    // A new file: one that is left over would keep its mode.
-    await rm(aside, { force: true });
-    await writeFile(aside, text, { mode: 0o600, flag: "wx" });
-    await rename(aside, file);
-    if (((await stat(file)).mode & 0o044) !== 0) {
-      logger.warn(
-        { file },
-        "the file system keeps no modes: every account that can read this file is an administrator",
+/** The node's side. */
+export class LocalSecretFile {
+  readonly secret = newLocalSecret();
+  readonly #file: string;
+  readonly #logger: Logger;
+  #written = "";
+
+  constructor(dataDir: string, logger: Logger) {
+    this.#file = join(dataDir, LOCAL_SECRET_FILE);
+    this.#logger = logger;
+  }
+
+  /** Takes the addresses that the node listens on. A failure is only logged, because the node can serve without the file. */
+  async write(http: string, mqtt: string): Promise<void> {
+    const text = `${JSON.stringify({ version: 1, secret: this.secret, http: dialled(http), mqtt: dialled(mqtt) })}\n`;
+    if (text === this.#written) return;
+    const file = this.#file;
+    const aside = `${file}.tmp`;
+    try {
+      // A new file: one that is left over would keep its mode.
+      await rm(aside, { force: true });
+      await writeFile(aside, text, { mode: 0o600, flag: "wx" });
+      await rename(aside, file);
+      this.#written = text;
+      if (((await stat(file)).mode & 0o044) !== 0) {
+        this.#logger.warn(
+          { file },
+          "the file system keeps no modes: every account that can read this file is an administrator",
+        );
+      }
+    } catch (error) {
+      this.#logger.warn(
+        { file, reason: asError(error).message },
+        "the local secret cannot be written: commands on this machine need --user",
       );
     }
-  } catch (error) {
-    logger.warn(
-      { file, reason: asError(error).message },
-      "the local secret cannot be written: commands on this machine need --user",
-    );
   }
-}
 
-/** A file that stays behind is harmless: its secret ends with the process. */
-export async function removeLocalSecret(dataDir: string): Promise<void> {
-  await rm(join(dataDir, LOCAL_SECRET_FILE)).catch(() => undefined);
+  /** A file that stays behind is harmless: its secret ends with the process. */
+  async remove(): Promise<void> {
+    await rm(this.#file).catch(() => undefined);
+  }
 }
 
 /** A listener on `::` takes IPv4 too. */

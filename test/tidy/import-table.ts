@@ -197,6 +197,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/access/",
       "src/broker.ts",
       "src/config/",
+      "src/limits/login.ts",
       "src/topics/topic-name.ts",
       "node:",
       "npm:hash-wasm",
