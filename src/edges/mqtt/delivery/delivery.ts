@@ -69,7 +69,7 @@ export class Delivery implements Pump, LiveOwner {
     this.#isRunning = true;
     this.#subscriptions = session.subscriptions;
     if (session.isKept) {
-      this.exchanges.track(this.#live.resume(session));
+      this.exchanges.reporter.track(this.#live.resume(session));
       this.#addPasses(session, true);
       this.exchanges.resume(session);
     }
@@ -132,7 +132,7 @@ export class Delivery implements Pump, LiveOwner {
       this.#addPasses(session, false);
       if (session.isKept) this.#live.changed(session);
       // The state has room for a bounded number of past subscriptions, and forgets them when the cursor has passed.
-      if (session.subscriptions.some(({ until }) => until !== NEVER)) this.exchanges.reportLater();
+      if (session.subscriptions.some(({ until }) => until !== NEVER)) this.exchanges.reporter.later();
     }
     this.pump();
   }
@@ -168,7 +168,7 @@ export class Delivery implements Pump, LiveOwner {
 
   /** The connection is over. The result goes into `close-session`, which is to be submitted after this. */
   close(): { readonly sentThrough: number } {
-    if (this.#isRunning) this.exchanges.close();
+    if (this.#isRunning) this.exchanges.reporter.close();
     this.#isRunning = false;
     this.#live.close();
     this.#outbox.close();

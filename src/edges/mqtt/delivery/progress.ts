@@ -1,13 +1,19 @@
 /**
- * How far a session is with one source: the part that earlier connections dealt with, and the news that the replicated state lacks.
+ * The way of acknowledgements into the replicated state. A `Reporter` takes those of one connection; a `Progress` knows how far the session is with
+ * one source: the part that earlier connections dealt with, and the news that the state lacks.
  *
  *     cursor        the source has offered every message up to here
  *     sentThrough   the client may have been sent messages up to here
  *     committed     the state knows the fate of every message up to here: done, or listed
  */
+
 import type { OpenExchange, SessionProgress } from "../../../commands/command.js";
 import { limits } from "../../../limits.js";
 import type { DeliveryState } from "../../../state-machine/session-view.js";
+import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
+import { Stage } from "./exchange-table.js";
+import type { Outbox } from "./outbox.js";
+import type { ProgressReporter } from "./progress-gatherer.js";
 
 /** The number of the live stream among the sources of a session. */
 export const LIVE = 0;
@@ -30,6 +36,126 @@ type Connection = { readonly number: number; readonly epoch: number };
 
 /** When this part of `unsettledMax` is done above an open exchange, a listing of the open ones takes their place in the state. */
 const LISTING_SHARE = 1 / 16;
+
+/** At a kept session PUBREL follows a committed PUBREC, and an identifier is free when the end of its exchange is committed. */
+export class Reporter implements ProgressReporter {
+  /** Reports may list open exchanges. */
+  canList = false;
+  readonly #options: DeliveryOptions;
+  readonly #outbox: Outbox;
+  readonly #delivery: Pump;
+  /** By source; made on first use. */
+  #progress: Map<number, Progress> | null = null;
+  /** Identifiers whose next step waits for a commit, in the order of their acknowledgements; the last report has the first `#reportedIds`. */
+  readonly #uncommitted: number[] = [];
+  #reportedIds = 0;
+  #reports = 0;
+
+  constructor(options: DeliveryOptions, outbox: Outbox, delivery: Pump) {
+    this.#options = options;
+    this.#outbox = outbox;
+    this.#delivery = delivery;
+  }
+
+  /** PUBREC came for the exchange in this slot of the table. */
+  received(slot: number, packetId: number): void {
+    const { table } = this.#outbox;
+    if (!this.#options.session.isKept) {
+      this.#release(slot, packetId);
+      return;
+    }
+    table.advance(slot, Stage.Received);
+    this.#uncommitted.push(packetId);
+    this.progressOf(table.sourceAt(slot)).received(table.positionAt(slot));
+    this.#options.context.progress.soon(this);
+  }
+
+  /** The exchange is over. */
+  done(slot: number, packetId: number): void {
+    const { table } = this.#outbox;
+    const { session, context } = this.#options;
+    const source = table.sourceAt(slot);
+    // Of a session that is not kept the state knows only the shares.
+    if (session.isKept || source !== LIVE) {
+      if (this.progressOf(source).done(table.positionAt(slot))) context.progress.soon(this);
+      else if (this.#uncommitted.length === 0) this.later();
+    }
+    if (session.isKept) {
+      table.advance(slot, Stage.Done);
+      this.#uncommitted.push(packetId);
+    } else table.remove(slot);
+  }
+
+  /** The PUBLISH of an open exchange cannot be sent. At QoS 2 the client may hold its identifier, and PUBREL frees it. */
+  abandon({ packetId, qos }: OpenExchange): void {
+    const slot = this.#outbox.table.find(packetId);
+    if (qos === 2) this.received(slot, packetId);
+    else this.done(slot, packetId);
+  }
+
+  track(progress: Progress): Progress {
+    this.#progress ??= new Map();
+    this.#progress.set(progress.source, progress);
+    return progress;
+  }
+
+  /** The progress of a share is made when it is needed. */
+  progressOf(source: number): Progress {
+    return this.#progress?.get(source) ?? this.track(new Progress(source, null));
+  }
+
+  /** Asks for a report that no client waits for. */
+  later(): void {
+    this.#options.context.progress.later(this);
+  }
+
+  /** Packets wait until the next report is committed. */
+  holdUntilCommit(): void {
+    this.#outbox.holdFor(this.#reports + 1);
+    this.#options.context.progress.soon(this);
+  }
+
+  /** The last news are reported at once. */
+  close(): void {
+    this.#options.context.progress.leave(this);
+  }
+
+  takeProgress(): readonly SessionProgress[] {
+    if (this.#progress === null) return [];
+    for (const progress of this.#progress.values())
+      for (const orphan of progress.takeOrphans()) this.abandon(orphan);
+    const open = this.#outbox.table.openBySource();
+    const entries: SessionProgress[] = [];
+    for (const [source, progress] of this.#progress) {
+      const entry = progress.report(this.#options.session, open.get(source) ?? [], this.canList);
+      if (entry !== null) entries.push(entry);
+      else if (progress.isOver && !open.has(source)) this.#progress.delete(source);
+    }
+    this.#reportedIds = this.#uncommitted.length;
+    this.#reports += 1;
+    return entries;
+  }
+
+  progressApplied(): void {
+    // The state has passed over the report of a displaced connection.
+    if (presentSession(this.#options) === undefined) return;
+    const { table } = this.#outbox;
+    for (const progress of this.#progress?.values() ?? []) progress.commit();
+    for (const packetId of this.#uncommitted.splice(0, this.#reportedIds)) {
+      const slot = table.find(packetId);
+      if (table.stageAt(slot) === Stage.Done) table.remove(slot);
+      else this.#release(slot, packetId);
+    }
+    if (this.#uncommitted.length > 0) this.later();
+    this.#outbox.committed(this.#reports);
+    this.#delivery.pump();
+  }
+
+  #release(slot: number, packetId: number): void {
+    this.#outbox.table.advance(slot, Stage.AwaitsPubcomp);
+    this.#outbox.release(packetId);
+  }
+}
 
 export class Progress {
   readonly source: number;

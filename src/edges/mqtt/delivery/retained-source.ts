@@ -87,7 +87,7 @@ export class RetainedSource {
         quietThrough: resendsThrough,
         offlineAbove: asOf,
       };
-      const progress = this.#sender.exchanges.track(new Progress(source, reading));
+      const progress = this.#sender.exchanges.reporter.track(new Progress(source, reading));
       const filters = new FilterSet(subscriptions, this.#clientNumber);
       const pass: Pass = { asOf, filters, progress, plan: null, next: 0, cursor: through };
       this.#passes.push(pass);
@@ -135,7 +135,7 @@ export class RetainedSource {
   #finish(pass: Pass): void {
     pass.cursor = pass.asOf;
     this.#passes.shift();
-    if (pass.progress !== null) this.#sender.exchanges.reportLater();
+    if (pass.progress !== null) this.#sender.exchanges.reporter.later();
   }
 
   /** At once, or in a later turn when many clients subscribe. */

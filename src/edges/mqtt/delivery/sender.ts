@@ -130,7 +130,7 @@ export class Sender {
       const packet = this.#canGo(message)
         ? this.outbox.encode(message, grantOf(exchange, grant), isRetained, packetId)
         : null;
-      if (packet === null) this.exchanges.abandon(exchange);
+      if (packet === null) this.exchanges.reporter.abandon(exchange);
       else this.outbox.add(packet, packetId, true);
     }
     progress?.resent(position);

@@ -46,7 +46,7 @@ export class SharedSource {
     const { shared } = session;
     const given = asGiven(shared).filter(({ received }) => !received);
     const isListed = ({ source, position }: SharedItem): boolean =>
-      this.#sender.exchanges.progressOf(source).listedAt(position) !== undefined;
+      this.#sender.exchanges.reporter.progressOf(source).listedAt(position) !== undefined;
     const late = itemsBeyond(this.#waiting, shared);
     this.#waiting = [...given.filter(isListed), ...given.filter((item) => !isListed(item)), ...late];
   }
@@ -79,7 +79,7 @@ export class SharedSource {
       const message = this.#message(item);
       if (message === undefined) return;
       const { source, position, qos, again } = item;
-      const progress = qos === 0 ? null : this.#sender.exchanges.progressOf(source);
+      const progress = qos === 0 ? null : this.#sender.exchanges.reporter.progressOf(source);
       const grant = { qos, ...(this.#terms.get(source) ?? NO_TERMS) };
       const order = this.#orderOf(item, asOfMax);
       if (!this.#sender.offer({ progress, position, message, grant, isRetained: false, again, order }))
