@@ -30,6 +30,7 @@ export class Gate {
     this.usage = new Usage(options.clock);
     this.onChange(() => {
       this.#withoutClientId = new WeakMap();
+      this.usage.revision += 1;
     });
   }
 

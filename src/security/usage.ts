@@ -21,10 +21,22 @@ export class Account {
   readonly #usage: Usage;
   /** Monotonic time at which the publishes so far are paid for at the user's rates. */
   #paidAtMs = 0;
+  #revision = 0;
 
   constructor(usage: Usage, user: string, limits: UserLimits) {
     this.#usage = usage;
     this.user = user;
+    this.limits = limits;
+  }
+
+  /** A wait that an earlier rate caused ends with that rate. */
+  setLimits(limits: UserLimits, revision: number): void {
+    const { publishesPerSecond, bytesPerSecond } = this.limits;
+    const isOther =
+      limits.publishesPerSecond !== publishesPerSecond || limits.bytesPerSecond !== bytesPerSecond;
+    // Within one revision limits differ between tokens of the same user, which must not clear each other's wait.
+    if (isOther && revision !== this.#revision) this.#paidAtMs = 0;
+    this.#revision = revision;
     this.limits = limits;
   }
 
@@ -73,6 +85,8 @@ export function hasRates({ publishesPerSecond, bytesPerSecond }: UserLimits): bo
 
 export class Usage {
   readonly clock: Clock;
+  /** Grows with each change of the rules. */
+  revision = 0;
   /** Of all accounts, forgotten ones too. */
   slowed = 0;
   refused = 0;
@@ -91,7 +105,7 @@ export class Usage {
       account = new Account(this, user, limits);
       this.#accounts.set(user, account);
     }
-    account.limits = limits;
+    account.setLimits(limits, this.revision);
     return account;
   }
 

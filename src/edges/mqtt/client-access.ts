@@ -41,6 +41,7 @@ export class ClientAccess {
     const waitMs = this.account.publish(1, payloadBytes);
     if (waitMs === 0) return;
     this.#connection.hold(Hold.Rate);
+    this.#cancelWait?.();
     this.#cancelWait = client.context.clock.after(waitMs, () => client.release(Hold.Rate));
   }
 
@@ -56,6 +57,7 @@ export class ClientAccess {
       this.#connection.refuse(...REVOKED);
       return;
     }
+    if (this.#connection.isHeldBy(Hold.Rate) && this.account.waitMs === 0) client.release(Hold.Rate);
     client.subscriptions.narrow(this.rights);
     client.rightsChanged();
   }

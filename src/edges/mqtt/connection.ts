@@ -65,6 +65,11 @@ export class Connection implements Flushable {
     stream.on("error", end).on("end", end).on("close", end);
   }
 
+  /** The address without its port. */
+  get host(): string {
+    return this.address.replace(/:\d+$/, "");
+  }
+
   /** False once it has ended: nothing more is read or written. */
   get isOpen(): boolean {
     return this.#isOpen;

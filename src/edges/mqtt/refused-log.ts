@@ -35,14 +35,13 @@ export function logRefused(
 
 /** A CONNECT that access control refused. An unknown name is left out: it may be a password in the wrong field. */
 export function logDenied(
-  { context, address }: Connection,
+  { context, address, host }: Connection,
   clientId: string,
   name: string,
   { code, detail }: Refusal,
 ): void {
   if (!DENIALS.has(code)) return;
   const user = context.broker.access.user(name)?.name;
-  const host = address.replace(/:\d+$/, "");
   logOf(context).warn(
     `${code} ${host} ${user}`,
     { clientId, user, address, code, detail },

@@ -2,11 +2,13 @@
  * The bytes of envelopes, held still. Those of version 1 lie in logs and are only read; those of version 2 are what is written, and of
  * version 3 where nodes of the first release are no more.
  */
+
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/codec.js";
 import type { Envelope, SessionProgress, SubscriptionOptions, Will } from "../../../src/commands/command.js";
 import { readGolden } from "../../golden/read-golden.js";
-import { progress } from "../state-machine/session-script.js";
+import { change, EVERY_KIND, TOKEN } from "../access/changes.js";
+import { open, progress } from "../state-machine/session-script.js";
 import { codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.js";
 
 /** Each has its line in both files. */
@@ -251,9 +253,18 @@ const SINCE_4: Record<string, Envelope> = {
   }),
 };
 
+const SINCE_5: Record<string, Envelope> = {
+  access: envelopeOf(change(...EVERY_KIND)),
+  "login-beside-listing": envelopeOf(
+    open("c", { login: TOKEN }),
+    progress(1, 2, { source: 5, listing: LISTING }),
+  ),
+};
+
 describe.each([
   [3, SINCE_3],
   [4, SINCE_4],
+  [5, SINCE_5],
 ])("envelope bytes of version %i", (version, cases) => {
   const golden = readGolden(`envelopes-v${version}.txt`);
 

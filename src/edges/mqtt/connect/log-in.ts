@@ -12,7 +12,7 @@ import { PacketRefused } from "../refusal.js";
 export function logIn(connection: Connection, connect: ConnectPacket, onLogin: (login: Login) => void): void {
   let login: Login | Promise<Login>;
   try {
-    login = connection.context.gate.logIn(credentialsOf(connect), connection.address);
+    login = connection.context.gate.logIn(credentialsOf(connect), connection.host);
   } catch (error) {
     throw refusalOf(error);
   }

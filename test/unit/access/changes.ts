@@ -1,0 +1,55 @@
+/** Changes of access and logins, written short. */
+import {
+  type AccessChange,
+  type Login,
+  NO_LIMITS,
+  NO_LOGIN,
+  type Right,
+  type UserLimits,
+} from "../../../src/access/model.js";
+import type { Command } from "../../../src/commands/command.js";
+
+export const change = (...changes: AccessChange[]): Command => ({ kind: "change-access", changes });
+export const user = (name: string, ...groups: string[]): AccessChange => ({
+  op: "set-user",
+  name,
+  password: "pw",
+  groups,
+});
+export const grant = (to: string, right: Right, filter: string): AccessChange => ({
+  op: "grant",
+  to,
+  right,
+  filter,
+});
+export const revoke = (to: string, right: Right, filter: string): AccessChange => ({
+  op: "revoke",
+  to,
+  right,
+  filter,
+});
+export const limit = (to: string, limits: Partial<UserLimits>): AccessChange => ({
+  op: "set-limits",
+  to,
+  limits: { ...NO_LIMITS, ...limits },
+});
+export const loginOf = (name: string, more: Partial<Login> = {}): Login => ({
+  ...NO_LOGIN,
+  by: "password",
+  user: name,
+  revision: 1,
+  ...more,
+});
+
+export const EVERY_KIND: AccessChange[] = [
+  { op: "set-key", key: "k" },
+  { op: "add-user", name: "zoë", password: "h", groups: ["@g"], blocked: false },
+  { op: "set-user", name: "b", blocked: true },
+  { op: "remove-user", name: "c" },
+  grant("@g", "read", "d/%u/#"),
+  revoke("@g", "write", "#"),
+  limit("@g", { connections: 1, subscriptions: 2, publishesPerSecond: 3, bytesPerSecond: 4 }),
+  { op: "set-issuer", name: "i", settings: "{}" },
+  { op: "remove-issuer", name: "j" },
+];
+export const TOKEN = loginOf("t", { by: "token", issuer: "i", groups: ["@g"] });

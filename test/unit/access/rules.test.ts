@@ -1,0 +1,102 @@
+/** The decisions that follow from users and grants. */
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { expand } from "../../../src/access/filters.js";
+import { type AccessChange, NO_LOGIN, OPEN_LOGIN } from "../../../src/access/model.js";
+import { Rights } from "../../../src/access/rights.js";
+import { AccessRules } from "../../../src/access/rules.js";
+import { FilterSet } from "../../../src/topics/filter-set.js";
+import { filterMatches, isTopicFilter } from "../../../src/topics/topic-name.js";
+import { EVERY_KIND, grant, limit, loginOf, TOKEN, user } from "./changes.js";
+
+function rulesOf(...changes: AccessChange[]): AccessRules {
+  const rules = new AccessRules();
+  rules.advance(changes);
+  return rules;
+}
+
+const nameOf = (...levels: string[]) =>
+  fc
+    .array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 })
+    .map((it) => it.join("/"))
+    .filter(isTopicFilter);
+const anyFilter = nameOf("a", "b", "", "$SYS", "+", "#");
+
+it("a narrowed filter matches exactly the topics that it and a grant match", () => {
+  const topics = fc.sample(nameOf("a", "b", "c", "", "$SYS"), { seed: 1, numRuns: 300 });
+  const holds = (granted: string[], filter: string) => {
+    const narrowed = new FilterSet([new Rights(granted, []).narrow({ filter, qos: 0 as const })]);
+    return topics.every(
+      (topic) =>
+        narrowed.matches(topic) ===
+        (filterMatches(filter, topic) && granted.some((it) => filterMatches(it, topic))),
+    );
+  };
+  fc.assert(fc.property(fc.array(anyFilter, { maxLength: 6 }), anyFilter, holds), {
+    seed: 1,
+    numRuns: 2_000,
+  });
+});
+
+it.each([
+  ["d/%u/%c", "u", "c", "d/u/c"],
+  ["d/%u", "%c", "c", "d/%c"],
+  ["d/%u", "$&", "c", "d/$&"],
+  ["100%/%%u", "u", "c", "100%/%u"],
+  ["d/%u", "u", "#", "d/u"],
+  ["%c/#", "u", "$SYS", null],
+  ["d/%u", "", "c", null],
+  ["d/%c", "u", "a/b", null],
+])("%s for user %j and client %j is %s", (filter, name, clientId, expanded) => {
+  expect(expand(filter, name, clientId)).toBe(expanded);
+});
+
+it("only the first added user joins @admins, and removing all users opens nothing", () => {
+  const add = (name: string): AccessChange => ({
+    op: "add-user",
+    name,
+    password: "h",
+    groups: [],
+    blocked: false,
+  });
+  const rules = rulesOf(add("a"));
+  expect(rules.rightsOf(loginOf("a"), "").isAdmin).toBe(true);
+  rules.advance([{ op: "remove-user", name: "a" }]);
+  expect([OPEN_LOGIN, NO_LOGIN, loginOf("a")].map((it) => rules.admits(it))).toEqual([false, false, false]);
+  rules.advance([add("a")]);
+  expect(rules.user("a")?.groups).toEqual([]);
+  expect(rules.admits(loginOf("a"))).toBe(false);
+});
+
+it("a token confers neither @admins, nor another user, nor a name with a password", () => {
+  const rules = rulesOf(...EVERY_KIND, { op: "set-user", name: "t", groups: ["@admins"] });
+  expect(rules.subjectsOf({ ...TOKEN, groups: ["@admins", "zoë", "@anonymous", "@g"] })).toEqual([
+    "t",
+    "@everyone",
+    "@users",
+    "@g",
+  ]);
+  for (const name of ["zoë", "b", "@admins", ""]) expect(rules.admits({ ...TOKEN, user: name })).toBe(false);
+  rules.advance([{ op: "set-issuer", name: "i", settings: "[]" }]);
+  expect([1, 2].map((revision) => rules.admits({ ...TOKEN, revision }))).toEqual([false, true]);
+});
+
+it("@anonymous has no logged-in member", () => {
+  const rules = rulesOf(user("a"), grant("@anonymous", "read", "x"));
+  expect([NO_LOGIN, loginOf("a")].map((it) => rules.rightsOf(it, "").read)).toEqual([["x"], []]);
+});
+
+it("a limit is the user's own, else the highest of the groups", () => {
+  const rules = rulesOf(
+    user("a", "@g"),
+    limit("a", { connections: 1 }),
+    limit("@g", { connections: 5, subscriptions: 7 }),
+    limit("@users", { subscriptions: 3 }),
+  );
+  expect(rules.rightsOf(loginOf("a"), "").limits).toEqual({
+    connections: 1,
+    subscriptions: 7,
+    publishesPerSecond: 0,
+    bytesPerSecond: 0,
+  });
+});

@@ -1,0 +1,19 @@
+/** The topics that a snapshot takes away. */
+import { expect, it } from "vitest";
+import { topicsBefore } from "../../../src/replica/topic-directory.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { publishOf } from "../commands/arbitrary-command.js";
+import { Driver } from "../state-machine/driver.js";
+
+it("a topic that ended inside a snapshot does not count as deleted", () => {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", behaviour: 2 }, publishOf("ends", "m"), publishOf("deleted", "m"));
+  driver.checkpoint();
+  const before = Machine.load(driver.records());
+  driver.apply(
+    { kind: "end-topics", topics: [{ id: 1, newestPosition: 1 }] },
+    { kind: "delete-topic", topic: "deleted" },
+  );
+  const topics = topicsBefore(before, driver.machine);
+  expect(["ends", "deleted"].map((name) => topics.byName(name)?.id)).toEqual([undefined, 2]);
+});

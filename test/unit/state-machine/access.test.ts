@@ -1,0 +1,100 @@
+/** Changes of access in the state machine: their effect on sessions, their ceilings and their records. */
+import { expect, it } from "vitest";
+import type { AccessChange } from "../../../src/access/model.js";
+import { limits } from "../../../src/limits.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { readGolden } from "../../golden/read-golden.js";
+import { change, EVERY_KIND, grant, loginOf, revoke, TOKEN, user } from "../access/changes.js";
+import { publishOf } from "../commands/arbitrary-command.js";
+import { Driver, story } from "./driver.js";
+import { close, open, subscribe, willOf } from "./session-script.js";
+
+function driverWith(...changes: AccessChange[]): Driver {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", behaviour: 4 }, change(...changes));
+  return driver;
+}
+const login = loginOf("a");
+const stretches = ({ machine }: Driver) =>
+  machine.session(1)?.subscriptions.map(({ since, until, within }) => [since, until, within]);
+
+it("a command is taken whole or not at all, and not before behaviour 4", () => {
+  expect(new Driver().result(change(user("a")))).toMatchObject({ code: "upgrade_pending" });
+  const driver = driverWith(...EVERY_KIND);
+  const many = Array.from({ length: limits.grantsPerSubjectMax }, (_, i) => grant("@g", "read", `${i}`));
+  expect(driver.result(change(user("a"), grant("a", "read", "#/x")))).toMatchObject({
+    code: "invalid_request",
+  });
+  expect(driver.result(change(user("a"), ...EVERY_KIND))).toMatchObject({ code: "user_exists" });
+  expect(driver.result(change(user("a"), ...many))).toMatchObject({ code: "access_full" });
+  expect(driver.machine.access.user("a")).toBeUndefined();
+});
+
+it("a gain widens a subscription from its position on; a loss also ends the connection", () => {
+  const driver = driverWith(user("a"), grant("a", "read", "x"));
+  driver.apply(open("c", { login }), subscribe(1, 1, { filter: "#" }), publishOf("x", "m"));
+  expect(story(driver.apply(change(grant("@users", "read", "y")), publishOf("x", "m")))).toBe("[x@2]");
+  expect(story(driver.apply(change(revoke("a", "read", "x"))))).toBe("session-displaced 1");
+  expect(stretches(driver)).toEqual([
+    [0, 1, ["x"]],
+    [1, 2, ["x", "y"]],
+    [2, Infinity, ["y"]],
+  ]);
+});
+
+it("a session that is away leaves a share that it may no longer read, and its delayed will is dropped", () => {
+  const driver = driverWith(user("a", "@g"), grant("@g", "read", "x"), grant("@g", "write", "w"));
+  driver.apply(
+    open("c", { login, will: willOf("w", { delaySeconds: 1 }) }),
+    subscribe(1, 1, { filter: "x", share: "s" }),
+    close(1, 1, { withWill: true }),
+  );
+  expect(driver.machine.sharedCounts().shares).toBe(1);
+  driver.apply(change(user("a")));
+  driver.timeMs += 2_000;
+  driver.apply({ kind: "tick" });
+  expect(driver.machine.sharedCounts().shares).toBe(0);
+  expect(driver.machine.sessionCounts()).toMatchObject({ willsDropped: 1, willsPublished: 0 });
+});
+
+it("a new password ends the connection and a login under way, and keeps the session; removing the user ends that too", () => {
+  const driver = driverWith(user("a"), grant("a", "read", "x"));
+  driver.apply(open("c", { login }), subscribe(1, 1, { filter: "x" }));
+  expect(story(driver.apply(change({ op: "set-user", name: "a", password: "new" })))).toBe(
+    "session-displaced 1",
+  );
+  expect(driver.result(open("c", { login }))).toMatchObject({ code: "login_failed" });
+  expect(stretches(driver)).toEqual([[0, Infinity, undefined]]);
+  driver.apply(change({ op: "remove-user", name: "a" }));
+  expect(driver.machine.session(1)).toBeUndefined();
+});
+
+it("wildcards that each stand for many grants have a ceiling", () => {
+  const grants = Array.from({ length: 1_000 }, (_, i) =>
+    grant("a", "read", `${String(i).padEnd(1_000, "x")}/#`),
+  );
+  const driver = driverWith(user("a"), ...grants);
+  driver.apply(open("c", { login }), subscribe(1, 1, ...[1, 2, 3, 4, 5].map((i) => ({ filter: `+/${i}` }))));
+  expect(stretches(driver)).toHaveLength(4);
+});
+
+it("the records are what they were, and give the state that they were written from", () => {
+  const driver = driverWith(...EVERY_KIND, user("gone"));
+  driver.checkpoint();
+  driver.apply(publishOf("d/t/x", "m", {}, { retain: true }));
+  driver.apply(
+    change({ op: "remove-user", name: "gone" }),
+    open("c", { login: TOKEN }),
+    subscribe(1, 1, { filter: "#" }),
+  );
+  driver.checkpoint();
+  const golden = [...readGolden("state-v5.txt")].map(([key, value]) => ({ key, value }));
+  expect(driver.records().map(({ key, value }) => ({ key, value: Buffer.from(value) }))).toEqual(golden);
+  const loaded = Machine.load(golden.reverse());
+  expect(loaded.stateHash()).toBe(driver.machine.stateHash());
+  expect(loaded.session(1)).toMatchObject({
+    login: TOKEN,
+    passes: [{ subscriptions: [{ within: ["d/t/#"] }] }],
+  });
+  expect(loaded.access.user("zoë")).toMatchObject({ groups: ["@admins", "@g"], revision: 1 });
+});
