@@ -5,6 +5,7 @@ import type { JoinTicket, NewMember } from "./cluster-control.js";
 import { FatalError } from "./errors.js";
 import { heldFetch } from "./runtime/held-fetch.js";
 import type { Logger } from "./runtime/logger.js";
+import { JOIN_PROOF_HEADER, joinProof } from "./security/join-proof.js";
 
 const ticketShape = z.object({
   clusterId: z.string(),
@@ -18,15 +19,20 @@ const ATTEMPT_MS = 15_000;
 const PATIENCE_MS = 120_000;
 
 /**
- * Announces `member` at `url`. Resolves with what it has to know. Rejects with `FatalError` `join_refused` (an id that was used before,
+ * Announces `member` at `url`, with a proof of the cluster secret. Resolves with what it has to know. Rejects with `FatalError` `join_refused` (an id that was used before,
  * another cluster's rules) or `join_failed` (nobody answered for two minutes).
  */
-export async function joinCluster(url: string, member: NewMember, logger: Logger): Promise<JoinTicket> {
+export async function joinCluster(
+  url: string,
+  member: NewMember,
+  logger: Logger,
+  secret: Uint8Array | null = null,
+): Promise<JoinTicket> {
   const target = new URL("cluster/members", url.endsWith("/") ? url : `${url}/`);
   const deadlineMs = performance.now() + PATIENCE_MS;
   const since = new Date().toISOString();
   for (let attempt = 1; ; attempt += 1) {
-    const outcome = await ask(target, member);
+    const outcome = await ask(target, member, secret);
     if ("clusterId" in outcome) return outcome;
     if (performance.now() > deadlineMs) {
       throw new FatalError("join_failed", `could not join at ${target.origin}: ${outcome.reason}`);
@@ -40,15 +46,21 @@ export async function joinCluster(url: string, member: NewMember, logger: Logger
   }
 }
 
-async function ask(target: URL, member: NewMember): Promise<JoinTicket | { readonly reason: string }> {
+async function ask(
+  target: URL,
+  member: NewMember,
+  secret: Uint8Array | null,
+): Promise<JoinTicket | { readonly reason: string }> {
   const { id, peer, tag, wantsVote } = member;
+  const asked = JSON.stringify({ id, peer, tag, learner: !wantsVote });
+  const proof = secret === null ? {} : { [JOIN_PROOF_HEADER]: joinProof(secret, asked) };
   let response: Response;
   let body: unknown;
   try {
     const init = {
       method: "POST",
-      headers: { "content-type": "application/json" },
-      body: JSON.stringify({ id, peer, tag, learner: !wantsVote }),
+      headers: { "content-type": "application/json", ...proof },
+      body: asked,
       signal: AbortSignal.timeout(ATTEMPT_MS),
     };
     response = await heldFetch(target, init, ATTEMPT_MS);
@@ -65,5 +77,13 @@ async function ask(target: URL, member: NewMember): Promise<JoinTicket | { reado
   if (response.status >= 500) return { reason: `${code}: ${detail}` };
   // A change that is under way is waited for.
   if (code === "change_pending") return { reason: detail };
-  throw new FatalError("join_refused", `${target.origin} refuses node ${id}: ${code}: ${detail}`);
+  const reason = code === "login_required" || code === "login_failed" ? secretRemedy(secret) : detail;
+  throw new FatalError("join_refused", `${target.origin} refuses node ${id}: ${code}: ${reason}`);
+}
+
+function secretRemedy(secret: Uint8Array | null): string {
+  return (
+    `a closed cluster takes only nodes that have its secret, and this node has ${secret === null ? "none" : "another"}: ` +
+    "give it the members' --cluster-secret-file. If they have none, make one (openssl rand -hex 32) and restart all of them with it"
+  );
 }

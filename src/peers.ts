@@ -80,7 +80,7 @@ export function createPeerSide(
     transport,
     address: () => transport.address,
     mustListenFirst: settings.advertise === null && settings.port === 0,
-    origin: () => originOf(config, directory, logger, peer()),
+    origin: () => originOf(config, directory, logger, peer(), secret?.bytes ?? null),
     assertReaches: () => undefined,
   };
 }
@@ -107,6 +107,7 @@ async function join(
   member: NewMember,
   directory: DataDirectory,
   logger: Logger,
+  secret: Uint8Array | null,
 ): Promise<JoinTicket> {
   if (directory.hasLog) {
     throw new FatalError(
@@ -114,7 +115,7 @@ async function join(
       `${directory.root} holds the data of another group: join with an empty --data-dir, or start without --join`,
     );
   }
-  const ticket = await joinCluster(url, member, logger);
+  const ticket = await joinCluster(url, member, logger, secret);
   await directory.keepTicket(ticket);
   return ticket;
 }
@@ -124,13 +125,14 @@ async function originOf(
   directory: DataDirectory,
   logger: Logger,
   peer: string,
+  secret: Uint8Array | null,
 ): Promise<Origin> {
   const { nodeId, initialCluster, joinUrl, isLearner } = config;
   // A directory that joined belongs where it joined, whatever is said now: with its log still empty it would found another group.
   if (directory.ticket !== null) return joined(peer, directory.ticket, initialCluster);
   if (joinUrl !== null) {
     const member = { id: nodeId, peer, tag: directory.tag, wantsVote: !isLearner };
-    return joined(peer, await join(joinUrl, member, directory, logger));
+    return joined(peer, await join(joinUrl, member, directory, logger, secret));
   }
   if (initialCluster.length === 0) return lone(nodeId, directory.tag, peer);
   const members: Record<NodeId, Member> = {};

@@ -24,6 +24,10 @@ export const httpLimits = {
   /** HTTP request headers (Node's default, said aloud) and bodies of management requests. */
   headerBytesMax: 16 * KIB,
   managementBodyBytesMax: 64 * KIB,
+  /** The body of PUT /access and POST /access/import: 50,000 users with two grants each are about 22 MiB as an indented document. */
+  accessDocumentBytesMax: 32 * MIB,
+  /** How long a refusal waits for rules that this node may not have applied yet. */
+  accessCatchUpMs: 500,
   /** HTTP: `Host` headers that were looked at and are right. There are few, but who asks may write `localhost` in any number of ways. */
   hostsRememberedMax: 64,
   /** HTTP: user properties in the headers of one publish. */

@@ -8,6 +8,8 @@ export interface Logger {
   warn(facts: object, text: string): void;
   error(facts: object, text: string): void;
   fatal(facts: object, text: string): void;
+  /** For audit lines, which only the level `silent` holds back. Without it they are ordinary lines. */
+  readonly audit?: Logger;
 }
 
 export type LogLevel = "debug" | "info" | "warn" | "error" | "fatal" | "silent";
@@ -17,7 +19,8 @@ export function createLogger(
   level: LogLevel,
   destination: DestinationStream = pino.destination({ dest: 1, sync: true }),
 ): Logger {
-  return pino({ level, base: null, timestamp: pino.stdTimeFunctions.isoTime }, destination);
+  const logger = pino({ level, base: null, timestamp: pino.stdTimeFunctions.isoTime }, destination);
+  return Object.assign(logger, { audit: logger.child({}, { level: level === "silent" ? level : "info" }) });
 }
 
 /** Says nothing. */

@@ -61,6 +61,11 @@ it("has every route of the contract", () => {
       .sort(),
   ).toEqual(
     [
+      ...["GET /login", "POST /login", "POST /logout", "GET /access", "PUT /access", "POST /access/import"],
+      ...["GET", "POST", "PATCH", "DELETE"].map((method) => `${method} /access/users`),
+      ...["GET", "POST", "DELETE"].map((method) => `${method} /access/grants`),
+      ...["GET", "PUT", "DELETE"].map((method) => `${method} /access/issuers`),
+      ...["GET /access/limits", "PATCH /access/limits", "GET /access/usage", "GET /access/why"],
       "DELETE /clients/{id}",
       "DELETE /sessions/{id}",
       "DELETE /cluster/members/{id}",
@@ -220,7 +225,8 @@ it("says that strangers are refused: by name everywhere, by origin what changes 
   for (const [method, path, { responses }] of operations()) {
     const where = `${method} ${path}`;
     expect([where, responses["421"]?.description]).toEqual([where, "`misdirected_request`"]);
-    if (method !== "get") expect([where, responses["403"]?.description]).toEqual([where, "`forbidden`"]);
+    if (method !== "get")
+      expect([where, responses["403"]?.description]).toEqual([where, "`forbidden`, `not_authorized`"]);
   }
   expect(operationOf("get", "/topics").responses).not.toHaveProperty("403");
 });

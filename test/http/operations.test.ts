@@ -63,6 +63,7 @@ describe("clients", () => {
     expect(await (await fetch(`${url}/clients`)).json()).toEqual({
       clients: [
         {
+          user: "",
           id: expect.stringMatching(/^sse-\d+$/),
           edge: "sse",
           address: expect.stringMatching(/^127\.0\.0\.1:\d+$/),

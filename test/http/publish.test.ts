@@ -257,7 +257,7 @@ describe("refusals", () => {
     host.broker.refusal = code;
     const response = await publish("a", "x");
     host.broker.refusal = null;
-    expect(response.headers.get("retry-after") !== null).toBe(response.status === 503);
+    expect(response.headers.get("retry-after") !== null).toBe([429, 503].includes(response.status));
     await expectProblem(response, STATUS_BY_CODE[code], code);
   });
 

@@ -118,6 +118,7 @@ describe("a session", () => {
     const shown = await (await get("/sessions/sensor%2F1")).json();
     expect(shown).toEqual({
       clientId: "sensor/1",
+      user: "",
       connected: true,
       node: "1",
       kept: true,

@@ -11,6 +11,10 @@ import Fastify, {
 } from "fastify";
 import { asError, ERROR_CODES, JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
+import { guardRoutes } from "./access/guarded-routes.js";
+import { addLoginRoutes } from "./access/login-routes.js";
+import { addRuleRoutes } from "./access/rule-routes.js";
+import { addUserRoutes } from "./access/user-routes.js";
 import { giveLeave } from "./body.js";
 import { addClientRoutes } from "./clients.js";
 import { addClusterRoutes } from "./cluster.js";
@@ -93,13 +97,17 @@ function refusalOf(context: HttpContext, reply: FastifyReply, payload: unknown):
   }
 }
 
+function bodyBytesMax({ routeOptions }: FastifyRequest): number {
+  return routeOptions.config.bodyBytesMax ?? limits.managementBodyBytesMax;
+}
+
 /** Reads the body of a route of fastify's. */
 function readBody(
   { bodies }: HttpContext,
-  request: IncomingMessage,
+  request: FastifyRequest,
   done: (error: Error | null, body?: Buffer) => void,
 ): void {
-  const bytesMax = limits.managementBodyBytesMax;
+  const bytesMax = bodyBytesMax(request);
   const refused = (reason: unknown): void => {
     const isTooLarge = reason instanceof JangadaError && reason.code === "payload_too_large";
     const detail = `the body of this route is at most ${bytesMax} bytes`;
@@ -107,7 +115,7 @@ function readBody(
   };
   try {
     // The handler runs later than the bytes are good for.
-    bodies.read(request, bytesMax, (body) => done(null, Buffer.from(body)), refused);
+    bodies.read(request.raw, bytesMax, (body) => done(null, Buffer.from(body)), refused);
   } catch (error) {
     refused(error);
   }
@@ -118,7 +126,7 @@ function addManners(app: FastifyInstance, context: HttpContext): RouteTable {
   app.setValidatorCompiler(() => () => true);
   app.setSerializerCompiler(() => (answer) => JSON.stringify(answer));
   app.removeAllContentTypeParsers();
-  app.addContentTypeParser("*", ({ raw }, _payload, done) => readBody(context, raw, done));
+  app.addContentTypeParser("*", (request, _payload, done) => readBody(context, request, done));
   app.addHook("onRoute", ({ method, url }) => routes.add(method, url));
   // At sending, not at receiving: publishes and streams, which send by themselves, do not pay for it.
   app.addHook("onSend", (request, reply, payload, done) => {
@@ -131,7 +139,7 @@ function addManners(app: FastifyInstance, context: HttpContext): RouteTable {
     else done(refused);
   });
   app.addHook("preParsing", (request, reply, _payload, done) => {
-    giveLeave(request.raw, reply.raw, limits.managementBodyBytesMax);
+    giveLeave(request.raw, reply.raw, bodyBytesMax(request));
     done();
   });
   // What is wrong with the body of a request that goes nowhere is not its first trouble.
@@ -165,7 +173,7 @@ function answerUnrouted(
   if (methods === null) return replyWith(context, notFound(url), request, reply);
   reply.header("Allow", methods);
   // Said before a body is packed in vain (RFC 7694, 3).
-  if (/POST|PATCH/.test(methods)) reply.header("Accept-Encoding", ACCEPTED_CODINGS);
+  if (/POST|PUT|PATCH/.test(methods)) reply.header("Accept-Encoding", ACCEPTED_CODINGS);
   if (request.method !== "OPTIONS")
     return replyWith(
       context,
@@ -182,8 +190,9 @@ function addPublishRoute(app: FastifyInstance, context: HttpContext): void {
     reply.hijack();
     publish.handle(request.raw, reply.raw);
   };
+  const config = { requires: "write", guardsItself: true } as const;
   // Taken over before fastify reads the body; the handler is there because a route has to have one.
-  app.post("/topics/:topic/messages", { schema: schemas.publish, onRequest: takeOver }, takeOver);
+  app.post("/topics/:topic/messages", { schema: schemas.publish, config, onRequest: takeOver }, takeOver);
 }
 
 /** Puts a request's address into the one spelling that routes know; gives the problem that it has. */
@@ -201,6 +210,7 @@ export async function buildApp(context: HttpContext, streams: EventStreams): Pro
   const app = createApp(context);
   await describeRoutes(app);
   const routes = addManners(app, context);
+  guardRoutes(app, context);
   addPublishRoute(app, context);
   addStreamRoutes(app, context, streams);
   addTopicRoutes(app, context);
@@ -209,6 +219,9 @@ export async function buildApp(context: HttpContext, streams: EventStreams): Pro
   addSessionRoutes(app, context);
   addClientRoutes(app, context);
   addClusterRoutes(app, context);
+  addLoginRoutes(app, context);
+  addUserRoutes(app, context);
+  addRuleRoutes(app, context);
   addWebSocketRoute(app);
   addPageRoutes(app);
   await app.ready();

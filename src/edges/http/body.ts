@@ -118,6 +118,8 @@ export class BodyReader {
    * what is wrong with its packing; neither when the client goes away. Throws `UnknownCoding`.
    */
   read(request: IncomingMessage, bytesMax: number, taken: BodyTaken, refused: BodyRefused): void {
+    // The client left while its login was checked: no event would end the upload.
+    if (request.destroyed) return;
     const coding = codingOf(request.headers);
     const length = announcedLength(request);
     if (length !== undefined && length > bytesMax) {

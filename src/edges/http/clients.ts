@@ -2,6 +2,7 @@
 import type { FastifyInstance } from "fastify";
 import { JangadaError } from "../../errors.js";
 import type { ClientView, ConnectedClient } from "../edge.js";
+import { requires } from "./access/requirement.js";
 import { type HttpContext, submitted } from "./context.js";
 import { askedPage, pageOf } from "./paging.js";
 import { Query } from "./query.js";
@@ -37,7 +38,7 @@ async function disconnect(context: HttpContext, clientId: string): Promise<boole
 
 /** Adds the routes of clients. */
 export function addClientRoutes(app: FastifyInstance, context: HttpContext): void {
-  app.get("/clients", { schema: schemas.clients }, async (request) => {
+  app.get("/clients", requires("monitor", schemas.clients), async (request) => {
     const { after, limit } = askedPage(new Query(request.raw.url ?? ""), (key) => key.includes("\n"));
     const found = [...context.clients()]
       .sort(byKey)
@@ -47,13 +48,13 @@ export function addClientRoutes(app: FastifyInstance, context: HttpContext): voi
     return { clients: rows.map((client) => clientJson(client.view())), next };
   });
 
-  app.delete("/clients/:id", { schema: schemas.kickClient }, async (request, reply) => {
+  app.delete("/clients/:id", requires("admin", schemas.kickClient), async (request, reply) => {
     const clientId = decodeSegment(pathBelow(PREFIX, request.raw.url ?? ""));
     if (!(await disconnect(context, clientId)))
       throw new JangadaError(
         "not_found",
         "there is no client of that id; GET /clients and GET /sessions list them",
       );
-    return reply.code(204).send();
+    reply.code(204);
   });
 }

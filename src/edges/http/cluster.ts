@@ -3,11 +3,12 @@ import type { FastifyInstance, FastifyRequest } from "fastify";
 import * as z from "zod";
 import { splitPeer } from "../../config/peer-address.js";
 import { JangadaError } from "../../errors.js";
+import { requires } from "./access/requirement.js";
 import { isLocalRead } from "./consistency.js";
 import type { HttpContext } from "./context.js";
+import { bodyOf, hasBody } from "./json-body.js";
 import { schemas } from "./schemas-cluster.js";
 import { decodeSegment, pathBelow } from "./topic-path.js";
-import { bodyOf } from "./topics.js";
 
 const MEMBERS_PREFIX = "/cluster/members/";
 /** A tag is a few random hexadecimal digits; the ceiling only keeps a stranger's text out of the log. */
@@ -37,35 +38,34 @@ function memberOf(request: FastifyRequest): string {
   );
 }
 
-function hasBody({ body }: FastifyRequest): boolean {
-  return Buffer.isBuffer(body) && body.length > 0;
-}
-
 /** Adds the routes of the group. */
-export function addClusterRoutes(app: FastifyInstance, { cluster }: HttpContext): void {
-  app.get("/cluster", { schema: schemas.cluster }, (request) =>
+export function addClusterRoutes(app: FastifyInstance, { audit, cluster }: HttpContext): void {
+  app.get("/cluster", requires("monitor", schemas.cluster), (request) =>
     cluster.status(isLocalRead(request.raw.url ?? "")),
   );
 
-  app.post("/cluster/members", { schema: schemas.addMember }, async (request, reply) => {
+  app.post("/cluster/members", requires("admin-or-node", schemas.addMember), async (request, reply) => {
     const { id, peer, tag = "", learner = false } = bodyOf(request, memberBody);
+    audit.note(request.raw, [`add ${learner ? "learner" : "member"} ${id} at ${peer}`]);
     const ticket = await cluster.addMember({ id, peer, tag, wantsVote: !learner });
-    return reply.code(201).send(ticket);
+    reply.code(201);
+    return ticket;
   });
 
-  app.delete("/cluster/members/:id", { schema: schemas.removeMember }, async (request, reply) => {
+  app.delete("/cluster/members/:id", requires("admin", schemas.removeMember), async (request, reply) => {
     await cluster.removeMember(memberOf(request));
-    return reply.code(204).send();
+    reply.code(204);
   });
 
-  app.post("/cluster/members/:id/promote", { schema: schemas.promoteMember }, async (request) => {
+  app.post("/cluster/members/:id/promote", requires("admin", schemas.promoteMember), async (request) => {
     const id = memberOf(request);
     await cluster.promoteMember(id);
     return { id };
   });
 
-  app.post("/cluster/leader", { schema: schemas.transferLeadership }, async (request) => {
+  app.post("/cluster/leader", requires("admin", schemas.transferLeadership), async (request) => {
     const { id = null } = hasBody(request) ? bodyOf(request, leaderBody) : {};
+    if (id !== null) audit.note(request.raw, [`hand the leadership to ${id}`]);
     return { leaderId: await cluster.transferLeadership(id) };
   });
 }

@@ -1,5 +1,4 @@
 /** What the routes share. */
-
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Broker } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
@@ -11,9 +10,12 @@ import type { EdgeMetrics, Metrics } from "../../runtime/metrics.js";
 import type { Gate } from "../../security/gate.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { ConnectedClient } from "../edge.js";
+import type { Audit } from "./access/audit.js";
+import { challengeFor } from "./access/authorization.js";
+import type { Guard } from "./access/guard.js";
 import type { AnswerBudget } from "./answer-budget.js";
 import type { BodyReader } from "./body.js";
-import type { Cors } from "./cors.js";
+import type { Cors, CorsHeaders } from "./cors.js";
 import type { HostNames } from "./host-names.js";
 import { type Problem, problemOf, sendProblem } from "./problem.js";
 
@@ -41,6 +43,10 @@ export interface HttpContext {
   readonly autoCreate: boolean;
   readonly cors: Cors;
   readonly hostNames: HostNames;
+  readonly guard: Guard;
+  readonly audit: Audit;
+  /** A node that proves it may join without a login. */
+  readonly clusterSecret: Uint8Array | null;
   /** Bodies of all routes. */
   readonly bodies: BodyReader;
   /** Large answers that nobody has read yet. */
@@ -77,15 +83,16 @@ export function strangersProblem(
   return isChange && cors.isForeignPage(headers) ? FORBIDDEN : null;
 }
 
+/** The headers of a refusal that depend on the client. */
+export function refusalHeaders(cors: Cors, { headers }: IncomingMessage, { status }: Problem): CorsHeaders {
+  const extra = cors.headersFor(headers.origin);
+  return status === 401 ? { ...extra, "WWW-Authenticate": challengeFor(headers) } : extra;
+}
+
 /** Refuses a request: counts it and sends the problem. */
-export function refuse(
-  context: HttpContext,
-  response: ServerResponse,
-  problem: Problem,
-  origin: string | undefined,
-): void {
+export function refuse(context: HttpContext, response: ServerResponse, problem: Problem): void {
   context.metrics.refused(problem.code);
-  sendProblem(response, problem, context.cors.headersFor(origin));
+  sendProblem(response, problem, refusalHeaders(context.cors, response.req, problem));
 }
 
 /** Submits a command and waits until it is applied. Rejects with a `JangadaError` when it failed. */

@@ -22,19 +22,22 @@ const HEADER_NAMES = /^[\w!#$%&'*+.^`|~-]+(?:[ \t]*,[ \t]*[\w!#$%&'*+.^`|~-]+)*$
 const PREFLIGHT_MAX_AGE_SECONDS = 600;
 
 export type CorsHeaders = Readonly<Record<string, string>>;
-const NONE: CorsHeaders = Object.freeze({});
 
 export class Cors {
   readonly #origins: Patterns;
   readonly #any: boolean;
-  /** Shared by every answer to a page that is not allowed: caches must not hand it to one that is. */
-  readonly #refused: CorsHeaders;
+  /** Shared by every answer to a page that is not named: caches must not hand it to one that is. */
+  readonly #unnamed: CorsHeaders;
 
   /** Takes the allowed origins (`https://a.example`, `https://*.example.org`); `*` allows any. */
   constructor(origins: readonly string[]) {
-    this.#origins = new Patterns(origins);
+    const named = origins.filter((origin) => origin !== "*");
+    this.#origins = new Patterns(named);
     this.#any = origins.includes("*");
-    this.#refused = origins.length === 0 || this.#any ? NONE : Object.freeze({ Vary: "Origin" });
+    this.#unnamed = Object.freeze({
+      ...(this.#any ? { "Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": EXPOSED } : {}),
+      ...(named.length > 0 ? { Vary: "Origin" } : {}),
+    });
   }
 
   /**
@@ -44,8 +47,18 @@ export class Cors {
    * call the same origin is so, also where a proxy has put another name into `Host`: they say it over TLS and on this machine alone, where no
    * name can be pointed elsewhere.
    */
-  isForeignPage({ origin, host, "sec-fetch-site": site }: IncomingHttpHeaders): boolean {
-    if (this.#any || site === "same-origin") return false;
+  isForeignPage(headers: IncomingHttpHeaders): boolean {
+    return !this.#any && this.#isUnnamedPage(headers);
+  }
+
+  /** Whether the cookie of a request counts: not for a page that only `*` admits, nor for a sandbox, which any site can make. */
+  takesCookies(headers: IncomingHttpHeaders): boolean {
+    if (headers.origin === "null") return headers["sec-fetch-site"] === "same-origin";
+    return !this.#isUnnamedPage(headers);
+  }
+
+  #isUnnamedPage({ origin, host, "sec-fetch-site": site }: IncomingHttpHeaders): boolean {
+    if (site === "same-origin") return false;
     if (origin === undefined) return site === "cross-site" || site === "same-site";
     if (this.#origins.has(origin)) return false;
     return host === undefined || (origin !== `http://${host}` && origin !== `https://${host}`);
@@ -53,13 +66,10 @@ export class Cors {
 
   /** Headers for the answer to a request from `origin` (`undefined`: from no page). */
   headersFor(origin: string | undefined): CorsHeaders {
-    if (this.#any) {
-      return { "Access-Control-Allow-Origin": "*", "Access-Control-Expose-Headers": EXPOSED };
-    }
-    if (origin === undefined || !this.#origins.has(origin)) return this.#refused;
+    if (origin === undefined || !this.#origins.has(origin)) return this.#unnamed;
     return {
       "Access-Control-Allow-Origin": origin,
-      // For what a proxy in front asks of its users; the node itself knows no cookies. Sandboxes of every site call themselves null.
+      // Sandboxes of every site call themselves null.
       ...(origin === "null" ? {} : { "Access-Control-Allow-Credentials": "true" }),
       "Access-Control-Expose-Headers": EXPOSED,
       Vary: "Origin",

@@ -6,6 +6,7 @@ import { limits } from "../../limits.js";
 import type { ReadPage } from "../../store/message-store.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import { preferredType } from "./accept.js";
+import { requires } from "./access/requirement.js";
 import { awaitConsistency, caughtUp, positionHeader } from "./consistency.js";
 import type { HttpContext } from "./context.js";
 import { envelopeJson } from "./envelope.js";
@@ -91,11 +92,11 @@ function gapOf({ broker }: HttpContext, after: string, page: ReadPage): HistoryP
 export function addHistoryRoutes(app: FastifyInstance, context: HttpContext): void {
   const { broker } = context;
 
-  app.get("/topics/:topic/messages", { schema: schemas.history }, (request, reply) =>
+  app.get("/topics/:topic/messages", requires("read", schemas.history), (request, reply) =>
     history(context, request, reply),
   );
 
-  app.get("/topics/:topic/retained", { schema: schemas.retained }, async (request, reply) => {
+  app.get("/topics/:topic/retained", requires("read", schemas.retained), async (request, reply) => {
     const url = request.raw.url ?? "";
     const name = topicNameOf(url);
     await awaitConsistency(context, url);

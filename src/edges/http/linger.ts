@@ -7,7 +7,7 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { limits } from "../../limits.js";
 import type { Clock } from "../../runtime/clock.js";
 import { announcedLength, waitsForLeave } from "./body.js";
-import type { HttpContext } from "./context.js";
+import { type HttpContext, refusalHeaders } from "./context.js";
 import { isEventSource, retryField } from "./event-stream.js";
 import { type Problem, sendProblem } from "./problem.js";
 import { EVENT_STREAM_TYPE } from "./stream-formats.js";
@@ -16,6 +16,7 @@ const LINGER_MS = 1_000;
 
 /** Whether a reader that takes nothing but event streams may be served soon: a problem would tell it nothing. */
 function isEarlyReader({ headers }: IncomingMessage, { status }: Problem): boolean {
+  if (status === 429) return isEventSource(headers);
   return (status === 503 || status === 504) && headers.accept === EVENT_STREAM_TYPE;
 }
 
@@ -54,7 +55,7 @@ export function refuseUnread(
 ): void {
   metrics.refused(problem.code);
   if (response.headersSent || response.destroyed) return;
-  const extra = cors.headersFor(request.headers.origin);
+  const extra = refusalHeaders(cors, request, problem);
   if (isEarlyReader(request, problem)) {
     sendAway(request, response, extra);
     return;

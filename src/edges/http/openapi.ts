@@ -1,6 +1,8 @@
 /** The document at /openapi.json, made of the routes themselves and of what holds for all of them. */
 import swagger, { type SwaggerTransform, type SwaggerTransformObject } from "@fastify/swagger";
 import type { FastifyInstance } from "fastify";
+import type { ErrorCode } from "../../errors.js";
+import { REQUIREMENTS } from "./access/requirement.js";
 import { isReading } from "./context.js";
 import { components, problems } from "./schema-parts.js";
 
@@ -9,11 +11,21 @@ const DESCRIPTION = `A Raft-replicated topic broker: publish and subscribe over 
 A topic stands in the path, percent-encoded, or in the query: \`/topics/room%2F1/messages\` is \`/topic/messages?topic=room/1\`, and so it is with all
 that a topic has. Proxies leave a query as it is; many change paths.`;
 
-/** Adds to a route's answers those that strangers get before there is a route: see `strangersProblem`. */
-const withStrangersAnswers: SwaggerTransform = ({ schema, url, route: { method } }) => {
-  const isChange = ![method].flat().every(isReading);
-  const refusals = problems("misdirected_request", ...(isChange ? (["forbidden"] as const) : []));
-  return { schema: { ...schema, response: Object.assign({}, schema.response, refusals) }, url };
+/** Adds a route's requirement, and the refusals that come before the route: see `strangersProblem` and `guardRoutes`. */
+const withRefusals: SwaggerTransform = ({ schema, url, route: { method, config } }) => {
+  const requirement = config?.requires ?? "nothing";
+  const isPublic = requirement === "nothing";
+  const codes: ErrorCode[] = ["misdirected_request"];
+  if (![method].flat().every(isReading)) codes.push("forbidden");
+  if (!isPublic) codes.push("login_required", "rate_limited");
+  if (!isPublic && requirement !== "admission") codes.push("not_authorized");
+  const described = {
+    ...schema,
+    description: `On a closed node this needs ${REQUIREMENTS[requirement]}.`,
+    "x-requires": requirement,
+    response: Object.assign({}, schema.response, problems(...codes)),
+  };
+  return { schema: described, url };
 };
 
 const IN_PATH = "/topics/{topic}";
@@ -71,8 +83,16 @@ export async function describeRoutes(app: FastifyInstance): Promise<void> {
       },
       // Beside the document, wherever a proxy has put both (OpenAPI 3.1, 4.8.5).
       servers: [{ url: "." }],
+      components: {
+        securitySchemes: {
+          password: { type: "http", scheme: "basic" },
+          token: { type: "http", scheme: "bearer", bearerFormat: "JWT" },
+        },
+      },
+      // The empty one stands for an open node, for grants to @everyone, and for the cookie of POST /login.
+      security: [{ password: [] }, { token: [] }, {}],
     },
-    transform: withStrangersAnswers,
+    transform: withRefusals,
     transformObject: withBothSpellings,
     // Servers are no base of the routes here, and a relative one it cannot read.
     stripBasePath: false,

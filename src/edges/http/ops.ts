@@ -1,6 +1,7 @@
 /** For operators and probes: alive, serving, metrics, the description of it all. */
 import type { FastifyInstance } from "fastify";
 import { JangadaError } from "../../errors.js";
+import { requires } from "./access/requirement.js";
 import type { HttpContext } from "./context.js";
 import { schemas } from "./schemas.js";
 
@@ -8,22 +9,23 @@ import { schemas } from "./schemas.js";
 export function addOperatorRoutes(app: FastifyInstance, context: HttpContext): void {
   const { broker } = context;
 
-  app.get("/healthz", { schema: schemas.healthz }, async () => ({ status: "ok" }));
+  app.get("/healthz", requires("nothing", schemas.healthz), async () => ({ status: "ok" }));
 
-  app.get("/readyz", { schema: schemas.readyz }, async () => {
+  app.get("/readyz", requires("nothing", schemas.readyz), async () => {
     const readiness = broker.readiness();
     if (!readiness.ready) throw new JangadaError("not_ready", readiness.reason);
     return { status: "ready" };
   });
 
-  app.get("/node", { schema: schemas.node }, async () => context.node());
+  app.get("/node", requires("admission", schemas.node), async () => context.node());
 
-  app.get("/metrics", { schema: schemas.metrics }, async (_request, reply) => {
+  app.get("/metrics", requires("monitor", schemas.metrics), async (_request, reply) => {
     const { text, contentType } = await context.expose();
-    return reply.type(contentType).send(text);
+    reply.type(contentType);
+    return text;
   });
 
-  app.get("/openapi.json", { schema: schemas.openapi }, async (_request, reply) =>
+  app.get("/openapi.json", requires("nothing", schemas.openapi), async (_request, reply) =>
     reply.type("application/json").send(app.swagger()),
   );
 }

@@ -7,6 +7,7 @@ import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { extname, join } from "node:path";
 import type { FastifyInstance } from "fastify";
 import { packageRoot } from "../../runtime/package-root.js";
+import { requires } from "./access/requirement.js";
 
 /** Where the build puts them. */
 const PLACE = join("dist", "pages");
@@ -80,7 +81,7 @@ function pages(): readonly Page[] {
 export function addPageRoutes(app: FastifyInstance): void {
   for (const { path, bytes, headers } of pages()) {
     // Files are no part of the contract that /openapi.json is.
-    app.get(path, { schema: { hide: true } }, async (request, reply) => {
+    app.get(path, requires("nothing", { hide: true }), async (request, reply) => {
       // Only OPTIONS may ask for that (RFC 9112, 3.2.4); the router takes it for the root.
       if (request.url === "*") return reply.callNotFound();
       reply.headers(headers);
@@ -89,7 +90,9 @@ export function addPageRoutes(app: FastifyInstance): void {
     });
     // What a page is made of lies beside it, wherever a proxy has put that: with a slash too many it would be looked for below.
     if (!path.includes(".") && path !== "/") {
-      app.get(`${path}/`, { schema: { hide: true } }, (_request, reply) => reply.redirect(`..${path}`, 308));
+      app.get(`${path}/`, requires("nothing", { hide: true }), (_request, reply) =>
+        reply.redirect(`..${path}`, 308),
+      );
     }
   }
 }

@@ -6,7 +6,7 @@ import { type ServerResponse, STATUS_CODES } from "node:http";
 import { ERROR_CODES, type ErrorCode, JangadaError } from "../../errors.js";
 import { ACCEPTED_CODINGS, UnknownCoding } from "./content-coding.js";
 
-/** The status of every code. 503 means that waiting helps. */
+/** The status of every code. 429 and 503 mean that waiting helps. */
 export const STATUS_BY_CODE = {
   invalid_topic: 400,
   invalid_filter: 400,
@@ -83,7 +83,8 @@ export function problemOf(
     "Content-Length": String(Buffer.byteLength(body)),
     "X-Content-Type-Options": "nosniff",
   };
-  if (status === 503) headers["Retry-After"] = String(options.retryAfterSeconds ?? RETRY_AFTER_SECONDS);
+  if (status === 503 || status === 429)
+    headers["Retry-After"] = String(options.retryAfterSeconds ?? RETRY_AFTER_SECONDS);
   return { code, status, headers, body };
 }
 

@@ -6,12 +6,14 @@
 import { isUtf8 } from "node:buffer";
 import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Login } from "../../access/model.js";
 import type { OutgoingMessage, PublishCommand } from "../../commands/command.js";
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { CommandResult, Published } from "../../state-machine/effects.js";
 import { isPrintable } from "../../topics/topic-name.js";
-import { giveLeave } from "./body.js";
+import { type AskedPublish, PublishGuard } from "./access/publish-guard.js";
+import { announcedLength, giveLeave } from "./body.js";
 import { type HttpContext, refuse } from "./context.js";
 import { refuseUnread } from "./linger.js";
 import { isUtf16, splitLines } from "./ndjson.js";
@@ -35,8 +37,7 @@ interface Head {
 }
 
 /** One request on its way: what the answer needs besides the result. */
-interface Exchange {
-  readonly request: IncomingMessage;
+interface Exchange extends AskedPublish {
   readonly response: ServerResponse;
   readonly head: Head;
 }
@@ -79,6 +80,11 @@ function checkedKey(request: IncomingMessage): string | undefined {
   return key;
 }
 
+/** Each user has keys of its own, or a repeat would confirm a guess at another user's payload. No header has a line feed. */
+function keyOf({ user }: Login, key: string): string {
+  return user === "" ? key : `\n${createHash("sha256").update(`${user}\n${key}`).digest("base64url")}`;
+}
+
 /** What makes two requests with one key the same: where to, how, and every byte. */
 function digestOf({ target, contentType, properties }: Head, body: Buffer): string {
   const { name, retain, expiresSeconds, qos } = target;
@@ -109,33 +115,57 @@ function ceilingText(isBatch: boolean, bytesMax: number): string {
 export class PublishRoute {
   readonly #context: HttpContext;
   readonly #targets = new PublishTargets();
+  readonly #guard: PublishGuard;
 
   constructor(context: HttpContext) {
     this.#context = context;
+    this.#guard = new PublishGuard(context);
   }
 
   /** Serves one request to the end. Never throws. */
   handle(request: IncomingMessage, response: ServerResponse): void {
     try {
       const head = this.#headOf(request);
-      const bytesMax = head.isBatch ? limits.batchBytesMax : this.#context.payloadBytesMax;
-      const exchange = { request, response, head };
-      this.#context.bodies.read(
-        request,
-        bytesMax,
-        (body) => this.#publish(exchange, body),
-        (reason) => {
-          const isTooLarge = reason instanceof JangadaError && reason.code === "payload_too_large";
-          const problem = isTooLarge
-            ? problemOf(reason.code, ceilingText(head.isBatch, bytesMax))
-            : this.#problemOf(reason);
-          refuseUnread(this.#context, request, response, problem);
-        },
-      );
-      giveLeave(request, response, bytesMax);
+      const length = announcedLength(request) ?? 0;
+      const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
+      const exchange = { request, response, head, topic: head.target.name, expectedBytes };
+      const login = this.#guard.admitNow(exchange);
+      if (login === undefined) this.#readLater(exchange);
+      else this.#read(exchange, login);
     } catch (error) {
       refuseUnread(this.#context, request, response, this.#problemOf(error));
     }
+  }
+
+  #readLater(exchange: Exchange): void {
+    this.#guard.admitLater(
+      exchange,
+      (login) => new Promise((over) => this.#read(exchange, login, over)),
+      (error) => refuseUnread(this.#context, exchange.request, exchange.response, this.#problemOf(error)),
+    );
+  }
+
+  /** Calls `over` when the publish is submitted or refused. */
+  #read(exchange: Exchange, login: Login, over?: () => void): void {
+    const { request, response, head } = exchange;
+    const bytesMax = head.isBatch ? limits.batchBytesMax : this.#context.payloadBytesMax;
+    this.#context.bodies.read(
+      request,
+      bytesMax,
+      (body) => {
+        this.#publish(exchange, login, body);
+        over?.();
+      },
+      (reason) => {
+        const isTooLarge = reason instanceof JangadaError && reason.code === "payload_too_large";
+        const problem = isTooLarge
+          ? problemOf(reason.code, ceilingText(head.isBatch, bytesMax))
+          : this.#problemOf(reason);
+        refuseUnread(this.#context, request, response, problem);
+        over?.();
+      },
+    );
+    giveLeave(request, response, bytesMax);
   }
 
   #headOf(request: IncomingMessage): Head {
@@ -152,7 +182,7 @@ export class PublishRoute {
     };
   }
 
-  #publish(exchange: Exchange, body: Buffer): void {
+  #publish(exchange: Exchange, login: Login, body: Buffer): void {
     try {
       const { head, response } = exchange;
       const { target, isBatch, contentType, key } = head;
@@ -161,12 +191,13 @@ export class PublishRoute {
       const payloadBytes = isBatch
         ? messages.reduce((bytes, { payload }) => bytes + payload.length, 0)
         : body.length;
+      this.#guard.confirm(exchange, login, messages.length, payloadBytes);
       const command: PublishCommand = {
         kind: "publish",
         topic: target.name,
         messages,
         autoCreate: this.#context.autoCreate,
-        idempotency: key === undefined ? null : { key, digest: digestOf(head, body) },
+        idempotency: key === undefined ? null : { key: keyOf(login, key), digest: digestOf(head, body) },
         publisher: 0,
         receipt: null,
       };
@@ -238,7 +269,7 @@ export class PublishRoute {
     return problemOfError(error);
   }
 
-  #refuse({ request, response }: Exchange, problem: Problem): void {
-    refuse(this.#context, response, problem, request.headers.origin);
+  #refuse({ response }: Exchange, problem: Problem): void {
+    refuse(this.#context, response, problem);
   }
 }

@@ -33,7 +33,9 @@ export class Query {
       const equals = pair.indexOf("=");
       const name = decodePiece(equals === -1 ? pair : pair.slice(0, equals));
       const written = equals === -1 ? "" : pair.slice(equals + 1);
-      const value = decodePiece(name === "topic" ? written.replace(WILDCARD, "$1%2B") : written);
+      const value = decodePiece(
+        name === "topic" || name === "filter" ? written.replace(WILDCARD, "$1%2B") : written,
+      );
       const known = this.#values.get(name);
       if (known === undefined) this.#values.set(name, [value]);
       else known.push(value);
@@ -50,6 +52,13 @@ export class Query {
     const values = this.#values.get(name);
     if (values !== undefined && values.length > 1) throw invalid(`?${name}= is given more than once`);
     return values?.[0];
+  }
+
+  /** The only value of an option that has to be there. */
+  required(name: string): string {
+    const value = this.one(name) ?? "";
+    if (value === "") throw invalid(`?${name}= is missing`);
+    return value;
   }
 
   /** `true` or `false`; false when it is not given. */

@@ -40,9 +40,11 @@ const TAG = {
 const LEARNER = { type: "boolean", default: false, description: "Never votes." };
 const CURSOR = { type: ["string", "null"], description: "`cursor` of the next page; null on the last." };
 const NULLABLE_TIMESTAMP = { type: ["integer", "null"], description: TIMESTAMP.description };
+const USER = { type: "string", description: "Empty without a login." };
 /** What a list shows of a session. */
 const SESSION = {
   clientId: TEXT,
+  user: USER,
   connected: { type: "boolean" },
   node: { type: ["string", "null"], description: "The node that it is connected to." },
   kept: {
@@ -66,7 +68,8 @@ const SESSION = {
 };
 const GAP = object({ after: ID, resumedAt: ID });
 
-function object(properties: JsonSchema, optional: readonly string[] = []): JsonSchema {
+/** An object whose properties are required, but for `optional`. */
+export function object(properties: JsonSchema, optional: readonly string[] = []): JsonSchema {
   const required = Object.keys(properties).filter((name) => !optional.includes(name));
   return { type: "object", properties, required };
 }
@@ -243,6 +246,7 @@ export const components = {
   Client: object({
     id: TEXT,
     edge: { type: "string", enum: ["mqtt", "sse"] },
+    user: USER,
     address: TEXT,
     connectedAt: TIMESTAMP,
     subscriptions: list(TEXT),

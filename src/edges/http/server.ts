@@ -5,6 +5,8 @@
 import { hostname } from "node:os";
 import type { Edge } from "../edge.js";
 import type { SocketBudget } from "../socket-budget.js";
+import { Audit } from "./access/audit.js";
+import { Guard } from "./access/guard.js";
 import { AnswerBudget } from "./answer-budget.js";
 import { buildApp } from "./app.js";
 import { BodyReader } from "./body.js";
@@ -41,6 +43,7 @@ export interface HttpEdgeOptions
   /** Clients of all edges, and how to disconnect one. */
   readonly clients: HttpContext["clients"];
   readonly kick: HttpContext["kick"];
+  readonly clusterSecret?: HttpContext["clusterSecret"];
   /** What is done with a WebSocket at GET /mqtt. */
   readonly serveMqtt: ServeMqtt;
   /** How long a request's headers may take; `limits.connectTimeoutMs` when left out. */
@@ -71,9 +74,13 @@ class NodeHttpEdge implements HttpEdge {
   #isStopping = false;
 
   constructor(options: HttpEdgeOptions, listener: HttpListener) {
+    const cors = new Cors(options.corsOrigins);
     this.#context = {
       ...options,
-      cors: new Cors(options.corsOrigins),
+      cors,
+      guard: new Guard({ ...options, cors }),
+      audit: new Audit(options.logger, options.clock),
+      clusterSecret: options.clusterSecret ?? null,
       hostNames: new HostNames(options.httpHosts, options.corsOrigins, hostname()),
       isStopping: () => this.#isStopping,
       bodies: new BodyReader(options.clock),

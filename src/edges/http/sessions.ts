@@ -4,6 +4,7 @@ import type { Broker } from "../../broker.js";
 import { SESSION_NEVER_EXPIRES } from "../../commands/command.js";
 import { JangadaError } from "../../errors.js";
 import type { Session, SessionSubscription } from "../../state-machine/session-view.js";
+import { requires } from "./access/requirement.js";
 import { awaitConsistency } from "./consistency.js";
 import { type HttpContext, submitted } from "./context.js";
 import { askedPage, pageOf } from "./paging.js";
@@ -17,6 +18,8 @@ const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 /** A session as JSON. Times are milliseconds since 1970. */
 interface SessionJson {
   readonly clientId: string;
+  /** "" without a login. */
+  readonly user: string;
   readonly connected: boolean;
   /** Where it is connected. */
   readonly node: string | null;
@@ -50,6 +53,7 @@ function sessionJson({ head }: Pick<Broker, "head">, session: Session): SessionJ
   const subscriptions = session.subscriptions.filter(isStanding).length;
   return {
     clientId,
+    user: session.login.user,
     connected: owner !== null,
     node: owner?.node ?? null,
     kept: isKept,
@@ -81,7 +85,7 @@ function clientIdOf(url: string): string {
 export function addSessionRoutes(app: FastifyInstance, context: HttpContext): void {
   const { broker } = context;
 
-  app.get("/sessions", { schema: schemas.listSessions }, async (request) => {
+  app.get("/sessions", requires("monitor", schemas.listSessions), async (request) => {
     const url = request.raw.url ?? "";
     const { after, limit } = askedPage(new Query(url), (key) => NUMBER.test(key));
     await awaitConsistency(context, url);
@@ -91,7 +95,7 @@ export function addSessionRoutes(app: FastifyInstance, context: HttpContext): vo
     return { sessions: rows.map((session) => sessionJson(broker, session)), next };
   });
 
-  app.get("/sessions/:id", { schema: schemas.showSession }, async (request) => {
+  app.get("/sessions/:id", requires("monitor", schemas.showSession), async (request) => {
     const url = request.raw.url ?? "";
     const clientId = clientIdOf(url);
     await awaitConsistency(context, url);
@@ -101,9 +105,9 @@ export function addSessionRoutes(app: FastifyInstance, context: HttpContext): vo
     return { ...sessionJson(broker, session), filters };
   });
 
-  app.delete("/sessions/:id", { schema: schemas.forgetSession }, async (request, reply) => {
+  app.delete("/sessions/:id", requires("admin", schemas.forgetSession), async (request, reply) => {
     const clientId = clientIdOf(request.raw.url ?? "");
     await submitted(context, { kind: "displace-session", clientId, forget: true });
-    return reply.code(204).send();
+    reply.code(204);
   });
 }

@@ -5,6 +5,7 @@
  */
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
+import type { Login } from "../../access/model.js";
 import { limits } from "../../limits.js";
 import type { EdgeMetrics } from "../../runtime/metrics.js";
 import type { FilterSet } from "../../topics/filter-set.js";
@@ -27,6 +28,8 @@ export interface StreamOptions {
   readonly response: ServerResponse;
   readonly socket: Socket;
   readonly format: StreamFormat;
+  readonly login: Login;
+  /** Narrowed to the rights of the login. */
   readonly filters: FilterSet;
   /** Retained messages that come first; empty when none were asked for. */
   readonly retained: RetainedQueue;
@@ -51,6 +54,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   readonly #options: StreamOptions;
   readonly #socket: Socket;
   readonly #address: string;
+  #filters: FilterSet;
   #subscription: Subscription | null = null;
   /** Calls of `heartbeat` since something was written. */
   #silentFor = 0;
@@ -62,6 +66,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   constructor(options: StreamOptions) {
     this.id = options.id;
     this.#options = options;
+    this.#filters = options.filters;
     this.#socket = options.socket;
     this.#address = `${options.socket.remoteAddress ?? "?"}:${options.socket.remotePort ?? 0}`;
   }
@@ -81,6 +86,20 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#write(chunkOf(format.opening + (id === null ? "" : format.place(id))));
     this.#sendRetained();
     this.#socket.uncork();
+  }
+
+  get login(): Login {
+    return this.#options.login;
+  }
+
+  get filters(): FilterSet {
+    return this.#filters;
+  }
+
+  /** The same filters with more readable parts, from the present head on. */
+  widen(filters: FilterSet): void {
+    this.#filters = filters;
+    this.#subscription?.change(filters);
   }
 
   deliver(batch: DeliveryBatch): number {
@@ -163,10 +182,10 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return {
       id: this.id,
       edge: this.edge,
+      user: this.login.user,
       address: this.#address,
       connectedAtMs,
-      user: "",
-      subscriptions: filters.filters.map(({ filter }) => filter),
+      subscriptions: filters.asked.map(({ filter }) => filter),
       lag: Math.max(0, head - (this.#subscription?.cursor ?? head)),
       behind: this.#subscription?.behind ?? false,
     };

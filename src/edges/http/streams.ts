@@ -1,10 +1,12 @@
 /** All open streams of this edge: opens them, keeps them awake with one timer, lists them, ends them. */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Login } from "../../access/model.js";
 import { limits } from "../../limits.js";
 import type { Cancel } from "../../runtime/clock.js";
 import type { FilterSet } from "../../topics/filter-set.js";
 import type { ConnectedClient } from "../edge.js";
 import { RetainedQueue } from "../retained-queue.js";
+import { accountWithRoom, keptFilters, readableFilters, takePlace } from "./access/stream-rights.js";
 import type { HttpContext } from "./context.js";
 import { EventStream, HEARTBEATS_PER_PERIOD } from "./stream.js";
 import type { StreamFormat } from "./stream-formats.js";
@@ -30,8 +32,9 @@ const STREAM_HEADERS = Object.freeze({
 });
 
 /** The head of a stream's response. */
-export function streamHeaders(format: StreamFormat): Readonly<Record<string, string>> {
-  return { "Content-Type": format.mediaType, ...STREAM_HEADERS };
+export function streamHeaders(format: StreamFormat, { by }: Login): Readonly<Record<string, string>> {
+  const unstored = by === "open" ? {} : { "Cache-Control": `no-store, ${STREAM_HEADERS["Cache-Control"]}` };
+  return { "Content-Type": format.mediaType, ...STREAM_HEADERS, ...unstored };
 }
 
 export class EventStreams {
@@ -45,19 +48,23 @@ export class EventStreams {
     this.#cancelHeartbeat = context.clock.every(limits.sseCommentPeriodMs / HEARTBEATS_PER_PERIOD, () => {
       for (const stream of this.#open.values()) stream.heartbeat();
     });
+    context.gate.onChange((isTouched) => this.#review(isTouched));
   }
 
-  /** Opens a stream on a response of which nothing was sent. Throws what subscribing throws. */
+  /** Opens a stream on a response of which nothing was sent. Throws a refusal, or what subscribing throws. */
   open(
     request: IncomingMessage,
     response: ServerResponse,
     plan: StreamPlan,
+    login: Login,
     extraHeaders: Readonly<Record<string, string>>,
   ): void {
-    const { broker, clock, logger, metrics } = this.#context;
+    const { broker, clock, gate, logger, metrics } = this.#context;
     const { socket } = response;
     if (response.destroyed || socket === null || socket.destroyed) return;
-    const { filters, format, start } = plan;
+    const { format, start } = plan;
+    const filters = readableFilters(gate, login, plan.filters);
+    const account = accountWithRoom(gate, login, filters);
     const id = `sse-${this.#nextId}`;
     this.#nextId += 1;
     const retained = new RetainedQueue(broker);
@@ -69,6 +76,7 @@ export class EventStreams {
       response,
       socket,
       format,
+      login,
       filters,
       retained,
       chunked: request.httpVersionMinor > 0,
@@ -78,12 +86,30 @@ export class EventStreams {
       metrics,
       eventId: (position) => broker.eventId(position),
       head: () => broker.head,
-      closed: () => this.#open.delete(id),
+      closed: () => {
+        if (!this.#open.delete(id)) return;
+        cancelExpiry();
+        leavePlace();
+      },
       failed: (error) => logger.error({ client: id, err: error }, "a stream failed and was closed"),
     });
     const subscription = broker.subscribe({ filters, sink: stream, after });
+    const leavePlace = takePlace(account, filters);
+    const cancelExpiry = gate.atExpiry(login, () => stream.disconnect());
     this.#open.set(id, stream);
-    stream.open(subscription, { ...extraHeaders, ...streamHeaders(format) });
+    stream.open(subscription, { ...extraHeaders, ...streamHeaders(format, login) });
+  }
+
+  /** Losses come first: widening a stream flushes a topic broker that it may share with others. */
+  #review(isTouched: (login: Login) => boolean): void {
+    const widened = new Map<EventStream, FilterSet>();
+    for (const stream of this.#open.values()) {
+      if (!isTouched(stream.login)) continue;
+      const filters = keptFilters(this.#context.gate, stream.login, stream.filters);
+      if (filters === null) stream.disconnect();
+      else if (filters !== stream.filters) widened.set(stream, filters);
+    }
+    for (const [stream, filters] of widened) stream.widen(filters);
   }
 
   clients(): readonly ConnectedClient[] {

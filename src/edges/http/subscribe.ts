@@ -10,6 +10,8 @@ import { limits } from "../../limits.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import { isTopicFilter, isTopicName, isWildcard } from "../../topics/topic-name.js";
 import { preferredType } from "./accept.js";
+import { requires } from "./access/requirement.js";
+import { readableFilters } from "./access/stream-rights.js";
 import { caughtUp, positionHeader } from "./consistency.js";
 import type { HttpContext } from "./context.js";
 import { isEventSource } from "./event-stream.js";
@@ -131,6 +133,7 @@ function assertReadable({ broker }: HttpContext): void {
 
 /** Adds the stream routes. */
 export function addStreamRoutes(app: FastifyInstance, context: HttpContext, streams: EventStreams): void {
+  const { gate, guard } = context;
   const formats = createStreamFormats(context.broker);
   const open = async (
     request: FastifyRequest,
@@ -139,17 +142,22 @@ export function addStreamRoutes(app: FastifyInstance, context: HttpContext, stre
   ): Promise<FastifyReply> => {
     assertReadable(context);
     const plan = await caughtUp(context, () => streamPlanOf(context, formats, request.raw, single));
-    if (request.method === "HEAD") {
-      return reply.headers({ ...positionHeader(context), ...streamHeaders(plan.format) }).send();
-    }
+    // Before the client may learn whether a topic exists.
+    const head = await guard.admit(request.raw, (login) => {
+      readableFilters(gate, login, plan.filters);
+      return streamHeaders(plan.format, login);
+    });
+    if (request.method === "HEAD") return reply.headers({ ...positionHeader(context), ...head }).send();
     await assertTopicsExist(context, plan.filters);
     // Nothing of the reply has been sent: a failure up to here is a problem, and one from here on as well.
-    const headers = { ...context.cors.headersFor(request.headers.origin), ...positionHeader(context) };
-    streams.open(request.raw, reply.raw, plan, headers);
+    await guard.admit(request.raw, (login) => {
+      const headers = { ...context.cors.headersFor(request.headers.origin), ...positionHeader(context) };
+      streams.open(request.raw, reply.raw, plan, login, headers);
+    });
     return reply.hijack();
   };
-  app.get("/topics/:topic/stream", { schema: schemas.topicStream }, (request, reply) =>
+  app.get("/topics/:topic/stream", requires("admission", schemas.topicStream), (request, reply) =>
     open(request, reply, true),
   );
-  app.get("/stream", { schema: schemas.stream }, (request, reply) => open(request, reply, false));
+  app.get("/stream", requires("admission", schemas.stream), (request, reply) => open(request, reply, false));
 }

@@ -3,10 +3,13 @@ import type { FastifyInstance, FastifyRequest } from "fastify";
 import * as z from "zod";
 import type { Broker, TopicView } from "../../broker.js";
 import type { Retention } from "../../commands/command.js";
-import { asError, JangadaError } from "../../errors.js";
+import { JangadaError } from "../../errors.js";
 import { isTopicName } from "../../topics/topic-name.js";
+import { readableTopics } from "./access/readable-topics.js";
+import { requires } from "./access/requirement.js";
 import { awaitConsistency } from "./consistency.js";
 import { type HttpContext, submitted } from "./context.js";
+import { bodyOf } from "./json-body.js";
 import { askedPage, pageOf } from "./paging.js";
 import { Query } from "./query.js";
 import { schemas } from "./schemas.js";
@@ -38,40 +41,6 @@ function topicJson(broker: Broker, topic: TopicView): TopicJson {
   return { name, messages, bytes, nextOffset, newestId, createdAt: createdAtMs, retention };
 }
 
-const CHARSET = /;\s*charset="?([\w-]+)/i;
-
-/** The text of a body: UTF-8 (RFC 8259, 8.1), or what the client says. Replaced bytes would name something that the client did not. */
-function textOf(body: unknown, type: string): string {
-  if (!Buffer.isBuffer(body)) return "";
-  try {
-    return new TextDecoder(CHARSET.exec(type)?.[1] ?? "utf-8", { fatal: true }).decode(body);
-  } catch {
-    throw new JangadaError("invalid_request", "the body is not UTF-8: send it so, or name its charset");
-  }
-}
-
-/**
- * Parses and checks a JSON body. What is JSON is taken for it, since `curl -d` calls everything a form. Throws `unsupported_media_type`, or
- * `invalid_request` naming the first wrong field.
- */
-export function bodyOf<Shape>(request: FastifyRequest, shape: z.ZodType<Shape>): Shape {
-  const type = request.headers["content-type"] ?? "";
-  const text = textOf(request.body, type);
-  let json: unknown;
-  try {
-    json = JSON.parse(text);
-  } catch (error) {
-    if (type !== "" && !/^application\/json\s*(?:;|$)/i.test(type))
-      throw new JangadaError("unsupported_media_type", "this route takes application/json");
-    throw new JangadaError("invalid_request", `the body is not JSON: ${asError(error).message}`);
-  }
-  const parsed = shape.safeParse(json);
-  if (parsed.success) return parsed.data;
-  const issue = parsed.error.issues[0];
-  const where = issue === undefined || issue.path.length === 0 ? "the body" : issue.path.join(".");
-  throw new JangadaError("invalid_request", `${where}: ${issue?.message ?? "not valid"}`);
-}
-
 /** The topic that a request names. Throws `invalid_topic` or `topic_not_found`. */
 export function requestedTopic(broker: Broker, request: FastifyRequest): TopicView {
   return topicNamed(broker, topicNameOf(request.raw.url ?? ""));
@@ -88,9 +57,10 @@ export function topicNamed(broker: Broker, name: string): TopicView {
 export function addTopicRoutes(app: FastifyInstance, context: HttpContext): void {
   const { broker } = context;
 
-  app.post("/topics", { schema: schemas.createTopic }, async (request, reply) => {
+  app.post("/topics", requires("admin", schemas.createTopic), async (request, reply) => {
     const { name, retention = {} } = bodyOf(request, createBody);
     if (!isTopicName(name)) throw new JangadaError("invalid_topic");
+    context.audit.note(request.raw, [`create topic ${name}`]);
     await submitted(context, { kind: "create-topic", topic: name, retention, ifMissing: false });
     const topic = broker.topic(name);
     if (topic === undefined) throw new JangadaError("topic_not_found", "it was deleted at once");
@@ -98,32 +68,36 @@ export function addTopicRoutes(app: FastifyInstance, context: HttpContext): void
     return topicJson(broker, topic);
   });
 
-  app.get("/topics", { schema: schemas.listTopics }, async (request) => {
+  app.get("/topics", requires("admission", schemas.listTopics), async (request) => {
     const url = request.raw.url ?? "";
     const query = new Query(url);
     const prefix = query.one("prefix") ?? "";
     const { after, limit } = askedPage(query, isTopicName);
     await awaitConsistency(context, url);
-    const { rows, next } = pageOf(broker.topics(prefix, after, limit + 1), limit, ({ name }) => name);
+    const found = await context.guard.admit(request.raw, (login) =>
+      readableTopics(broker, context.gate.rightsOf(login), { prefix, after, limit: limit + 1 }),
+    );
+    const { rows, next } = pageOf(found, limit, ({ name }) => name);
     return { topics: rows.map((topic) => topicJson(broker, topic)), next };
   });
 
-  app.get("/topics/:topic", { schema: schemas.showTopic }, async (request) => {
+  app.get("/topics/:topic", requires("read", schemas.showTopic), async (request) => {
     const url = request.raw.url ?? "";
     const name = topicNameOf(url);
     await awaitConsistency(context, url);
     return topicJson(broker, topicNamed(broker, name));
   });
 
-  app.patch("/topics/:topic", { schema: schemas.updateTopic }, async (request) => {
+  app.patch("/topics/:topic", requires("admin", schemas.updateTopic), async (request) => {
     const topic = topicNameOf(request.raw.url ?? "");
     const { retention } = bodyOf(request, changeBody);
+    context.audit.note(request.raw, [`retention ${JSON.stringify(retention)}`]);
     await submitted(context, { kind: "update-topic", topic, retention });
     return topicJson(broker, requestedTopic(broker, request));
   });
 
-  app.delete("/topics/:topic", { schema: schemas.deleteTopic }, async (request, reply) => {
+  app.delete("/topics/:topic", requires("admin", schemas.deleteTopic), async (request, reply) => {
     await submitted(context, { kind: "delete-topic", topic: topicNameOf(request.raw.url ?? "") });
-    return reply.code(204).send();
+    reply.code(204);
   });
 }

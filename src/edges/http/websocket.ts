@@ -10,6 +10,7 @@ import WebSocket, { WebSocketServer } from "ws";
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { Cancel } from "../../runtime/clock.js";
+import { requires } from "./access/requirement.js";
 import { type HttpContext, strangersProblem } from "./context.js";
 import type { Doors } from "./doors.js";
 import { type Problem, problemBytes, problemOf } from "./problem.js";
@@ -159,7 +160,7 @@ export class WebSockets {
 
 /** Adds the route of requests that ask for no upgrade. */
 export function addWebSocketRoute(app: FastifyInstance): void {
-  app.get(PATH, { schema: schemas.mqttOverWebSocket }, async ({ raw }, reply) => {
+  app.get(PATH, requires("nothing", schemas.mqttOverWebSocket), async ({ raw }, reply) => {
     reply.headers(UPGRADE_HEADERS);
     if (raw.httpVersionMinor < 1) reply.header("Connection", "close");
     throw new JangadaError("upgrade_required");

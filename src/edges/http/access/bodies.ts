@@ -1,0 +1,66 @@
+/** The JSON bodies of the access routes, for checking and for /openapi.json. Names and filters are checked with the changes that they become. */
+import * as z from "zod";
+
+const password = z.string().min(1, "must not be empty");
+const groups = z.array(z.string()).describe("With their `@`.");
+const subject = z.string().describe("A user, or a group with its `@`.");
+const filter = z.string().describe("A topic filter; `%u` stands for the user, `%c` for the MQTT client id.");
+const right = z.enum(["read", "write"]);
+const ceiling = z.int().min(0).optional().describe("For each user on each node; 0 for no limit.");
+
+export const loginBody = z.strictObject({ user: z.string(), password: z.string() });
+
+export const newUserBody = z.strictObject({
+  name: z.string(),
+  password: password.nullish().describe("Generated when left out; null for a user of tokens."),
+  groups: groups.optional(),
+});
+
+export const userChangeBody = z.strictObject({
+  password: password.nullish().describe("Null removes it."),
+  generatePassword: z.boolean().optional(),
+  groups: groups.optional(),
+  blocked: z.boolean().optional(),
+});
+
+export const grantBody = z.strictObject({ to: subject, rights: z.array(right).min(1), filter });
+
+export const limitsBody = z.strictObject({
+  connections: ceiling,
+  subscriptions: ceiling,
+  publishesPerSecond: ceiling,
+  bytesPerSecond: ceiling,
+});
+
+/** Loose: `checkIssuer` knows the rules. */
+export const issuerBody = z
+  .looseObject({})
+  .describe(
+    "`audience`, `algorithms`, and `keys` (JWKs) or `jwksUrl`; optionally `userClaim`, `groupsClaim` and `userPrefix`.",
+  );
+
+export const grantRow = z.strictObject({ to: subject, right, filter });
+export const limitsRow = z.strictObject({ to: subject, ...limitsBody.shape });
+export const issuerRow = z.looseObject({ name: z.string() });
+
+export const documentBody = z.strictObject({
+  users: z.array(
+    z.strictObject({
+      name: z.string(),
+      passwordHash: z.string().nullish().describe("The stored one stays when left out; null removes it."),
+      groups: groups.default([]),
+      blocked: z.boolean().default(false),
+    }),
+  ),
+  grants: z.array(grantRow),
+  limits: z.array(limitsRow).default([]),
+  issuers: z.array(issuerRow).default([]),
+});
+
+export type AccessDocument = z.output<typeof documentBody>;
+
+export const importBody = z.strictObject({
+  passwords: z.string().optional().describe("The text of a mosquitto password file."),
+  acl: z.string().optional().describe("The text of a mosquitto ACL file."),
+  anonymous: z.boolean().default(false).describe("As mosquitto's `allow_anonymous`."),
+});

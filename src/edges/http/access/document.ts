@@ -1,0 +1,142 @@
+/** The rules of access as one JSON document, and the changes that lead from the rules to a document. */
+import { isDeepStrictEqual } from "node:util";
+import {
+  type AccessChange,
+  type AccessGrant,
+  LIMIT_NAMES,
+  NO_LIMITS,
+  type User,
+  type UserLimits,
+} from "../../../access/model.js";
+import type { AccessRules } from "../../../access/rules.js";
+import { JangadaError } from "../../../errors.js";
+import { checkIssuer, type IssuerSettings, withoutSecrets } from "../../../security/issuers.js";
+import { isPasswordHash } from "../../../security/passwords.js";
+import type { AccessDocument } from "./bodies.js";
+import { sortedGroups } from "./changes.js";
+
+const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
+const nameOf = ({ name }: { readonly name: string }): string => name;
+const keyOfGrant = ({ to, filter, right }: AccessGrant): string => `${to}\0${filter}\0${right}`;
+
+/** By UTF-16 code units, so that the order is the same in every locale. */
+export function sortedBy<Row>(rows: Iterable<Row>, keyOf: (row: Row) => string): Row[] {
+  const keyed = Array.from(rows, (row) => ({ key: keyOf(row), row }));
+  return keyed.sort((a, b) => (a.key < b.key ? -1 : 1)).map(({ row }) => row);
+}
+
+export function grantRows(grants: Iterable<AccessGrant>): AccessGrant[] {
+  return sortedBy(grants, keyOfGrant).map(({ to, right, filter }) => ({ to, right, filter }));
+}
+
+export function limitsRows(rules: AccessRules): AccessDocument["limits"] {
+  return sortedBy(rules.limits(), ([to]) => to).map(([to, limits]) => ({ to, ...limits }));
+}
+
+export function issuerRows(rules: AccessRules): AccessDocument["issuers"] {
+  return sortedBy(rules.issuers(), nameOf).map(({ name, settings }) => ({
+    name,
+    ...withoutSecrets(JSON.parse(settings)),
+  }));
+}
+
+export function documentOf(rules: AccessRules): AccessDocument {
+  const users = sortedBy(rules.users(), nameOf).map(({ name, password, groups, blocked }) => ({
+    name,
+    ...(password === "" ? {} : { passwordHash: password }),
+    groups: [...groups],
+    blocked,
+  }));
+  return { users, grants: grantRows(rules.grants()), limits: limitsRows(rules), issuers: issuerRows(rules) };
+}
+
+/** `base` with the limits that are given. */
+export function withLimits(
+  base: UserLimits,
+  given: Omit<AccessDocument["limits"][number], "to">,
+): UserLimits {
+  const limits = { ...base };
+  for (const name of LIMIT_NAMES) limits[name] = given[name] ?? base[name];
+  return limits;
+}
+
+/** The change that gives an issuer these settings, if it has others. Secrets that an export leaves out stay as they are stored. */
+export function issuerChanges(
+  rules: AccessRules,
+  name: string,
+  given: Record<string, unknown>,
+): AccessChange[] {
+  const stored: IssuerSettings | null = JSON.parse(rules.issuer(name)?.settings ?? "null");
+  const keepsKeys =
+    stored?.keys !== undefined &&
+    given["jwksUrl"] === undefined &&
+    isDeepStrictEqual(given["keys"], withoutSecrets(stored).keys);
+  try {
+    const settings = JSON.stringify(checkIssuer(keepsKeys ? { ...given, keys: stored.keys } : given));
+    return isDeepStrictEqual(JSON.parse(settings), stored) ? [] : [{ op: "set-issuer", name, settings }];
+  } catch (error) {
+    throw error instanceof JangadaError ? invalid(`issuer ${JSON.stringify(name)}: ${error.message}`) : error;
+  }
+}
+
+function userChanges(stored: User | undefined, row: AccessDocument["users"][number]): AccessChange[] {
+  const { name, passwordHash = stored?.password, blocked } = row;
+  const password = passwordHash ?? "";
+  if (password !== "" && password !== stored?.password && !isPasswordHash(password))
+    throw invalid(
+      `user ${JSON.stringify(name)}: passwordHash is no known hash; leave it out and set a password`,
+    );
+  const groups = sortedGroups(row.groups);
+  const fields = {
+    ...(password === stored?.password ? {} : { password }),
+    ...(isDeepStrictEqual(groups, stored?.groups ?? []) ? {} : { groups }),
+    ...(blocked === (stored?.blocked ?? false) ? {} : { blocked }),
+  };
+  return Object.keys(fields).length === 0 ? [] : [{ op: "set-user", name, ...fields }];
+}
+
+/** Of the stored names, those that a part of the document lacks. Throws for a name that it has twice. */
+function dropped(part: string, stored: readonly string[], wanted: readonly string[]): string[] {
+  const names = new Set<string>();
+  for (const name of wanted) {
+    if (names.has(name)) throw invalid(`${part}: ${JSON.stringify(name)} stands twice; keep one`);
+    names.add(name);
+  }
+  return stored.filter((name) => !names.has(name));
+}
+
+/** Throws `invalid_request`. Users are removed first; that takes their grants and limits, so those that the document keeps are given again. */
+export function changesTo(
+  rules: AccessRules,
+  { users, grants, limits, issuers }: AccessDocument,
+): AccessChange[] {
+  const removed = new Set(dropped("users", Array.from(rules.users(), nameOf), users.map(nameOf)));
+  const changes = Array.from(removed, (name): AccessChange => ({ op: "remove-user", name }));
+  for (const row of users) changes.push(...userChanges(rules.user(row.name), row));
+
+  const missing = new Map(grants.map((grant) => [keyOfGrant(grant), grant]));
+  for (const grant of rules.grants()) {
+    if (!removed.has(grant.to) && !missing.delete(keyOfGrant(grant)))
+      changes.push({ ...grant, op: "revoke" });
+  }
+  for (const grant of missing.values()) changes.push({ ...grant, op: "grant" });
+
+  const unlimited = dropped(
+    "limits",
+    limitsRows(rules).map(({ to }) => to),
+    limits.map(({ to }) => to),
+  );
+  for (const { to, ...given } of [...limits, ...unlimited.map((to) => ({ to }))]) {
+    const wanted = withLimits(NO_LIMITS, given);
+    const stored = removed.has(to) ? NO_LIMITS : rules.limitsTo(to);
+    if (!isDeepStrictEqual(wanted, stored)) changes.push({ op: "set-limits", to, limits: wanted });
+  }
+
+  for (const name of dropped("issuers", Array.from(rules.issuers(), nameOf), issuers.map(nameOf)))
+    changes.push({ op: "remove-issuer", name });
+  for (const { name, ...given } of issuers) changes.push(...issuerChanges(rules, name, given));
+
+  if (changes.length > 0 && [users, grants, limits, issuers].every(({ length }) => length === 0))
+    throw invalid("the document is empty and would remove all users and grants; begin with an export");
+  return changes;
+}

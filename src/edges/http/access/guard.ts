@@ -1,0 +1,110 @@
+/** Finds the login of a request and judges it. A permitted request on a connection that has logged in before needs no promise and no hash. */
+import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../../access/model.js";
+import { limits } from "../../../limits.js";
+import type { Credentials } from "../../../security/credentials.js";
+import type { HttpContext } from "../context.js";
+import { credentialsOf } from "./authorization.js";
+import { cookieName, cookieValue } from "./cookie.js";
+import { assertMet, isRefusal } from "./requirement.js";
+
+type Surroundings = Pick<HttpContext, "broker" | "clock" | "cluster" | "cors" | "gate">;
+
+/** The latest login of a connection. A proxy sends the requests of many users over one, so the header is compared each time. */
+interface Proved {
+  readonly header: string;
+  readonly login: Login;
+}
+
+export class Guard {
+  readonly #context: Surroundings;
+  readonly #proved = new WeakMap<Socket, Proved>();
+
+  constructor(context: Surroundings) {
+    this.#context = context;
+  }
+
+  /** The login of a request where nothing has to be verified. It may have ended since; then it has no rights. */
+  knownLogin(request: IncomingMessage): Login | undefined {
+    if (this.#context.gate.isOpen) return OPEN_LOGIN;
+    const header = this.#headerOf(request);
+    if (header === "") return NO_LOGIN;
+    const proved = this.#proved.get(request.socket);
+    return proved?.header === header ? proved.login : undefined;
+  }
+
+  /** Logs the request in and gives what `judge` makes of the login. `judge` throws a refusal, and may be called again after one. */
+  admit<Result>(request: IncomingMessage, judge: (login: Login) => Result): Promise<Result> {
+    return this.#withFreshRules(async () => judge(await this.#logIn(request)));
+  }
+
+  /** Rejects as `Gate.logIn` does, and also where the proof is right but the login is not admitted. */
+  async verify(credentials: Credentials, address: string): Promise<Login> {
+    const { gate } = this.#context;
+    const login = await gate.logIn(credentials, address);
+    assertMet(gate, login, "admission");
+    return login;
+  }
+
+  /** Repeats a refused attempt if this node was behind: a user or a grant that another node has just acknowledged counts here too. */
+  async #withFreshRules<Result>(attempt: () => Result | Promise<Result>): Promise<Result> {
+    const { broker } = this.#context;
+    const { revision } = broker.access;
+    try {
+      return await attempt();
+    } catch (error) {
+      if (isRefusal(error)) await this.catchUp();
+      if (!isRefusal(error) || broker.access.revision === revision) throw error;
+      return attempt();
+    }
+  }
+
+  /** Waits for the newest rules, but only briefly: a node that is cut off answers by the rules that it has. */
+  async catchUp(): Promise<void> {
+    const { broker, clock, cluster } = this.#context;
+    if (!broker.readiness().ready) return;
+    await new Promise<void>((resolve) => {
+      const cancel = clock.after(limits.accessCatchUpMs, resolve);
+      void cluster
+        .readBarrier()
+        .then(resolve, () => resolve())
+        .finally(cancel);
+    });
+  }
+
+  #headerOf({ headers }: IncomingMessage): string {
+    const { authorization = "", cookie } = headers;
+    if (authorization !== "") return authorization;
+    return cookie !== undefined && this.#context.cors.takesCookies(headers) ? cookie : "";
+  }
+
+  async #logIn(request: IncomingMessage): Promise<Login> {
+    const { gate } = this.#context;
+    const known = this.knownLogin(request);
+    if (known !== undefined && (known === NO_LOGIN || gate.admits(known))) return known;
+    const { headers, socket } = request;
+    const header = this.#headerOf(request);
+    const address = socket.remoteAddress ?? "";
+    // Otherwise guesses through a proxy could be compared with it, past the throttle.
+    this.#proved.delete(socket);
+    const login = await (header === headers.authorization
+      ? this.verify(credentialsOf(header), address)
+      : this.#logInByCookie(header, address));
+    if (login.user !== "") this.#proved.set(socket, { header, login });
+    return login;
+  }
+
+  /** The browser sends a stale cookie unasked, so it counts as none and public topics stay readable. */
+  async #logInByCookie(header: string, address: string): Promise<Login> {
+    const { broker } = this.#context;
+    const value = cookieValue(header, cookieName(broker.access.key));
+    if (value === undefined) return NO_LOGIN;
+    try {
+      return await this.#withFreshRules(() => this.verify({ kind: "cookie", value }, address));
+    } catch (error) {
+      if (isRefusal(error)) return NO_LOGIN;
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,69 @@
+/** /login and /logout: a client asks for its own rights, and a browser trades a password or a token for a cookie. */
+import type { FastifyInstance, FastifyRequest } from "fastify";
+import { ANONYMOUS, EVERYONE, type Login, NO_LOGIN, USERS } from "../../../access/model.js";
+import { JangadaError } from "../../../errors.js";
+import type { HttpContext } from "../context.js";
+import { bodyOf, hasBody } from "../json-body.js";
+import { loginBody } from "./bodies.js";
+import { cookieName, setCookie } from "./cookie.js";
+import { isRefusal, requires } from "./requirement.js";
+import { schemas } from "./schemas.js";
+
+function loginJson({ broker, gate }: HttpContext, login: Login): object {
+  const { isAdmin, read, write } = gate.rightsOf(login);
+  const implied = [login.user, EVERYONE, ANONYMOUS, USERS];
+  const groups = broker.access.subjectsOf(login).filter((subject) => !implied.includes(subject));
+  return { open: gate.isOpen, user: login.user || null, groups, admin: isAdmin, read, write };
+}
+
+/** Otherwise any page could log its visitor out, or in as another user. */
+function assertTakesCookies({ cors, gate }: HttpContext, { headers }: FastifyRequest): void {
+  if (gate.isOpen || cors.takesCookies(headers)) return;
+  const detail =
+    "cookies do not count for pages of this origin: name it in --cors-origins, or send Authorization with each request";
+  throw new JangadaError("forbidden", detail);
+}
+
+async function logIn({ audit, guard }: HttpContext, request: FastifyRequest): Promise<Login> {
+  const address = request.socket.remoteAddress ?? "";
+  await guard.catchUp();
+  try {
+    if (!hasBody(request)) return await guard.admit(request.raw, (login) => login);
+    const { user, password } = bodyOf(request, loginBody);
+    return await guard.verify({ kind: "password", user, password: Buffer.from(password) }, address);
+  } catch (error) {
+    // Without the name: people type their password into that field.
+    if (isRefusal(error)) audit.refused(request.raw, NO_LOGIN, error.code);
+    throw error;
+  }
+}
+
+export function addLoginRoutes(app: FastifyInstance, context: HttpContext): void {
+  const { broker, clock, gate } = context;
+
+  app.get("/login", requires("nothing", schemas.showLogin), async (request, reply) => {
+    reply.header("Cache-Control", "no-store");
+    return loginJson(context, await logIn(context, request));
+  });
+
+  app.post("/login", requires("nothing", schemas.logIn), async (request, reply) => {
+    assertTakesCookies(context, request);
+    reply.header("Cache-Control", "no-store");
+    const login = await logIn(context, request);
+    if (gate.isOpen) return loginJson(context, login);
+    // A cookie buys no new one, or it would never end.
+    if (login.user === "" || !(hasBody(request) || request.headers.authorization))
+      throw new JangadaError("login_required", "send {user, password} as JSON, or an Authorization header");
+    const { value, expiresAtMs } = gate.authenticator.cookieOf(login);
+    reply.header(
+      "Set-Cookie",
+      setCookie(request.raw, cookieName(broker.access.key), value, expiresAtMs - clock.nowMs()),
+    );
+    return loginJson(context, login);
+  });
+
+  app.post("/logout", requires("nothing", schemas.logOut), async (request, reply) => {
+    assertTakesCookies(context, request);
+    reply.code(204).header("Set-Cookie", setCookie(request.raw, cookieName(broker.access.key), "", 0));
+  });
+}

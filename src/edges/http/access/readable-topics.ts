@@ -1,0 +1,43 @@
+/** Lists only the topics that a client may read. Full pages and their cursors tell nothing of the others. */
+import type { Rights } from "../../../access/rights.js";
+import type { Broker, TopicView } from "../../../broker.js";
+
+const TOPICS_PER_STEP = 256;
+
+/** The prefixes below `prefix` under which the filters can match: in order, none within another. `a/#` matches `a` too. */
+function stemsOf(filters: readonly string[], prefix: string): readonly string[] {
+  const all = filters
+    .map((filter) => filter.replace(/(?:\+.*|\/?#)$/s, ""))
+    .map((stem) => (prefix.startsWith(stem) ? prefix : stem))
+    .filter((stem) => stem.startsWith(prefix));
+  const stems: string[] = [];
+  for (const stem of all.sort()) {
+    const last = stems.at(-1);
+    if (last === undefined || !stem.startsWith(last)) stems.push(stem);
+  }
+  return stems;
+}
+
+/** As `Broker.topics`. A device that may read its own topics does not pay for those of the fleet. */
+export function readableTopics(
+  broker: Pick<Broker, "topics">,
+  rights: Rights,
+  {
+    prefix,
+    after,
+    limit,
+  }: { readonly prefix: string; readonly after: string | null; readonly limit: number },
+): readonly TopicView[] {
+  const parts = rights.within("#");
+  if (parts === undefined) return broker.topics(prefix, after, limit);
+  const found: TopicView[] = [];
+  for (const stem of stemsOf(parts, prefix)) {
+    let last: string | null | undefined = after;
+    while (last !== undefined && found.length < limit) {
+      const step = broker.topics(stem, last, TOPICS_PER_STEP);
+      found.push(...step.filter(({ name }) => rights.mayRead(name)));
+      last = step.at(TOPICS_PER_STEP - 1)?.name;
+    }
+  }
+  return found.slice(0, limit);
+}

@@ -1,0 +1,91 @@
+/** The requirements that a route can declare, and the refusal of a login that does not meet one. */
+import type { Login } from "../../../access/model.js";
+import { JangadaError } from "../../../errors.js";
+import type { Gate } from "../../../security/gate.js";
+
+/** With the words that /openapi.json has for them. */
+export const REQUIREMENTS = {
+  nothing: "no login",
+  admission: "a login, or a grant to @everyone; topics that the client may not read are left out",
+  read: "the right to read the topic",
+  write: "the right to write the topic",
+  monitor: "the right to read $SYS/#",
+  admin: "a user in @admins",
+  "admin-or-node": "a user in @admins, or a joining node that has the cluster secret",
+} as const;
+
+export type Requirement = keyof typeof REQUIREMENTS;
+
+declare module "fastify" {
+  interface FastifyContextConfig {
+    readonly requires?: Requirement;
+    /** The route takes the request away from fastify and asks the guard itself. */
+    readonly guardsItself?: boolean;
+    /** In place of `limits.managementBodyBytesMax`. */
+    readonly bodyBytesMax?: number;
+  }
+}
+
+/** The options of a route. */
+export function requires<Schema>(
+  requirement: Requirement,
+  schema: Schema,
+): { schema: Schema; config: { requires: Requirement } } {
+  return { schema, config: { requires: requirement } };
+}
+
+const HOW_TO_LOG_IN = "send a name and password (curl -u NAME) or a bearer token, or log in on the dashboard";
+
+/** 401 where a login may help, else 403. `deed` follows "may not". */
+export function refusal(
+  { user }: Login,
+  deed: string,
+  remedy = "an administrator can grant it",
+): JangadaError {
+  return user === ""
+    ? new JangadaError("login_required", `a client without a login may not ${deed}: ${HOW_TO_LOG_IN}`)
+    : new JangadaError("not_authorized", `${JSON.stringify(user)} may not ${deed}: ${remedy}`);
+}
+
+/** Throws the refusal. `topic` counts for "read" and "write". */
+export function assertMet(gate: Gate, login: Login, requirement: Requirement, topic = ""): void {
+  if (!isMet(gate, login, requirement, topic)) throw refusalOf(gate, login, requirement, topic);
+}
+
+function isMet(gate: Gate, login: Login, requirement: Requirement, topic: string): boolean {
+  switch (requirement) {
+    case "write":
+      return gate.rightsOf(login).mayWrite(topic);
+    case "read":
+      return gate.rightsOf(login).mayRead(topic);
+    case "nothing":
+      return true;
+    case "admission":
+      return gate.admits(login);
+    case "monitor":
+      return gate.rightsOf(login).mayRead("$SYS/#");
+    case "admin":
+    case "admin-or-node":
+      return gate.rightsOf(login).isAdmin;
+  }
+}
+
+function refusalOf(gate: Gate, login: Login, requirement: Requirement, topic: string): JangadaError {
+  if (login.user !== "" && !gate.admits(login))
+    return new JangadaError(
+      "login_failed",
+      "the login has ended or the user is blocked: log in again, or ask an administrator",
+    );
+  if (requirement === "read" || requirement === "write")
+    return refusal(login, `${requirement} ${JSON.stringify(topic)}`);
+  if (requirement === "admission") return refusal(login, "use this node");
+  const deed = requirement === "monitor" ? "monitor the cluster" : "manage the cluster";
+  return refusal(login, deed, `that needs ${REQUIREMENTS[requirement]}`);
+}
+
+/** Whether other rules of access could have let the request pass. */
+export function isRefusal(error: unknown): error is JangadaError {
+  return (
+    error instanceof JangadaError && ["login_required", "login_failed", "not_authorized"].includes(error.code)
+  );
+}

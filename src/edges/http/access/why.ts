@@ -1,0 +1,77 @@
+/** Explains one decision. The answer comes from the rights that the edges use; only the reason is worked out here. */
+import { expand, overlap } from "../../../access/filters.js";
+import { type AccessGrant, ADMINS, type Login, NO_LOGIN, type Right } from "../../../access/model.js";
+import type { AccessRules } from "../../../access/rules.js";
+import { JangadaError } from "../../../errors.js";
+import { isTopicFilter, isTopicName } from "../../../topics/topic-name.js";
+import type { HttpContext } from "../context.js";
+import { grantRows } from "./document.js";
+
+export interface Question {
+  /** "" for a client without a login. */
+  readonly user: string;
+  readonly right: Right;
+  /** For reading also a filter. */
+  readonly topic: string;
+  readonly clientId: string;
+  /** As a token would confer them. */
+  readonly groups: readonly string[];
+}
+
+export interface Explanation {
+  readonly allowed: boolean;
+  readonly reason: string;
+  /** The grants that allow it; after a refusal, all that the user has of that right. */
+  readonly grants: readonly AccessGrant[];
+}
+
+/** A user without a password is taken for a certificate's, whose rights are a token's and which needs no issuer. */
+function loginOf(rules: AccessRules, { user, groups }: Question): Login {
+  if (user === "") return NO_LOGIN;
+  const login = { ...NO_LOGIN, user, revision: rules.revision };
+  if ((rules.user(user)?.password ?? "") !== "") return { ...login, by: "password" };
+  return { ...login, by: "certificate", groups };
+}
+
+export function explain({ broker: { access: rules }, gate }: HttpContext, question: Question): Explanation {
+  const { user, right, topic, clientId } = question;
+  if (right === "write" && !isTopicName(topic)) throw new JangadaError("invalid_topic");
+  if (!isTopicFilter(topic)) throw new JangadaError("invalid_filter");
+  if (user.startsWith("@"))
+    throw new JangadaError(
+      "invalid_request",
+      "ask about a user, not a group; leave the user out for a client without a login",
+    );
+  if (gate.isOpen)
+    return { allowed: true, reason: "the node is open until the first user is added", grants: [] };
+  if (rules.user(user)?.blocked === true) return { allowed: false, reason: `${user} is blocked`, grants: [] };
+  const login = loginOf(rules, question);
+  const rights = rules.rightsOf(login, clientId);
+  if (rights.isAdmin) return { allowed: true, reason: `${user} is in ${ADMINS}`, grants: [] };
+
+  const subjects = rules.subjectsOf(login);
+  const held = grantRows(subjects.flatMap((to) => rules.grantsTo(to))).filter(
+    (grant) => grant.right === right,
+  );
+  const note =
+    user !== "" && rules.user(user) === undefined
+      ? `; ${user} has no record and needs a token to log in`
+      : "";
+  if (right === "write" ? rights.mayWrite(topic) : rights.mayRead(topic)) {
+    const grants = held.filter(({ filter }) => {
+      const expanded = expand(filter, user, clientId);
+      return expanded !== null && overlap(expanded, topic) !== null;
+    });
+    return {
+      allowed: true,
+      reason: `granted to ${[...new Set(grants.map(({ to }) => to))].join(", ")}${note}`,
+      grants,
+    };
+  }
+  const reasons = [`no ${right} grant to ${subjects.join(", ")} covers ${topic}`];
+  const parts = right === "read" ? (rights.within(topic) ?? []) : [];
+  if (parts.length > 0) reasons.push(`a subscription is narrowed to ${parts.join(", ")}`);
+  if (held.some(({ filter }) => expand(filter, user, clientId) === null))
+    reasons.push("%u and %c match nothing for a name or client id that is empty or has +, # or /");
+  return { allowed: false, reason: `${reasons.join("; ")}${note}`, grants: held };
+}
