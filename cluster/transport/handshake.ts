@@ -10,8 +10,8 @@
  * in it, so an old proof proves nothing, and each role has its own name, so none can be sent back to who made it. Without a secret the key
  * is empty and the path the same: then it only keeps honest nodes of different clusters apart.
  *
- * Like Noise or TLS 1.3 with a pre-shared key in what it proves, but nothing after it is encrypted: whoever can change bytes between the
- * nodes needs TLS below (peer-sockets.ts) to be kept out.
+ * Inside TLS each MAC also covers the connection's binding (peer-tls.ts). An acceptor with TLS says so in its CHALLENGE, under the MAC, so a dialer
+ * cannot be talked down to a plain connection.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import { isNodeId, type NodeId } from "../types.js";
@@ -43,6 +43,10 @@ export interface PeerIdentity {
 export interface HandshakeSelf extends PeerIdentity {
   /** The cluster's secret; empty for none. */
   readonly secret: Uint8Array;
+  /** Of the TLS connection; empty or missing for a plain one. */
+  readonly binding?: Uint8Array;
+  /** The node takes TLS at its peer port. */
+  readonly hasTls?: boolean;
 }
 
 /** What an acceptor made of a hello. */
@@ -71,7 +75,8 @@ const LANES: ReadonlySet<unknown> = new Set<Lane>(["control", "entries", "bulk"]
 
 /** What a refused node is told, beside the code. */
 const REFUSAL_TEXTS: Readonly<Record<RefusalCode, string>> = {
-  peer_unauthorized: "the cluster secrets differ: give all nodes the same --cluster-secret-file",
+  peer_unauthorized:
+    "the cluster secrets differ: give all nodes the same --cluster-secret-file, and let no proxy between them end TLS",
   peer_version: "the two nodes have no version of the peer protocol in common: upgrade the older one",
   wrong_cluster: "the two nodes belong to different clusters: look at the address that is dialled",
   wrong_node_id: "at the dialled address listens a node of another id: look at --initial-cluster or --join",
@@ -116,11 +121,13 @@ export class DialerHandshake {
   }
 
   /** The proof to send, and who the acceptor is; `null` when it does not know the secret, and what it says is nobody's word. */
-  answer(content: Buffer): { readonly proof: Uint8Array; readonly peer: PeerIdentity } | null {
+  answer(
+    content: Buffer,
+  ): { readonly proof: Uint8Array; readonly peer: PeerIdentity; readonly hasTls: boolean } | null {
     const [challenge, mac] = splitMac(content);
-    const peer = readChallenge(challenge);
+    const acceptor = readChallenge(challenge);
     this.#challenge = challenge;
-    return isEqual(mac, this.#mac("acceptor")) ? { proof: this.#mac("dialer"), peer } : null;
+    return isEqual(mac, this.#mac("acceptor")) ? { proof: this.#mac("dialer"), ...acceptor } : null;
   }
 
   /**
@@ -138,7 +145,7 @@ export class DialerHandshake {
   }
 
   #mac(role: string): Buffer {
-    return macOf(this.#self.secret, role, this.#hello, this.#challenge);
+    return macOf(this.#self, role, this.#hello, this.#challenge);
   }
 }
 
@@ -163,6 +170,7 @@ export class AcceptorHandshake {
       oldest: PROTOCOL_VERSION_OLDEST,
       newest: PROTOCOL_VERSION,
       ...namesOf(this.#self),
+      ...(this.#self.hasTls === true && { tls: true }),
       nonce: Buffer.from(this.#nonce).toString("hex"),
     });
     return Buffer.concat([this.#challenge, this.#mac("acceptor")]);
@@ -193,7 +201,7 @@ export class AcceptorHandshake {
   }
 
   #mac(role: string): Buffer {
-    return macOf(this.#self.secret, role, this.#hello, this.#challenge);
+    return macOf(this.#self, role, this.#hello, this.#challenge);
   }
 }
 
@@ -205,13 +213,17 @@ function isOtherCluster(self: PeerIdentity, peer: PeerIdentity): boolean {
   return self.clusterId !== "" && peer.clusterId !== "" && self.clusterId !== peer.clusterId;
 }
 
-function macOf(secret: Uint8Array, role: string, hello: Buffer, challenge: Buffer): Buffer {
+function macOf({ secret, binding }: HandshakeSelf, role: string, hello: Buffer, challenge: Buffer): Buffer {
   const lengths = Buffer.alloc(8);
   lengths.writeUInt32LE(hello.byteLength, 0);
   lengths.writeUInt32LE(challenge.byteLength, 4);
   // The lengths keep two different pairs from being the same bytes; the role ends at the only line break.
   const mac = createHmac("sha256", secret).update(`${MAGIC} ${role}\n`).update(lengths);
-  return mac.update(hello).update(challenge).digest();
+  return mac
+    .update(hello)
+    .update(challenge)
+    .update(binding ?? "")
+    .digest();
 }
 
 function isEqual(mac: Uint8Array, expected: Uint8Array): boolean {
@@ -237,10 +249,10 @@ function readHello(content: Buffer): Hello {
 }
 
 /** Whether the versions of both have one in common is the acceptor's to say. */
-function readChallenge(content: Buffer): PeerIdentity {
+function readChallenge(content: Buffer): { readonly peer: PeerIdentity; readonly hasTls: boolean } {
   const facts = parseFacts(content.toString("utf8"));
   readVersions(facts);
-  return readIdentity(facts);
+  return { peer: readIdentity(facts), hasTls: facts["tls"] === true };
 }
 
 function readIdentity({ id, clusterId, tag, address, nonce }: CallParams): PeerIdentity {

@@ -30,9 +30,7 @@ export class PeerConnection {
     this.#events = events;
     socket.on("data", (chunk: Buffer) => this.#read(chunk));
     socket.on("drain", () => events.onDrain());
-    socket.on("error", (error) => {
-      this.#reason ??= error;
-    });
+    socket.on("error", (error) => this.fail(error));
     socket.once("close", () => {
       this.#isOver = true;
       events.onClose(this.#reason ?? new Error("the other side closed the connection"));
@@ -47,11 +45,6 @@ export class PeerConnection {
   /** All that was written so far is with the system. */
   get isIdle(): boolean {
     return this.#socket.writableLength === 0;
-  }
-
-  /** `host:port` of the other end, for people. */
-  get remote(): string {
-    return `${this.#socket.remoteAddress ?? "?"}:${this.#socket.remotePort ?? "?"}`;
   }
 
   /** The other side has proved who it is: its frames may be this large. */

@@ -5,6 +5,7 @@
  * What is sent while there is no connection waits for the attempt under way (or the next) and is dropped when that fails: it was meant
  * for now, and Raft and callers repeat what still matters.
  */
+
 import type { NodeId } from "../types.js";
 import {
   type EncodedFrame,
@@ -23,6 +24,7 @@ import {
 } from "./handshake.js";
 import { PeerConnection } from "./peer-connection.js";
 import { connectToPeer, parseAddress, type Resolve } from "./peer-sockets.js";
+import { bindingOf, dialTls } from "./peer-tls.js";
 import { SendQueue } from "./send-queue.js";
 import type { Lane } from "./transport.js";
 import { LANE_BYTES_MAX, type Ticker, type TransportTimings } from "./transport-options.js";
@@ -68,6 +70,9 @@ export class PeerLink {
   /** Who proved to be at the other end, before it has let this node in. */
   #acceptor: PeerIdentity | null = null;
   #isConnected = false;
+  #isTls = false;
+  /** The peer hung up on TLS, as a release without it does: one plain attempt follows at the same address. */
+  #triesPlain = false;
   #isUp = false;
   #isRefused = false;
   #awaitsDrain = false;
@@ -140,9 +145,15 @@ export class PeerLink {
       this.#lost(false);
       return;
     }
-    this.#handshake = new DialerHandshake(self(), peer, lane);
-    const socket = connectToPeer(target.host, target.port, resolve);
-    socket.once("connect", () => this.#connected());
+    const tcp = connectToPeer(target.host, target.port, resolve);
+    this.#isTls = self().hasTls === true && !this.#triesPlain;
+    const socket = this.#isTls ? dialTls(tcp) : tcp;
+    tcp.once("connect", () => this.#connected());
+    socket.once(this.#isTls ? "secureConnect" : "connect", () => {
+      this.#heard();
+      this.#handshake = new DialerHandshake({ ...self(), binding: bindingOf(socket) }, peer, lane);
+      this.#connection?.write(encodeLinkFrame(WireKind.Hello, this.#handshake.hello));
+    });
     this.#connection = new PeerConnection(socket, {
       onHeard: () => this.#heard(),
       onFrame: (frame) => this.#receive(frame),
@@ -155,14 +166,12 @@ export class PeerLink {
   #nextAddress(): string {
     const addresses = this.#options.addresses();
     const last = addresses.indexOf(this.#address);
-    return addresses[this.#wasThere ? last : last + 1] ?? addresses[0] ?? "";
+    return addresses[this.#wasThere || this.#triesPlain ? last : last + 1] ?? addresses[0] ?? "";
   }
 
   #connected(): void {
     this.#isConnected = true;
     this.#heardMs = this.#options.nowMs();
-    const hello = this.#handshake?.hello;
-    if (hello !== undefined) this.#connection?.write(encodeLinkFrame(WireKind.Hello, hello));
   }
 
   #heard(): void {
@@ -179,6 +188,12 @@ export class PeerLink {
       const answer = handshake.answer(content);
       if (answer === null) {
         this.#refused("peer_unauthorized", refusalText("peer_unauthorized"));
+        return;
+      }
+      if (answer.hasTls && this.#triesPlain) {
+        this.#connection?.fail(
+          new Error("the peer has TLS, but something on the way does not let it through"),
+        );
         return;
       }
       this.#acceptor = answer.peer;
@@ -206,6 +221,8 @@ export class PeerLink {
       onWarning({ peer, lane, code: objection }, "the node at a peer's address is not that peer");
       return;
     }
+    if (this.#triesPlain)
+      onWarning({ peer }, "the link to a peer is not encrypted until that peer is upgraded");
     this.#isUp = true;
     this.#upMs = this.#options.nowMs();
     this.#options.onHeard();
@@ -217,6 +234,8 @@ export class PeerLink {
     const { peer, lane, onWarning, nowMs, timings } = this.#options;
     const wasUp = this.#isUp;
     if (wasUp && nowMs() - this.#upMs >= timings.silenceMs) this.#failures = 0;
+    // An error of the socket has a code; a deadline of this node has none.
+    this.#triesPlain = this.#isTls && this.#isConnected && this.#handshake === null && "code" in reason;
     this.#connection = null;
     this.#handshake = null;
     this.#acceptor = null;

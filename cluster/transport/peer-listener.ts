@@ -4,6 +4,7 @@
  *
  * Whoever cannot prove to know the secret costs a few KiB for a few seconds, and learns nothing of the membership.
  */
+
 import type { NodeId } from "../types.js";
 import {
   BODY_BYTES_MAX,
@@ -22,6 +23,7 @@ import {
 } from "./handshake.js";
 import { isMalformedFrame, PeerConnection } from "./peer-connection.js";
 import { listenForPeers, type PeerServer, type PeerSocket } from "./peer-sockets.js";
+import { acceptTls, bindingOf, isTlsFailure } from "./peer-tls.js";
 import type { Lane, PeerFrame } from "./transport.js";
 import { HANDSHAKES_MAX, type TransportTimings } from "./transport-options.js";
 
@@ -127,10 +129,12 @@ interface AcceptedEvents {
 class AcceptedConnection {
   readonly #options: PeerListenerOptions;
   readonly #events: AcceptedEvents;
-  readonly #connection: PeerConnection;
-  readonly #handshake: AcceptorHandshake;
+  #socket: PeerSocket;
+  /** `null` until the first bytes have said whether it is TLS. */
+  #connection: PeerConnection | null = null;
+  /** `null` until HELLO. */
+  #handshake: AcceptorHandshake | null = null;
   readonly #remote: string;
-  #awaits: "hello" | "proof" | "frames" = "hello";
   #peer: NodeId | null = null;
   #heardMs: number;
   readonly #acceptedMs: number;
@@ -140,16 +144,23 @@ class AcceptedConnection {
   constructor(socket: PeerSocket, options: PeerListenerOptions, events: AcceptedEvents) {
     this.#options = options;
     this.#events = events;
-    this.#handshake = new AcceptorHandshake(options.self());
+    this.#socket = socket;
     this.#acceptedMs = options.nowMs();
     this.#heardMs = this.#acceptedMs;
+    this.#remote = `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`;
+    socket.on("error", () => undefined).once("close", events.onClose);
+    if (options.self().hasTls === true) acceptTls(socket, (chosen) => this.#read(chosen));
+    else this.#read(socket);
+  }
+
+  #read(socket: PeerSocket): void {
+    this.#socket = socket;
     this.#connection = new PeerConnection(socket, {
       onHeard: () => this.#heard(),
       onFrame: (frame) => this.#receive(frame),
       onDrain: () => undefined,
       onClose: (reason) => this.#gone(reason),
     });
-    this.#remote = this.#connection.remote;
   }
 
   /** Who proved to be at the other end; `null` before that. */
@@ -158,7 +169,8 @@ class AcceptedConnection {
   }
 
   close(why: string): void {
-    this.#connection.fail(new Error(why));
+    if (this.#connection === null) this.#socket.destroy();
+    else this.#connection.fail(new Error(why));
   }
 
   tick(): void {
@@ -185,14 +197,14 @@ class AcceptedConnection {
   /** Answers at once to a ping and, by `tick`, to data: a ping may be stuck behind a lot of them. */
   #pong(): void {
     this.#owesPong = false;
-    if (this.#connection.isIdle) this.#connection.write(PONG);
+    if (this.#connection?.isIdle) this.#connection.write(PONG);
   }
 
   #step({ kind, content }: WireFrame): void {
-    if (this.#awaits === "hello" && kind === WireKind.Hello) {
-      this.#awaits = "proof";
-      this.#connection.write(encodeLinkFrame(WireKind.Challenge, this.#handshake.challenge(content)));
-    } else if (this.#awaits === "proof" && kind === WireKind.Proof) {
+    if (this.#handshake === null && kind === WireKind.Hello) {
+      this.#handshake = new AcceptorHandshake({ ...this.#options.self(), binding: bindingOf(this.#socket) });
+      this.#connection?.write(encodeLinkFrame(WireKind.Challenge, this.#handshake.challenge(content)));
+    } else if (this.#handshake !== null && kind === WireKind.Proof) {
       const { verdict, admission } = this.#handshake.judge(content, this.#options.admit);
       this.#conclude(encodeLinkFrame(WireKind.Verdict, verdict), admission);
     } else throw malformedFrame(`kind ${kind} in a handshake`);
@@ -203,14 +215,13 @@ class AcceptedConnection {
       const facts = { code: refusal, peer: peer.id, remote: this.#remote };
       this.#options.onWarning(facts, "a node was refused at the peer port");
       // It stays among the strangers, with their deadline, until the verdict is read.
-      this.#connection.end(verdict);
+      this.#connection?.end(verdict);
       return;
     }
-    this.#awaits = "frames";
     this.#peer = peer.id;
     this.#owesPong = false;
-    this.#connection.allow(BODY_BYTES_MAX);
-    this.#connection.write(verdict);
+    this.#connection?.allow(BODY_BYTES_MAX);
+    this.#connection?.write(verdict);
     this.#events.onProven(peer.id, lane);
     this.#options.onHeard(peer.id);
     this.#options.onMet(peer);
@@ -229,10 +240,9 @@ class AcceptedConnection {
   }
 
   #gone(reason: Error): void {
-    if (isMalformedFrame(reason)) {
+    if (isMalformedFrame(reason) || isTlsFailure(reason)) {
       const facts = { remote: this.#remote, peer: this.#peer, reason: reason.message };
       this.#options.onWarning(facts, "what came in at the peer port is no frame");
     }
-    this.#events.onClose();
   }
 }

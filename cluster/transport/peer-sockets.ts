@@ -1,7 +1,4 @@
-/**
- * The real network under the peer transport, and the only file that opens sockets there. TLS between peers goes here: both functions
- * give plain streams of bytes, and nobody above would notice.
- */
+/** The real network under the peer transport, and the only file that opens sockets there. */
 import type { LookupAddress } from "node:dns";
 import { lookup } from "node:dns/promises";
 import { connect, createServer, type Server, type Socket } from "node:net";

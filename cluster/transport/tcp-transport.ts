@@ -146,7 +146,14 @@ export class TcpTransport implements Transport {
   #self(): HandshakeSelf {
     const { id, secret, advertise, identity } = this.#options;
     const { clusterId, tag } = identity();
-    return { id, clusterId, tag, address: advertise ?? this.#address ?? "", secret };
+    return {
+      id,
+      clusterId,
+      tag,
+      address: advertise ?? this.#address ?? "",
+      secret,
+      hasTls: this.#options.hasTls ?? secret.length > 0,
+    };
   }
 
   #dial(id: NodeId, peer: Peer): void {

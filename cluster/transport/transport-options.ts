@@ -78,6 +78,8 @@ export interface TcpTransportOptions {
   readonly identity: () => { readonly clusterId: string; readonly tag: string };
   /** Shared by all nodes of the cluster; empty for none. */
   readonly secret: Uint8Array;
+  /** Whether links are encrypted; by default when there is a secret. Tests play an older release with false. */
+  readonly hasTls?: boolean;
   /** Decides on who has proved to know the secret, dialing or dialled. */
   readonly admit: Admit;
   /** After each completed handshake in either direction: six per peer, and more after each reconnect. */

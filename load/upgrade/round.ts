@@ -1,4 +1,7 @@
 /** One upgrade: three nodes of one build under load, replaced by another build one after the other on the same directories and ports. */
+
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { longestPause } from "../compose/verdict.js";
 import { Cluster } from "../lib/cluster.js";
 import { ClusterNode } from "../lib/cluster-node.js";
@@ -7,6 +10,7 @@ import { LoopbackTerrain, type Place } from "../lib/terrain.js";
 import { Crowd } from "./crowd.js";
 import { admitMortal } from "./passing.js";
 import { adoptedBehaviour, outcomeOf, WORKS } from "./way-back.js";
+import { Wiretap } from "./wiretap.js";
 
 export const ORDERS = ["leader-first", "leader-last", "killed"] as const;
 export type Order = (typeof ORDERS)[number];
@@ -38,14 +42,18 @@ const READY_TIMEOUT_MS = 60_000;
 /** Messages of each client between two steps. */
 const BETWEEN = 30;
 
-/** Loopback, where each node runs the build that was given to it last. */
+/** Loopback with a cluster secret, where each node runs the build that was given to it last. */
 class BuildTerrain extends LoopbackTerrain {
   readonly #programs = new Map<number, string>();
   readonly #first: string;
+  readonly #secretFile: string;
+  readonly wiretap = new Wiretap();
 
   constructor(directory: string, first: string) {
     super(directory);
     this.#first = first;
+    this.#secretFile = join(directory, "cluster-secret");
+    writeFileSync(this.#secretFile, "a secret of the upgrade campaign", { mode: 0o600 });
   }
 
   override async place(id: number): Promise<Place> {
@@ -53,6 +61,8 @@ class BuildTerrain extends LoopbackTerrain {
     const programOf = (): string => this.#programs.get(id) ?? this.#first;
     return {
       ...place,
+      advertised: await this.wiretap.before(place.peer),
+      flags: ["--cluster-secret-file", this.#secretFile],
       get program() {
         return programOf();
       },
@@ -185,11 +195,15 @@ export async function runRound(options: RoundOptions): Promise<RoundReport> {
   const startedAtMs = performance.now();
   try {
     await new Round(options, terrain, cluster, crowd).run();
+    const { encrypted, plain } = terrain.wiretap.links;
+    options.log(`  links between the nodes: ${encrypted} encrypted, ${plain} plain`);
+    if (plain > 0 || encrypted === 0) crowd.report("the upgraded nodes do not encrypt every link");
   } catch (error) {
     crowd.report(error instanceof Error ? error.message : String(error));
   } finally {
     await crowd.close();
     await cluster.close();
+    terrain.wiretap.close();
   }
   const { violations, book, doors, ackedAtMs } = crowd;
   return {

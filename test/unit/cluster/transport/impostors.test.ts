@@ -1,4 +1,5 @@
 /** What a node may find at a peer's address that is not that peer: it must neither believe it nor wait for it for long. */
+
 import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import {
@@ -8,6 +9,7 @@ import {
   WireKind,
 } from "../../../../cluster/transport/frame-codec.js";
 import { AcceptorHandshake } from "../../../../cluster/transport/handshake.js";
+import { acceptTls, bindingOf } from "../../../../cluster/transport/peer-tls.js";
 import { makePeer, pause, type TestPeer, until } from "../../../support/tcp-nodes.js";
 
 let server: Server;
@@ -20,6 +22,12 @@ beforeEach(async () => {
   server = createServer((socket) => {
     sockets.push(socket);
     socket.on("error", () => undefined);
+    acceptTls(socket, (inside) =>
+      server.emit(
+        "inside",
+        inside.on("error", () => undefined),
+      ),
+    );
   });
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   const bound = server.address();
@@ -40,7 +48,7 @@ afterEach(async () => {
 
 /** What the impostor does with each frame that it gets. */
 function onFrames(react: (socket: Socket, frame: WireFrame) => void): void {
-  server.on("connection", (socket: Socket) => {
+  server.on("inside", (socket: Socket) => {
     const decoder = new FrameDecoder(4_096);
     socket.on("data", (chunk: Buffer) => {
       decoder.push(chunk);
@@ -50,8 +58,15 @@ function onFrames(react: (socket: Socket, frame: WireFrame) => void): void {
 }
 
 /** A challenge as the real peer would give it, if it had this secret. */
-function challengeFor(hello: WireFrame, secret: Uint8Array): Buffer {
-  const self = { id: "2", clusterId: "c", tag: "tag-2", address: "127.0.0.1:2", secret };
+function challengeFor(socket: Socket, hello: WireFrame, secret: Uint8Array): Buffer {
+  const self = {
+    id: "2",
+    clusterId: "c",
+    tag: "tag-2",
+    address: "127.0.0.1:2",
+    secret,
+    binding: bindingOf(socket),
+  };
   return encodeLinkFrame(WireKind.Challenge, new AcceptorHandshake(self).challenge(hello.content));
 }
 
@@ -74,7 +89,7 @@ describe("at a peer's address", () => {
       () =>
         onFrames((socket, frame) => {
           const isHello = frame.kind === WireKind.Hello;
-          socket.write(isHello ? challengeFor(frame, SECRET) : verdict("member_wiped"));
+          socket.write(isHello ? challengeFor(socket, frame, SECRET) : verdict("member_wiped"));
         }),
     ],
   ])("%s is not believed, and the peer is found when it is there", async (_name, impersonate) => {
@@ -95,7 +110,7 @@ describe("at a peer's address", () => {
     const kinds: number[] = [];
     onFrames((socket, frame) => {
       kinds.push(frame.kind);
-      socket.write(challengeFor(frame, new Uint8Array(0)));
+      socket.write(challengeFor(socket, frame, new Uint8Array(0)));
     });
     await one.transport.start();
     await until(() => one.refused.length > 0);
@@ -109,7 +124,7 @@ describe("at a peer's address", () => {
     one = makePeer("1", { timings: { handshakeMs: 100, connectMs: 100 } });
     one.transport.setPeers(new Map([["2", [`127.0.0.1:${port}`]]]));
     let hungUp = 0;
-    server.on("connection", (socket: Socket) => {
+    server.on("inside", (socket: Socket) => {
       const timer = setInterval(() => socket.write(Buffer.from([1])), 20);
       socket.on("data", () => undefined);
       socket.on("close", () => {

@@ -96,7 +96,7 @@ async function intruder(): Promise<Stranger> {
 describe("a stranger at the peer port", () => {
   test.each<[string, () => Buffer]>([
     ["an HTTP request", () => Buffer.from("GET /cluster HTTP/1.1\r\nHost: x\r\n\r\n")],
-    ["a TLS hello", () => Buffer.from("16030100c8010000c40303", "hex")],
+    ["a broken TLS hello", () => Buffer.from("1603010006010000020303", "hex")],
     ["a CONNECT of MQTT", () => Buffer.from("100e00044d5154540402003c00026162", "hex")],
     [
       "the handshake of a WebSocket",

@@ -1,0 +1,85 @@
+/** Encryption between peers, seen from a relay in the middle. */
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { expect, it, onTestFinished } from "vitest";
+import { acceptTls, dialTls } from "../../../../cluster/transport/peer-tls.js";
+import { addressOf, makePeer, until } from "../../../support/tcp-nodes.js";
+
+const PAYLOAD = "a known payload";
+type Relay = (near: Socket, far: Socket, join: (a: Socket, b: Socket) => void) => void;
+const wire: Relay = (near, far, join) => join(near, far);
+
+/** "1" sends the payload to "2" through the relay, again and again. */
+async function through(relay: Relay, one = makePeer("1"), two = makePeer("2")) {
+  await Promise.all([one.transport.start(), two.transport.start()]);
+  let seen = "";
+  const carry = (from: Socket, to: Socket) => {
+    from.on("data", (chunk) => {
+      seen += chunk.toString("latin1");
+    });
+    from
+      .on("error", () => undefined)
+      .on("close", () => to.destroy())
+      .pipe(to);
+  };
+  const server = createServer((near) => {
+    const far = connect(Number(addressOf(two).split(":")[1]), "127.0.0.1").on("error", () => undefined);
+    relay(
+      near.on("error", () => undefined),
+      far,
+      (a, b) => {
+        carry(a, b);
+        carry(b, a);
+      },
+    );
+  }).listen(0, "127.0.0.1");
+  await once(server, "listening");
+  one.transport.setPeers(new Map([["2", [`127.0.0.1:${(server.address() as AddressInfo).port}`]]]));
+  const sending = setInterval(
+    () => one.transport.send("2", { kind: "proposal", group: 0, payload: Buffer.from(PAYLOAD) }),
+    5,
+  );
+  onTestFinished(async () => {
+    clearInterval(sending);
+    server.close();
+    await Promise.all([one.transport.stop(), two.transport.stop()]);
+  });
+  return { one, two, seen: () => seen };
+}
+
+it("neither a payload nor the handshake is seen on the wire", async () => {
+  const { two, seen } = await through(wire);
+  await until(() => two.received.length > 0);
+  expect(seen()).not.toMatch(new RegExp(`${PAYLOAD}|clusterId`));
+});
+
+it.each([["1"], ["2"]])("node %s, of a release without TLS, is understood in plain", async (older) => {
+  const [one, two] = ["1", "2"].map((id) => makePeer(id, { hasTls: id !== older }));
+  const pair = await through(wire, one, two);
+  await until(() => pair.two.received.length > 0);
+  expect(pair.seen()).toContain(PAYLOAD);
+  expect(pair.one.warnings.some((it) => it.includes("not encrypted"))).toBe(older === "2");
+});
+
+it.each([
+  ["TLS", dialTls],
+  ["plain", (far: Socket) => far],
+])("a relay that ends TLS and goes on in %s is refused", async (_, onward) => {
+  const { one, two, seen } = await through((near, far, join) =>
+    acceptTls(near, (inside) => join(inside, onward(far))),
+  );
+  await until(() => one.refused.length > 0);
+  expect(one.refused[0]?.code).toBe("peer_unauthorized");
+  expect(two.met).toEqual([]);
+  expect(seen()).not.toContain(PAYLOAD);
+});
+
+it("a relay that hangs up on TLS does not get a plain link", async () => {
+  const { one, two, seen } = await through((near, far, join) =>
+    acceptTls(near, (chosen) => (chosen === near ? join(near, far) : chosen.destroy())),
+  );
+  await until(() => one.warnings.some((it) => it.includes("cannot be reached")));
+  expect(seen()).toContain("clusterId");
+  expect(seen()).not.toContain(PAYLOAD);
+  expect(two.met).toEqual([]);
+});
