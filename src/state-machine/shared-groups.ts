@@ -69,6 +69,17 @@ export class SharedGroups {
     this.#tidy(group);
   }
 
+  /** Messages of QoS 1 in shares that the session may no longer read go to other members. Returns whether it is in such a share. */
+  takeBack(session: SessionState, mayRead: (filter: string) => boolean): boolean {
+    const lost = session.memberships.filter(({ group }) => !mayRead(group.filter));
+    if (lost.length > 0) this.#noteFull();
+    for (const member of lost) {
+      member.group.giveBack(member);
+      this.#tidy(member.group);
+    }
+    return lost.length > 0;
+  }
+
   /** The session has a connection: it has an owner and its present epoch. */
   online(session: SessionState): void {
     this.#left.delete(session);

@@ -44,12 +44,13 @@ export function applyUnsubscribe(state: State, command: UnsubscribeCommand): Com
 
 /** From the head on the session's subscriptions match the topics that its login may read now. Returns whether one of them lost any. */
 export function fitToRights(state: State, session: SessionState): boolean {
-  if (session.subscriptions.length === 0) return false;
+  if (session.subscriptions.length + session.memberships.length === 0) return false;
   const rights = state.access.rightsOf(session.login, session.clientId);
   const unfit = session.subscriptions.filter(
     (it) => it.stands && !areSameParts(it.within, rights.within(it.filter)),
   );
-  if (unfit.length === 0) return false;
+  const hadShare = state.shares.takeBack(session, (filter) => rights.mayRead(filter));
+  if (unfit.length === 0) return hadShare;
   const hasLost = unfit.some(({ filter, within = [filter] }) => !rights.mayReadAll(within));
   const change = new SubscriptionChange(state, session);
   for (const it of unfit) {
@@ -57,7 +58,7 @@ export function fitToRights(state: State, session: SessionState): boolean {
     else change.unsubscribe(it.filter, it.share);
   }
   change.finish();
-  return hasLost;
+  return hasLost || hadShare;
 }
 
 /** Forgets subscriptions that the session's cursor has passed. */

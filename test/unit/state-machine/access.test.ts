@@ -57,6 +57,15 @@ it("a session that is away leaves a share that it may no longer read, and its de
   expect(driver.machine.sessionCounts()).toMatchObject({ willsDropped: 1, willsPublished: 0 });
 });
 
+it("a message of a share goes to another member, also when the revoked one comes back in the same entry", () => {
+  const driver = driverWith(user("a"), user("b", "@admins"), grant("a", "read", "x"));
+  const share = { filter: "x", share: "s" };
+  driver.apply(open("c", { login }), subscribe(1, 1, share), publishOf("x", "m"));
+  driver.apply(open("d", { login: loginOf("b") }), subscribe(2, 1, share));
+  driver.apply(change(revoke("a", "read", "x")), open("c", { login }));
+  expect(driver.machine.sessions(0, 2).map(({ shared }) => shared.length)).toEqual([0, 1]);
+});
+
 it("a new password ends the connection and a login under way, and keeps the session; removing the user ends that too", () => {
   const driver = driverWith(user("a"), grant("a", "read", "x"));
   driver.apply(open("c", { login }), subscribe(1, 1, { filter: "x" }));
