@@ -42,6 +42,7 @@ const EXEMPT: readonly Exemption[] = [
     reason: "proves who is who: hashes, and random numbers that nobody can foresee",
   },
   { path: "cluster/transport/peer-sockets.ts", reason: "the real network behind the Transport port" },
+  { path: "cluster/transport/peer-tls.ts", reason: "the encryption of that network" },
   { path: "src/replica/data-directory.ts", reason: "makes and locks the directory, before anything runs" },
 ];
 
