@@ -54,6 +54,7 @@ afterAll(() => host.close());
 describe("numbers in queries", () => {
   it("are those of pages, of a message's time and of its QoS", () => {
     expect(numbers.map(([method, path, name]) => `${method} ${path}?${name}`).sort()).toEqual([
+      "GET /access/users?limit",
       "GET /clients?limit",
       "GET /sessions?limit",
       "GET /topic/messages?limit",

@@ -2,6 +2,7 @@
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
 import { joinCluster } from "../../../src/join.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
@@ -67,9 +68,13 @@ it("a node without the secret is told how to join, and a proof is good for one r
   expect((await ask(first, "POST /cluster/leader", proof, "{}")).status).toBe(401);
 });
 
-it("a cookie of one node counts on another", async () => {
+it("a cookie of one node counts on another, but not for a WebSocket", async () => {
   const [cookie = ""] = (await admin("POST /login")).headers.get("set-cookie")?.split(";") ?? [];
   expect((await ask(third, "GET /login", { cookie })).json.user).toBe("root");
+  const options = { wsOptions: { headers: { cookie } }, reconnectPeriod: 0 };
+  await expect(connectAsync(`${third.replace("http", "ws")}/mqtt`, options)).rejects.toThrow(
+    "Connection refused",
+  );
 });
 
 it.each(["connected", "cut off"])(

@@ -18,7 +18,7 @@ describe("a problem (RFC 9457)", () => {
       detail: ERROR_CODES[code],
     });
     expect(headers["Content-Type"]).toBe("application/problem+json");
-    expect("Retry-After" in headers).toBe(status === 503);
+    expect("Retry-After" in headers).toBe(status === 503 || status === 429);
   });
 
   it("has a row for every code and for nothing else", () => {
