@@ -1,6 +1,7 @@
 /** Checks changes of access, puts them into words and commits them. */
 import { randomBytes } from "node:crypto";
 import type { IncomingMessage } from "node:http";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { problemOfChange } from "../../../access/check.js";
 import { type AccessChange, LIMIT_NAMES, type User } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
@@ -77,9 +78,12 @@ export async function commit(
   changes: readonly AccessChange[],
 ): Promise<{ readonly closed: boolean }> {
   const { audit, broker, gate, guard } = context;
+  // Each step takes tenths of a second for a large document, and heartbeats have to get through in between.
+  await nextTurn();
   assertValid(changes);
   if (changes.length === 0) return { closed: false };
   audit.note(request, changes.map(wordsOf));
+  await nextTurn();
   // Hashing a password takes long enough for the caller to lose the right.
   await guard.admit(request, (login) => assertMet(gate, login, "admin"));
   const wasClosed = broker.access.isClosed;

@@ -1,4 +1,5 @@
 /** /access: grants, limits and issuers one by one, and all rules at once. */
+import { setImmediate as nextTurn } from "node:timers/promises";
 import type { FastifyInstance } from "fastify";
 import type { AccessChange, AccessGrant, Right } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
@@ -140,7 +141,9 @@ function addDocumentRoutes(app: FastifyInstance, context: HttpContext): void {
 
   app.put("/access", { schema: schemas.applyAccess, config }, async (request) => {
     const isDryRun = new Query(request.url).flag("dryRun");
-    const changes = changesTo(broker.access, bodyOf(request, documentBody));
+    const document = bodyOf(request, documentBody);
+    await nextTurn();
+    const changes = changesTo(broker.access, document);
     if (isDryRun) assertValid(changes);
     return {
       changes: changes.map(wordsOf),
