@@ -158,6 +158,13 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#options.response.end();
   }
 
+  /** Ends a stream that has lost its right. A reader that keeps up keeps its connection, which a pool may reuse at once. */
+  revoke(): void {
+    if (this.#over) return;
+    if (this.#socket.writableLength > 0) this.destroy();
+    else this.end();
+  }
+
   /** Closes the connection, at once when the reader is not reading. */
   disconnect(): void {
     if (this.#socket.writableLength > 0) this.destroy();

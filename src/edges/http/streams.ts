@@ -95,7 +95,7 @@ export class EventStreams {
     });
     const subscription = broker.subscribe({ filters, sink: stream, after });
     const leavePlace = takePlace(account, filters);
-    const cancelExpiry = gate.atExpiry(login, () => stream.disconnect());
+    const cancelExpiry = gate.atExpiry(login, () => stream.revoke());
     this.#open.set(id, stream);
     stream.open(subscription, { ...extraHeaders, ...streamHeaders(format, login) });
   }
@@ -106,7 +106,7 @@ export class EventStreams {
     for (const stream of this.#open.values()) {
       if (!isTouched(stream.login)) continue;
       const filters = keptFilters(this.#context.gate, stream.login, stream.filters);
-      if (filters === null) stream.disconnect();
+      if (filters === null) stream.revoke();
       else if (filters !== stream.filters) widened.set(stream, filters);
     }
     for (const [stream, filters] of widened) stream.widen(filters);

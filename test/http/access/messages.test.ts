@@ -85,6 +85,15 @@ it("a stream is narrowed, widened by a grant, and ended only by the loss of a ri
   );
 });
 
+it("the connection of a revoked stream serves the next request", async () => {
+  const host = await closedHost([grant("@everyone", "read", "a")]);
+  const pooled = await RawConnection.open(host.port);
+  await pooled.sendHead("GET /stream?topic=a HTTP/1.1", "Host: x").untilLast("retry:");
+  host.change(revoke("@everyone", "read", "a"));
+  await pooled.untilLast("\r\n0\r\n\r\n");
+  expect(await pooled.sendHead("GET /healthz HTTP/1.1", "Host: x").untilLast("}")).toContain('"ok"');
+});
+
 it("a stream ends when the cluster is closed, and when its token expires", async () => {
   const host = await openHost();
   const before = await StreamClient.open(`${host.url}/stream?topic=a`);
