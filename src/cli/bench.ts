@@ -1,28 +1,34 @@
 /** `jangada bench`: how fast a node takes messages from here. Every one is committed; what was published is deleted at the end. */
+
 import { Agent, type IncomingMessage, request as send } from "node:http";
+import { setTimeout as sleep } from "node:timers/promises";
 import { formatNumber, formatSpan } from "../../clients/format.js";
 import { count, duration } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
 import { limits } from "../limits.js";
 import { systemRandom } from "../runtime/random.js";
 import { type CliCommand, optionsHelp, readArguments } from "./command.js";
-import type { ClientFailure } from "./failure.js";
-import { address, nodeUrl, request, SILENCE_MS_MAX, silenceOf, topicPath, urlOption } from "./http.js";
+import { ClientFailure } from "./failure.js";
+import { address, request, SILENCE_MS_MAX, silenceOf, topicPath } from "./http.js";
 import { connectionFailure, problemOf } from "./http-failure.js";
-import { print } from "./output.js";
+import { isRefusal, type Proof, proofFor } from "./login/identity.js";
+import { logIn, nodeOptions } from "./login/log-in.js";
+import { note, print } from "./output.js";
 import { ProgressLine } from "./progress.js";
 
 const options = {
-  url: urlOption,
   clients: { kind: count(1, 1_000), help: "publishers that each wait for their answer (50)" },
   time: { kind: duration(100, 3_600_000), help: "how long (5s)" },
   size: { kind: count(0, limits.payloadBytesMax), help: "bytes of a message (100)" },
+  ...nodeOptions,
 };
 
 const DEFAULTS = { clients: 50, time: 5_000, size: 100 } as const;
 const TAG_LENGTH = 8;
 /** Who still waits for the deletion at the end has stopped the node, or this. */
 const DELETE_MS_MAX = 5_000;
+/** Limits count by the second. */
+const LIMITED_WAIT_MS = 1_000;
 const BAR_WIDTH = 40;
 
 export const bench: CliCommand = {
@@ -36,16 +42,21 @@ export const bench: CliCommand = {
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     if (positionals.length > 0) throw new ConfigError("bench takes flags alone");
-    const base = nodeUrl(given.url);
+    const base = await logIn(given);
     if (base.protocol !== "http:") throw new ConfigError("bench speaks plain http");
-    const path = topicPath(`bench/${systemRandom.tag(TAG_LENGTH)}`);
+    const topic = `bench/${systemRandom.tag(TAG_LENGTH)}`;
+    const path = topicPath(topic);
     const stopped = new AbortController();
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.once(signal, () => stopped.abort());
+    let hasRun = false;
     try {
       const run = { ...DEFAULTS, ...given, signal: stopped.signal };
       await print(report(await measure(address(base, `${path}/messages`), run)));
+      hasRun = true;
     } finally {
-      await request(address(base, path), { method: "DELETE" }, DELETE_MS_MAX).catch(() => undefined);
+      await request(address(base, path), { method: "DELETE" }, DELETE_MS_MAX).catch((failure: unknown) => {
+        if (hasRun && isRefusal(failure)) note(`the topic ${topic} stays: only @admins delete topics`);
+      });
     }
     return 0;
   },
@@ -65,7 +76,7 @@ interface Measured {
   readonly elapsedMs: number;
 }
 
-/** Throws `ClientFailure` for the first message that is refused, or not answered. */
+/** Throws `ClientFailure` for the first message that is refused for good, or not answered. */
 async function measure(url: URL, { clients, time, size, signal }: Run): Promise<Measured> {
   const agent = new Agent({ keepAlive: true, maxSockets: clients, noDelay: true });
   // That breaks off what is under way.
@@ -78,11 +89,19 @@ async function measure(url: URL, { clients, time, size, signal }: Run): Promise<
     published: times.length,
     share: Math.min((performance.now() - begunMs) / time, 1),
   }));
+  const proof = proofFor(url);
+  let limited: ClientFailure | undefined;
   const publisher = async (): Promise<void> => {
     while (performance.now() < endsAtMs && !signal.aborted) {
       const askedMs = performance.now();
-      await publish(url, payload, agent);
-      times.push(performance.now() - askedMs);
+      try {
+        await publish(proof, payload, agent);
+        times.push(performance.now() - askedMs);
+      } catch (failure) {
+        if (!(failure instanceof ClientFailure && failure.asksToWait)) throw failure;
+        limited = failure;
+        await sleep(LIMITED_WAIT_MS);
+      }
     }
   };
   try {
@@ -93,13 +112,15 @@ async function measure(url: URL, { clients, time, size, signal }: Run): Promise<
     progress.end();
     agent.destroy();
   }
+  if (limited !== undefined && times.length === 0) throw limited;
+  if (limited !== undefined) note(`a limit slowed this run: ${limited.message}`);
   return { times, elapsedMs: performance.now() - begunMs };
 }
 
 /** On Node's own request: fetch would be measured more than the node. */
-function publish(url: URL, payload: Buffer, agent: Agent): Promise<void> {
+function publish({ url, headers: login }: Proof, payload: Buffer, agent: Agent): Promise<void> {
   return new Promise((resolve, reject) => {
-    const headers = { "content-length": payload.length };
+    const headers = { ...login, "content-length": payload.length };
     const asked = send(url, { method: "POST", timeout: SILENCE_MS_MAX, agent, headers }, (answer) => {
       if (answer.statusCode === 201) answer.resume().once("end", resolve);
       else refusal(answer).then(reject, reject);

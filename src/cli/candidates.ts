@@ -1,8 +1,11 @@
 /** The words that can complete a command line: from the commands' own tables, and names from the node. */
+
 import { parseArgs } from "node:util";
 import { limits } from "../limits.js";
+import { BUILT_IN_GROUPS } from "./access/names.js";
 import type { CliCommand } from "./command.js";
-import { address, fieldsOf, jsonOf, nodeUrl, request } from "./http.js";
+import { address, fieldsOf, jsonOf, request } from "./http.js";
+import { logIn, type NodeOptions } from "./login/log-in.js";
 import type { TypedLine } from "./shell-words.js";
 
 /** The shell is blocked while the node is asked. */
@@ -13,9 +16,11 @@ interface Listing {
   readonly path: string;
   readonly rows: string;
   readonly field: string;
+  readonly adjust?: (names: readonly string[]) => readonly string[];
 }
 
 const TOPICS: Listing = { path: "topics", rows: "topics", field: "name" };
+const USERS: Listing = { path: "access/users", rows: "users", field: "name" };
 /** By the name of the argument, as usage has it. */
 const LISTINGS: Readonly<Record<string, Listing>> = {
   TOPIC: TOPICS,
@@ -23,6 +28,15 @@ const LISTINGS: Readonly<Record<string, Listing>> = {
   NAME: TOPICS,
   "CLIENT-ID": { path: "sessions", rows: "sessions", field: "clientId" },
   ID: { path: "cluster", rows: "members", field: "id" },
+  USER: USERS,
+  WHO: USERS,
+  GROUP: {
+    path: "access/grants",
+    rows: "grants",
+    field: "to",
+    adjust: (names) => [...new Set([...BUILT_IN_GROUPS, ...names.filter((name) => name.startsWith("@"))])],
+  },
+  ISSUER: { path: "access/issuers", rows: "issuers", field: "name" },
 };
 
 /** Whole words that begin with the last one, or "files" where the shell should offer its own. */
@@ -74,29 +88,33 @@ async function within(
     /[[\].]/g,
     "",
   );
-  const listing = LISTINGS[argument];
+  if (FILE_PLACEHOLDERS.includes(argument)) return "files";
+  const listing = LISTINGS[argument === "WHO" && last.startsWith("@") ? "GROUP" : argument];
   if (listing === undefined) return choicesOf(argument);
-  const url = values["url"];
+  const given = Object.fromEntries(Object.entries(values).filter(([, value]) => typeof value === "string"));
   // An error message would land in the line that the user is typing.
-  const names = await namesAt(typeof url === "string" ? url : undefined, listing, last).catch(() => []);
+  const names = await namesAt(given, listing, last).catch(() => []);
   // Any client can name a topic "--url=...": before `--` the command would take it for a flag.
   return names.filter((name) => !takesFlags || !name.startsWith("-"));
 }
 
 /** The literal words of a placeholder such as `earliest|ID`. */
 function choicesOf(placeholder: string): readonly string[] {
-  return placeholder.split("|").filter((word) => /^[a-z]+$/.test(word));
+  return placeholder.split("|").filter((word) => /^[a-z,]+$/.test(word));
 }
 
 async function namesAt(
-  url: string | undefined,
-  { path, rows, field }: Listing,
+  given: NodeOptions,
+  { path, rows, field, adjust }: Listing,
   prefix: string,
 ): Promise<readonly string[]> {
   const query = { consistency: "local", limit: limits.listLimitMax, prefix: prefix || undefined };
-  const page = fieldsOf(jsonOf(await request(address(nodeUrl(url), path, query), {}, SILENCE_MS_MAX)));
+  const page = fieldsOf(
+    jsonOf(await request(address(await logIn(given, false), path, query), {}, SILENCE_MS_MAX)),
+  );
   const found = page[rows];
   // From a part of the names the shell would insert a common beginning that the others do not have.
   if (!Array.isArray(found) || page["next"]) return [];
-  return found.map((row) => String(fieldsOf(row)[field]));
+  const names = found.map((row) => String(fieldsOf(row)[field]));
+  return adjust?.(names) ?? names;
 }

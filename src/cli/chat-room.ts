@@ -1,8 +1,10 @@
 /** A room of the chat over MQTT 5.0. The session is kept while the program runs, so that nothing is missed when a node dies and another is found. */
+import { connect } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import { HERE, hereTopic, type Said, saidIn, saidTopic } from "../../clients/chat/words.js";
 import { ClientFailure } from "./failure.js";
+import { mqttRefusal, proofFor } from "./login/identity.js";
 
 /** What a room tells. */
 export interface RoomEvents {
@@ -29,6 +31,8 @@ const TRY_AGAIN_MS = 500;
 const LEAVE_MS_MAX = 2_000;
 
 export class ChatRoom {
+  /** Rejects with `ClientFailure` when a node refuses the login or the room. */
+  readonly refused: Promise<never>;
   readonly #client: MqttClient;
   readonly #options: RoomOptions;
   readonly #events: RoomEvents;
@@ -36,7 +40,8 @@ export class ChatRoom {
   /** What was said, and no node has taken yet. */
   readonly #unheard = new Set<Promise<unknown>>();
 
-  private constructor(client: MqttClient, options: RoomOptions, events: RoomEvents) {
+  private constructor(client: MqttClient, options: RoomOptions, events: RoomEvents, refused: Promise<never>) {
+    this.refused = refused;
     this.#client = client;
     this.#options = options;
     this.#events = events;
@@ -46,11 +51,12 @@ export class ChatRoom {
 
   /** Resolves when one is in: what is said from now on is told. Throws `ClientFailure` when no node takes one. */
   static async enter(options: RoomOptions, events: RoomEvents): Promise<ChatRoom> {
-    const client = mqtt.connect(connectOptions(options));
+    const client = clientOf(options);
     client.on("message", (topic, payload) => tell(options.room, topic, payload.toString("utf8"), events));
-    await connected(client, options.urls);
-    const room = new ChatRoom(client, options, events);
-    await client.subscribeAsync([saidTopic(options.room), hereTopic(options.room, "+")], { qos: 1 });
+    const refused = refusalOf(client, options.room);
+    await Promise.race([refused, connected(client, options.urls)]);
+    const room = new ChatRoom(client, options, events, refused);
+    await Promise.race([refused, room.#subscribe()]);
     await room.#announce(HERE);
     return room;
   }
@@ -86,6 +92,12 @@ export class ChatRoom {
     await this.#client.endAsync(false, { properties: { sessionExpiryInterval: 0 } });
   }
 
+  /** Retained messages come only for a subscription that is new (`rh`). */
+  #subscribe(): Promise<unknown> {
+    const { room } = this.#options;
+    return this.#client.subscribeAsync([saidTopic(room), hereTopic(room, "+")], { qos: 1, rh: 1 });
+  }
+
   async #announce(word: string): Promise<void> {
     const { room, name } = this.#options;
     await this.#client
@@ -95,6 +107,8 @@ export class ChatRoom {
 
   readonly #found = (): void => {
     this.#isConnected = true;
+    // A kept session that has lost the right to read is only silent; a SUBACK tells, through `refused`.
+    this.#subscribe().catch(() => undefined);
     void this.#announce(HERE).then(() => this.#events.connected(true));
   };
 
@@ -103,6 +117,19 @@ export class ChatRoom {
     if (this.#isConnected) this.#events.connected(false);
     this.#isConnected = false;
   };
+}
+
+function refusalOf(client: MqttClient, room: string): Promise<never> {
+  return new Promise((_, reject) => {
+    client.on("packetreceive", (packet) => {
+      const refusal = mqttRefusal(
+        packet,
+        `the room, which needs read,write on chat/${room}/#`,
+        client.options,
+      );
+      if (refusal !== undefined) reject(refusal);
+    });
+  });
 }
 
 /** Resolves when a node has taken the client. Throws `ClientFailure` when all have been tried. */
@@ -127,18 +154,24 @@ function connected(client: MqttClient, urls: readonly string[]): Promise<void> {
   });
 }
 
-function connectOptions({ urls, room, name, clientId }: RoomOptions): IClientOptions {
-  const servers = urls.map((url) => {
-    const { hostname, port } = new URL(url);
+/** Tries the nodes in turn, each with the login for it: a local secret belongs to one node. */
+function clientOf(options: RoomOptions): MqttClient {
+  let tries = 0;
+  return new mqtt.MqttClient((client) => {
+    const { url, mqtt: login } = proofFor(new URL(options.urls[tries % options.urls.length] ?? ""));
+    tries += 1;
+    Object.assign(client.options, login);
     // Brackets are how a URL writes an IPv6 address, and no part of it.
-    return { protocol: "mqtt", host: hostname.replace(/^\[|\]$/g, ""), port: Number(port || 1883) } as const;
-  });
+    return connect(Number(url.port || 1883), url.hostname.replace(/^\[|\]$/g, ""));
+  }, connectOptions(options));
+}
+
+function connectOptions({ room, name, clientId }: RoomOptions): IClientOptions {
   return {
-    protocol: "mqtt",
-    servers,
     clientId,
     protocolVersion: 5,
     clean: false,
+    resubscribe: false,
     reconnectPeriod: TRY_AGAIN_MS,
     // A node that is starting or stopping refuses: the next one may not.
     reconnectOnConnackError: true,

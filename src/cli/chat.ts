@@ -1,4 +1,5 @@
 /** `jangada chat`: a room in the terminal. What others say stands above the line on which one types. */
+
 import { userInfo } from "node:os";
 import { clearLine, createInterface, cursorTo, type Interface } from "node:readline";
 import { People, type Said, Seen, saidIn, saidTopic } from "../../clients/chat/words.js";
@@ -7,16 +8,19 @@ import { ConfigError } from "../errors.js";
 import { systemRandom } from "../runtime/random.js";
 import type { ChatRoom, RoomOptions } from "./chat-room.js";
 import { type CliCommand, optionsHelp, readArguments } from "./command.js";
-import { address, type Fields, fieldsOf, jsonOf, nodeUrl, request, topicPath, urlOption } from "./http.js";
+import { address, type Fields, fieldsOf, jsonOf, request, topicPath, urlOption } from "./http.js";
+import { actAs } from "./login/identity.js";
+import { nodeOptions, targetOf } from "./login/log-in.js";
 import { note, oneLine } from "./output.js";
 
 const DEFAULT_MQTT = "mqtt://127.0.0.1:1883";
 const options = {
-  name: { kind: text("NAME"), help: "who one is (the user's name)" },
+  name: { kind: text("NAME"), help: "the name that others see (of --user, else of the account)" },
   mqtt: {
     kind: text("URL,..."),
     help: `nodes to connect to, any of them (JANGADA_MQTT_URL, else ${DEFAULT_MQTT})`,
   },
+  ...nodeOptions,
   url: { ...urlOption, help: "where what was said before is asked for (JANGADA_URL)" },
 };
 
@@ -40,16 +44,23 @@ export const chat: CliCommand = {
     const { options: given, positionals } = readArguments(argv, options);
     const [room, extra] = positionals;
     if (room === undefined || extra !== undefined) throw new ConfigError("chat takes one ROOM");
-    const name = given.name ?? userName();
+    const { base, mqtt, identity } = await targetOf(given);
+    const name = given.name ?? (identity.by === "password" ? identity.user : userName());
     for (const [what, level] of [
       ["ROOM", room],
       ["flag --name", name],
     ] as const) {
       if (!ONE_LEVEL.test(level)) throw new ConfigError(`${what}: at most 64 characters, and none of / + #`);
     }
-    const urls = mqttUrls(given.mqtt);
+    const named = given.mqtt ?? process.env["JANGADA_MQTT_URL"] ?? mqtt;
+    const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"] ?? mqtt);
+    // The default of the other address may be another program, which must not get the password or the token.
+    if (identity.by !== "directory" && hasUrl !== (named !== undefined))
+      throw new ConfigError("with a login, chat needs both --mqtt and --url, or neither");
+    actAs(identity);
+    const urls = mqttUrls(named ?? DEFAULT_MQTT);
     const clientId = `chat-${name}-${systemRandom.tag(ID_LENGTH)}`;
-    await new Talk(name).run({ urls, room, name, clientId }, nodeUrl(given.url));
+    await new Talk(name).run({ urls, room, name, clientId }, base);
     return 0;
   },
 };
@@ -63,8 +74,8 @@ function userName(): string {
   }
 }
 
-function mqttUrls(flag: string | undefined): readonly string[] {
-  const urls = (flag ?? process.env["JANGADA_MQTT_URL"] ?? DEFAULT_MQTT).split(",");
+function mqttUrls(list: string): readonly string[] {
+  const urls = list.split(",");
   for (const url of urls) {
     const isGood = /^mqtt:\/\/[^/?#@]+$/.test(url) && URL.canParse(url);
     if (!isGood) throw new ConfigError(`${JSON.stringify(url)} is no mqtt://host:port`);
@@ -126,7 +137,7 @@ class Talk {
     for (const said of before.slice(-HISTORY_LINES)) this.#tell(said);
     hear = (said) => this.#hear(said);
     for (const said of meanwhile) this.#hear(said);
-    await this.#type(room);
+    await Promise.race([room.refused, this.#type(room)]);
     await room.leave();
   }
 

@@ -1,18 +1,20 @@
 /** `jangada cluster`: how the group is doing, who belongs to it and who leads, over HTTP from any node. */
+
 import { checkValue } from "../config/check.js";
 import { nodeNumber, toggle } from "../config/kinds.js";
 import { peerAddress } from "../config/peer-kinds.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./command.js";
 import { ClientFailure } from "./failure.js";
-import { address, type Fields, fieldsOf, jsonOf, nodeUrl, request, urlOption } from "./http.js";
+import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";
+import { logIn, nodeOptions } from "./login/log-in.js";
 import { oneLine, print } from "./output.js";
 import { askedVerb, type Verb, type Verbs } from "./verbs.js";
 
 const options = {
-  url: urlOption,
   learner: { kind: toggle(), help: "add: it never votes" },
   local: { kind: toggle(), help: "status: as that node sees it, also without a leader" },
   json: { kind: toggle(), help: "print what the node answers, as one JSON line" },
+  ...nodeOptions,
 };
 
 type ClusterOptions = Given<typeof options>;
@@ -41,7 +43,7 @@ export const cluster: CliCommand = {
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const { verb, args } = askedVerb(verbs, positionals, given);
-    await verb.run(nodeUrl(given.url), args, given);
+    await verb.run(await logIn(given), args, given);
     return 0;
   },
 };

@@ -1,6 +1,6 @@
 /** What every command of the program is, and how its own flags are read. */
 import { checkValue } from "../config/check.js";
-import { type Advice, parseFlags } from "../config/flags.js";
+import { type Advice, type FlagShape, parseFlags } from "../config/flags.js";
 import type { Kind } from "../config/kinds.js";
 import type { Verbs } from "./verbs.js";
 
@@ -41,12 +41,23 @@ export interface Arguments<Table extends Options> {
   readonly positionals: readonly string[];
 }
 
-const ADDRESS_ADVICE: Advice = [
+const NODE_ADVICE: Advice = [
+  [["u", "username"], "did you mean --user?"],
+  [
+    ["P", "pw", "pass", "password", "token"],
+    "other accounts can see a command line: set JANGADA_PASSWORD or JANGADA_TOKEN",
+  ],
   [
     ["p", "port", "http-port", "mqtt-port", "H", "host", "hostname", "server", "broker", "address"],
     "--url names the node's HTTP address: --url http://HOST:PORT",
   ],
 ];
+
+export function shapesOf(table: Options): ReadonlyMap<string, FlagShape> {
+  return new Map(
+    Object.entries(table).map(([name, { kind }]) => [name, { isSwitch: kind.placeholder === "" }]),
+  );
+}
 
 /** Reads a client command's flags by their table. Throws `ConfigError` with one line. */
 export function readArguments<const Table extends Options>(
@@ -54,10 +65,7 @@ export function readArguments<const Table extends Options>(
   table: Table,
   advice: Advice = [],
 ): Arguments<Table> {
-  const shapes = Object.entries(table).map(
-    ([name, { kind }]) => [name, { isSwitch: kind.placeholder === "" }] as const,
-  );
-  const { flags, positionals } = parseFlags(argv, new Map(shapes), [...advice, ...ADDRESS_ADVICE]);
+  const { flags, positionals } = parseFlags(argv, shapesOf(table), [...advice, ...NODE_ADVICE]);
   const options: Record<string, unknown> = {};
   for (const { name, value } of flags) {
     const option = table[name];

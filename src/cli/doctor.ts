@@ -1,12 +1,16 @@
 /** `jangada doctor`: examines this machine for the settings that `serve` would have, and the node that is running. */
+
+import { parseFlags } from "../config/flags.js";
 import { joinPeer } from "../config/peer-address.js";
 import type { ServeConfig } from "../config.js";
 import { ConfigError } from "../errors.js";
-import { type CliCommand, optionsHelp, readArguments } from "./command.js";
+import { type CliCommand, optionsHelp, readArguments, shapesOf } from "./command.js";
 import { EXAMINATIONS, type Finding } from "./examinations.js";
 import { ClientFailure } from "./failure.js";
 import { localAddress } from "./greeting.js";
-import { nodeUrl, urlOption } from "./http.js";
+import { urlOption } from "./http.js";
+import { actAs, isRefusal } from "./login/identity.js";
+import { logIn, nodeOptions } from "./login/log-in.js";
 import { nodeConfig } from "./node-config.js";
 import { examineNode, localGroup } from "./node-examination.js";
 import { oneLine, print } from "./output.js";
@@ -17,7 +21,11 @@ const SIGNS: Readonly<Record<Finding["verdict"], string>> = { good: "ok  ", thin
 const PROBE_MS_MAX = 3_000;
 
 const options = {
-  url: { ...urlOption, help: "examine only the node at this HTTP address; takes no other flag" },
+  url: {
+    ...urlOption,
+    help: "examine only the node at this HTTP address; takes --user, --data-dir and --config",
+  },
+  user: nodeOptions.user,
 };
 
 export const doctor: CliCommand = {
@@ -28,7 +36,7 @@ export const doctor: CliCommand = {
   details: () =>
     "Looks at ports, memory, open files, room and speed of the disk, and the clock, for the settings that\n" +
     "jangada serve would have: the same flags, variables and file. A node that answers at JANGADA_URL, or at the\n" +
-    "HTTP port of these settings, is examined too: leader, members, disk, clients and load.\n" +
+    "HTTP port of these settings, is examined too: leader, members, logins, disk, clients and load.\n" +
     `ok: good; hm: worth a thought; bad: in the way. Ends with 1 when something is in the way.\n\n${optionsHelp(options)}`,
   async run(argv) {
     let isWell = true;
@@ -41,21 +49,31 @@ export const doctor: CliCommand = {
 };
 
 async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
-  if (argv.some((word) => /^--url(=|$)/.test(word))) {
-    if (argv.length > (argv.includes("--url") ? 2 : 1))
-      throw new ConfigError("doctor takes --url or flags of serve, not both");
-    yield* await examineNode(nodeUrl(readArguments(argv, options).options.url));
+  const { flags, positionals } = parseFlags(argv, shapesOf({ ...serve.options, ...options }));
+  if (positionals.length > 0) throw new ConfigError("doctor takes flags alone");
+  const words = (isWanted: (name: string) => boolean): string[] =>
+    flags.filter(({ name }) => isWanted(name)).map(({ name, value }) => `--${name}=${value}`);
+  if (flags.some(({ name }) => name === "url") && flags.some(({ name }) => !(name in nodeOptions)))
+    throw new ConfigError("doctor takes --url or flags of serve, not both");
+  const { options: given } = readArguments(
+    words((name) => name in nodeOptions),
+    nodeOptions,
+  );
+  if (given.url !== undefined) {
+    yield* await examineNode(await logIn(given));
     return;
   }
-  const config = await nodeConfig(argv);
+  const config = await nodeConfig(words((name) => name !== "user"));
   if (config === "help") return;
+  // A password or a token is sent only once the port has shown itself to be a node's.
+  actAs({ by: "directory", directory: config.dataDir });
   const own = await ownNode(config);
   // The node's own ports are not in its way, and port 0 is not examined.
   const settings = own === null ? config : { ...config, mqttPort: 0, httpPort: 0, peerPort: 0 };
   for (const examine of EXAMINATIONS) yield* await examine(settings);
-  if (own !== null) yield* await examineNode(own);
+  if (own !== null) yield* await examineNode(await logIn({ ...given, url: own.href }), config.host);
   else if (process.env["JANGADA_URL"]) {
-    const named = nodeUrl(undefined);
+    const named = await logIn(given);
     if (await runsAt(named)) yield* await examineNode(named);
   }
 }
@@ -68,10 +86,11 @@ async function ownNode({ host, httpPort, nodeId }: ServeConfig): Promise<URL | n
   return (await runsAt(new URL(url), nodeId)) ? new URL(url) : null;
 }
 
-/** A node that is still starting does not give its id, and counts as the wanted one. */
+/** A node that is still starting, or that asks for a login, does not give its id, and counts as the wanted one. */
 function runsAt(base: URL, nodeId?: string): Promise<boolean> {
   return localGroup(base, PROBE_MS_MAX).then(
     (group) => nodeId === undefined || group["nodeId"] === nodeId,
-    (failure: unknown) => failure instanceof ClientFailure && failure.code === "not_ready",
+    (failure: unknown) =>
+      (failure instanceof ClientFailure && failure.code === "not_ready") || isRefusal(failure),
   );
 }

@@ -9,6 +9,14 @@ const OPEN_OUTCOMES: ReadonlySet<string> = new Set([
   "http_504",
 ]);
 
+/** Codes of a request that was not done and may pass after a wait: the 429s, and a new cluster in its first second. */
+const TOO_EARLY: ReadonlySet<string> = new Set([
+  "rate_limited",
+  "quota_exceeded",
+  "http_429",
+  "upgrade_pending",
+]);
+
 /** Why, and whether the same request may be sent again. */
 export class ClientFailure extends Error {
   /** The node's own code, or `unreachable`, `connection_lost`, `no_answer`, `bad_answer`, `input_failed`, `output_unread`, `output_failed`. */
@@ -28,6 +36,10 @@ export class ClientFailure extends Error {
     this.code = code;
     this.retryable = options.retryable ?? false;
     this.retryAfterMs = options.retryAfterMs;
+  }
+
+  get asksToWait(): boolean {
+    return TOO_EARLY.has(this.code);
   }
 
   /** The request may have been done all the same. */

@@ -1,10 +1,12 @@
 /** Follows `$SYS` topics. They are not stored, so no event stream has them: they come by MQTT over WebSocket, on the node's HTTP port. */
+
 import { once } from "node:events";
-import mqtt from "mqtt";
+import mqtt, { type IClientOptions } from "mqtt";
 import { isTopicFilter } from "../topics/topic-name.js";
 import { ClientFailure } from "./failure.js";
 import type { FollowRequest } from "./follow.js";
-import { address, SILENCE_MS_MAX, withCredentials } from "./http.js";
+import { address, SILENCE_MS_MAX } from "./http.js";
+import { mqttRefusal, proofFor } from "./login/identity.js";
 import { nodeFacts } from "./node-facts.js";
 import { oneLine } from "./output.js";
 
@@ -24,14 +26,18 @@ export async function followSys(
     throw new ClientFailure("invalid_topic", "the node has no $SYS topics: it runs with --sys-interval 0");
   }
   if (signal.aborted) return;
-  const { url, headers } = withCredentials(address(base, "mqtt"), {});
+  const asked = address(base, "mqtt");
+  const { url, headers, mqtt: login, isLocal } = proofFor(asked);
   const client = mqtt.connect(url.href.replace(/^http/, "ws"), {
     protocolVersion: 5,
     connectTimeout: SILENCE_MS_MAX,
     reconnectOnConnackError: true,
     resubscribe: false,
-    wsOptions: { headers: Object.fromEntries(headers) },
+    // For a proxy; the node reads the login from CONNECT.
+    wsOptions: { headers: isLocal ? {} : headers },
+    ...(login as IClientOptions),
   });
+  client.on("reconnect", () => Object.assign(client.options, proofFor(asked).mqtt));
   const ended = new Promise<void>((resolve, reject) => {
     let wasConnected = false;
     let reason = "a proxy in front of the node has to pass WebSockets on";
@@ -50,10 +56,17 @@ export async function followSys(
       client.subscribe([...filters]);
     });
     client.on("packetreceive", (packet) => {
+      const refusal = packet.cmd === "connack" && mqttRefusal(packet, "the connection", client.options);
+      if (refusal) reject(refusal);
       if (packet.cmd !== "suback") return;
       const refused = filters.find((_, at) => Number(packet.granted[at]) >= FIRST_FAILURE_CODE);
       if (refused !== undefined)
-        reject(new ClientFailure("forbidden", `the node refuses ${refused}: see its --deny-subscribe`));
+        reject(
+          new ClientFailure(
+            "forbidden",
+            `the node refuses ${refused}: see its --deny-subscribe, and the grants of this login (jangada access why)`,
+          ),
+        );
     });
     // The client reads the next packet after `next`, so a slow reader costs no memory here.
     client.handleMessage = ({ topic, payload }, next) => {

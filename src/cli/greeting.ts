@@ -1,10 +1,12 @@
 /** The text that a node prints on a terminal when it is ready: its addresses, and commands that work as they stand. */
+
 import { realpathSync } from "node:fs";
 import { basename, delimiter, dirname, relative, resolve } from "node:path";
 import { quoted } from "../../clients/format.js";
 import type { RunningNode } from "../node.js";
 import { version } from "../runtime/version.js";
 import { DEFAULT_URL } from "./http.js";
+import { DEFAULT_DIRECTORY } from "./login/local-nodes.js";
 import { oneLine } from "./output.js";
 
 /** The `host:port` at which a client on this machine reaches a listener. 0.0.0.0 and :: are not addresses to connect to. */
@@ -27,7 +29,10 @@ export function programWords(script: string, folder: string, path: string): stri
 export function greeting({ nodeId, http, mqtt, peer }: RunningNode, dataDir: string): string {
   const program = programWords(process.argv[1] ?? "", process.cwd(), process.env["PATH"] ?? "");
   const url = `http://${localAddress(http)}`;
-  const flag = url === DEFAULT_URL && !process.env["JANGADA_URL"] ? "" : ` --url ${quoted(url)}`;
+  const urlFlag = url === DEFAULT_URL && !process.env["JANGADA_URL"] ? "" : ` --url ${quoted(url)}`;
+  // A node with users takes the commands only with the secret in its directory.
+  const isDefault = resolve(dataDir) === resolve(DEFAULT_DIRECTORY);
+  const flag = isDefault ? urlFlag : `${urlFlag} --data-dir ${quoted(dataDir)}`;
   const lines = [
     "",
     `Jangada ${version()} is ready (node ${nodeId}). Ctrl-C stops it.`,

@@ -1,6 +1,11 @@
 /** The list of commands, and help on them. */
+
 import { suggestion } from "../config/nearest.js";
 import { ConfigError } from "../errors.js";
+import { access } from "./access/access.js";
+import { grant, revoke } from "./access/grant.js";
+import { issuer } from "./access/issuer.js";
+import { user } from "./access/user.js";
 import { bench } from "./bench.js";
 import { chat } from "./chat.js";
 import { cluster } from "./cluster.js";
@@ -22,6 +27,11 @@ const COMMANDS: readonly CliCommand[] = [
   topics,
   sessions,
   cluster,
+  user,
+  grant,
+  revoke,
+  issuer,
+  access,
   top,
   chat,
   bench,

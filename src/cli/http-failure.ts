@@ -1,6 +1,8 @@
 /** What goes wrong between a client command and a node over HTTP, as a failure with one line and a code. */
+
 import { NEVER_ARRIVED } from "../../clients/js/src/unreached.js";
 import { ClientFailure } from "./failure.js";
+import { withRemedy } from "./login/identity.js";
 import { oneLine } from "./output.js";
 import { inCommandWords } from "./wording.js";
 
@@ -52,10 +54,10 @@ export async function problemOf(response: Response): Promise<ClientFailure> {
   const retryAfterMs = Number.isFinite(seconds) && seconds >= 0 ? seconds * 1_000 : undefined;
   const text = await response.text().catch(() => "");
   const { code, detail = plainly(response) } = problemIn(text);
-  return new ClientFailure(code ?? `http_${response.status}`, oneLine(inCommandWords(detail, retryAfterMs)), {
-    retryable,
-    retryAfterMs,
-  });
+  const message = oneLine(inCommandWords(detail, retryAfterMs));
+  return withRemedy(
+    new ClientFailure(code ?? `http_${response.status}`, message, { retryable, retryAfterMs }),
+  );
 }
 
 function plainly({ status, statusText, headers }: Response): string {

@@ -1,10 +1,12 @@
 /** HTTP to a node, for the client commands: its address, requests with an end to their patience, and answers taken apart. */
-import querystring from "node:querystring";
+
 import { checkValue } from "../config/check.js";
 import { httpUrl } from "../config/kinds.js";
 import type { Option } from "./command.js";
 import { ClientFailure } from "./failure.js";
 import { connectionFailure, problemOf } from "./http-failure.js";
+import { type Proof, proofFor } from "./login/identity.js";
+import { patiently } from "./retry.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
 /** A node answers within its own 10 s, and a change of members within 14: one that says nothing for longer hangs. */
@@ -12,7 +14,6 @@ export const SILENCE_MS_MAX = 15_000;
 /** What is sent may take its time too, on a line of an eighth of a megabit a second. */
 const SENT_BYTES_PER_MS = 16;
 
-/** Flags that every client command has. */
 export const urlOption: Option<string> = {
   kind: httpUrl(),
   help: `the node's HTTP address (JANGADA_URL, else ${DEFAULT_URL})`,
@@ -64,11 +65,18 @@ export function headersOf(texts: Readonly<Record<string, string>>): Readonly<Rec
   );
 }
 
+/** As `requestOnce`, but waits while the node asks for that. A caller with a time limit of its own does not wait. */
+export function request(url: URL, init: RequestInit = {}, silenceMsMax?: number): Promise<string> {
+  return silenceMsMax === undefined
+    ? patiently(() => requestOnce(url, init))
+    : requestOnce(url, init, silenceMsMax);
+}
+
 /**
  * Sends a request and gives the text of the answer when it is a good one. Throws `ClientFailure`, `no_answer` when nothing came for
  * `silenceMsMax` milliseconds.
  */
-export async function request(
+export async function requestOnce(
   url: URL,
   init: RequestInit = {},
   silenceMsMax = SILENCE_MS_MAX,
@@ -126,46 +134,36 @@ export async function open(
 }
 
 async function opened(url: URL, init: RequestInit): Promise<Response> {
+  const proof = proofFor(url);
   let response: Response;
   try {
-    response = await fetched(url, init);
+    response = await fetched(proof, init);
   } catch (cause) {
     throw connectionFailure(cause, url);
   }
   if (response.ok) return response;
-  throw await problemOf(response);
+  const problem = await problemOf(response);
+  // The node has started, and written a new secret, while the request was on its way.
+  if (response.status === 401 && proofFor(url).mqtt.password !== proof.mqtt.password)
+    return await opened(url, init);
+  throw problem;
 }
 
 /** Redirections of the method and the body too (RFC 9110, 15.4). After others `fetch` would ask with GET, and report the success of that. */
 const MOVED_AS_IT_IS: ReadonlySet<number> = new Set([307, 308]);
 
-async function fetched(asked: URL, init: RequestInit): Promise<Response> {
-  const { url, headers } = withCredentials(asked, init.headers);
-  if (init.method === undefined || init.method === "GET") return await fetch(url, { ...init, headers });
-  const once: RequestInit = { ...init, headers, redirect: "manual" };
-  const response = await fetch(url, once);
-  const place = MOVED_AS_IT_IS.has(response.status) ? response.headers.get("location") : null;
+async function fetched({ url, headers: login, isLocal }: Proof, init: RequestInit): Promise<Response> {
+  const headers = { ...Object.fromEntries(new Headers(init.headers)), ...login };
+  const isGet = init.method === undefined || init.method === "GET";
+  // `fetch` itself keeps a login from other origins. The local secret follows no redirection at all.
+  if (isGet && !isLocal) return await fetch(url, { ...init, headers });
+  const response = await fetch(url, { ...init, headers, redirect: "manual" });
+  const isMoved = isGet ? Math.floor(response.status / 100) === 3 : MOVED_AS_IT_IS.has(response.status);
+  const place = isMoved ? response.headers.get("location") : null;
   if (place === null) return response;
   const next = new URL(place, url);
-  if (next.origin !== url.origin) headers.delete("authorization");
-  return await fetch(next, once);
-}
-
-/** A proxy may ask for a name and a password. `fetch` refuses them within an address: they go where RFC 7617 has them. */
-export function withCredentials(
-  asked: URL,
-  given: RequestInit["headers"],
-): { readonly url: URL; readonly headers: Headers } {
-  const headers = new Headers(given);
-  const url = new URL(asked);
-  if (url.username !== "" || url.password !== "") {
-    // As curl has it: a % that escapes nothing stands for itself.
-    const pair = [url.username, url.password].map((text) => querystring.unescape(text)).join(":");
-    headers.set("authorization", `Basic ${Buffer.from(pair).toString("base64")}`);
-    url.username = "";
-    url.password = "";
-  }
-  return { url, headers };
+  const kept = next.origin === url.origin && !isLocal ? { headers } : {};
+  return await fetch(next, { ...init, ...kept, redirect: isGet ? "follow" : "manual" });
 }
 
 /** The body of an answer as it comes. Throws `ClientFailure` when the connection breaks. */

@@ -1,10 +1,11 @@
 /** Examines a running node over HTTP for `jangada doctor`. It only reads. The thresholds are those of docker/alerts.yml. */
 import { type Figures, figuresOf, quantileOf, sumOf } from "../../clients/figures.js";
 import { formatBytes, formatNumber, formatSpan } from "../../clients/format.js";
+import { isLoopback } from "../config/doors.js";
 import type { Finding } from "./examinations.js";
 import { ClientFailure } from "./failure.js";
 import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";
-import { nodeFacts } from "./node-facts.js";
+import { isOpen, nodeFacts } from "./node-facts.js";
 
 const LAG_ENTRIES_MAX = 10_000;
 const APPEND_MS_MAX = 100;
@@ -21,8 +22,11 @@ export async function localGroup(base: URL, silenceMsMax?: number): Promise<Fiel
   throw new ClientFailure("bad_answer", `the server at ${base.origin} is not a Jangada node`);
 }
 
-/** A node that does not answer, or is still starting, is a finding too. */
-export async function examineNode(base: URL): Promise<readonly Finding[]> {
+/** A node that does not answer, or is still starting, is a finding too. `host` is the address on which it listens, where that is known. */
+export async function examineNode(
+  base: URL,
+  host = base.hostname.replace(/^\[|\]$/g, ""),
+): Promise<readonly Finding[]> {
   try {
     const group = await localGroup(base);
     const facts = await nodeFacts(base);
@@ -31,6 +35,7 @@ export async function examineNode(base: URL): Promise<readonly Finding[]> {
     return [
       { verdict: "good", text: `node ${String(group["nodeId"])} runs at ${base.origin}${version}` },
       ...groupFindings(group),
+      accessFinding(await isOpen(base), host),
       ...storageFindings(facts, figures),
       ...loadFindings(figures),
     ];
@@ -47,6 +52,15 @@ function judged(
   verdict: Finding["verdict"] = "think",
 ): Finding {
   return isWell ? { verdict: "good", text } : { verdict, text: `${text}: ${advice}` };
+}
+
+function accessFinding(open: boolean, host: string): Finding {
+  if (!open) return { verdict: "good", text: "the node is closed: clients may do only what is granted" };
+  return judged(
+    isLoopback(host),
+    "the node is open, so every client that reaches it may do everything",
+    "jangada user add NAME closes it",
+  );
 }
 
 function groupFindings({ leaderId, members, commitIndex, appliedIndex }: Fields): readonly Finding[] {

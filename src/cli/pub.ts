@@ -1,4 +1,5 @@
 /** `jangada pub`: publishes over HTTP, with an Idempotency-Key so that it may try again without publishing twice. */
+
 import type { Advice } from "../config/flags.js";
 import { count, printable, seconds, text, toggle } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
@@ -6,15 +7,15 @@ import { limits } from "../limits.js";
 import { systemRandom } from "../runtime/random.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./command.js";
 import { ClientFailure } from "./failure.js";
-import { address, nodeUrl, topicPath, urlOption } from "./http.js";
+import { address, topicPath } from "./http.js";
 import { inputOf, readAll } from "./input.js";
+import { logIn, nodeOptions } from "./login/log-in.js";
 import { outliveOutput, print } from "./output.js";
 import { type LineKind, PAYLOADS, publishLines, RECORDS, wayOn } from "./pub-lines.js";
 import { field, Publisher } from "./publisher.js";
 import { NDJSON, type Post } from "./records.js";
 
 const options = {
-  url: urlOption,
   qos: { kind: count(0, 2), help: "the QoS that MQTT subscribers see at most (1)" },
   retain: { kind: toggle(), help: "keep it as the topic's retained message; an empty one deletes that" },
   expires: { kind: seconds(), help: "do not deliver it after so long (plain number: seconds)" },
@@ -34,6 +35,7 @@ const options = {
     help: "Idempotency-Key: the same one again publishes nothing new (a fresh one)",
   },
   json: { kind: toggle(), help: "print the node's whole answer" },
+  ...nodeOptions,
 };
 
 const ADVICE: Advice = [
@@ -75,7 +77,7 @@ export const pub: CliCommand = {
       );
     if (lines !== null && message !== undefined && message !== "-")
       throw new ConfigError(`flag --${lines.flag}: reads standard input or --file, so there is no MESSAGE`);
-    const publisher = new Publisher(targetOf(topic, given));
+    const publisher = new Publisher(targetOf(await logIn(given), topic, given));
     const key = given.key ?? systemRandom.tag(KEY_LENGTH);
     outliveOutput();
     if (lines !== null)
@@ -94,8 +96,8 @@ function linesOf(given: PubOptions): LineKind | null {
   return kind;
 }
 
-function targetOf(topic: string, given: PubOptions): URL {
-  return address(nodeUrl(given.url), topicPath(topic, "/messages"), {
+function targetOf(base: URL, topic: string, given: PubOptions): URL {
+  return address(base, topicPath(topic, "/messages"), {
     retain: given.retain === true ? "true" : undefined,
     expires: given.expires,
     qos: given.qos,

@@ -2,7 +2,7 @@
 import { systemClock } from "../runtime/clock.js";
 import { systemRandom } from "../runtime/random.js";
 import { ClientFailure } from "./failure.js";
-import { type Fields, fieldsOf, headersOf, jsonOf, request } from "./http.js";
+import { type Fields, fieldsOf, headersOf, jsonOf, requestOnce } from "./http.js";
 import { note } from "./output.js";
 import type { Post } from "./records.js";
 import { Retries } from "./retry.js";
@@ -26,7 +26,7 @@ export class Publisher {
       body: Buffer.from(body),
       headers: headersOf({ ...headers, "idempotency-key": key }),
     };
-    return fieldsOf(await this.#retries.run(async () => jsonOf(await request(this.#target, init))));
+    return fieldsOf(await this.#retries.run(async () => jsonOf(await requestOnce(this.#target, init))));
   }
 }
 

@@ -4,8 +4,9 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Clock } from "../runtime/clock.js";
-import type { Random } from "../runtime/random.js";
+import { type Random, systemRandom } from "../runtime/random.js";
 import { ClientFailure } from "./failure.js";
+import { note } from "./output.js";
 
 const FIRST_CEILING_MS = 500;
 const CEILING_MS_MAX = 30_000;
@@ -36,6 +37,20 @@ const ATTEMPTS_MAX = 5;
 const TRYING_MS_MAX = 30_000;
 /** How long a node that was met is waited for: a slow restart takes half a minute, and an election may follow. */
 const AWAY_MS_MAX = 60_000;
+
+/** Runs any request, and again after the wait that the node asks for. Throws the last failure. */
+export async function patiently<Result>(task: () => Promise<Result>): Promise<Result> {
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await task();
+    } catch (failure) {
+      if (!(failure instanceof ClientFailure && failure.asksToWait) || attempt === ATTEMPTS_MAX)
+        throw failure;
+      if (attempt === 1) note(`waiting for the node: ${failure.message}`);
+      await sleep(waitMs(systemRandom, attempt, failure));
+    }
+  }
+}
 
 /** What waiting needs. */
 export interface RetryPorts {
@@ -69,6 +84,8 @@ export class Retries {
         return result;
       } catch (failure) {
         if (failure instanceof ClientFailure && failure.mayBeDone) open = failure;
+        // A node that holds the user to a rate is not away, however long a large batch takes to pay for.
+        if (failure instanceof ClientFailure && failure.code === "rate_limited") firstFailureMs = undefined;
         firstFailureMs ??= clock.monotonicMs();
         const tryingMs = clock.monotonicMs() - firstFailureMs;
         const isWorthIt = this.#met

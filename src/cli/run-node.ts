@@ -56,12 +56,6 @@ export async function runNode(config: ServeConfig): Promise<number> {
 
 /** Warns of what was chosen and is less than safe. */
 function warnOfChoices(config: ServeConfig, log: Logger): void {
-  if (!isLoopback(config.host)) {
-    log.warn(
-      { host: config.host },
-      "everybody who reaches this address may publish, subscribe and delete topics",
-    );
-  }
   const peer = peerSettings(config);
   if (peer !== null && !isLoopback(peer.host)) {
     log.warn(

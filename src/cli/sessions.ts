@@ -1,16 +1,18 @@
 /** `jangada sessions`: the MQTT sessions of the whole group, over HTTP from any node. */
+
 import { toggle } from "../config/kinds.js";
 import { described, rowsOf, timeText } from "./answers.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./command.js";
 import { ClientFailure } from "./failure.js";
-import { address, type Fields, fieldsOf, jsonOf, nodeUrl, request, urlOption } from "./http.js";
+import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";
+import { logIn, nodeOptions } from "./login/log-in.js";
 import { oneLine, print } from "./output.js";
 import { askedVerb, type Verb, type Verbs } from "./verbs.js";
 
 const options = {
-  url: urlOption,
   local: { kind: toggle(), help: "as that node sees it, also without a leader" },
   json: { kind: toggle(), help: "print what the node answers, one JSON line a session" },
+  ...nodeOptions,
 };
 
 type SessionOptions = Given<typeof options>;
@@ -38,7 +40,7 @@ export const sessions: CliCommand = {
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const { verb, args } = askedVerb(verbs, positionals, given);
-    await verb.run(nodeUrl(given.url), args, given);
+    await verb.run(await logIn(given), args, given);
     return 0;
   },
 };
@@ -61,13 +63,14 @@ async function list(base: URL, _args: readonly string[], given: SessionOptions):
   }
 }
 
-function listLine({ clientId, connected, node, endsAt, kept, subscriptions, lag }: Fields): string {
+function listLine({ clientId, connected, node, endsAt, kept, subscriptions, lag, user }: Fields): string {
   const end = typeof endsAt === "number" ? `offline, ends ${timeText(endsAt)}` : "offline";
   const place = connected === true ? `connected to node ${String(node)}` : end;
   const count = subscriptions === 1 ? "1 subscription" : `${String(subscriptions)} subscriptions`;
   // What ends with its connection is known to that node alone: `GET /clients` there.
   const follows = kept === true ? count : "not kept";
-  return `${oneLine(String(clientId))}\t${place}\t${follows}\tlag ${String(lag)}\n`;
+  const owner = user ? `\tuser ${oneLine(String(user))}` : "";
+  return `${oneLine(String(clientId))}\t${place}\t${follows}\tlag ${String(lag)}${owner}\n`;
 }
 
 async function show(base: URL, args: readonly string[], given: SessionOptions): Promise<void> {

@@ -1,4 +1,5 @@
 /** `jangada sub`: prints what is published, over drops and restarts, as payloads or as records. */
+
 import type { EventSourceMessage } from "eventsource-parser";
 import type { Advice } from "../config/flags.js";
 import { count, text } from "../config/kinds.js";
@@ -7,18 +8,19 @@ import { limits } from "../limits.js";
 import { systemRandom } from "../runtime/random.js";
 import { type CliCommand, optionsHelp, readArguments } from "./command.js";
 import { type FollowRequest, follow } from "./follow.js";
-import { address, nodeUrl, topicPath, urlOption } from "./http.js";
+import { address, topicPath } from "./http.js";
+import { logIn, nodeOptions } from "./login/log-in.js";
 import { endWithin, note, oneLine, print } from "./output.js";
 import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
 
 const options = {
-  url: urlOption,
   from: { kind: text("earliest|ID"), help: "start after this event id, or with all that is kept (live)" },
   format: {
     kind: text("payload|json|TEXT"),
     help: "payload: the bytes and a line feed; json: a record a line; or a text with the letters below",
   },
   count: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "end after so many messages" },
+  ...nodeOptions,
 };
 
 const ADVICE: Advice = [
@@ -70,7 +72,7 @@ export const sub: CliCommand = {
     const usual = process.stdout.isTTY && sys.length > 0 ? "%t %p" : "payload";
     const lineOf = linesAs(given.format ?? usual, process.stdout.isTTY);
     const printer = new Printer(lineOf, given.count ?? Number.POSITIVE_INFINITY);
-    const base = nodeUrl(given.url);
+    const base = await logIn(given);
     const consumer: Omit<FollowRequest, "url"> = {
       from: given.from,
       random: systemRandom,

@@ -1,4 +1,5 @@
 /** `jangada top`: how the cluster and one of its nodes are doing, again and again, until Ctrl-C. */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Figures, figuresOf, quantileOf, rateOf, sumOf } from "../../clients/figures.js";
 import { formatBytes, formatNumber, formatSpan } from "../../clients/format.js";
@@ -6,13 +7,14 @@ import { count, duration } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
 import { memberTable, standing } from "./cluster.js";
 import { type CliCommand, optionsHelp, readArguments } from "./command.js";
-import { address, fieldsOf, jsonOf, nodeUrl, request, urlOption } from "./http.js";
+import { address, fieldsOf, jsonOf, request } from "./http.js";
+import { logIn, nodeOptions } from "./login/log-in.js";
 import { print } from "./output.js";
 
 const options = {
-  url: urlOption,
   every: { kind: duration(100, 3_600_000), help: "how often it looks (2s)" },
   count: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "end after so many looks" },
+  ...nodeOptions,
 };
 
 const EVERY_MS = 2_000;
@@ -28,7 +30,7 @@ export const top: CliCommand = {
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     if (positionals.length > 0) throw new ConfigError("top takes flags alone");
-    const base = nodeUrl(given.url);
+    const base = await logIn(given);
     let before = await look(base);
     for (let looks = given.count ?? Number.POSITIVE_INFINITY; looks > 0; looks -= 1) {
       await sleep(given.every ?? EVERY_MS);

@@ -1,20 +1,22 @@
 /** `jangada topics`: list, make, show, delete and copy out topics over HTTP. */
+
 import { bytes, duration, text, toggle } from "../config/kinds.js";
 import { approximateBytes } from "../config/units.js";
 import { described, rowsOf } from "./answers.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./command.js";
-import { address, type Fields, fieldsOf, jsonOf, nodeUrl, request, topicPath, urlOption } from "./http.js";
+import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./http.js";
+import { logIn, nodeOptions } from "./login/log-in.js";
 import { oneLine, print } from "./output.js";
 import { recordLine, recordsOf } from "./records.js";
 import { askedVerb, type Verb, type Verbs } from "./verbs.js";
 
 const options = {
-  url: urlOption,
   prefix: { kind: text("PREFIX"), help: "ls: only names that begin so" },
   local: { kind: toggle(), help: "ls, show: as that node sees it, also without a leader" },
   "retention-age": { kind: duration(1), help: "create: keep messages so long" },
   "retention-bytes": { kind: bytes(1), help: "create: keep so many bytes of them" },
   json: { kind: toggle(), help: "print what the node answers, one JSON line a topic" },
+  ...nodeOptions,
 };
 
 type TopicOptions = Given<typeof options>;
@@ -49,7 +51,7 @@ export const topics: CliCommand = {
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const { verb, args } = askedVerb(verbs, positionals, given);
-    await verb.run(nodeUrl(given.url), args, given);
+    await verb.run(await logIn(given), args, given);
     return 0;
   },
 };

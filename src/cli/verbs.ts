@@ -39,7 +39,8 @@ export function askedVerb<Given extends object>(
   return { verb, args };
 }
 
-function checkCount(command: string, takes: readonly string[], args: readonly string[]): void {
+/** Throws `ConfigError`. */
+export function checkCount(command: string, takes: readonly string[], args: readonly string[]): void {
   const surplus = args[takes.length];
   if (surplus !== undefined) throw new ConfigError(`${command}: too many arguments: ${surplus}`);
   const missing = takes[args.length];

@@ -8,6 +8,9 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ["GET /sessions lists them", "jangada sessions ls lists them"],
   ["DELETE /sessions/:id", "end them with jangada sessions rm"],
   ["GET /cluster lists them", "jangada cluster status lists them"],
+  // The command adds a remedy of its own.
+  [": send a name and password (curl -u NAME) or a bearer token, or log in on the dashboard", ""],
+  [": an administrator can grant it", ""],
   // Only `pub` has a key, and names it.
   ["; ask again with the same Idempotency-Key", ""],
   ["this Idempotency-Key", "this --key"],

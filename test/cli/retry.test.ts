@@ -72,6 +72,13 @@ describe("Retries", () => {
     },
   );
 
+  it("waits for a user's rate for longer than for a node that is away", async () => {
+    const { clock, retries } = beginning();
+    await retries.run(async () => "met");
+    const limited = new ClientFailure("rate_limited", "wait", { retryable: true });
+    expect(await retries.run(failing(limited, clock, 70_000).task)).toBe("done");
+  });
+
   it("takes an address where nobody ever answered for a mistake", async () => {
     const { clock, retries } = beginning();
     const { task, calls } = failing(unreachable, clock);

@@ -13,7 +13,6 @@ describe("asked wrongly", () => {
     ["serve: an unknown flag", ["serve", "--mqtt-prot", "1"], {}, "did you mean --mqtt-port?"],
     ["serve: a bad value", ["serve", "--mqtt-port", "x"], {}, "flag --mqtt-port: must be a whole number"],
     ["serve: a bad variable", ["serve"], { JANGADA_NODE_ID: "0" }, "variable JANGADA_NODE_ID: must be"],
-    ["serve: an open door", ["serve", "--host", "0.0.0.0"], {}, "add --allow-anonymous"],
     ["serve: a missing file", ["serve", "--config", "/nonexistent.yaml"], {}, "there is no such file"],
     ["pub: no topic", ["pub"], {}, "pub needs a TOPIC"],
     ["pub: too many words", ["pub", "a", "b", "c"], {}, "quote what has spaces"],

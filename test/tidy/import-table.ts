@@ -318,6 +318,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "npm:mqtt",
       "npm:pino-pretty",
       "npm:yaml",
+      "npm:zod",
     ],
   },
 

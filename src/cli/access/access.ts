@@ -1,0 +1,141 @@
+/** `jangada access`: explains a decision, and reads and writes all rules at once. */
+import { ANONYMOUS, EVERYONE } from "../../access/model.js";
+import { path, text, toggle } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../command.js";
+import { ClientFailure } from "../failure.js";
+import { logIn, nodeOptions } from "../login/log-in.js";
+import { print } from "../output.js";
+import { askedVerb, type Verbs } from "../verbs.js";
+import { ANSWERS, call, grantWords, jsonOption, noteClosed, report } from "./api.js";
+import { fileText } from "./given-input.js";
+import { groupOf, listOf, rightsOf } from "./names.js";
+import { ofOpenNode, warn } from "./warnings.js";
+
+const options = {
+  "client-id": { kind: text("ID"), help: "why: the MQTT client id, for grants with %c" },
+  groups: { kind: text("@A,@B"), help: "why: the groups in the user's token" },
+  "no-hashes": {
+    kind: toggle(),
+    help: "export: leave out the password hashes; apply then keeps the stored ones",
+  },
+  "dry-run": { kind: toggle(), help: "apply: only list the changes" },
+  passwords: { kind: path("FILE"), help: "import: mosquitto's password_file" },
+  acl: { kind: path("FILE"), help: "import: mosquitto's acl_file" },
+  anonymous: { kind: toggle(), help: "import: mosquitto ran with allow_anonymous true" },
+  json: jsonOption,
+  ...nodeOptions,
+};
+
+type AccessOptions = Given<typeof options>;
+
+const verbs: Verbs<AccessOptions> = {
+  command: "access",
+  words: new Map([
+    ["why", { takes: ["USER", "read|write", "TOPIC"], run: why }],
+    ["export", { takes: [], run: copyOut }],
+    ["apply", { takes: ["FILE"], run: apply }],
+    ["import", { takes: [], run: fromMosquitto }],
+  ]),
+  onlyWith: {
+    "client-id": ["why"],
+    groups: ["why"],
+    "no-hashes": ["export"],
+    "dry-run": ["apply"],
+    passwords: ["import"],
+    acl: ["import"],
+    anonymous: ["import"],
+  },
+};
+
+export const access: CliCommand = {
+  name: "access",
+  usage: "access why|export|apply|import",
+  summary: "explain a decision, keep the rules in a file, import mosquitto's",
+  options,
+  verbs,
+  details: () => `access why USER read|write TOPIC            @anonymous as USER is a client without a login
+access export                               all users, grants, limits and issuers as YAML
+access apply FILE|-                         makes the rules equal to the file: also removes what it lacks
+access import --passwords FILE --acl FILE   adds mosquitto's users and rules
+
+apply and import change everything or nothing.
+
+${optionsHelp(options)}`,
+  async run(argv) {
+    const { options: given, positionals } = readArguments(argv, options);
+    const { verb, args } = askedVerb(verbs, positionals, given);
+    await verb.run(await logIn(given), args, given);
+    return 0;
+  },
+};
+
+function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+async function why(
+  base: URL,
+  [name = "", rights = "", topic]: readonly string[],
+  given: AccessOptions,
+): Promise<void> {
+  const user = name === ANONYMOUS || name === EVERYONE ? undefined : name;
+  if (user?.startsWith("@"))
+    throw new ConfigError(`access why takes a user or ${ANONYMOUS}; for a group, name one of its users`);
+  const groups = given.groups && listOf(given.groups).map(groupOf).join(",");
+  for (const right of rightsOf(rights)) {
+    const query = { user, right, topic, clientId: given["client-id"], groups };
+    const answer = await call(base, "GET access/why", ANSWERS.why, { query });
+    await report(given, answer, [
+      `${answer.allowed ? "allowed" : "refused"}: ${answer.reason}`,
+      ...answer.grants.map((grant) => `  ${answer.allowed ? "by" : "has"} ${grantWords(grant)}`),
+    ]);
+  }
+}
+
+async function copyOut(base: URL, _args: readonly string[], given: AccessOptions): Promise<void> {
+  const parts = await call(base, "GET access", ANSWERS.document);
+  if (given["no-hashes"] === true) for (const row of parts["users"] ?? []) delete row["passwordHash"];
+  // Loaded only here, so that other commands start without the YAML library.
+  const { accessFile } = await import("./access-file.js");
+  await print(given.json === true ? `${JSON.stringify(parts)}\n` : accessFile(parts));
+}
+
+async function apply(base: URL, [file = ""]: readonly string[], given: AccessOptions): Promise<void> {
+  const { parseAccessFile } = await import("./access-file.js");
+  const { body, located } = parseAccessFile(await fileText(file), file === "-" ? "standard input" : file);
+  const isDry = given["dry-run"] === true;
+  const query = { dryRun: isDry ? "true" : undefined };
+  const answer = await call(base, "PUT access", ANSWERS.applied, { query, body }).catch(
+    (failure: unknown) => {
+      const isOfFile = failure instanceof ClientFailure && failure.code === "invalid_request";
+      throw isOfFile ? new ClientFailure(failure.code, located(failure.message)) : failure;
+    },
+  );
+  const { changes } = answer;
+  noteClosed(answer);
+  const sum = `${counted(changes.length, "change")} ${isDry ? "would be made" : "made"}`;
+  await report(given, answer, [...changes, changes.length === 0 ? "nothing to change" : sum]);
+  if (!isDry && !answer.closed && changes.length > 0) await warn(ofOpenNode(base));
+}
+
+async function fromMosquitto(base: URL, _args: readonly string[], given: AccessOptions): Promise<void> {
+  const { passwords, acl, anonymous } = given;
+  if (passwords === acl)
+    throw new ConfigError("access import needs --passwords FILE, --acl FILE, or both with a file each");
+  const body = {
+    passwords: passwords && (await fileText(passwords)),
+    acl: acl && (await fileText(acl)),
+    anonymous,
+  };
+  const answer = await call(base, "POST access/import", ANSWERS.imported, { body });
+  noteClosed(answer);
+  await report(given, answer, [
+    `imported ${counted(answer.users, "user")} and ${counted(answer.grants, "grant")}`,
+  ]);
+  if (acl === undefined && answer.grants > 0)
+    await warn([
+      `without --acl, ${anonymous === true ? EVERYONE : "@users"} may read and write '#' and read '$SYS/#', as on mosquitto; a later import does not take that back, jangada revoke does`,
+    ]);
+  if (answer.users === 0) await warn(ofOpenNode(base));
+}

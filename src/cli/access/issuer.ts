@@ -1,0 +1,102 @@
+/** `jangada issuer`: the services whose tokens (JWT) the cluster accepts. */
+import { path, printable } from "../../config/kinds.js";
+import { ConfigError, JangadaError } from "../../errors.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../command.js";
+import { ClientFailure } from "../failure.js";
+import { logIn, nodeOptions } from "../login/log-in.js";
+import { oneLine } from "../output.js";
+import { askedVerb, type Verbs } from "../verbs.js";
+import { ANSWERS, call, jsonOption, noteClosed, report } from "./api.js";
+import { fileBytes } from "./given-input.js";
+import { listOf } from "./names.js";
+
+const settings = {
+  audience: { kind: printable("AUD"), help: "must be in a token's aud claim" },
+  algorithms: {
+    kind: printable("A,B"),
+    help: "the only ones accepted, such as RS256, ES256, EdDSA or HS256",
+  },
+  keys: {
+    kind: path("FILE"),
+    help: "PEM keys or a certificate, a JWK, a JWKS or an HMAC secret; - is standard input",
+  },
+  "jwks-url": { kind: printable("URL"), help: "where the nodes fetch the keys, also after a rotation" },
+  "user-claim": { kind: printable("CLAIM"), help: "holds the user's name (sub)" },
+  "groups-claim": { kind: printable("CLAIM"), help: "holds the user's groups (none)" },
+  "user-prefix": { kind: printable("TEXT"), help: "is put before the names, to keep issuers apart" },
+};
+const options = { ...settings, json: jsonOption, ...nodeOptions };
+
+type IssuerOptions = Given<typeof options>;
+
+const verbs: Verbs<IssuerOptions> = {
+  command: "issuer",
+  words: new Map([
+    ["add", { takes: ["ISSUER"], run: add }],
+    ["ls", { takes: [], run: list }],
+    ["rm", { takes: ["ISSUER"], run: remove }],
+  ]),
+  onlyWith: Object.fromEntries(Object.keys(settings).map((flag) => [flag, ["add"]])),
+};
+
+export const issuer: CliCommand = {
+  name: "issuer",
+  usage: "issuer add|ls|rm [ISSUER]",
+  summary: "accept the tokens (JWT) of a login service",
+  options,
+  verbs,
+  details: () =>
+    "issuer add ISSUER --audience AUD --algorithms RS256 --keys FILE|--jwks-url URL\nissuer ls\nissuer rm ISSUER\n\n" +
+    `ISSUER is exactly the tokens' iss claim. Adding it again replaces its settings. The first issuer closes the cluster.\n\n${optionsHelp(options)}`,
+  async run(argv) {
+    const { options: given, positionals } = readArguments(argv, options);
+    const { verb, args } = askedVerb(verbs, positionals, given);
+    await verb.run(await logIn(given), args, given);
+    return 0;
+  },
+};
+
+/** Read here, so that the private part of a key never leaves this machine. */
+async function keysOf(file: string, algorithms: readonly string[]): Promise<unknown> {
+  const { keysOfFile } = await import("../../security/issuers.js");
+  try {
+    return keysOfFile(await fileBytes(file), algorithms);
+  } catch (error) {
+    throw error instanceof JangadaError ? new ClientFailure(error.code, oneLine(error.message)) : error;
+  }
+}
+
+async function add(base: URL, [name = ""]: readonly string[], given: IssuerOptions): Promise<void> {
+  const { audience, keys, "jwks-url": jwksUrl } = given;
+  if (
+    audience === undefined ||
+    given.algorithms === undefined ||
+    (keys === undefined) === (jwksUrl === undefined)
+  )
+    throw new ConfigError("issuer add needs --audience, --algorithms, and either --keys or --jwks-url");
+  const algorithms = listOf(given.algorithms);
+  const body = {
+    audience,
+    algorithms,
+    keys: keys && (await keysOf(keys, algorithms)),
+    jwksUrl,
+    userClaim: given["user-claim"],
+    groupsClaim: given["groups-claim"],
+    userPrefix: given["user-prefix"],
+  };
+  const answer = await call(base, "PUT access/issuers", ANSWERS.closed, { query: { name }, body });
+  noteClosed(answer);
+  await report(given, { name, ...answer }, [`tokens of ${name} are accepted`]);
+}
+
+async function list(base: URL, _args: readonly string[], given: IssuerOptions): Promise<void> {
+  for (const row of (await call(base, "GET access/issuers", ANSWERS.issuers)).issuers) {
+    const keys = String(row["jwksUrl"] ?? (row["keys"] === undefined ? "shared secret" : "stored keys"));
+    await report(given, row, [[row.name, row.audience, row.algorithms.join(","), keys]]);
+  }
+}
+
+async function remove(base: URL, [name = ""]: readonly string[], given: IssuerOptions): Promise<void> {
+  await call(base, "DELETE access/issuers", ANSWERS.nothing, { query: { name } });
+  await report(given, { name }, [`removed ${name}`]);
+}

@@ -1,0 +1,81 @@
+/** Changes that are valid but probably not what the administrator meant. */
+import { covers, expand, overlap } from "../../access/filters.js";
+import { ADMINS, ANONYMOUS, EVERYONE, type Right, USERS } from "../../access/model.js";
+import { suggestion } from "../../config/nearest.js";
+import { ClientFailure } from "../failure.js";
+import { isOpen } from "../node-facts.js";
+import { note, oneLine } from "../output.js";
+import { findUser, grantsTo, grantWords, usersOf } from "./api.js";
+import { BUILT_IN_GROUPS, subjectsOf } from "./names.js";
+
+type Warnings = AsyncIterable<string> | readonly string[];
+
+export interface GivenGrant {
+  readonly to: string;
+  readonly rights: readonly Right[];
+  readonly filter: string;
+}
+
+/** The change is committed by now, so a check that fails does not fail the command. */
+export async function warn(...checks: readonly Warnings[]): Promise<void> {
+  try {
+    for (const check of checks) for await (const text of check) note(`warning: ${oneLine(text)}`);
+  } catch (failure) {
+    if (!(failure instanceof ClientFailure)) throw failure;
+    note(`warning: done, but not checked for mistakes (${failure.code})`);
+  }
+}
+
+export async function* ofOpenNode(base: URL): AsyncIterable<string> {
+  if (await isOpen(base))
+    yield "the node is still open, so this has no effect yet; jangada user add NAME closes it";
+}
+
+export async function* ofUnknownName(base: URL, name: string): AsyncIterable<string> {
+  if (BUILT_IN_GROUPS.includes(name) || (await findUser(base, name)) !== undefined) return;
+  const known = new Set(BUILT_IN_GROUPS);
+  for await (const user of usersOf(base)) {
+    if (user.groups.includes(name)) return;
+    for (const one of [user.name, ...user.groups]) known.add(one);
+  }
+  const missing = name.startsWith("@") ? `no user is in ${name}` : `there is no user ${name}`;
+  yield `${missing} yet, so this counts only for tokens with that name${suggestion(name, [...known])}`;
+}
+
+export function ofFilter({ to, rights, filter }: GivenGrant): readonly string[] {
+  const mistakes: readonly (readonly [boolean, string])[] = [
+    [/^\/(#$|broker\/)/.test(filter), "for $SYS topics put the filter in single quotes: '$SYS/#'"],
+    [
+      /(^|[/.])(\*+|>)($|[/.])/.test(filter),
+      "* and > are plain characters; the wildcards are + (one level) and # (all below)",
+    ],
+    [filter.startsWith("$share/"), "a shared subscription needs a grant on its filter, without $share/NAME/"],
+    [
+      (to === EVERYONE || to === ANONYMOUS) && rights.includes("write") && !filter.includes("%u"),
+      `clients without a login may now publish there; ${USERS} are those with a login`,
+    ],
+  ];
+  return mistakes.flatMap(([isMade, text]) => (isMade ? [text] : []));
+}
+
+/** Grants only add up, so revoking one does not forbid anything. */
+export async function* ofRemainingGrants(
+  base: URL,
+  { to, rights, filter }: GivenGrant,
+): AsyncIterable<string> {
+  const subjects = subjectsOf(to, (await findUser(base, to))?.groups);
+  if (subjects.includes(ADMINS)) yield `${to} still may: ${ADMINS} have every right`;
+  const expanded = (text: string): string | null => expand(text, to.startsWith("@") ? "%u" : to, "%c");
+  const revoked = expanded(filter);
+  for (const grant of await grantsTo(base, to === EVERYONE ? [to, ANONYMOUS] : subjects)) {
+    const left = expanded(grant.filter);
+    if (!rights.includes(grant.right) || left === null || revoked === null || overlap(left, revoked) === null)
+      continue;
+    yield `${covers(left, revoked) ? "it" : "a part"} is still allowed by the grant ${grantWords(grant)}`;
+  }
+}
+
+export async function* ofGroupWithoutGrants(base: URL, group: string): AsyncIterable<string> {
+  if (group !== ADMINS && (await grantsTo(base, [group])).length === 0)
+    yield `${group} has no grants yet${suggestion(group, [ADMINS])}`;
+}

@@ -1,0 +1,90 @@
+/** The flags and variables by which every client command finds its node and logs in. */
+import { resolve } from "node:path";
+import { path, printable } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
+import type { Given } from "../command.js";
+import { ClientFailure } from "../failure.js";
+import { nodeUrl, urlOption } from "../http.js";
+import { askHidden } from "./hidden-input.js";
+import { actAs, type Identity } from "./identity.js";
+import { DEFAULT_DIRECTORY, localNodes, namedDirectory } from "./local-nodes.js";
+
+export const nodeOptions = {
+  url: urlOption,
+  user: {
+    kind: printable("USER"),
+    help: "log in as this user (JANGADA_USER), with JANGADA_PASSWORD or a prompt; or set JANGADA_TOKEN",
+  },
+  "data-dir": {
+    kind: path(),
+    help: `else act as administrator of the node with this directory (JANGADA_DATA_DIR, else ${DEFAULT_DIRECTORY})`,
+  },
+  config: { kind: path("FILE"), help: "take the data directory from the node's file (JANGADA_CONFIG)" },
+};
+
+export type NodeOptions = Given<typeof nodeOptions>;
+
+export interface Target {
+  readonly base: URL;
+  /** `mqtt://host:port`, where the data directory gave the node's addresses. */
+  readonly mqtt: string | undefined;
+  readonly identity: Identity;
+}
+
+/** Chooses the login of all later requests, and gives the node's HTTP address. Throws `ConfigError` and `ClientFailure`. */
+export async function logIn(given: NodeOptions, mayAsk = true): Promise<URL> {
+  const { base, identity } = await targetOf(given, mayAsk);
+  actAs(identity);
+  return base;
+}
+
+/** A data directory that is named also gives the address, unless that is named too. */
+export async function targetOf(given: NodeOptions, mayAsk = true): Promise<Target> {
+  const named = await namedDirectory(given["data-dir"], given.config);
+  const directory = named ?? DEFAULT_DIRECTORY;
+  const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
+  const [node] = hasUrl || named === undefined ? [] : localNodes(named);
+  // The default address may be another node than the one that the flag means.
+  if (node === undefined && !hasUrl && (given["data-dir"] ?? given.config) !== undefined) {
+    throw new ClientFailure(
+      "unreachable",
+      `no node runs with ${resolve(directory)}, or this account may not read it; try the node's account, or --url with --user`,
+    );
+  }
+  return {
+    base: nodeUrl(node === undefined ? given.url : `http://${node.http}`),
+    mqtt: node && `mqtt://${node.mqtt}`,
+    identity: (await namedIdentity(given.user, mayAsk)) ?? { by: "directory", directory },
+  };
+}
+
+/** A value from a file, such as a Kubernetes secret or an env file saved on Windows, may end with its line end. */
+function variable(name: string): string | undefined {
+  return process.env[name]?.replace(/[\r\n]+$/, "") || undefined;
+}
+
+async function namedIdentity(flag: string | undefined, mayAsk: boolean): Promise<Identity | undefined> {
+  const user = flag ?? variable("JANGADA_USER");
+  const token = flag === undefined ? variable("JANGADA_TOKEN") : undefined;
+  if (token !== undefined) {
+    if (user !== undefined) throw new ConfigError("both JANGADA_USER and JANGADA_TOKEN are set: unset one");
+    const bare = token.trim().replace(/^bearer +/i, "");
+    // RFC 6750, 2.1. The error of `fetch` for a bad header would quote the token.
+    if (!/^[\w.~+/-]+=*$/.test(bare))
+      throw new ConfigError(
+        "variable JANGADA_TOKEN: must be the token alone, without quotes, spaces or line breaks",
+      );
+    return { by: "token", token: bare };
+  }
+  if (user === undefined) return undefined;
+  // Not quoted: after the colon may stand a password, as curl takes it.
+  if (user.includes(":"))
+    throw new ConfigError(
+      "HTTP cannot carry a user's name with a colon; a password goes in JANGADA_PASSWORD",
+    );
+  const password =
+    variable("JANGADA_PASSWORD") ?? (mayAsk ? (await askHidden([`Password of ${user}`]))?.[0] : undefined);
+  if (password === undefined)
+    throw new ConfigError("there is no terminal to ask for the password: set JANGADA_PASSWORD");
+  return { by: "password", user, password };
+}
