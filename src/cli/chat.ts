@@ -53,7 +53,7 @@ export const chat: CliCommand = {
       if (!ONE_LEVEL.test(level)) throw new ConfigError(`${what}: at most 64 characters, and none of / + #`);
     }
     const named = given.mqtt ?? process.env["JANGADA_MQTT_URL"] ?? mqtt;
-    const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"] ?? mqtt);
+    const hasUrl = Boolean(given.url || process.env["JANGADA_URL"] || mqtt);
     // The default of the other address may be another program, which must not get the password or the token.
     if (identity.by !== "directory" && hasUrl !== (named !== undefined))
       throw new ConfigError("with a login, chat needs both --mqtt and --url, or neither");

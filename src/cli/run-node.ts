@@ -1,6 +1,4 @@
 /** One node from start to exit code: says ready, and one clear line about whatever ends it. */
-import { isLoopback } from "../config/doors.js";
-import { peerSettings } from "../config/peer-address.js";
 import { readClusterSecret } from "../config/secret-file.js";
 import type { ServeConfig } from "../config.js";
 import { FatalError } from "../errors.js";
@@ -56,13 +54,6 @@ export async function runNode(config: ServeConfig): Promise<number> {
 
 /** Warns of what was chosen and is less than safe. */
 function warnOfChoices(config: ServeConfig, log: Logger): void {
-  const peer = peerSettings(config);
-  if (peer !== null && !isLoopback(peer.host)) {
-    log.warn(
-      { host: peer.host, port: peer.port },
-      "what nodes send each other is not encrypted: keep the peer port on a network of their own",
-    );
-  }
   if (config.durability === "os") {
     log.warn({ durability: "os" }, "acknowledged messages are lost when the power fails");
   }

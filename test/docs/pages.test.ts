@@ -113,7 +113,9 @@ describe("every command", () => {
   it("within a sentence stands in a block too", () => {
     const said = PAGES.flatMap((page) => commandsSaid(readText(page)).map((text) => ({ page, text })));
     expect(said.length).toBeGreaterThan(0);
-    expect(said.filter(({ text }) => !all.some((command) => begins(command.text, text)))).toEqual([]);
+    // The blocks of a page with its own test are run too.
+    const blocks = ALL_PAGES.flatMap((page) => commandsIn(readText(page)));
+    expect(said.filter(({ text }) => !blocks.some((command) => begins(command.text, text)))).toEqual([]);
   });
 
   let terminal: Terminal | undefined;
