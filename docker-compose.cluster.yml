@@ -3,8 +3,8 @@
 #     docker compose -f docker-compose.cluster.yml up
 #     docker compose -f docker-compose.cluster.yml --profile monitoring up      with Prometheus (9090) and Grafana (3000)
 #
-# MQTT is on 127.0.0.1:1883 and HTTP on 127.0.0.1:8080; the balancer picks a node that is ready. Nothing is asked for a password
-# yet, hence the loopback addresses: BIND_ADDRESS=0.0.0.0 opens the doors to the network. What the images are built on and
+# MQTT is on 127.0.0.1:1883 and HTTP on 127.0.0.1:8080; the balancer picks a node that is ready. The cluster is open until it has a
+# user, so add one before BIND_ADDRESS=0.0.0.0 publishes the ports to the network. What the images are built on and
 # fetched as, and the ports, are variables too (see each line); docker/README.md says what to change for real machines.
 x-node: &node
   image: ${BROKER_IMAGE:-jangada}

@@ -1,5 +1,6 @@
 # One node with its data in a volume: `docker compose up`. The dashboard is at http://127.0.0.1:8080/.
-# There is no authentication, so the ports are published on loopback. docker/README.md lists the variables.
+# The node is open until it has a user (`docker compose exec jangada jangada user add NAME`), so the ports are published on loopback.
+# docker/README.md lists the variables.
 services:
   jangada:
     image: ${BROKER_IMAGE:-jangada}

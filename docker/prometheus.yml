@@ -7,6 +7,9 @@ rule_files: [alerts.yml]
 
 scrape_configs:
   - job_name: jangada
+    # Once the cluster has users: `jangada user add prometheus` prints a password; mount it as a file. Then
+    # `jangada grant prometheus read '$SYS/#'`, and:
+    # basic_auth: { username: prometheus, password_file: /etc/prometheus/jangada-password }
     static_configs:
       - targets: ["node1:8080"]
         labels: { node: "1" }

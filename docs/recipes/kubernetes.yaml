@@ -57,6 +57,7 @@ spec:
   template:
     metadata:
       labels: { app: jangada }
+      # Once there are users, Prometheus needs a login: see docker/prometheus.yml.
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080" }
     spec:
       # A node hands over and stops within 10 s.
@@ -86,7 +87,7 @@ spec:
               value: 1=jangada-0.jangada-nodes:7000,2=jangada-1.jangada-nodes:7000,3=jangada-2.jangada-nodes:7000
             - { name: JANGADA_PEER_HOST, value: 0.0.0.0 }
             - { name: JANGADA_CLUSTER_SECRET_FILE, value: /run/jangada/secret }
-            # Whoever reaches the pods may publish and subscribe: there is no authentication yet. A NetworkPolicy says who that is.
+            # Open to every client until `kubectl exec jangada-0 -- jangada user add NAME`. Remove the variable to start closed.
             - { name: JANGADA_ALLOW_ANONYMOUS, value: "true" }
           ports:
             - { name: mqtt, containerPort: 1883 }
