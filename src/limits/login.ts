@@ -11,8 +11,8 @@ export const loginLimits = {
   argon2KibMax: 256 * KIB,
   argon2KibPassesMax: 1 * MIB,
 
-  /** Memory of the logins that wait for a hash, and of those that wait for a signature. One address gets half: 30,000 passwords. */
-  waitingBytesMax: 64 * MIB,
+  /** Memory of the logins that wait for a hash, and of those that wait for a signature. One address gets half: 20,000 passwords. */
+  waitingBytesMax: 128 * MIB,
   /** After this a waiting client is told to come back. Its hash is still computed and remembered. */
   hashWaitMs: 25_000,
   /** The hashing thread holds tens of MiB, so it ends when it has had no work for this long. */

@@ -2,8 +2,8 @@
 import { JangadaError } from "../errors.js";
 import { loginLimits } from "../limits/login.js";
 
-/** A job's closures and promises. */
-const JOB_BYTES = 1_024;
+/** An estimate of a job's closures, promises and timer. */
+const JOB_BYTES = 3 * 1_024;
 
 interface Job {
   readonly cost: number;

@@ -18,6 +18,8 @@ import { type TokenKey, usableKeys } from "./token-keys.js";
 
 /** jose verifies on the pool that also writes the log. With so few at once, a write waits about a millisecond at most. */
 const SIGNATURES_AT_ONCE = 16;
+/** base64 decoders skip white space, which would let one token fill the memory under many spellings. */
+const COMPACT = /^[\w-]+={0,2}\.[\w-]+={0,2}\.[\w-]*={0,2}$/;
 const EXPIRED = "has expired; get a new one";
 
 /** An issuer, ready for use. */
@@ -45,6 +47,7 @@ interface Token {
 
 /** `null` unless the text has the form of a signed JWT. */
 export function readToken(text: string): Token | null {
+  if (!COMPACT.test(text)) return null;
   try {
     const { alg, kid } = decodeProtectedHeader(text);
     const { iss } = decodeJwt(text);

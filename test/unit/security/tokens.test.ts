@@ -115,6 +115,10 @@ describe("a token", () => {
     expect(await new Stage(issuer(settings)).bearer(token(claims))).toMatchObject(expected);
   });
 
+  it.each(["", "a password", "e.e.e", token().replace(/.$/, " $&")])("must be a compact JWT: %#", (text) => {
+    expect(() => new Stage(issuer()).bearer(text)).toThrow("not a signed JWT");
+  });
+
   it("does not prove an unverified email address", async () => {
     const stage = new Stage(issuer({ userClaim: "email" }));
     await expect(stage.bearer(token({ email: "a@a.example", email_verified: false }))).rejects.toThrow(
