@@ -12,7 +12,8 @@ export function sourceOf(address: string): string {
   if (ipv4 !== undefined) return ipv4;
   const halves = address.replace(/^\[|[%\]].*/g, "").split("::");
   const [head = [], tail = []] = halves.map((half) => half.split(":").filter((group) => group !== ""));
-  const zeros = Array.from({ length: 8 - head.length - tail.length }, () => "0");
+  // "::" stands for at least two groups (RFC 5952, 4.2.2), also where a port without brackets looks like one more.
+  const zeros = Array.from({ length: Math.max(2, 8 - head.length - tail.length) }, () => "0");
   return [...head, ...zeros, ...tail].slice(0, 4).join(":");
 }
 
