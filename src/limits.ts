@@ -1,5 +1,5 @@
 /**
- * Every ceiling, with its reason, in one place: those of an area in limits/, the others here. The relations between them are
+ * Every ceiling, with its reason, in one place: those of an area in limits/ (login.ts is imported by itself), the others here. The relations between them are
  * asserted when the module loads.
  * What an operator may change is a flag (config.ts) whose default comes from here.
  */

@@ -57,7 +57,8 @@ export class ClientAccess {
       this.#connection.refuse(...REVOKED);
       return;
     }
-    if (this.#connection.isHeldBy(Hold.Rate) && this.account.waitMs === 0) client.release(Hold.Rate);
+    // Asking for the account also gives it the new limits.
+    if (this.account.waitMs === 0 && this.#connection.isHeldBy(Hold.Rate)) client.release(Hold.Rate);
     client.subscriptions.narrow(this.rights);
     client.rightsChanged();
   }

@@ -36,6 +36,8 @@ export function readableFilters(gate: Gate, login: Login, asked: FilterSet): Fil
 export function keptFilters(gate: Gate, login: Login, before: FilterSet): FilterSet | null {
   const rights = gate.rightsOf(login);
   if (!rights.mayReadAll(before.filters.map(({ filter }) => filter))) return null;
+  // The account of an idle user would else show its old limits.
+  gate.usage.of(login.user, rights.limits);
   const readable = narrowed(rights, before);
   return isTooLarge(readable) ? null : readable;
 }
