@@ -111,7 +111,7 @@ async function main(): Promise<number> {
     rounds,
     seconds: 0,
     profile: false,
-    old: given.has("old") ? given.text("old", "") : undefined,
+    old: given.oldProgram(),
   };
   const title = `${count} connections`;
   const outcomes = await runRounds(

@@ -25,10 +25,7 @@ async function main(): Promise<number> {
   const cells = options.rounds * options.windows.length * 4;
   setDeadline(cells * (options.measureMs / 1000 + CELL_OVERHEAD_SECONDS_MAX) * 1000, "bench:qos2");
   const busyBefore = (loadavg()[0] ?? 0).toFixed(1);
-  const outcomes = await runQos2Rounds(
-    qos2Contestants(given.has("old") ? given.text("old", "") : undefined),
-    options,
-  );
+  const outcomes = await runQos2Rounds(qos2Contestants(given.oldProgram()), options);
   const tables = qos2Tables(outcomes, options);
   for (const table of tables) console.log(`\n${renderText(table)}`);
   if ((quick || given.has("old") || given.has("windows")) && !given.has("write")) return 0;

@@ -93,7 +93,8 @@ async function main(): Promise<number> {
   const sizes = given.numbers("sizes", [1_000, 5_000, 20_000]);
   const messages = given.number("messages", 10);
   const present: Build = { name: "", program: builtFile("jangada.js") };
-  const old: Build | null = given.has("old") ? { name: "old build", program: given.text("old", "") } : null;
+  const program = given.oldProgram();
+  const old: Build | null = program === undefined ? null : { name: "old build", program };
   setDeadline(sizes.length * (old === null ? 1 : 2) * TIMEOUT_MS, "bench:return");
   const rows: string[][] = [];
   for (const count of sizes) {

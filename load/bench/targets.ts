@@ -14,3 +14,9 @@ export const FANOUT_TARGET = 3;
 
 /** Acknowledged publishes/s at QoS 1, over mosquitto's, which does not fsync. */
 export const QOS1_TARGET = 0.6;
+
+/** Extra processor time per message of a user with ten grants, over an open node's: at most. */
+export const GRANTS_TARGET = 0.03;
+
+/** Connects/s of devices with their own users, over an open node's. */
+export const LOGINS_TARGET = 0.7;

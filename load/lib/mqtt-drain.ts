@@ -3,6 +3,7 @@
  * only the bytes are counted, which is enough where every packet has the same length.
  */
 import type { Socket } from "node:net";
+import type { Account } from "./accounts.js";
 import { drainSocket } from "./drain-socket.js";
 import {
   CONNACK,
@@ -17,6 +18,7 @@ import {
 import type { Address } from "./server.js";
 
 export interface MqttDrainOptions extends Address {
+  readonly account?: Account | undefined;
   readonly clientId: string;
   readonly filter: string;
   readonly qos: 0 | 1;
@@ -57,7 +59,7 @@ export function openMqttDrain(options: MqttDrainOptions): Promise<Socket> {
     };
     drainSocket(options, { onBytes, onClose: options.onClose }).then((connected) => {
       socket = connected;
-      connected.write(connectPacket(options.clientId));
+      connected.write(connectPacket(options.clientId, true, options.account));
     }, reject);
   });
 }

@@ -2,6 +2,7 @@
  * The few MQTT 3.1.1 packets that a load client sends and reads, by hand: a client library would be the bottleneck.
  * Section numbers are those of the standard.
  */
+import type { Account } from "./accounts.js";
 import { Pieces } from "./pieces.js";
 
 export const CONNACK = 2;
@@ -33,8 +34,10 @@ function packet(firstByte: number, ...parts: readonly Buffer[]): Buffer {
 }
 
 /** CONNECT (3.1): clean session unless told otherwise, no keep-alive, so that a client may stop reading without being thrown out for it. */
-export function connectPacket(clientId: string, isClean = true): Buffer {
-  return packet(0x10, text("MQTT"), Buffer.from([4, isClean ? 0x02 : 0, 0, 0]), text(clientId));
+export function connectPacket(clientId: string, isClean = true, account?: Account): Buffer {
+  const login = account === undefined ? [] : [text(account.name), text(account.password)];
+  const flags = (isClean ? 0x02 : 0) | (account === undefined ? 0 : 0xc0);
+  return packet(0x10, text("MQTT"), Buffer.from([4, flags, 0, 0]), text(clientId), ...login);
 }
 
 /** SUBSCRIBE (3.8) to one filter or several, with packet identifier 1. */

@@ -1,4 +1,6 @@
 /** Command-line options of the load programs: numbers, number lists, words and switches with defaults. */
+import { statSync } from "node:fs";
+import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
 
 export type OptionValue = string | boolean;
@@ -47,6 +49,15 @@ export class Options {
     if (given === undefined) return fallback;
     if (given === "") refuse(`--${name} must not be empty`);
     return String(given);
+  }
+
+  /** `--old`: the program of another build, given as its file or as its built checkout. */
+  oldProgram(): string | undefined {
+    if (!this.has("old")) return undefined;
+    const given = resolve(this.text("old", ""));
+    const isFile = (path: string): boolean => statSync(path, { throwIfNoEntry: false })?.isFile() === true;
+    const program = [given, join(given, "dist", "jangada.js")].find(isFile);
+    return program ?? refuse(`--old: ${given} is neither a dist/jangada.js nor a built checkout`);
   }
 
   /** Numbers separated by commas. */

@@ -5,6 +5,7 @@
  *   run {host, port, path, connections, payloadBytes, base, measureMs} -> HttpLoadReport
  */
 import type { Socket } from "node:net";
+import { type Account, basic } from "../lib/accounts.js";
 import { drainSocket } from "../lib/drain-socket.js";
 import { AnswerReader } from "../lib/http-answers.js";
 import { serveCommands } from "../lib/loader.js";
@@ -14,6 +15,7 @@ import { LatencyHistogram } from "../lib/statistics.js";
 import { delay } from "../lib/support.js";
 
 export interface HttpLoadArgs extends Address {
+  readonly account?: Account | undefined;
   readonly path: string;
   readonly connections: number;
   readonly payloadBytes: number;
@@ -34,7 +36,8 @@ export interface HttpLoadReport {
 async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
   const latencies = new LatencyHistogram();
   const payload = Buffer.from(numberedPayload(args.base, args.payloadBytes));
-  const head = `POST ${args.path} HTTP/1.1\r\nHost: ${args.host}:${args.port}\r\nContent-Type: application/json\r\nContent-Length: ${payload.length}\r\n\r\n`;
+  const login = args.account === undefined ? "" : `Authorization: ${basic(args.account)}\r\n`;
+  const head = `POST ${args.path} HTTP/1.1\r\nHost: ${args.host}:${args.port}\r\n${login}Content-Type: application/json\r\nContent-Length: ${payload.length}\r\n\r\n`;
   const template = Buffer.concat([Buffer.from(head), payload]);
   const sequenceAt = head.length + SEQUENCE_AT;
   const sockets: Socket[] = [];

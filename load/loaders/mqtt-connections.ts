@@ -1,17 +1,21 @@
 /**
  * Many connections that do nothing: opened as fast as the server takes them, held, and then subscribed each to a topic of its own.
  *
- *   connect {host, port, count, width} -> ConnectionsReport
+ *   connect {host, port, count, width, accounts} -> ConnectionsReport
  *   subscribe {width} -> ConnectionsReport
+ *   drop
  *   state -> {closed}
  */
 import type { Socket } from "node:net";
+import type { Account } from "../lib/accounts.js";
 import { drainSocket, inParallel } from "../lib/drain-socket.js";
 import { serveCommands } from "../lib/loader.js";
 import { CONNACK, connectPacket, PacketReader, SUBACK, subscribePacket } from "../lib/mqtt-packets.js";
 import type { Address } from "../lib/server.js";
 
 export interface ConnectArgs extends Address {
+  /** One for each connection. */
+  readonly accounts?: readonly Account[];
   readonly count: number;
   /** Connections that are being opened at the same time. */
   readonly width: number;
@@ -33,7 +37,7 @@ interface Held {
 const held: Held[] = [];
 let closed = 0;
 
-async function open(address: Address, at: number): Promise<void> {
+async function open(address: Address, at: number, account?: Account): Promise<void> {
   let connection: Held | undefined;
   let early: [number, number] | undefined;
   const reader = new PacketReader((firstByte, body) => {
@@ -50,7 +54,7 @@ async function open(address: Address, at: number): Promise<void> {
   });
   const mine: Held = { socket, answered: () => undefined };
   connection = mine;
-  await answerOf(mine, CONNACK, () => socket.write(connectPacket(`connection-${at}`)), early);
+  await answerOf(mine, CONNACK, () => socket.write(connectPacket(`connection-${at}`, true, account)), early);
   held[at] = mine;
 }
 
@@ -63,7 +67,7 @@ function answerOf(
 ): Promise<void> {
   return new Promise((resolve, reject) => {
     connection.answered = (got, code) => {
-      if (got === type && code < 128) resolve();
+      if (got === type && (type === CONNACK ? code === 0 : code < 128)) resolve();
       else reject(new Error(got === 0 ? "the connection closed" : `answer ${got} with ${code}`));
     };
     ask();
@@ -82,8 +86,8 @@ async function timed(
 }
 
 serveCommands({
-  connect: ({ count, width, host, port }: ConnectArgs) =>
-    timed(count, width, (at) => open({ host, port }, at)),
+  connect: ({ count, width, host, port, accounts }: ConnectArgs) =>
+    timed(count, width, (at) => open({ host, port }, at, accounts?.[at])),
   subscribe: ({ width }: Pick<ConnectArgs, "width">) =>
     timed(held.length, width, async (at) => {
       const connection = held[at];
@@ -93,5 +97,9 @@ serveCommands({
       };
       await answerOf(connection, SUBACK, ask);
     }),
+  drop: () => {
+    // A reset leaves no port in TIME_WAIT, which would slow the next connections down.
+    for (const { socket } of held.splice(0)) socket.resetAndDestroy();
+  },
   state: (): ConnectionsState => ({ closed }),
 });

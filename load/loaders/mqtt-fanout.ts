@@ -5,6 +5,7 @@
  *   run {host, port, topic, subscribers, samples, window, payloadBytes, warmUpMs, measureMs} -> FanoutReport
  */
 import { connect, type Socket } from "node:net";
+import type { Account } from "../lib/accounts.js";
 import { inParallel } from "../lib/drain-socket.js";
 import { serveCommands } from "../lib/loader.js";
 import { openMqttDrain } from "../lib/mqtt-drain.js";
@@ -22,6 +23,7 @@ import type { Address } from "../lib/server.js";
 import { delay } from "../lib/support.js";
 
 export interface FanoutArgs extends Address {
+  readonly account?: Account | undefined;
   readonly topic: string;
   readonly subscribers: number;
   readonly samples: number;
@@ -97,7 +99,7 @@ class Fanout {
   }
 
   async #openSubscriber(at: number): Promise<void> {
-    const { host, port, topic, samples } = this.#args;
+    const { host, port, topic, samples, account } = this.#args;
     const sampled = at < samples;
     const tally = new SequenceTally();
     if (sampled) {
@@ -107,6 +109,7 @@ class Fanout {
     await openMqttDrain({
       host,
       port,
+      account,
       clientId: `fanout-${at}`,
       filter: topic,
       qos: 0,
@@ -122,12 +125,12 @@ class Fanout {
   }
 
   async #openPublisher(): Promise<void> {
-    const { host, port } = this.#args;
+    const { host, port, account } = this.#args;
     const socket = connect({ host, port, noDelay: true });
     await new Promise<void>((resolve, reject) => {
       socket.once("error", reject);
       socket.once("data", () => resolve());
-      socket.write(connectPacket("fanout-publisher"));
+      socket.write(connectPacket("fanout-publisher", true, account));
     });
     socket.on("drain", () => this.#pump());
     this.#publisher = socket;

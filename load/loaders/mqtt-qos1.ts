@@ -4,6 +4,7 @@
  *   run {host, port, topicPrefix, publishers, window, payloadBytes, warmUpMs, measureMs} -> Qos1Report
  */
 import type { Socket } from "node:net";
+import type { Account } from "../lib/accounts.js";
 import { drainSocket } from "../lib/drain-socket.js";
 import { serveCommands } from "../lib/loader.js";
 import { CONNACK, connectPacket, PacketReader, PUBACK, publishPacket } from "../lib/mqtt-packets.js";
@@ -13,6 +14,7 @@ import { LatencyHistogram } from "../lib/statistics.js";
 import { delay, waitUntil } from "../lib/support.js";
 
 export interface Qos1Args extends Address {
+  readonly account?: Account | undefined;
   /** Each publisher has its own topic below it. */
   readonly topicPrefix: string;
   readonly publishers: number;
@@ -60,7 +62,7 @@ class Publisher {
     this.#sentAtMs = new Float64Array(args.window + 1);
   }
 
-  async connect(address: Address, clientId: string): Promise<void> {
+  async connect(args: Qos1Args, clientId: string): Promise<void> {
     const reader = new PacketReader((firstByte, body) => this.#onPacket(firstByte >> 4, body));
     const onBytes = (buffer: Buffer, length: number): void => {
       reader.feed(buffer.subarray(0, length));
@@ -69,11 +71,11 @@ class Publisher {
     const onClose = (): void => {
       totals.closed += 1;
     };
-    const socket = await drainSocket(address, { onBytes, onClose });
+    const socket = await drainSocket(args, { onBytes, onClose });
     this.#socket = socket;
     await new Promise<void>((resolve) => {
       this.#connected = resolve;
-      socket.write(connectPacket(clientId));
+      socket.write(connectPacket(clientId, true, args.account));
     });
   }
 

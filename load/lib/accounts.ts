@@ -1,0 +1,54 @@
+/** Users and grants for a load program, made through the HTTP API. */
+import type { Address } from "./server.js";
+import { delay } from "./support.js";
+
+export interface Account {
+  readonly name: string;
+  readonly password: string;
+}
+
+/** A fresh cluster answers 503 until it has adopted the behaviour that has users. */
+const PENDING_MS = 20_000;
+
+/** The value of an Authorization header. */
+export function basic({ name, password }: Account): string {
+  return `Basic ${Buffer.from(`${name}:${password}`).toString("base64")}`;
+}
+
+async function post(address: Address, path: string, body: object, account?: Account): Promise<string> {
+  const login = account === undefined ? {} : { authorization: basic(account) };
+  const headers = { "content-type": "application/json", ...login };
+  const url = `http://${address.host}:${address.port}${path}`;
+  for (const end = performance.now() + PENDING_MS; ; await delay(50)) {
+    const answer = await fetch(url, { method: "POST", headers, body: JSON.stringify(body) });
+    const text = await answer.text();
+    if (answer.ok) return text;
+    if (!text.includes("upgrade_pending") || performance.now() > end) throw new Error(`${path}: ${text}`);
+  }
+}
+
+export class Administrator {
+  readonly account: Account;
+  readonly #http: Address;
+
+  private constructor(http: Address, account: Account) {
+    this.#http = http;
+    this.account = account;
+  }
+
+  /** Closes an open cluster by adding its first user. */
+  static async first(http: Address | null): Promise<Administrator> {
+    if (http === null) throw new Error("does not speak HTTP");
+    return new Administrator(http, JSON.parse(await post(http, "/access/users", { name: "root" })));
+  }
+
+  /** With a generated password. */
+  async addUser(name: string, groups: readonly string[] = []): Promise<Account> {
+    const { password } = JSON.parse(await post(this.#http, "/access/users", { name, groups }, this.account));
+    return { name, password };
+  }
+
+  async grant(to: string, rights: readonly ("read" | "write")[], filter: string): Promise<void> {
+    await post(this.#http, "/access/grants", { to, rights, filter }, this.account);
+  }
+}
