@@ -27,6 +27,7 @@ import type { Scope } from "./event-queue.js";
 import { isAlone } from "./profile.js";
 import type { Proposals } from "./seams.js";
 import type { Host } from "./setting.js";
+import { createSimAuthenticator } from "./sim-authenticator.js";
 import type { SimClock } from "./sim-clock.js";
 import type { SimDisk } from "./sim-disk.js";
 import { createSimEdge } from "./sim-edge.js";
@@ -149,6 +150,7 @@ export class Life {
     this.broker = this.#createBroker();
     this.#mqtt = createSimEdge({
       broker: this.broker,
+      authenticator: createSimAuthenticator(host, this.broker),
       clock: this.clock,
       random: seededRandom(Math.floor(host.random() * 2 ** 31)),
       packetIds: host.setting.profile.packetIds,

@@ -30,7 +30,7 @@ describe("planted bugs are found", () => {
       const first = FIRST_SEEDS.get(name) ?? 1;
       let found: string | null = null;
       for (let seed = first; seed < first + SEEDS_TO_FIND && found === null; seed += 1) {
-        found = (await run({ length: "short", seed, nodes, seams })).violation;
+        found = (await run({ length: "short", seed, nodes, seams, profile: { hasUsers: false } })).violation;
       }
       expect(found).toMatch(shows);
     },

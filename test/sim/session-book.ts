@@ -4,6 +4,7 @@
  */
 import { type Command, type Envelope, SESSION_NEVER_EXPIRES } from "../../src/commands/command.js";
 import type { Applied, CommandResult } from "../../src/state-machine/effects.js";
+import { AccessBook } from "./access-book.js";
 import { identityOf } from "./ledger.js";
 import { ShareBook } from "./share-book.js";
 import type { World } from "./world.js";
@@ -52,6 +53,7 @@ type Of<Kind extends Command["kind"]> = Extract<Command, { kind: Kind }>;
 export class SessionBook {
   readonly name = "the log";
   readonly shares: ShareBook;
+  readonly access: AccessBook;
   readonly #world: World;
   #timeMs = 0;
   /** Of the stream, before the present envelope. */
@@ -66,10 +68,13 @@ export class SessionBook {
   readonly #goodbyes = new Set<string>();
   /** Of the present envelope. */
   #willsDue: string[] = [];
+  /** Of connections that one of several changes in the envelope ended: an effect does not say which. */
+  #willsUnsure: (string | null)[] = [];
 
   constructor(world: World) {
     this.#world = world;
     this.shares = new ShareBook(world);
+    this.access = new AccessBook(world);
   }
 
   /** A client is about to send CONNECT. */
@@ -102,11 +107,27 @@ export class SessionBook {
     this.#willsDue = [];
     this.shares.begins();
     this.#letHappen();
-    for (const [i, command] of envelope.commands.entries()) this.#command(command, results[i], envelope);
+    this.#willsUnsure = [];
+    for (const [i, command] of envelope.commands.entries()) {
+      this.#command(command, results[i], envelope);
+      if (command.kind === "change-access") this.#revoke(envelope.commands.slice(i + 1), effects);
+    }
     const appended = effects.flatMap((effect) => (effect.kind === "append" ? effect.messages : []));
     this.#compareWills(appended.map(identityOf).filter((id) => this.#isWill(id)));
     this.#head = appended.at(-1)?.position ?? this.#head;
+    this.access.appended(this.#head);
     this.shares.ends(appended, this.#head);
+  }
+
+  /** The machine says which connections a change of access ends; the access book says whether their wills may be published. */
+  #revoke(later: readonly Command[], effects: Applied["effects"]): void {
+    for (const effect of effects) {
+      if (effect.kind !== "session-displaced" || effect.reason !== "revoked") continue;
+      const session = this.#speaker(effect);
+      if (session === undefined) continue;
+      if (later.some(({ kind }) => kind === "change-access")) this.#willsUnsure.push(session.will);
+      this.#disconnect(session);
+    }
   }
 
   #isWill(id: string): boolean {
@@ -114,10 +135,11 @@ export class SessionBook {
   }
 
   #compareWills(published: readonly string[]): void {
-    for (const will of published) {
+    const isSure = (will: string): boolean => !this.#willsUnsure.includes(will);
+    for (const will of published.filter(isSure)) {
       this.#world.check(this.#willsDue.includes(will), () => `the will ${will} is published, and is not due`);
     }
-    for (const will of this.#willsDue) {
+    for (const will of this.#willsDue.filter(isSure)) {
       this.#world.check(published.includes(will), () => `the will ${will} is due, and is not published`);
     }
   }
@@ -140,6 +162,7 @@ export class SessionBook {
 
   #command(command: Command, result: CommandResult | undefined, envelope: Envelope): void {
     const { origin, incarnation } = envelope;
+    this.access.applied(command, result);
     switch (command.kind) {
       case "open-session":
         this.#starts(origin, incarnation);
@@ -288,7 +311,7 @@ export class SessionBook {
   }
 
   #publishWill(session: Session): void {
-    if (session.will !== null) this.#willsDue.push(session.will);
+    if (session.will !== null && this.access.permitsWill(session.will)) this.#willsDue.push(session.will);
     session.will = null;
   }
 }

@@ -8,8 +8,10 @@ import type { Clock } from "../../src/runtime/clock.js";
 import { silentLogger } from "../../src/runtime/logger.js";
 import type { EdgeMetrics } from "../../src/runtime/metrics.js";
 import type { Random } from "../../src/runtime/random.js";
+import type { Authenticator } from "../../src/security/credentials.js";
 import { NO_ENHANCED_AUTHENTICATION } from "../../src/security/enhanced-auth.js";
-import { plainGate } from "../support/gate.js";
+import { Gate } from "../../src/security/gate.js";
+import { NO_LOGINS } from "./sim-authenticator.js";
 
 const UNCOUNTED = { inc: () => undefined };
 const SILENT_EDGE: EdgeMetrics = {
@@ -24,6 +26,8 @@ const SILENT_EDGE: EdgeMetrics = {
 
 export interface SimEdgeOptions {
   readonly broker: Broker;
+  /** Not needed where the node stays open. */
+  readonly authenticator?: Authenticator;
   readonly clock: Clock;
   readonly random: Random;
   readonly packetIds?: number;
@@ -33,6 +37,7 @@ export interface SimEdgeOptions {
 
 export function createSimEdge({
   broker,
+  authenticator = NO_LOGINS,
   clock,
   random,
   packetIds = 65_535,
@@ -43,7 +48,7 @@ export function createSimEdge({
       ? onError(`${text}: ${String(facts.err)}`, facts.err)
       : onError(`${text}: ${JSON.stringify(facts)}`, null);
   return createMqttEdge({
-    gate: plainGate(broker, clock),
+    gate: new Gate({ broker, authenticator, clock, startsOpen: true }),
     broker,
     metrics: SILENT_EDGE,
     logger: { ...silentLogger, error },

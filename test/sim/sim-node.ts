@@ -74,7 +74,7 @@ export class SimNode {
     this.#options = options;
     this.#chance = options.setting.world.chance.stream(`node ${options.id}`);
     this.#builds = this.#chance.stream("builds");
-    const isNew = options.arrival !== "founds" || this.#builds.of(0.6);
+    const isNew = options.arrival !== "founds" || this.#builds.of(0.6) || options.setting.profile.hasUsers;
     this.#behaviour = isNew ? NEWEST_BEHAVIOUR : FIRST_BEHAVIOUR;
   }
 

@@ -13,8 +13,10 @@ import { Roamer } from "./roamer.js";
 import { type Seams, SOUND } from "./seams.js";
 import { SessionClient } from "./session-client.js";
 import type { Setting } from "./setting.js";
+import { SimAdministrator } from "./sim-administrator.js";
 import { SimNetwork } from "./sim-network.js";
 import type { SimNode } from "./sim-node.js";
+import { ROLES, SimUser } from "./sim-user.js";
 import { Strokes } from "./strokes.js";
 import { SimSubscriber } from "./subscriber.js";
 import { type Counts, World } from "./world.js";
@@ -85,7 +87,7 @@ class Simulation {
   readonly #nemesis: Nemesis;
   readonly #publishers: readonly Publisher[];
   readonly #subscribers: readonly SimSubscriber[];
-  readonly #clients: readonly (SessionClient | Roamer)[];
+  readonly #clients: readonly (SessionClient | Roamer | SimUser)[];
   /** Those of the clients that are in a share. */
   readonly #members: readonly Roamer[];
   readonly #readers: readonly Reader[];
@@ -119,12 +121,16 @@ class Simulation {
       (name) => new SimSubscriber(name, setting, () => this.#group.serving()),
     );
     const serving = (): Life[] => this.#group.serving();
+    const admitting = (): Life[] =>
+      serving().filter(({ broker }) => broker.access.isClosed === profile.hasUsers);
+    if (profile.hasUsers) new SimAdministrator(setting, serving).start();
     const share = ["group", world.chance.stream("share").pick(SHARED_FILTERS)] as const;
-    this.#members = named("m", profile.members).map((name) => new Roamer(name, setting, serving, share));
+    this.#members = named("m", profile.members).map((name) => new Roamer(name, setting, admitting, share));
     this.#clients = [
-      ...named("c", profile.clients).map((name) => new SessionClient(name, setting, serving)),
-      ...named("o", profile.roamers).map((name) => new Roamer(name, setting, serving, null)),
+      ...named("c", profile.clients).map((name) => new SessionClient(name, setting, admitting)),
+      ...named("o", profile.roamers).map((name) => new Roamer(name, setting, admitting, null)),
       ...this.#members,
+      ...(profile.hasUsers ? ROLES.map((role) => new SimUser(role, setting, admitting)) : []),
     ];
     const readers = world.chance.stream("readers").whole(1, READERS_MAX);
     this.#readers = named("r", readers).map((name) => new Reader(name, setting, serving));

@@ -37,6 +37,9 @@ export interface Counts {
   unsubscribes: number;
   "retained on subscribing": number;
   "connects of 3.1.1": number;
+  "rights lost": number;
+  "read by passing rights": number;
+  "wills without the right": number;
 }
 
 export const NO_COUNTS: Readonly<Counts> = {
@@ -60,6 +63,9 @@ export const NO_COUNTS: Readonly<Counts> = {
   unsubscribes: 0,
   "retained on subscribing": 0,
   "connects of 3.1.1": 0,
+  "rights lost": 0,
+  "read by passing rights": 0,
+  "wills without the right": 0,
 };
 
 /** Rounds of `process.nextTick` after an event: each begins when no promise can go on, so streams within streams come to rest. */

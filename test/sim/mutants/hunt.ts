@@ -46,13 +46,15 @@ async function objectionOfSound(assignment: Assignment): Promise<string | null> 
 /** Goes through seeds until it shows, or there are no more to be tried. */
 export async function hunt(quarry: Quarry): Promise<Finding> {
   const { nodes, length, conditions, firstSeed, seedsMax, shows, directory, plant } = quarry;
+  // Users would only make the hunt for another bug slower, and move the seed where it shows.
+  const profile = { hasUsers: false, ...conditions?.profile };
   let worker = new Worker(directory, HANG_MS);
   let deaths = 0;
   let otherwise = 0;
   let last: string | null = null;
   try {
     for (let seeds = 1; seeds <= seedsMax; seeds += 1) {
-      const assignment = { seed: firstSeed + seeds - 1, nodes, length, ...conditions };
+      const assignment = { seed: firstSeed + seeds - 1, nodes, length, ...conditions, profile };
       const { result } = await worker.run(plant === undefined ? assignment : { ...assignment, plant });
       const said = result.violation;
       if (said === null) continue;

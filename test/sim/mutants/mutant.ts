@@ -60,6 +60,11 @@ export const FAREWELLS: Conditions = {
   },
 };
 
+/** Users whose rights come and go. The behaviour that has users is adopted early, by the period of `topicEmptyMs`. */
+export const USERS: Conditions = {
+  profile: { ...PUBLISHERS, publishers: 1, hasUsers: true, topicEmptyMs: 20 },
+};
+
 export interface Mutant {
   readonly name: string;
   /** Whose rule, and which. */

@@ -18,6 +18,7 @@ const QUICK: ReadonlySet<string> = new Set([
   "nobody waits for the append",
   "what a start finds applied is applied again",
   "a session that was there is said to be new",
+  "access: the edges are not told of a revocation",
 ]);
 
 describe("planted bugs in the built program", () => {

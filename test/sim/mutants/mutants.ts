@@ -1,5 +1,6 @@
 /** All bugs that are planted by changing the built program. */
 import type { Mutant } from "./mutant.js";
+import { MUTANTS_OF_ACCESS } from "./of-access.js";
 import { MUTANTS_OF_CONSENSUS } from "./of-consensus.js";
 import { MUTANTS_OF_DISKS } from "./of-disks.js";
 import { MUTANTS_OF_LISTINGS } from "./of-listings.js";
@@ -18,4 +19,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...MUTANTS_OF_DISKS,
   ...MUTANTS_OF_UPKEEP,
   ...MUTANTS_OF_LISTINGS,
+  ...MUTANTS_OF_ACCESS,
 ];

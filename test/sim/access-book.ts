@@ -1,0 +1,111 @@
+/**
+ * The users' rights as the committed log has them, in a model that shares no access code with the product. The rule: a message reaches a
+ * user only if the user had the right at some point since both the message and the connection were committed.
+ */
+import type { AccessChange } from "../../src/access/model.js";
+import type { Command } from "../../src/commands/command.js";
+import type { CommandResult } from "../../src/state-machine/effects.js";
+import { filterMatches } from "../../src/topics/topic-name.js";
+import { type Fact, identityOf } from "./ledger.js";
+import type { World } from "./world.js";
+
+interface Rules {
+  /** "subject right filter" */
+  readonly grants: Set<string>;
+  readonly groups: Map<string, readonly string[]>;
+  readonly blocked: Set<string>;
+}
+
+/** A user's client id is the user's name. */
+interface Connection {
+  readonly user: string;
+  readonly willTopic: string;
+  readonly version: number;
+}
+
+function permits({ grants, groups, blocked }: Rules, user: string, right: string, topic: string): boolean {
+  if (blocked.has(user)) return false;
+  const subjects = [user, "@users", ...(groups.get(user) ?? [])];
+  return [...grants].some((grant) => {
+    const [to = "", granted, filter = ""] = grant.split(" ");
+    return granted === right && subjects.includes(to) && filterMatches(filter, topic);
+  });
+}
+
+function change({ grants, groups, blocked }: Rules, one: AccessChange): void {
+  if (one.op === "grant") grants.add(`${one.to} ${one.right} ${one.filter}`);
+  if (one.op === "revoke") grants.delete(`${one.to} ${one.right} ${one.filter}`);
+  if (one.op !== "set-user") return;
+  if (one.groups !== undefined) groups.set(one.name, one.groups);
+  if (one.blocked === true) blocked.add(one.name);
+  if (one.blocked === false) blocked.delete(one.name);
+}
+
+export class AccessBook {
+  /** Positions that a member of the users' share has received. */
+  readonly shared = new Set<number>();
+  readonly #world: World;
+  /** The rules after each change; the index is their version. */
+  readonly #versions: Rules[] = [{ grants: new Set(), groups: new Map(), blocked: new Set() }];
+  /** The version under which each message was committed, by position - 1. */
+  readonly #committedUnder: number[] = [];
+  /** At the last known position. A will has no result that places it within its entry, so it counts from here. */
+  #placedVersion = 0;
+  /** By will. */
+  readonly #connections = new Map<string, Connection>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  get version(): number {
+    return this.#versions.length - 1;
+  }
+
+  get rules(): Rules {
+    return this.#versions[this.version]!;
+  }
+
+  applied(command: Command, result: CommandResult | undefined): void {
+    if (result === undefined || result.kind === "failed") return;
+    if (result.kind === "published" && result.firstPosition > this.#committedUnder.length) {
+      this.appended(result.firstPosition - 1);
+    } else if (command.kind === "change-access") {
+      const before = this.rules;
+      this.#versions.push(structuredClone(before));
+      for (const one of command.changes) change(this.rules, one);
+      if (this.rules.grants.size < before.grants.size) this.#world.counts["rights lost"] += 1;
+      this.#world.tell("access", `version ${this.version}: ${JSON.stringify(command.changes)}`);
+    } else if (command.kind === "open-session" && command.will !== null) {
+      const { clientId: user, will } = command;
+      const connection = { user, willTopic: will.topic, version: this.version };
+      if (this.rules.groups.has(user)) this.#connections.set(identityOf(will), connection);
+    }
+  }
+
+  /** The stream is this long now. */
+  appended(head: number): void {
+    while (this.#committedUnder.length < head) this.#committedUnder.push(this.#placedVersion);
+    this.#placedVersion = this.version;
+  }
+
+  /** Asked when the will's time has come. */
+  permitsWill(will: string): boolean {
+    const connection = this.#connections.get(will);
+    if (connection === undefined) return true;
+    const { user, willTopic } = connection;
+    if (permits(this.rules, user, "write", willTopic)) return true;
+    this.#world.counts["wills without the right"] += 1;
+    return false;
+  }
+
+  /** The connection with this will receives a message. */
+  received(will: string, { id, topic, position }: Fact): void {
+    const { user, version } = this.#connections.get(will)!;
+    const since = Math.max(version, this.#committedUnder[position - 1]!);
+    this.#world.check(
+      this.#versions.slice(since).some((rules) => permits(rules, user, "read", topic)),
+      () => `${user} gets ${id} of ${topic} at ${position}, without the right since version ${since}`,
+    );
+  }
+}

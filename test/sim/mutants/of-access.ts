@@ -1,0 +1,46 @@
+/** Ways in which a revocation could fail to reach a client, each by itself. */
+import { type Edit, edit, type Mutant, mutant, USERS } from "./mutant.js";
+
+const MACHINE = "dist/src/state-machine";
+const REPLICA = "dist/src/replica/replica.js";
+const LEAK = /without the right/;
+
+function ofAccess(name: string, edits: readonly Edit[], shows: RegExp, more: Partial<Mutant> = {}): Mutant {
+  const rule = "docs/access.md: a revocation has a position in the stream";
+  return mutant({ name: `access: ${name}`, rule, nodes: 3, conditions: USERS, edits, shows, ...more });
+}
+
+export const MUTANTS_OF_ACCESS: readonly Mutant[] = [
+  ofAccess(
+    "the edges are not told of a revocation",
+    edit(REPLICA, "this.accessEvents.notice(machine.access);", ""),
+    LEAK,
+  ),
+  ofAccess(
+    "the edges are not told of a revocation inside a snapshot",
+    edit(REPLICA, "this.accessEvents.notice(this.#machine.access);", ""),
+    LEAK,
+    {
+      // The node must not count as gone meanwhile, which would end its connections anyway.
+      conditions: {
+        profile: {
+          ...USERS.profile,
+          files: null,
+          snapshotLogBytes: 300,
+          goneAfterMs: 2_000,
+          membershipChance: 0,
+        },
+      },
+    },
+  ),
+  ofAccess(
+    "a member that lost the right keeps its share",
+    edit(`${MACHINE}/subscription-commands.js`, "change.unsubscribe(it.filter, it.share);", ";"),
+    /without the right|of its share/,
+  ),
+  ofAccess(
+    "a will is not checked when it is published",
+    edit(`${MACHINE}/wills.js`, ".mayWrite(will.topic)", ""),
+    /is published, and is not due/,
+  ),
+];

@@ -1,0 +1,102 @@
+/** Closes the cluster, then grants, revokes and blocks at any node while there are faults. Publishes follow each change at once. */
+import type { AccessChange, AccessGrant } from "../../src/access/model.js";
+import type { Chance } from "./chance.js";
+import { contentTypeOf, payloadOf } from "./ledger.js";
+import type { Life } from "./life.js";
+import type { Setting } from "./setting.js";
+import { ALWAYS, PASSING, ROLES } from "./sim-user.js";
+
+const TEAM = "@team";
+const UNSTEADY = ROLES.filter(({ name }) => name !== "steady").map(({ name }) => name);
+
+const LASTING_GRANTS: readonly AccessGrant[] = [
+  ...(["read", "write"] as const).flatMap((right) => [
+    { to: "@anonymous", right, filter: "#" },
+    { to: "@users", right, filter: ALWAYS },
+  ]),
+  { to: "steady", right: "read", filter: PASSING },
+];
+
+const PASSING_GRANTS: readonly AccessGrant[] = UNSTEADY.flatMap((to) => [
+  { to, right: "read", filter: `${PASSING}/#` },
+  { to, right: "write", filter: PASSING },
+]);
+
+const SETUP: readonly AccessChange[] = [
+  { op: "add-user", name: "root", password: "", groups: [], blocked: false },
+  ...ROLES.map(({ name }) => ({ op: "set-user", name, password: "$sim$", groups: [] }) as const),
+  ...[...LASTING_GRANTS, ...PASSING_GRANTS].map((grant) => ({ op: "grant", ...grant }) as const),
+];
+
+export class SimAdministrator {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #nodes: () => readonly Life[];
+  #published = 0;
+
+  constructor(setting: Setting, nodes: () => readonly Life[]) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream("administrator");
+    this.#nodes = nodes;
+  }
+
+  start(): void {
+    const { world, profile } = this.#setting;
+    world.after(this.#chance.around(profile.whimMs), () => {
+      const lives = this.#nodes();
+      if (lives.length > 0) this.#act(this.#chance.pick(lives));
+      this.start();
+    });
+  }
+
+  /** Answers do not matter: the book learns from the log what was done. */
+  #act(life: Life): void {
+    const { world, history } = this.#setting;
+    const { version, rules } = history.book.access;
+    const submit = (changes: readonly AccessChange[]): void =>
+      life.submit({ kind: "change-access", changes }, () => undefined);
+    if (version === 0) submit(SETUP);
+    else if (rules.blocked.size > 0 && this.#chance.of(0.3)) {
+      submit([...rules.blocked].map((name) => ({ op: "set-user", name, blocked: false })));
+    } else if (!world.isCalm) {
+      submit(Array.from({ length: this.#chance.whole(1, 4) }, () => this.#change()));
+      for (const topic of [PASSING, ALWAYS]) this.#publish(life, topic);
+    }
+  }
+
+  #change(): AccessChange {
+    const chance = this.#chance;
+    const name = chance.pick(UNSTEADY);
+    const op = chance.pick(["grant", "revoke"] as const);
+    // Not the users who are owed all of `ALWAYS`: a session gathers nothing while its user is blocked.
+    if (chance.of(0.05)) return { op: "set-user", name: chance.pick(["clean", "sharer"]), blocked: true };
+    if (chance.of(0.15)) return { op: "set-user", name, groups: op === "grant" ? [TEAM] : [] };
+    if (chance.of(0.2)) return { op, to: TEAM, right: "read", filter: chance.pick(["#", "temp/+"]) };
+    return { op, ...chance.pick(PASSING_GRANTS) };
+  }
+
+  #publish(life: Life, topic: string): void {
+    this.#published += 1;
+    const id = `a-${this.#published}`;
+    const message = {
+      payload: payloadOf(id, id.length + 1),
+      contentType: contentTypeOf(id),
+      qos: this.#chance.pick([1, 2, 2] as const),
+      retain: this.#chance.of(0.2),
+      expiresAtMs: 0,
+      properties: new Uint8Array(0),
+    };
+    life.submit(
+      {
+        kind: "publish",
+        topic,
+        messages: [message],
+        autoCreate: true,
+        idempotency: null,
+        publisher: 0,
+        receipt: null,
+      },
+      () => undefined,
+    );
+  }
+}

@@ -1,0 +1,220 @@
+/**
+ * An MQTT 5 client that logs in and reads while its rights come and go. The access book judges all that it receives. A kept session must
+ * still get the topic that it may always read, in order and at QoS 2 once; the share must lose nothing to a member that lost the right.
+ */
+import type { IConnackPacket, IPublishPacket, Packet } from "mqtt-packet";
+import type { Chance } from "./chance.js";
+import { Handler } from "./handler.js";
+import { contentTypeOf, identityOf } from "./ledger.js";
+import type { Life } from "./life.js";
+import { MqttConnection } from "./mqtt-client.js";
+import type { Setting } from "./setting.js";
+
+/** Every user may read and write this topic, unless blocked. */
+export const ALWAYS = "keep/a";
+/** The rights to this one come and go, except for the user "steady". */
+export const PASSING = "keep/b";
+const SHARE = `$share/users/${PASSING}`;
+
+interface Role {
+  readonly name: string;
+  readonly isKept: boolean;
+  readonly filters: readonly string[];
+  readonly qos: 1 | 2;
+  /** Never leaves by itself, so it is still there when its node returns from a partition. */
+  readonly stays?: true;
+}
+
+export const ROLES: readonly Role[] = [
+  { name: "clean", isKept: false, filters: ["#"], qos: 1 },
+  { name: "screen1", isKept: false, filters: ["#"], qos: 1, stays: true },
+  { name: "screen2", isKept: false, filters: ["keep/+"], qos: 1, stays: true },
+  { name: "wide", isKept: true, filters: ["#"], qos: 2 },
+  { name: "exact", isKept: true, filters: [ALWAYS, PASSING], qos: 2 },
+  { name: "sharer", isKept: true, filters: [SHARE], qos: 1 },
+  { name: "steady", isKept: true, filters: [SHARE], qos: 1 },
+];
+
+const PATIENCE_MS = 3_000;
+const NEVER_EXPIRES = 0xffff_ffff;
+const NOT_AUTHORIZED = 0x87;
+
+export class SimUser {
+  readonly name: string;
+  /** Stays connected and acknowledges at once. */
+  isCalm = false;
+  readonly #role: Role;
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #nodes: () => readonly Life[];
+  /** Of `ALWAYS`. For "steady", its `dueAbove` is that of the share. */
+  readonly #handler: Handler;
+  /** QoS 2 packet identifiers that wait for PUBREL, with their messages. */
+  readonly #incoming = new Map<number, string>();
+  #connection: MqttConnection | null = null;
+  #isReady = false;
+  #askedMs = 0;
+  #connects = 0;
+
+  constructor(role: Role, setting: Setting, nodes: () => readonly Life[]) {
+    this.name = role.name;
+    this.#role = role;
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream(`user ${role.name}`);
+    this.#nodes = nodes;
+    this.#handler = new Handler(role.name, setting, 0, [{ filter: ALWAYS, qos: role.qos }]);
+    this.#live();
+  }
+
+  /** `null` when it has everything. */
+  get lacks(): string | null {
+    const { ledger, history } = this.#setting;
+    if (!this.#isReady) return "a connection";
+    for (const id of this.#incoming.values()) return `PUBREL for ${id}`;
+    if (this.#role.qos === 2) return this.#handler.lacks;
+    if (this.name !== "steady") return null;
+    if (this.#handler.dueAbove === null) return "its subscription";
+    const missing = ledger.facts
+      .slice(this.#handler.dueAbove)
+      .filter((fact) => fact.topic === PASSING && fact.qos > 0 && !ledger.mayStayAway(fact))
+      .find(({ position }) => !history.book.access.shared.has(position));
+    return missing === undefined ? null : `position ${missing.position} of its share`;
+  }
+
+  /** A node's process is gone. */
+  lost(life: Life): void {
+    if (this.#connection?.life === life) this.#connection.lost();
+  }
+
+  /** Names the present connection in the log. */
+  get #will(): string {
+    return `${this.name}-w${this.#connects}`;
+  }
+
+  #live(): void {
+    const { world, profile } = this.#setting;
+    world.after(this.#chance.around(profile.whimMs), () => {
+      if (this.#connection === null) this.#connect();
+      else if (!this.#isReady && world.nowMs - this.#askedMs > PATIENCE_MS) this.#end("is not answered");
+      else if (!this.isCalm && !this.#role.stays && this.#chance.of(0.05)) this.#end("is gone");
+      this.#live();
+    });
+  }
+
+  #connect(): void {
+    const { world } = this.#setting;
+    const chance = this.#chance;
+    const lives = this.#nodes();
+    if (lives.length === 0) return;
+    const life = chance.pick(lives);
+    this.#connects += 1;
+    this.#askedMs = world.nowMs;
+    world.tell(this.name, `connects to n${life.id} with ${this.#will}`);
+    this.#connection = new MqttConnection(world, chance, life, chance.pick([0.2, 2, 10]), {
+      packet: (packet) => this.#heard(packet),
+      closed: () => this.#end("is cut off"),
+    });
+    this.#connection.send({
+      cmd: "connect",
+      protocolVersion: 5,
+      clientId: this.name,
+      username: this.name,
+      password: Buffer.from("any"),
+      clean: !this.#role.isKept,
+      keepalive: 0,
+      properties: {
+        sessionExpiryInterval: this.#role.isKept ? NEVER_EXPIRES : 0,
+        receiveMaximum: chance.pick([2, 20]),
+      },
+      will: {
+        topic: this.name === "steady" ? ALWAYS : chance.pick([ALWAYS, PASSING]),
+        payload: Buffer.from(this.#will),
+        qos: 1,
+        properties: { contentType: contentTypeOf(this.#will), willDelayInterval: chance.pick([0, 0, 1]) },
+      },
+    });
+  }
+
+  #end(how: string): void {
+    this.#setting.world.tell(this.name, how);
+    this.#connection?.end();
+    this.#connection = null;
+    this.#isReady = false;
+  }
+
+  #heard(packet: Packet): void {
+    const { messageId = 0 } = packet;
+    if (packet.cmd === "connack") this.#connected(packet);
+    else if (packet.cmd === "suback") this.#subscribed(Number(packet.granted[0]));
+    else if (packet.cmd === "publish") this.#published(packet);
+    else if (packet.cmd === "disconnect") this.#refused(packet.reasonCode);
+    else if (packet.cmd === "pubrel") {
+      this.#incoming.delete(messageId);
+      this.#connection?.send({ cmd: "pubcomp", messageId });
+    } else this.#setting.world.fail(`${this.name} gets ${packet.cmd}`);
+  }
+
+  #refused(reason: number | undefined): void {
+    const isUnjust = this.name === "steady" && reason === NOT_AUTHORIZED;
+    this.#setting.world.check(!isUnjust, () => "steady is not authorized, and has lost no right");
+    this.#end(`is refused: ${reason}`);
+  }
+
+  #connected({ reasonCode, sessionPresent }: IConnackPacket): void {
+    if (reasonCode !== 0) {
+      this.#refused(reasonCode);
+      return;
+    }
+    const { world, ledger } = this.#setting;
+    const { isKept, filters, qos } = this.#role;
+    const isSubscribed = isKept && this.#handler.dueAbove !== null;
+    world.tell(this.name, "is connected");
+    world.counts.connects += 1;
+    world.check(sessionPresent || !isSubscribed, () => `${this.name} finds its session gone`);
+    this.#isReady = isSubscribed && this.#chance.of(0.6);
+    if (this.#isReady) return;
+    this.#handler.maybeAbove ??= ledger.head;
+    this.#connection?.send({
+      cmd: "subscribe",
+      messageId: 1,
+      subscriptions: filters.map((topic) => ({ topic, qos })),
+    });
+  }
+
+  #subscribed(reason: number): void {
+    this.#setting.world.tell(this.name, `has subscribed: ${reason}`);
+    this.#isReady = true;
+    if (reason < 0x80) this.#handler.dueAbove ??= this.#setting.ledger.head;
+    else if (this.name !== "sharer") this.#refused(reason);
+  }
+
+  #published({ qos, dup, retain, payload, properties, messageId = 0 }: IPublishPacket): void {
+    const { world, ledger, history, profile } = this.#setting;
+    const id = identityOf({ contentType: properties?.contentType ?? "", payload: Buffer.from(payload) });
+    const fact = ledger.find(id);
+    if (fact === undefined) {
+      world.fail(`${this.name} gets ${id}, which is not in the stream`);
+      return;
+    }
+    const how = `QoS ${qos}${dup ? " again" : ""}${retain ? ", retained" : ""} as ${messageId}`;
+    world.tell(this.name, `gets ${id} of ${fact.topic} at ${fact.position}, ${how}`);
+    world.counts.deliveries += 1;
+    if (fact.topic !== ALWAYS && this.name !== "steady") world.counts["read by passing rights"] += 1;
+    history.book.access.received(this.#will, fact);
+    if (this.#role.filters.includes(SHARE)) history.book.access.shared.add(fact.position);
+    const present = qos === 2 ? this.#incoming.get(messageId) : undefined;
+    if (present !== undefined) {
+      world.check(
+        present === id,
+        () => `${this.name} gets ${id} as ${messageId}, which stands for ${present}`,
+      );
+    } else if (this.#role.qos === 2 && fact.topic === ALWAYS && !retain) this.#handler.took(fact, qos, dup);
+    if (qos === 2) this.#incoming.set(messageId, id);
+    if (qos === 0) return;
+    const connection = this.#connection;
+    const isSlow = !this.isCalm && this.#chance.of(0.2);
+    world.after(this.#chance.around(isSlow ? 3 * profile.whimMs : 1), () =>
+      connection?.send({ cmd: qos === 1 ? "puback" : "pubrec", messageId, reasonCode: 0 }),
+    );
+  }
+}

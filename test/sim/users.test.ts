@@ -1,0 +1,24 @@
+/** Simulated lives of closed clusters, in which rights come and go beside the usual faults. */
+import { expect, test } from "vitest";
+import { USERS } from "./mutants/mutant.js";
+import { type RunResult, run } from "./simulation.js";
+import { SLICE_TIMEOUT_MS, total, violations } from "./slice.js";
+
+const SEEDS = 10;
+
+test("nothing committed after a revocation reaches the user who lost the right", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
+  const results: RunResult[] = [];
+  for (let seed = 1; seed <= SEEDS; seed += 1)
+    results.push(await run({ length: "short", seed, nodes: 3, ...USERS }));
+  expect(violations(results)).toEqual([]);
+  for (const what of [
+    "rights lost",
+    "read by passing rights",
+    "wills without the right",
+    "restores",
+  ] as const) {
+    expect(total(results, what), what).toBeGreaterThan(2);
+  }
+});
