@@ -6,6 +6,7 @@ import { decodeEnvelope, EnvelopeEncoder } from "../../../src/commands/codec.js"
 import type { Envelope } from "../../../src/commands/command.js";
 import { FatalError } from "../../../src/errors.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { ACCESS_COMMANDS, ACCESS_WORDS, closedMachine } from "../closed-machine.js";
 import { goldenCases } from "../golden.js";
 import { must, said, type Target } from "../target.js";
 
@@ -27,7 +28,7 @@ function encoded({ origin, incarnation, sequence, timeMs, commands }: Envelope):
   return encoder.finish(sequence, timeMs);
 }
 
-function apply(envelope: Envelope): void {
+function openMachine(): Machine {
   const machine = new Machine();
   const first: Envelope = {
     origin: "1",
@@ -41,6 +42,10 @@ function apply(envelope: Envelope): void {
     ],
   };
   machine.apply(first, 1);
+  return machine;
+}
+
+function apply(envelope: Envelope, machine: Machine): void {
   const applied = machine.apply(
     { ...envelope, incarnation: 1, sequence: envelope.origin === "1" ? 2 : 1 },
     2,
@@ -57,11 +62,16 @@ function apply(envelope: Envelope): void {
 export const target: Target = {
   name: "commands",
   inputBytesMax: 1_024,
-  seeds: () =>
-    [1, 2, 3, 4]
+  seeds: () => [
+    ...[1, 2, 3, 4]
       .flatMap((version) => [...goldenCases(`envelopes-v${version}.txt`)])
       .map(([, bytes]) => bytes),
+    ...ACCESS_COMMANDS.map((command) =>
+      Buffer.from(encoded({ origin: "1", incarnation: 1, sequence: 2, timeMs: 2_000, commands: [command] })),
+    ),
+  ],
   dictionary: [
+    ...ACCESS_WORDS,
     "a",
     "b/#",
     "+",
@@ -75,6 +85,9 @@ export const target: Target = {
     if (envelope === null) return;
     const again = decodeEnvelope(encoded(envelope));
     must(said(again) === said(envelope), "an envelope changes when it is encoded again");
-    apply(envelope);
+    apply(envelope, openMachine());
+    const closed = closedMachine();
+    apply(envelope, closed);
+    must(closed.access.isClosed, "a command opens a closed cluster");
   },
 };

@@ -8,10 +8,12 @@ import { EMPTY_CONF_STATE } from "../../../cluster/types.js";
 import { FatalError } from "../../../src/errors.js";
 import { readStateFile, STATE_FILE } from "../../../src/replica/state-file.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
+import { ACCESS_WORDS, closedRecords, REVOCATION } from "../closed-machine.js";
 import { goldenCases } from "../golden.js";
 import { must, type Target } from "../target.js";
 
 const CODES: ReadonlySet<string> = new Set(["snapshot_corrupt", "store_corrupt", "store_version"]);
+const GOLDEN = ["state-v1.txt", "state-v2.txt", "state-v2-shares.txt", "state-v3.txt", "state-v4-listed.txt"];
 /** So that records straddle pieces. */
 const PIECE_BYTES = 97;
 
@@ -58,7 +60,7 @@ function use(machine: Machine): void {
   const { incarnation, sequence } = machine.lastProposalOf("fuzz");
   const timeMs = machine.timeMs;
   machine.apply(
-    { origin: "fuzz", incarnation, sequence: sequence + 1, timeMs, commands: [{ kind: "tick" }] },
+    { origin: "fuzz", incarnation, sequence: sequence + 1, timeMs, commands: [{ kind: "tick" }, REVOCATION] },
     appliedIndex + 1,
   );
   machine.listTopics("", null, 10);
@@ -82,14 +84,14 @@ export const target: Target = {
   name: "state-file",
   inputBytesMax: 4_096,
   seeds: () =>
-    ["state-v1.txt", "state-v2.txt", "state-v2-shares.txt", "state-v3.txt", "state-v4-listed.txt"].flatMap(
-      (file) => {
-        const cases = goldenCases(file);
-        const meta = cases.filter(([key]) => key === "m");
-        return [fileOf(cases), ...cases.map((one) => fileOf([...meta, one]))];
-      },
-    ),
+    [...GOLDEN.map(goldenCases), closedRecords()].flatMap((cases) => {
+      const meta = cases.filter(([key]) => key === "m");
+      return [fileOf(cases), ...cases.map((one) => fileOf([...meta, one]))];
+    }),
   dictionary: [
+    ...ACCESS_WORDS,
+    "a/s/ann",
+    "a/i/idp",
     "t/00000001",
     "r/00000001",
     "i/00000001",
