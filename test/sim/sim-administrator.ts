@@ -59,9 +59,21 @@ export class SimAdministrator {
     else if (rules.blocked.size > 0 && this.#chance.of(0.3)) {
       submit([...rules.blocked].map((name) => ({ op: "set-user", name, blocked: false })));
     } else if (!world.isCalm) {
+      if (this.#chance.of(0.03)) this.#cutOffOneBeside(life);
       submit(Array.from({ length: this.#chance.whole(1, 4) }, () => this.#change()));
       for (const topic of [PASSING, ALWAYS]) this.#publish(life, topic);
     }
+  }
+
+  /** A node with connected users misses the next changes, often so many that it learns of them by a snapshot. */
+  #cutOffOneBeside(life: Life): void {
+    const { world, network, profile } = this.#setting;
+    const { id } = this.#chance.pick(this.#nodes());
+    const ms = this.#chance.between(5, 20) * profile.whimMs;
+    if (id === life.id || world.nowMs + ms >= profile.hostileMs) return;
+    world.tell("net", `cuts off ${id} before a change of access`);
+    network.isolate(id, this.#nodes());
+    world.after(ms, () => network.heal());
   }
 
   #change(): AccessChange {

@@ -3,6 +3,7 @@ import { type Edit, edit, type Mutant, mutant, USERS } from "./mutant.js";
 
 const MACHINE = "dist/src/state-machine";
 const REPLICA = "dist/src/replica/replica.js";
+const EVENTS = "dist/src/replica/access-events.js";
 const LEAK = /without the right/;
 
 function ofAccess(name: string, edits: readonly Edit[], shows: RegExp, more: Partial<Mutant> = {}): Mutant {
@@ -18,14 +19,20 @@ export const MUTANTS_OF_ACCESS: readonly Mutant[] = [
   ),
   ofAccess(
     "the edges are not told of a revocation inside a snapshot",
-    edit(REPLICA, "this.accessEvents.notice(this.#machine.access);", ""),
+    // The snapshot's revision counts as told, or the next entry would make up for it.
+    [
+      ...edit(REPLICA, "notice(this.#machine.access);", "notice(this.#machine.access, []);"),
+      ...edit(EVENTS, "notice(rules) {", "notice(rules, listeners = this.#listeners) {"),
+      ...edit(EVENTS, "of this.#listeners)", "of listeners)"),
+    ],
     LEAK,
     {
-      // The node must not count as gone meanwhile, which would end its connections anyway.
+      // The node must neither crash nor count as gone meanwhile, which would end its connections anyway.
       conditions: {
         profile: {
           ...USERS.profile,
           files: null,
+          strokeMs: 2_000,
           snapshotLogBytes: 300,
           goneAfterMs: 2_000,
           membershipChance: 0,
