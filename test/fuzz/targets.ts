@@ -48,7 +48,11 @@ export const TARGETS: readonly TargetPlace[] = [
     module: "peer-answers",
     covers: ["cluster/calls", "cluster/reads", "cluster/wall-clocks", "cluster/member-"],
   },
-  { name: "commands", module: "commands", covers: ["src/commands/codec/", "src/state-machine/", "src/access/"] },
+  {
+    name: "commands",
+    module: "commands",
+    covers: ["src/commands/codec/", "src/state-machine/", "src/access/"],
+  },
   {
     name: "state-file",
     module: "state-file",

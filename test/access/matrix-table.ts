@@ -1,0 +1,146 @@
+/** The expectations of the matrix, written from docs/access.md. No code of the product decides a cell. */
+
+export const ACTS = [
+  "connect",
+  "publish",
+  "retain",
+  "will",
+  "subscribe",
+  "share",
+  "retained",
+  "replay",
+  "history",
+  "list",
+  "manage",
+  "$SYS",
+  "metrics",
+] as const;
+export type Act = (typeof ACTS)[number];
+
+/** A row for each client, a column for each act; `x` is permitted and `.` refused. */
+function table(text: string): ReadonlyMap<string, ReadonlySet<string>> {
+  const [head = [], ...rows] = text
+    .trim()
+    .split("\n")
+    .map((line) => line.trim().split(/ +/));
+  if (String(head) !== String(ACTS) || rows.some((row) => row.length !== ACTS.length + 1)) {
+    throw new Error("a table of the matrix lacks a cell");
+  }
+  return new Map(
+    rows.map(([name = "", ...cells]) => [name, new Set(head.filter((_, at) => cells[at] === "x"))]),
+  );
+}
+
+/** "nobody" works by a grant to `@everyone`. The last three have grants too, so only their login can refuse them. */
+export const BEFORE = table(`
+           connect publish retain will subscribe share retained replay history list manage $SYS metrics
+  nobody      x       x      x     x       x       x      x       x       x     x     .     .      .
+  user        x       x      x     x       x       x      x       x       x     x     .     .      .
+  group       x       x      x     x       x       x      x       x       x     x     .     .      .
+  token       x       x      x     x       x       x      x       x       x     x     .     .      .
+  admin       x       x      x     x       x       x      x       x       x     x     x     x      x
+  monitor     x       .      .     .       .       .      .       .       .     .     .     x      x
+  blocked     .       .      .     .       .       .      .       .       .     .     .     .      .
+  expired     .       .      .     .       .       .      .       .       .     .     .     .      .
+  foreign     .       .      .     .       .       .      .       .       .     .     .     .      .
+`);
+
+/** "user" keeps the right to write and "token" the right to read; "group" and "admin" have left their groups. */
+export const AFTER = table(`
+           connect publish retain will subscribe share retained replay history list manage $SYS metrics
+  nobody      .       .      .     .       .       .      .       .       .     .     .     .      .
+  user        x       x      x     x       .       .      .       .       .     .     .     .      .
+  group       x       .      .     .       .       .      .       .       .     .     .     .      .
+  token       x       .      .     .       x       x      x       x       x     x     .     .      .
+  admin       x       .      .     .       .       .      .       .       .     .     .     .      .
+  monitor     x       .      .     .       .       .      .       .       .     .     .     .      .
+  blocked     .       .      .     .       .       .      .       .       .     .     .     .      .
+  expired     .       .      .     .       .       .      .       .       .     .     .     .      .
+  foreign     .       .      .     .       .       .      .       .       .     .     .     .      .
+`);
+
+/** The column that decides, the status for a permitted client, and the query and body of a request that changes nothing of the matrix. */
+export type RouteRow = readonly [act: Act | "public", status: number, query?: string, body?: unknown];
+
+/** By the names of /openapi.json. TOPIC is a topic of the client's with a retained message; for DELETE, one that does not exist. */
+export const ROUTES: Readonly<Record<string, RouteRow>> = {
+  "GET /healthz": ["public", 200],
+  "GET /readyz": ["public", 200],
+  "GET /openapi.json": ["public", 200],
+  "GET /mqtt": ["public", 426],
+  "GET /login": ["public", 200],
+  "POST /login": ["public", 400, "", { user: [] }],
+  "POST /logout": ["public", 204],
+  "GET /node": ["connect", 200],
+  "GET /topics": ["connect", 200, "limit=1"],
+  "POST /topics/{topic}/messages": ["publish", 201, "", 1],
+  "POST /topic/messages": ["publish", 201, "topic=TOPIC", 1],
+  "GET /topics/{topic}/messages": ["history", 200],
+  "GET /topic/messages": ["history", 200, "topic=TOPIC"],
+  "GET /topics/{topic}/stream": ["subscribe", 200],
+  "GET /topic/stream": ["subscribe", 200, "topic=TOPIC"],
+  "GET /stream": ["subscribe", 200, "topic=TOPIC"],
+  "GET /topics/{topic}/retained": ["retained", 200],
+  "GET /topic/retained": ["retained", 200, "topic=TOPIC"],
+  "GET /topics/{topic}": ["list", 200],
+  "GET /topic": ["list", 200, "topic=TOPIC"],
+  "POST /topics": ["manage", 409, "", { name: "admin/kept/a" }],
+  "PATCH /topics/{topic}": ["manage", 200, "", { retention: {} }],
+  "PATCH /topic": ["manage", 200, "topic=TOPIC", { retention: {} }],
+  "DELETE /topics/{topic}": ["manage", 404],
+  "DELETE /topic": ["manage", 404, "topic=TOPIC"],
+  "GET /metrics": ["metrics", 200],
+  "GET /sessions": ["metrics", 200],
+  "GET /sessions/{id}": ["metrics", 404],
+  "GET /clients": ["metrics", 200],
+  "GET /cluster": ["metrics", 200],
+  "DELETE /sessions/{id}": ["manage", 404],
+  "DELETE /clients/{id}": ["manage", 404],
+  "POST /cluster/members": ["manage", 400, "", {}],
+  "DELETE /cluster/members/{id}": ["manage", 404],
+  "POST /cluster/members/{id}/promote": ["manage", 404],
+  "POST /cluster/leader": ["manage", 404, "", { id: "9" }],
+  "GET /access": ["manage", 200],
+  "PUT /access": [
+    "manage",
+    200,
+    "dryRun=true",
+    { users: [{ name: "admin", groups: ["@admins"], blocked: false }], grants: [], limits: [], issuers: [] },
+  ],
+  "POST /access/import": ["manage", 400, "", { acl: "topic deny a" }],
+  "GET /access/users": ["manage", 200],
+  "POST /access/users": ["manage", 409, "", { name: "root" }],
+  "PATCH /access/users": ["manage", 200, "name=spare", { blocked: true }],
+  "DELETE /access/users": ["manage", 404, "name=unknown"],
+  "GET /access/grants": ["manage", 200],
+  "POST /access/grants": ["manage", 201, "", { to: "spare", rights: ["read"], filter: "a" }],
+  "DELETE /access/grants": ["manage", 404, "to=spare&rights=read&filter=b"],
+  "GET /access/limits": ["manage", 200],
+  "PATCH /access/limits": ["manage", 200, "to=spare", { connections: 1 }],
+  "GET /access/issuers": ["manage", 200],
+  "PUT /access/issuers": ["manage", 400, "name=spare", { audience: "a", algorithms: ["RS256"] }],
+  "DELETE /access/issuers": ["manage", 404, "name=spare"],
+  "GET /access/why": ["manage", 200, "user=user&right=read&topic=a"],
+  "GET /access/usage": ["manage", 200],
+};
+
+/** The columns that decide each MQTT packet, and a sample in hex for 5.0. Every packet needs an accepted CONNECT before it. */
+export const PACKETS: Readonly<
+  Record<string, readonly [rule: readonly Act[] | "only servers send it", hex: string]>
+> = {
+  Connect: [["connect", "will", "replay"], "100d00044d51545405020000000000"],
+  Connack: ["only servers send it", "2003000000"],
+  Publish: [["publish", "retain"], "320e00086e6f626f64792f7000010031"],
+  Puback: [["connect"], "40020001"],
+  Pubrec: [["connect"], "50020001"],
+  Pubrel: [["connect"], "62020001"],
+  Pubcomp: [["connect"], "70020001"],
+  Subscribe: [["subscribe", "share", "retained", "$SYS"], "820700010000012301"],
+  Suback: ["only servers send it", "900400010000"],
+  Unsubscribe: [["connect"], "a206000100000123"],
+  Unsuback: ["only servers send it", "b00400010000"],
+  Pingreq: [["connect"], "c000"],
+  Pingresp: ["only servers send it", "d000"],
+  Disconnect: [["will"], "e00104"],
+  Auth: [["connect"], "f000"],
+};
