@@ -37,6 +37,9 @@ export async function launchBrowser(profileDir: string): Promise<BrowserContext>
 export const PHONE = { width: 360, height: 740 };
 export const DESK = { width: 1_280, height: 800 };
 
+/** For `expect.poll` on a busy machine. */
+export const PATIENCE = { timeout: 20_000 } as const;
+
 /** A new page that is closed when the test is over, and what it has said to the console, or thrown, since. */
 export async function newPage(
   browser: BrowserContext,
@@ -53,7 +56,7 @@ const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.mi
 
 /** The names of rules that axe finds broken, with the first place of each. */
 export async function brokenRules(page: Page): Promise<readonly string[]> {
-  await page.evaluate(AXE);
+  if (await page.evaluate("globalThis.axe === undefined")) await page.evaluate(AXE);
   return page.evaluate(
     `axe.run().then(({ violations }) => violations.map(({ id, nodes }) => id + ": " + nodes[0].html))`,
   );

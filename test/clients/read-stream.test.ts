@@ -6,7 +6,7 @@ import { startHttpHost } from "../support/http-edge-host.js";
 import { playNode } from "./played-node.js";
 import { read } from "./reading.js";
 
-const REQUEST = { filters: ["t"], retained: false, token: undefined, signal: undefined };
+const REQUEST = { filters: ["t"], retained: false, credentials: {}, signal: undefined };
 
 it("says after every silence that nothing is new, and up to where", async () => {
   const node = await playNode((_, response) => {

@@ -7,6 +7,7 @@ import { fullJitterMs, pause } from "./waiting.js";
 
 const TIMEOUT_MS = 60_000;
 const FIRST_WAIT_MS_MAX = 250;
+const USER_LIMITS: ReadonlySet<string> = new Set(["rate_limited", "quota_exceeded"]);
 
 /**
  * The JSON of the first good answer; `undefined` where that has no body. All tries together take `timeoutMs` milliseconds at most, and the
@@ -26,8 +27,9 @@ export async function ask(nodes: Nodes, request: Request, timeoutMs = TIMEOUT_MS
       signal?.throwIfAborted();
       if (!(failure instanceof JangadaError)) throw failure;
       mayBeDone ||= failure.mayBeDone;
-      // What one node asks for is no reason to let the others wait.
-      const askedMs = attempt % nodes.count === 0 ? (failure.retryAfterMs ?? 0) : 0;
+      // What one node asks for is no reason to let the others wait, unless it is about the user's limits.
+      const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
+      const askedMs = isHeeded ? (failure.retryAfterMs ?? 0) : 0;
       const waitMs = askedMs + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
       if (!isPassing(failure) || performance.now() + waitMs >= endsAt) throw withOutcome(failure, mayBeDone);
       nodes.leave(node);

@@ -1,9 +1,10 @@
 /** A client of one Jangada, of one node or many: publishes, follows topics over the death of nodes, reads what is kept. */
 import { topicPath } from "./address.js";
 import { ask } from "./ask.js";
+import { type Credentials, checkedCredentials, type Token, usesCookie } from "./credentials.js";
 import { JangadaError } from "./errors.js";
-import type { Token } from "./exchange.js";
 import { type ConnectionState, follow } from "./follow.js";
+import { type Identity, identityAt, logIn, logOut } from "./login.js";
 import { checkedRecord, TopicMessage } from "./message.js";
 import { Nodes } from "./nodes.js";
 import { page } from "./page.js";
@@ -16,14 +17,13 @@ import {
 } from "./publishing.js";
 import { shaped } from "./shape.js";
 import type { Cursor, Gap, StreamItem } from "./stream-item.js";
+import { followWithCookie } from "./tabs/cookie-stream.js";
 import type { ReadFrom } from "./tabs/shared-stream.js";
-import { tabs } from "./tabs/tabs.js";
+import { streamName, tabs } from "./tabs/tabs.js";
 import { type Cancellable, Topics } from "./topics.js";
 
-export interface ClientOptions {
-  /** For `Authorization: Bearer`; a function is asked before each request. */
-  readonly token?: Token;
-}
+/** How the client logs in. A web page without a token or a password uses the cookie of `logIn`. */
+export interface ClientOptions extends Credentials {}
 
 export interface SubscribeOptions {
   /**
@@ -37,10 +37,10 @@ export interface SubscribeOptions {
   readonly signal?: AbortSignal;
   /**
    * In web pages, the site's tabs share one connection for the same filters (true). What others have had already, and retained messages, come
-   * over a connection of one's own, which is closed some seconds later. Not for a `token` that is a function.
+   * over a connection of one's own, which is closed some seconds later. Not with a password, or a `token` that is a function.
    */
   readonly isShared?: boolean;
-  /** Instead of the client's own. */
+  /** Instead of the client's own login. */
   readonly token?: Token;
   /** Messages were trimmed before they could be read. Called in its place between the messages. */
   readonly onGap?: (gap: Gap) => void;
@@ -71,7 +71,7 @@ export class Jangada {
   /** The topics themselves: list, create, change, delete. */
   readonly topics: Topics;
   readonly #nodes: Nodes;
-  readonly #token: Token | undefined;
+  readonly #credentials: Credentials;
 
   /**
    * Takes the HTTP address of one node or of several: all serve the same, and when one dies the client goes on with the next. Left out: the
@@ -79,11 +79,26 @@ export class Jangada {
    */
   constructor(
     nodes: string | URL | readonly (string | URL)[] = page.location?.origin ?? "http://127.0.0.1:8080",
-    { token }: ClientOptions = {},
+    options: ClientOptions = {},
   ) {
     this.#nodes = new Nodes([nodes].flat());
-    this.#token = token;
-    this.topics = new Topics(this.#nodes, token);
+    this.#credentials = checkedCredentials(options);
+    this.topics = new Topics(this.#nodes, this.#credentials);
+  }
+
+  /** Logs a web page in, with a cookie that counts for all its tabs and for `EventSource`. Throws `login_failed`, `cookie_refused`. */
+  logIn(user: string, password: string, { signal }: Cancellable = {}): Promise<Identity> {
+    return logIn(this.#nodes, { credentials: this.#credentials, signal }, user, password);
+  }
+
+  /** Removes the cookie. Subscriptions that need it end, in all tabs. Throws if a host cannot be reached: its cookie then stays. */
+  logOut({ signal }: Cancellable = {}): Promise<void> {
+    return logOut(this.#nodes, { credentials: this.#credentials, signal });
+  }
+
+  /** The user and the rights that the nodes see in this client. */
+  whoAmI({ signal }: Cancellable = {}): Promise<Identity> {
+    return identityAt(this.#nodes, { credentials: this.#credentials, signal });
   }
 
   /**
@@ -92,12 +107,15 @@ export class Jangada {
    */
   async publish(topic: string, payload: Payload, options: PublishOptions = {}): Promise<Published> {
     const request = { ...(await publishOne(payload, options)), path: topicPath(topic, "/messages") };
-    return shaped<Published>(await ask(this.#nodes, { ...request, token: this.#token }, options.timeoutMs), {
-      topic: "string",
-      id: "string",
-      offset: "number",
-      timestamp: "number",
-    });
+    return shaped<Published>(
+      await ask(this.#nodes, { ...request, credentials: this.#credentials }, options.timeoutMs),
+      {
+        topic: "string",
+        id: "string",
+        offset: "number",
+        timestamp: "number",
+      },
+    );
   }
 
   /**
@@ -111,7 +129,7 @@ export class Jangada {
   ): Promise<PublishedBatch> {
     const request = { ...publishLines(payloads, options), path: topicPath(topic, "/messages") };
     return shaped<PublishedBatch>(
-      await ask(this.#nodes, { ...request, token: this.#token }, options.timeoutMs),
+      await ask(this.#nodes, { ...request, credentials: this.#credentials }, options.timeoutMs),
       {
         topic: "string",
         count: "number",
@@ -147,7 +165,13 @@ export class Jangada {
     let cursor: string | undefined = after;
     do {
       const query = { after: cursor, limit: HISTORY_PAGE_MESSAGES };
-      const answer = await ask(this.#nodes, { method: "GET", path, query, signal, token: this.#token });
+      const answer = await ask(this.#nodes, {
+        method: "GET",
+        path,
+        query,
+        signal,
+        credentials: this.#credentials,
+      });
       const page = shaped<HistoryPage>(answer, { messages: "object", next: "any" });
       if (page.gap !== undefined) onGap?.(page.gap);
       for (const record of page.messages) yield new TopicMessage(checkedRecord(record));
@@ -159,7 +183,7 @@ export class Jangada {
   async retained(topic: string, { signal }: Cancellable = {}): Promise<TopicMessage | undefined> {
     const path = topicPath(topic, "/retained");
     try {
-      const record = await ask(this.#nodes, { method: "GET", path, signal, token: this.#token });
+      const record = await ask(this.#nodes, { method: "GET", path, signal, credentials: this.#credentials });
       return new TopicMessage(checkedRecord(record), true);
     } catch (failure) {
       const isNone = failure instanceof JangadaError && /^(topic|retained)_not_found$/.test(failure.code);
@@ -169,17 +193,26 @@ export class Jangada {
   }
 
   #items(filters: readonly string[], options: SubscribeOptions): AsyncGenerator<StreamItem, void, void> {
-    const { from, retained = false, token = this.#token, isShared = true } = options;
+    const { from, retained = false, isShared = true } = options;
+    const { withCredentials } = this.#credentials;
+    const credentials =
+      options.token === undefined ? this.#credentials : { token: options.token, withCredentials };
+    const nodes = this.#nodes;
     const signal = options.signal ?? new AbortController().signal;
     const onConnection = (state: ConnectionState): void => options.onConnection?.(state);
+    const sharing = isShared ? tabs : undefined;
+    if (page.location !== undefined && usesCookie(credentials)) {
+      const stream = { nodes, tabs: sharing, filters, retained, credentials, signal, onConnection };
+      return followWithCookie(stream, cursorOf(from));
+    }
     const readFrom: ReadFrom = (cursor, ending, onState, isRetainedToo = false) =>
-      follow(this.#nodes, { filters, retained: isRetainedToo, token, signal: ending }, cursor, onState);
-    // Who a function speaks for may change.
-    if (tabs === undefined || !isShared || typeof token === "function") {
+      follow(nodes, { filters, retained: isRetainedToo, credentials, signal: ending }, cursor, onState);
+    // A function may give another user's token next time, and a password must not stand in the name of a lock.
+    if (sharing === undefined || typeof credentials.token !== "string") {
       return readFrom(cursorOf(from), signal, onConnection, retained);
     }
-    const name = JSON.stringify(["jangada", this.#nodes.key, token, [...filters].sort()]);
-    return tabs.read(name, readFrom, cursorOf(from), signal, onConnection, retained);
+    const name = streamName(nodes, credentials.token, filters);
+    return sharing.read(name, readFrom, cursorOf(from), signal, onConnection, retained);
   }
 }
 

@@ -8,6 +8,8 @@ export type ClientErrorCode =
   | "no_answer"
   /** What answered is not a Jangada node, or a proxy has changed the answer. */
   | "bad_answer"
+  /** The browser did not keep the cookie of a login. */
+  | "cookie_refused"
   /** What was asked for cannot be asked of any node. */
   | "invalid_request";
 

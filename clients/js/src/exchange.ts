@@ -3,11 +3,9 @@
  * connection, and one on which nothing is heard any more.
  */
 import { addressAt, type Query } from "./address.js";
+import { basic, bearer, type Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import { NEVER_ARRIVED } from "./unreached.js";
-
-/** Who asks: a token for `Authorization: Bearer`, or a function that gives one for each request. */
-export type Token = string | (() => string | Promise<string>);
 
 /** One request, to whichever node. */
 export interface Request {
@@ -17,7 +15,7 @@ export interface Request {
   readonly query?: Query;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
-  readonly token?: Token | undefined;
+  readonly credentials?: Credentials;
   /** Calls it off. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -43,12 +41,29 @@ export class Exchange {
 
   /** Sends the request and gives the head of a good answer. Throws `JangadaError`. */
   async begin(): Promise<Response> {
-    const { method, path, query, headers, body, token } = this.#request;
-    const bearer = typeof token === "function" ? await this.#given(token) : token;
+    const { token, user, password = "" } = this.#request.credentials ?? {};
+    if (user !== undefined) return this.#send(basic(user, password));
+    const sendWith = (text: string | undefined): Promise<Response> =>
+      this.#send(text === undefined ? undefined : bearer(text));
+    if (typeof token !== "function") return sendWith(token);
+    const first = await this.#given(() => token());
+    try {
+      return await sendWith(first);
+    } catch (failure) {
+      if (!(failure instanceof JangadaError) || failure.status !== 401) throw failure;
+      const second = await this.#given(() => token({ isRefused: true }));
+      if (second === first) throw failure;
+      return sendWith(second);
+    }
+  }
+
+  async #send(authorization: string | undefined): Promise<Response> {
+    const { method, path, query, headers, body, credentials } = this.#request;
     const answering = fetch(addressAt(this.#node, path, query), {
       method,
-      headers: { ...headers, ...(bearer === undefined ? {} : { authorization: `Bearer ${bearer}` }) },
+      headers: { ...headers, ...(authorization === undefined ? {} : { authorization }) },
       signal: this.#connection.signal,
+      ...(credentials?.withCredentials === true ? { credentials: "include" } : {}),
       ...(body === undefined ? {} : { body }),
     });
     const response = await this.hear(answering, ANSWER_MS_MAX + (body?.length ?? 0) / SENT_BYTES_PER_MS);

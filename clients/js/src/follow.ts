@@ -15,13 +15,14 @@ const FIRST_WAIT_MS_MAX = 1_000;
 
 /**
  * Everything from `start` on, once and in order. Ends when the request's signal is aborted, the consumer stops, or the only topic is deleted. Throws
- * `JangadaError` when it is refused for good.
+ * `JangadaError` when it is refused for good. A failure of `beforeConnecting` counts as one of the connection.
  */
 export async function* follow(
   nodes: Nodes,
   request: StreamRequest,
   start: Cursor,
   onConnection: (state: ConnectionState) => void,
+  beforeConnecting?: (node: URL) => Promise<void>,
 ): AsyncGenerator<StreamItem, void, void> {
   const isOver = (): boolean => request.signal?.aborted === true;
   let cursor = start;
@@ -30,6 +31,7 @@ export async function* follow(
     const node = nodes.current;
     let reason = new JangadaError("unreachable", `the node at ${node.origin} ended the stream`);
     try {
+      await beforeConnecting?.(node);
       for await (const item of readStream(node, { ...request, retained }, cursor)) {
         if (isOver()) return;
         if (item.kind === "open") onConnection({ state: "open", node: node.origin });

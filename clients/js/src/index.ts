@@ -6,10 +6,12 @@ export {
   type PublishedBatch,
   type SubscribeOptions,
 } from "./client.js";
+export type { Token } from "./credentials.js";
 export { type ClientErrorCode, JangadaError } from "./errors.js";
-export type { Token } from "./exchange.js";
 export type { ConnectionState } from "./follow.js";
+export type { Identity } from "./login.js";
 export { TopicMessage } from "./message.js";
 export type { Payload, PublishOptions } from "./publishing.js";
 export type { Gap } from "./stream-item.js";
+export { onLoginChange } from "./tabs/login-changes.js";
 export type { Retention, RetentionChange, Topic, Topics } from "./topics.js";

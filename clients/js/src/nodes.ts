@@ -31,6 +31,12 @@ export class Nodes {
     if (failed === this.current) this.#place = (this.#place + 1) % this.#urls.length;
   }
 
+  /** Grouped by host name, as browsers keep cookies (RFC 6265, 8.5). */
+  byHost(): readonly Nodes[] {
+    const names = new Set(this.#urls.map(({ hostname }) => hostname));
+    return [...names].map((name) => new Nodes(this.#urls.filter(({ hostname }) => hostname === name)));
+  }
+
   /** The same for the same nodes, in whatever order they were given. */
   get key(): string {
     return this.#urls
@@ -54,7 +60,8 @@ function nodeUrl(address: string | URL): URL {
     throw new JangadaError("invalid_request", `${address} is no node's address: http://host:port`);
   }
   if (url.username !== "" || url.password !== "") {
-    const why = "browsers refuse names and passwords in addresses: use a token";
+    const why =
+      "browsers refuse names and passwords in addresses: give user and password as options, or use a token";
     throw new JangadaError("invalid_request", `${url.origin}: ${why}`);
   }
   if (!url.pathname.endsWith("/")) url.pathname += "/";

@@ -1,7 +1,8 @@
 /** One connection to one node's stream (WHATWG HTML, 9.2), read as fast as what it tells is taken. */
 import { createParser, type EventSourceMessage, type ParseError } from "eventsource-parser";
+import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
-import { Exchange, type Request, type Token } from "./exchange.js";
+import { Exchange, type Request } from "./exchange.js";
 import { checkedRecord, objectIn } from "./message.js";
 import type { Cursor, StreamItem } from "./stream-item.js";
 
@@ -11,7 +12,7 @@ export interface StreamRequest {
   readonly filters: readonly string[];
   /** Whether matching retained messages come first. */
   readonly retained: boolean;
-  readonly token: Token | undefined;
+  readonly credentials: Credentials;
   /** Ends it. */
   readonly signal: AbortSignal | undefined;
 }
@@ -52,7 +53,7 @@ export async function* readStream(
 }
 
 /** The cursor stands in the query: a header would make browsers ask for leave first, at every connection to another origin. */
-function httpRequest({ filters, retained, token, signal }: StreamRequest, cursor: Cursor): Request {
+function httpRequest({ filters, retained, credentials, signal }: StreamRequest, cursor: Cursor): Request {
   const from = typeof cursor === "object" ? cursor.after : cursor === "earliest" ? cursor : undefined;
   return {
     method: "GET",
@@ -60,7 +61,7 @@ function httpRequest({ filters, retained, token, signal }: StreamRequest, cursor
     query: { topic: filters, format: "json", retained, from },
     // The second for refusals that may pass: who takes events alone, as an EventSource does, is not told of them.
     headers: { accept: "text/event-stream, application/problem+json" },
-    token,
+    credentials,
     signal,
   };
 }

@@ -1,8 +1,9 @@
 /** Topics as things: what there is, how long it is kept. They appear by themselves when somebody publishes or subscribes. */
 import { topicPath } from "./address.js";
 import { ask } from "./ask.js";
+import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
-import type { Request, Token } from "./exchange.js";
+import type { Request } from "./exchange.js";
 import type { Nodes } from "./nodes.js";
 import { type Shape, shaped } from "./shape.js";
 
@@ -47,11 +48,11 @@ export interface Cancellable {
 
 export class Topics {
   readonly #nodes: Nodes;
-  readonly #token: Token | undefined;
+  readonly #credentials: Credentials;
 
-  constructor(nodes: Nodes, token: Token | undefined) {
+  constructor(nodes: Nodes, credentials: Credentials) {
     this.#nodes = nodes;
-    this.#token = token;
+    this.#credentials = credentials;
   }
 
   /** All topics whose names begin with `prefix`, by name. */
@@ -106,7 +107,7 @@ export class Topics {
 
   #ask(request: Request): Promise<unknown> {
     const headers = request.body === undefined ? {} : { "content-type": "application/json" };
-    return ask(this.#nodes, { ...request, headers, token: this.#token });
+    return ask(this.#nodes, { ...request, headers, credentials: this.#credentials });
   }
 }
 

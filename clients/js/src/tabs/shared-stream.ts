@@ -59,6 +59,8 @@ interface Reader {
   /** It cannot go on. */
   refusal?: unknown;
   readonly onConnection: (state: ConnectionState) => void;
+  /** Gets the place at which a `live` reader begins, so that it can move to another stream before its first message. */
+  readonly onStart: ((place: Cursor) => void) | undefined;
 }
 
 export class SharedStream {
@@ -92,8 +94,9 @@ export class SharedStream {
     signal: AbortSignal,
     onConnection: (state: ConnectionState) => void,
     retained = false,
+    onStart?: Reader["onStart"],
   ): AsyncGenerator<StreamItem, void, void> {
-    const reader: Reader = { cursor, retained, reads: "nothing yet", onConnection };
+    const reader: Reader = { cursor, retained, reads: "nothing yet", onConnection, onStart };
     this.#readers.add(reader);
     try {
       while (!signal.aborted) {
@@ -136,6 +139,7 @@ export class SharedStream {
       if (!this.#tail.isPresent) return undefined;
       // From here on it is behind something, and misses nothing should it lose its place.
       reader.cursor = cursorAt(this.#tail.ends);
+      reader.onStart?.(reader.cursor);
     }
     return this.#tail.placeAfter(markOf(reader.cursor));
   }
@@ -146,7 +150,9 @@ export class SharedStream {
     for await (const item of this.#readFrom(reader.cursor, signal, reader.onConnection, reader.retained)) {
       if (item.kind === "idle") {
         if (this.#meetsAtRest(reader, item.upTo)) break;
-      } else if (item.kind !== "open") {
+      } else if (item.kind === "open") {
+        if (item.id !== undefined) reader.onStart?.({ after: item.id });
+      } else {
         yield item;
         if (item.id !== undefined && this.#meetsAfter(item.id)) break;
       }

@@ -1,7 +1,13 @@
 /** The streams that this page shares with the site's other tabs. */
+import type { Nodes } from "../nodes.js";
 import { type Channel, page } from "../page.js";
 import type { StreamItem } from "../stream-item.js";
 import { type ReadFrom, SharedStream, type TabPorts } from "./shared-stream.js";
+
+/** Readers share a stream only under the same `identity`: a token, the user of the cookie, or `null` at open nodes. */
+export function streamName(nodes: Nodes, identity: string | null, filters: readonly string[]): string {
+  return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort()]);
+}
 
 export class Tabs {
   readonly #ports: TabPorts;
@@ -15,7 +21,7 @@ export class Tabs {
   read(
     name: string,
     readFrom: ReadFrom,
-    ...how: Parameters<ReadFrom>
+    ...how: Parameters<SharedStream["read"]>
   ): AsyncGenerator<StreamItem, void, void> {
     let stream = this.#streams.get(name);
     if (stream === undefined) {
@@ -32,7 +38,7 @@ export class Tabs {
  */
 export const tabs = ofPage();
 
-function channel(name: string, hear: (word: unknown) => void): Channel {
+export function channel(name: string, hear: (word: unknown) => void): Channel {
   const joined = new BroadcastChannel(name);
   joined.onmessage = ({ data }: { readonly data: unknown }) => hear(data);
   return joined;

@@ -1,0 +1,97 @@
+/** The login of a web page, which is a cookie that the browser keeps, and the identity that a node sees. */
+import { ask } from "./ask.js";
+import { type Credentials, usesCookie } from "./credentials.js";
+import { JangadaError } from "./errors.js";
+import type { Request } from "./exchange.js";
+import type { Nodes } from "./nodes.js";
+import { page } from "./page.js";
+import { type Shape, shaped } from "./shape.js";
+import { announceLoginChange } from "./tabs/login-changes.js";
+import type { Cancellable } from "./topics.js";
+
+/** The client's user and rights. */
+export interface Identity {
+  /** The nodes have no users and allow everything. */
+  readonly open: boolean;
+  /** `null` without a login. */
+  readonly user: string | null;
+  readonly groups: readonly string[];
+  readonly admin: boolean;
+  /** Topic filters. */
+  readonly read: readonly string[];
+  readonly write: readonly string[];
+}
+
+const IDENTITY: Shape<Identity> = {
+  open: "any",
+  user: "any",
+  groups: "object",
+  admin: "any",
+  read: "object",
+  write: "object",
+};
+
+/** At a node from before there were logins. */
+const OPEN: Identity = { open: true, user: null, groups: [], admin: true, read: ["#"], write: ["#"] };
+
+/** Short, because a person waits for the answer. */
+const TIMEOUT_MS = 5_000;
+
+interface Caller extends Cancellable {
+  readonly credentials: Credentials;
+}
+
+export async function identityAt(nodes: Nodes, caller: Caller, timeoutMs = TIMEOUT_MS): Promise<Identity> {
+  try {
+    return shaped(await ask(nodes, { ...caller, method: "GET", path: "login" }, timeoutMs), IDENTITY);
+  } catch (failure) {
+    if (failure instanceof JangadaError && failure.code === "not_found") return OPEN;
+    throw failure;
+  }
+}
+
+export async function logIn(nodes: Nodes, caller: Caller, user: string, password: string): Promise<Identity> {
+  checkCookie(caller);
+  const headers = { "content-type": "application/json" };
+  const request: Request = {
+    ...caller,
+    method: "POST",
+    path: "login",
+    headers,
+    body: JSON.stringify({ user, password }),
+  };
+  await ask(nodes, request, TIMEOUT_MS);
+  // Browsers keep a cookie for each host. A host that is down must not prevent the login.
+  const hosts = nodes.byHost();
+  if (hosts.length > 1) await Promise.allSettled(hosts.map((host) => ask(host, request, 0)));
+  announceLoginChange();
+  const identity = await identityAt(nodes, caller);
+  if (identity.open || identity.user !== null) return identity;
+  throw new JangadaError(
+    "cookie_refused",
+    "the password is right, but the browser did not keep the cookie: allow cookies for this site. A page of another origin needs withCredentials, and a page of another site a token",
+  );
+}
+
+export async function logOut(nodes: Nodes, caller: Caller): Promise<void> {
+  checkCookie(caller);
+  const request: Request = { ...caller, method: "POST", path: "logout" };
+  const outcomes = await Promise.allSettled(nodes.byHost().map((host) => ask(host, request, TIMEOUT_MS)));
+  announceLoginChange();
+  for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
+}
+
+function checkCookie({ credentials }: Caller): void {
+  if (page.location === undefined) {
+    throw new JangadaError(
+      "invalid_request",
+      "only browsers keep a cookie: use new Jangada(nodes, { user, password })",
+    );
+  }
+  if (!usesCookie(credentials)) {
+    throw new JangadaError(
+      "invalid_request",
+      "this client has a token or a password: use one without for the cookie",
+    );
+  }
+}

@@ -1,0 +1,71 @@
+/** Users, grants and tokens for the tests of clients and pages, made over HTTP as an administrator does. */
+import { randomBytes } from "node:crypto";
+import { SignJWT } from "jose";
+import { vi } from "vitest";
+
+export interface Account {
+  readonly user: string;
+  readonly password: string;
+}
+
+const SECRET = randomBytes(32);
+export const KEY = { kty: "oct", k: SECRET.toString("base64url") };
+
+/** A token of the issuer "shop" for the audience "jangada", signed with `KEY`. */
+export function tokenOf(user: string, seconds = 600): Promise<string> {
+  const claims = { iss: "shop", aud: "jangada", sub: user, exp: Math.floor(Date.now() / 1_000) + seconds };
+  return new SignJWT(claims).setProtectedHeader({ alg: "HS256" }).sign(SECRET);
+}
+
+export class Admin {
+  readonly url: string;
+  account: Account = { user: "root", password: "" };
+
+  constructor(url: string) {
+    this.url = url;
+  }
+
+  /** Adds the first user, as soon as a fresh node takes one. */
+  static async close(url: string): Promise<Admin> {
+    const admin = new Admin(url);
+    admin.account = await vi.waitFor(() => admin.addUser("root"), 30_000);
+    return admin;
+  }
+
+  async ask<Answer>(method: string, path: string, body?: object): Promise<Answer> {
+    const { user, password } = this.account;
+    const authorization = `Basic ${Buffer.from(`${user}:${password}`).toString("base64")}`;
+    const headers = { authorization, ...(body && { "content-type": "application/json" }) };
+    const answer = await fetch(`${this.url}${path}`, { method, headers, body: JSON.stringify(body) });
+    const text = await answer.text();
+    if (!answer.ok) throw new Error(`${method} ${path}: ${text}`);
+    return JSON.parse(text || "null");
+  }
+
+  /** With a generated password, and both rights on the filters. */
+  async addUser(user: string, ...filters: readonly string[]): Promise<Account> {
+    const { password } = await this.ask<Account>("POST", "/access/users", { name: user });
+    for (const filter of filters) await this.grant(user, filter, ["read", "write"]);
+    return { user, password };
+  }
+
+  async grant(to: string, filter: string, rights = ["read"]): Promise<void> {
+    await this.ask("POST", "/access/grants", { to, rights, filter });
+  }
+
+  async revoke(to: string, filter: string): Promise<void> {
+    await this.ask("DELETE", `/access/grants?${new URLSearchParams({ to, rights: "read", filter })}`);
+  }
+
+  /** The users of the connections that follow a filter. */
+  async readersOf(filter: string): Promise<string[]> {
+    const { clients } = await this.ask<{ clients: { user: string; subscriptions: string[] }[] }>(
+      "GET",
+      "/clients",
+    );
+    return clients
+      .filter(({ subscriptions }) => subscriptions.includes(filter))
+      .map(({ user }) => user)
+      .sort();
+  }
+}
