@@ -17,6 +17,7 @@ const packaged = (name: string, ...file: string[]): string => {
 const FILES: readonly (readonly [from: string, to: string])[] = [
   [join(sources, "dashboard", "index.html"), "index.html"],
   [join(sources, "dashboard", "dashboard.css"), "assets/dashboard.css"],
+  [join(sources, "dashboard", "access.css"), "assets/access.css"],
   [join(sources, "chat", "web", "chat.html"), "chat.html"],
   [join(sources, "reference", "docs.html"), "docs.html"],
   [join(built, "clients", "reference"), "assets/reference"],

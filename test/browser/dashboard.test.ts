@@ -13,7 +13,7 @@ import { repositoryRoot } from "../../load/lib/paths.js";
 import { type Server, startServer } from "../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import { LoopbackTerrain } from "../../load/lib/terrain.js";
-import { brokenRules, DESK, launchBrowser, newPage, PHONE, pixelsTooWide } from "./support.js";
+import { brokenRules, DESK, launchBrowser, newPage, PATIENCE, PHONE, pixelsTooWide } from "./support.js";
 
 const PICTURES = join(repositoryRoot(), "test-output", "dashboard");
 const VIEWS = ["messages", "topics", "connections", "sessions", "cluster", "node"] as const;
@@ -66,6 +66,7 @@ describe.each([
     await page.emulateMedia({ colorScheme });
     await client.publish("room/1", view);
     await open(view);
+    if (view === "messages") await page.locator(".dot.open").waitFor();
     await client.publish("room/1", `${view}, again`);
     await expect
       // Figures are differences: there is one after the second look.
@@ -173,6 +174,7 @@ it("disconnects a client, which comes back, and forgets a session", async () => 
 
 it("goes on by itself when its node has died and is started again", async () => {
   await open("messages?topic=survivor");
+  await expect.poll(() => page.locator(".state").textContent(), PATIENCE).toContain("live");
   await client.publish("survivor", "before");
   await expect.poll(tail).toEqual(["before"]);
   await server.child.stop("SIGKILL");

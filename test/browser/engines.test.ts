@@ -14,6 +14,8 @@ import { HttpListener } from "../../src/edges/http/listener.js";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
 import { systemClock } from "../../src/runtime/clock.js";
 import { createMetrics } from "../../src/runtime/metrics.js";
+import { Admin } from "../clients/closed-node.js";
+import { startTestNode, type TestNode } from "../support/test-node.js";
 import { serveClientPage } from "./client-page.js";
 import type { Browser, Tab } from "./engines/browser.js";
 import { ENGINES, startBrowser } from "./engines/engines.js";
@@ -24,13 +26,19 @@ const BACK = { timeout: 45_000 } as const;
 const directory = temporaryDirectory("engines");
 let pages: { readonly server: Server; readonly origin: string };
 let cluster: Cluster;
+/** A node of its own, with users. */
+let closed: TestNode;
+let admin: Admin;
 beforeAll(async () => {
   pages = await serveClientPage();
   const flags = ["--cors-origins", pages.origin];
+  closed = await startTestNode({ corsOrigins: [pages.origin] });
   cluster = await Cluster.start({ size: 3, terrain: new LoopbackTerrain(directory), flags });
+  admin = await Admin.close(closed.url);
 });
 afterAll(async () => {
   await cluster?.close();
+  await closed?.close();
   pages?.server.closeAllConnections();
   pages?.server.close();
   removeDirectory(directory);
@@ -228,5 +236,42 @@ describe.each(ENGINES)("in %s", (engine) => {
     await expect.poll(() => dashboard.text("main"), BACK).toContain(`chat/${engine}/said`);
     await dashboard.close();
     await chat.close();
+  });
+
+  it("the dashboard, the chat and an EventSource work logged in, and not after the logout", async () => {
+    const topic = `chat/${engine}/said`;
+    const { user, password } = await admin.addUser(engine, `chat/${engine}/#`);
+    const dashboard = await browser.open(`${closed.url}/#/messages?topic=${topic}`);
+    await dashboard.type("User", user);
+    await dashboard.type("Password", password);
+    await dashboard.click("Log in");
+    await expect.poll(() => dashboard.text(".state"), BACK).toContain("live");
+    const plain = await browser.open(pages.origin);
+    const listen = `new Promise((resolve) => {
+      const source = new EventSource("${closed.url}/stream?topic=${topic}", { withCredentials: true });
+      source.onmessage = ({ data }) => document.body.append(data);
+      source.onopen = source.onerror = ({ type }) => resolve(type);
+    })`;
+    expect(await plain.run(listen)).toBe("open");
+    const chat = await browser.open(`${closed.url}/chat#${engine}`);
+    await chat.type("Say", "só para nós");
+    await chat.click("Send");
+    await expect.poll(() => chat.text("[role=log]"), BACK).toBe(`${user}: só para nós`);
+    await expect.poll(() => dashboard.text(".tail pre"), BACK).toContain("só para nós");
+    await expect.poll(() => plain.text("body"), BACK).toContain("só para nós");
+
+    await chat.click("Log out");
+    for (const tab of [chat, dashboard]) await expect.poll(() => tab.text("h2"), BACK).toBe("Log in");
+    // In another tab's process the cookie may go a little later.
+    await expect.poll(() => plain.run(listen), BACK).toBe("error");
+    const login = {
+      method: "POST",
+      credentials: "include",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ user, password }),
+    };
+    await plain.run(`fetch("${closed.url}/login", ${JSON.stringify(login)}).then(({ ok }) => ok)`);
+    expect(await plain.run(listen)).toBe("open");
+    for (const tab of [chat, plain, dashboard]) await tab.close();
   });
 });

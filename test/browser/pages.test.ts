@@ -50,6 +50,7 @@ describe.each([
     // Who has been here before is let in at once.
     await page.evaluate("localStorage.clear()");
     await page.reload();
+    await page.getByLabel("Who are you?").waitFor();
     expect(await brokenRules(page)).toEqual([]);
     await page.getByLabel("Who are you?").fill("bia");
     await page.getByRole("button", { name: "Come in" }).click();

@@ -1,7 +1,11 @@
-/** The chat as a page: the room stands in the address (#lobby), the name is remembered by the browser. */
+/** The chat as a page: the room stands in the address (#lobby), the name is that of the login, or remembered by the browser. */
 import { render, type VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { useRoom } from "./use-room.js";
+import { Account, Admitted } from "../../dashboard/src/login.js";
+import { Notice } from "../../dashboard/src/notice.js";
+import { useLogin } from "../../dashboard/src/use-login.js";
+import { messageOf } from "../../dashboard/src/use-polled.js";
+import { leaveRoom, useRoom } from "./use-room.js";
 
 const NAME_KEY = "jangada chat name";
 /** As in a terminal: one level of a topic. */
@@ -36,7 +40,7 @@ function roomInAddress(): string {
 
 function Chat(): VNode {
   const [room, setRoom] = useState(roomInAddress);
-  const [name, setName] = useState(remembered);
+  const [chosen, setName] = useState(remembered);
   useEffect(() => {
     const follow = (): void => setRoom(roomInAddress());
     addEventListener("hashchange", follow);
@@ -46,14 +50,31 @@ function Chat(): VNode {
     remember(given);
     setName(given);
   };
+  const login = useLogin(30_000);
+  const user = login.identity?.user ?? null;
+  const name = user !== null && new RegExp(`^${ONE_LEVEL}$`).test(user) ? user : chosen;
+  const beforeLogout = async (): Promise<void> => {
+    if (name !== null) await leaveRoom(room, name);
+  };
   return (
-    <>
+    <Notice user={user}>
       <header>
         <h1>{room}</h1>
-        {name === null ? null : <p>as {name}</p>}
+        {name === null || name === user || login.showsForm ? null : <p>as {name}</p>}
+        <Account login={login} beforeLogout={beforeLogout} />
       </header>
-      <main>{name === null ? <Introduction onName={introduce} /> : <Talk room={room} name={name} />}</main>
-    </>
+      <main>
+        <Admitted login={login}>
+          {({ read }) =>
+            name === null ? (
+              <Introduction onName={introduce} />
+            ) : (
+              <Talk rights={read.join()} room={room} name={name} />
+            )
+          }
+        </Admitted>
+      </main>
+    </Notice>
   );
 }
 
@@ -81,8 +102,8 @@ function Introduction({ onName }: { readonly onName: (name: string) => void }): 
   );
 }
 
-function Talk({ room, name }: { readonly room: string; readonly name: string }): VNode {
-  const { words, here, trouble, say } = useRoom(room, name);
+function Talk({ room, name, rights }: Readonly<Record<"room" | "name" | "rights", string>>): VNode {
+  const { words, here, trouble, say } = useRoom(room, name, rights);
   const [text, setText] = useState("");
   const [failure, setFailure] = useState<string | null>(null);
   const log = useRef<HTMLDivElement>(null);
@@ -94,7 +115,7 @@ function Talk({ room, name }: { readonly room: string; readonly name: string }):
     setText("");
     say(text).then(
       () => setFailure(null),
-      (error: unknown) => setFailure(`not said: ${String(error)}`),
+      (error: unknown) => setFailure(`not said: ${messageOf(error)}`),
     );
   };
   return (

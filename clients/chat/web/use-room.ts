@@ -1,10 +1,9 @@
 /** A hook that is in a room: what was said and is said, who is here, and saying something oneself. */
-import { Jangada } from "@jangada/client";
 import { useEffect, useState } from "preact/hooks";
+import { HOME, jangada } from "../../dashboard/src/api.js";
+import { lookAtLogin } from "../../dashboard/src/use-login.js";
+import { messageOf } from "../../dashboard/src/use-polled.js";
 import { hereFor, hereTopic, People, type Said, Seen, saidIn, saidTopic } from "../words.js";
-
-const HOME = new URL(".", document.baseURI);
-const jangada = new Jangada(HOME);
 
 const WORDS_MAX = 500;
 /** A page has no will: its presence ends by itself when it says nothing more. */
@@ -19,7 +18,8 @@ export interface Room {
   readonly say: (text: string) => Promise<unknown>;
 }
 
-export function useRoom(room: string, name: string): Room {
+/** Subscribes anew when `rights` changes, since a refusal ends a subscription. */
+export function useRoom(room: string, name: string, rights: string): Room {
   const [words, setWords] = useState<readonly Said[]>([]);
   const [here, setHere] = useState<readonly string[]>([]);
   const [trouble, setTrouble] = useState<string | null>("connecting");
@@ -48,13 +48,17 @@ export function useRoom(room: string, name: string): Room {
     };
     setWords([]);
     setHere([]);
-    for (const following of [listen(), meet()])
-      following.catch((error: unknown) => setTrouble(String(error)));
+    for (const following of [listen(), meet()]) {
+      following.catch((error: unknown) => {
+        setTrouble(messageOf(error));
+        lookAtLogin();
+      });
+    }
     return () => {
       ending.abort();
       people.close();
     };
-  }, [room]);
+  }, [room, rights]);
   useEffect(() => stay(room, name), [room, name]);
   const say = (text: string): Promise<unknown> =>
     jangada.publish(saidTopic(room), {
@@ -63,6 +67,11 @@ export function useRoom(room: string, name: string): Room {
       text,
     });
   return { words, here, trouble, say };
+}
+
+/** For a logout, after which the page may no longer say so. If this fails, the presence expires. */
+export async function leaveRoom(room: string, name: string): Promise<void> {
+  await jangada.publish(hereTopic(room, name), "", { retain: true, timeoutMs: 0 }).catch(() => undefined);
 }
 
 /** Is here until the function that it gives is called, or the page is left. */

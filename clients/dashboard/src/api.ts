@@ -8,6 +8,8 @@ export const jangada = new Jangada(HOME);
 
 export interface ConnectedClient {
   readonly id: string;
+  /** "" without a login. */
+  readonly user: string;
   readonly edge: "mqtt" | "sse";
   readonly address: string;
   readonly connectedAt: number;
@@ -19,6 +21,8 @@ export interface ConnectedClient {
 
 export interface Session {
   readonly clientId: string;
+  /** "" without a login. */
+  readonly user: string;
   readonly connected: boolean;
   readonly node: string | null;
   readonly kept: boolean;
@@ -57,7 +61,7 @@ export const ROWS_MAX = 1_000;
 /** A node answers within its own 10 s, and hands over within 14: one that says nothing for longer hangs. */
 const SILENCE_MS_MAX = 15_000;
 
-async function ask(method: string, path: string, body?: object): Promise<Response> {
+export async function ask(method: string, path: string, body?: object): Promise<Response> {
   const json =
     body === undefined ? {} : { headers: { "content-type": "application/json" }, body: JSON.stringify(body) };
   const signal = AbortSignal.timeout(SILENCE_MS_MAX);

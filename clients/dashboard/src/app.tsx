@@ -1,15 +1,20 @@
 /** The page: who it talks to, where one can go, and the view that the address names. */
+import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
+import { Access } from "./access/access.js";
 import { node } from "./api.js";
 import { Cluster } from "./cluster.js";
 import { Connections } from "./connections.js";
+import { Account, Admitted } from "./login.js";
 import { Messages } from "./messages.js";
 import { NodeFigures } from "./node-figures.js";
 import { Notice } from "./notice.js";
+import { mayManage, mayMonitor } from "./rights.js";
 import { hashOf, type Route, routeOf, VIEWS, type View } from "./route.js";
 import { Sessions } from "./sessions.js";
 import { Topics } from "./topics.js";
+import { useLogin } from "./use-login.js";
 import { usePolled } from "./use-polled.js";
 
 const TITLES: Readonly<Record<View, string>> = {
@@ -19,6 +24,7 @@ const TITLES: Readonly<Record<View, string>> = {
   sessions: "Sessions",
   cluster: "Cluster",
   node: "Node",
+  access: "Access",
 };
 
 function useRoute(): Route {
@@ -31,43 +37,79 @@ function useRoute(): Route {
   return route;
 }
 
+const MONITORING: ReadonlySet<View> = new Set(["connections", "sessions", "cluster", "node"]);
+const mayView = (identity: Identity, view: View): boolean => !MONITORING.has(view) || mayMonitor(identity);
+
 export function App(): VNode {
   const route = useRoute();
+  const login = useLogin(3_000);
+  const title = login.showsForm ? "Log in" : TITLES[route.view];
   useEffect(() => {
-    document.title = `${TITLES[route.view]} · Jangada`;
-  }, [route.view]);
+    document.title = `${title} · Jangada`;
+  }, [title]);
   return (
-    <Notice>
+    <Notice user={login.identity?.user}>
       <header>
         <h1>Jangada</h1>
-        <Whom />
-        <nav aria-label="Views">
-          {VIEWS.map((view) => (
-            <a key={view} href={hashOf(view)} aria-current={view === route.view ? "page" : undefined}>
-              {TITLES[view]}
-            </a>
-          ))}
-        </nav>
+        {login.identity !== null && !login.showsForm && (
+          <Views identity={login.identity} current={route.view} />
+        )}
+        <Account login={login} />
       </header>
-      <main>{viewOf(route)}</main>
+      <main>
+        <Admitted login={login}>{(identity) => viewOf(route, identity)}</Admitted>
+      </main>
     </Notice>
   );
 }
 
-function viewOf({ view, topic, from }: Route): VNode {
+function Views({ identity, current }: { readonly identity: Identity; readonly current: View }): VNode {
+  return (
+    <>
+      {mayMonitor(identity) && <Whom />}
+      <nav aria-label="Views">
+        {VIEWS.filter((view) => mayView(identity, view)).map((view) => (
+          <a key={view} href={hashOf(view)} aria-current={view === current ? "page" : undefined}>
+            {TITLES[view]}
+          </a>
+        ))}
+      </nav>
+      {identity.open && (
+        <a class="account" href={hashOf("access")}>
+          open, no users
+        </a>
+      )}
+    </>
+  );
+}
+
+function viewOf({ view, topic, from, part = "users" }: Route, identity: Identity): VNode {
+  if (!mayView(identity, view)) {
+    return (
+      <section aria-label={TITLES[view]}>
+        <h2>{TITLES[view]}</h2>
+        <p class="hint">
+          This view is for administrators, and for users who may read <code>$SYS/#</code>.
+        </p>
+      </section>
+    );
+  }
+  const mayAct = mayManage(identity);
   switch (view) {
     case "messages":
-      return <Messages topic={topic} from={from} />;
+      return <Messages topic={topic} from={from} identity={identity} />;
     case "topics":
-      return <Topics />;
+      return <Topics mayAct={mayAct} />;
     case "connections":
-      return <Connections />;
+      return <Connections mayAct={mayAct} />;
     case "sessions":
-      return <Sessions />;
+      return <Sessions mayAct={mayAct} />;
     case "cluster":
-      return <Cluster />;
+      return <Cluster mayAct={mayAct} />;
     case "node":
       return <NodeFigures />;
+    case "access":
+      return <Access identity={identity} part={part} />;
   }
 }
 

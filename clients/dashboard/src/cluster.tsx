@@ -2,11 +2,11 @@
 import type { VNode } from "preact";
 import { formatNumber } from "../../format.js";
 import { type ClusterView, type Member, node } from "./api.js";
-import { type Column, Grid } from "./grid.js";
+import { type Column, columnsFor, Grid } from "./grid.js";
 import { useDoing } from "./notice.js";
 import { usePolled } from "./use-polled.js";
 
-export function Cluster(): VNode {
+export function Cluster({ mayAct }: { readonly mayAct: boolean }): VNode {
   const doing = useDoing();
   const { answer, failure, refresh } = usePolled(node.cluster, 1_000);
   const lead = async (id: string): Promise<void> => {
@@ -26,7 +26,7 @@ export function Cluster(): VNode {
           </dl>
           <Grid
             caption="Members"
-            columns={columnsOf(answer, lead)}
+            columns={columnsFor(mayAct, columnsOf(answer, lead))}
             rows={answer.members}
             keyOf={({ id }) => id}
             empty="This node knows of no member."

@@ -17,13 +17,21 @@ function mosquitto(
   program: string,
   home: URL,
   place: MqttPlace | null,
+  user: string | null,
   flags: string,
 ): readonly CommandLine[] {
   if (place === null) return [];
   const address = place.mqttAdvertise ?? `${home.hostname}:${place.mqttPort}`;
   const [, host = "", port = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
   const hostFlag = host === "127.0.0.1" || host === "localhost" ? "" : ` -h ${quoted(host)}`;
-  return [{ what: "MQTT", line: `${program}${hostFlag}${port === "1883" ? "" : ` -p ${port}`} ${flags}` }];
+  const portFlag = port === "1883" ? "" : ` -p ${port}`;
+  const login = user === null ? "" : ` -u ${quoted(user)} -P "$JANGADA_PASSWORD"`;
+  return [{ what: "MQTT", line: `${program}${hostFlag}${portFlag}${login} ${flags}` }];
+}
+
+/** curl asks for the password. */
+function curl(user: string | null): string {
+  return user === null ? "curl" : `curl -u ${quoted(user)}`;
 }
 
 /** What a topic has, with the topic in the query: proxies leave that as it is, and people can read it. `home` ends with a slash. */
@@ -38,16 +46,18 @@ export function followLines(
   topic: string,
   from: string,
   place: MqttPlace | null,
+  user: string | null = null,
 ): readonly CommandLine[] {
-  const mqtt = mosquitto("mosquitto_sub", home, place, `-t ${quoted(topic)} -v`);
+  const mqtt = mosquitto("mosquitto_sub", home, place, user, `-t ${quoted(topic)} -v`);
   // No event stream has these topics.
   if (topic.startsWith("$SYS/")) return mqtt;
   const url = topicUrl(home, "stream", topic, from === "" ? "" : `&from=${encodeURIComponent(from)}`);
+  const [options, note] = user === null ? ["", ""] : [", { withCredentials: true }", " // after POST /login"];
   return [
-    { what: "curl", line: `curl -N ${quoted(url.href)}` },
+    { what: "curl", line: `${curl(user)} -N ${quoted(url.href)}` },
     {
       what: "JavaScript",
-      line: `new EventSource(${JSON.stringify(url.href)}).onmessage = ({ data }) => console.log(data);`,
+      line: `new EventSource(${JSON.stringify(url.href)}${options}).onmessage = ({ data }) => console.log(data);${note}`,
     },
     ...mqtt,
   ];
@@ -65,6 +75,7 @@ export function publishLines(
   home: URL,
   { topic, payload, retain, qos }: Draft,
   place: MqttPlace | null,
+  user: string | null = null,
 ): readonly CommandLine[] {
   const options = `${retain ? "&retain=true" : ""}${qos === 1 ? "" : `&qos=${qos}`}`;
   const url = topicUrl(home, "messages", topic, options);
@@ -72,8 +83,8 @@ export function publishLines(
   return [
     {
       what: "curl",
-      line: `curl -H 'Content-Type: text/plain' --data-raw ${quoted(payload)} ${quoted(url.href)}`,
+      line: `${curl(user)} -H 'Content-Type: text/plain' --data-raw ${quoted(payload)} ${quoted(url.href)}`,
     },
-    ...mosquitto("mosquitto_pub", home, place, `-t ${quoted(topic)} -m ${quoted(payload)} ${flags}`),
+    ...mosquitto("mosquitto_pub", home, place, user, `-t ${quoted(topic)} -m ${quoted(payload)} ${flags}`),
   ];
 }

@@ -28,10 +28,11 @@ export function Commands({ lines }: { readonly lines: readonly CommandLine[] }):
 }
 
 /** Pages on plain http have no clipboard, but they may copy what is selected. */
-async function copy(text: string): Promise<void> {
+export async function copy(text: string): Promise<void> {
   if (navigator.clipboard !== undefined) return navigator.clipboard.writeText(text);
   const area = Object.assign(document.createElement("textarea"), { value: text });
-  document.body.append(area);
+  // Nothing outside a modal dialog can be selected.
+  (document.querySelector("dialog[open]") ?? document.body).append(area);
   area.select();
   const isCopied = document.execCommand("copy");
   area.remove();

@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { formatNumber, formatSpan } from "../../format.js";
 import { type ConnectedClient, node, ROWS_MAX } from "./api.js";
-import { type Column, Grid } from "./grid.js";
+import { type Column, columnsFor, Grid } from "./grid.js";
 import { useDoing } from "./notice.js";
 import { Sure } from "./sure.js";
 import { usePolled } from "./use-polled.js";
@@ -12,7 +12,7 @@ const slowestFirst = async (): Promise<readonly ConnectedClient[]> =>
     (one, other) => other.lag - one.lag || one.connectedAt - other.connectedAt,
   );
 
-export function Connections(): VNode {
+export function Connections({ mayAct }: { readonly mayAct: boolean }): VNode {
   const doing = useDoing();
   const { answer, failure, refresh } = usePolled(slowestFirst);
   const disconnect = async (id: string): Promise<void> => {
@@ -20,6 +20,7 @@ export function Connections(): VNode {
   };
   const columns: readonly Column<ConnectedClient>[] = [
     { name: "Client", cell: ({ id }) => id },
+    { name: "User", cell: ({ user }) => user || "-" },
     { name: "By", cell: ({ edge }) => (edge === "mqtt" ? "MQTT" : "event stream") },
     { name: "Behind", isNumber: true, cell: ({ lag }) => formatNumber(lag) },
     { name: "Follows", cell: ({ subscriptions }) => subscriptions.join(", ") },
@@ -46,7 +47,7 @@ export function Connections(): VNode {
             ? `${ROWS_MAX} of this node's clients`
             : "Clients of this node, the slowest first"
         }
-        columns={columns}
+        columns={columnsFor(mayAct, columns)}
         rows={answer ?? []}
         keyOf={({ id }) => id}
         empty={answer === null ? "…" : "Nobody is connected to this node."}

@@ -7,13 +7,18 @@ export interface Column<Row> {
   readonly cell: (row: Row) => ComponentChildren;
 }
 
-interface GridProps<Row> {
+export interface GridProps<Row> {
   readonly caption: string;
   readonly columns: readonly Column<Row>[];
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string;
   /** Instead of rows, when there are none. */
   readonly empty: string;
+}
+
+/** Leaves out the actions for a user who may only look. */
+export function columnsFor<Row>(mayAct: boolean, columns: readonly Column<Row>[]): readonly Column<Row>[] {
+  return columns.filter(({ name }) => mayAct || name !== "Actions");
 }
 
 export function Grid<Row>({ caption, columns, rows, keyOf, empty }: GridProps<Row>): VNode {

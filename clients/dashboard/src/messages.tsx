@@ -1,5 +1,5 @@
 /** Publishing and following side by side. */
-import type { TopicMessage } from "@jangada/client";
+import type { Identity, TopicMessage } from "@jangada/client";
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatNumber, formatTime } from "../../format.js";
@@ -7,6 +7,7 @@ import { HOME, jangada, node } from "./api.js";
 import { type Draft, followLines, type MqttPlace, publishLines } from "./command-lines.js";
 import { Commands } from "./commands.js";
 import { useDoing } from "./notice.js";
+import { mayFollow, topicToWrite } from "./rights.js";
 import { hashOf } from "./route.js";
 import { usePolled } from "./use-polled.js";
 import { type TailLine, useTail } from "./use-tail.js";
@@ -14,27 +15,60 @@ import { type TailLine, useTail } from "./use-tail.js";
 /** Longer payloads are cut on screen: the browser would spend its time on one line. */
 const SHOWN_CHARACTERS_MAX = 2_000;
 
-export function Messages({ topic, from }: { readonly topic: string; readonly from: string }): VNode {
+export function Messages({
+  topic,
+  from,
+  identity,
+}: Pick<Followed, "topic" | "from"> & { readonly identity: Identity }): VNode {
   // Asking for the same again changes no address, and begins again all the same: the topic may have been deleted.
   const [round, setRound] = useState(0);
   const again = (): void => setRound((before) => before + 1);
   const { answer: place } = usePolled(node.mqttPlace, 10_000);
+  const { user } = identity;
+  const writable = topicToWrite(identity);
   return (
     <div class="columns">
-      <Publish topic={/[+#]/.test(topic) ? "" : topic} place={place} />
-      <Follow key={`${round} ${topic} ${from}`} topic={topic} from={from} place={place} onAsked={again} />
+      {writable === undefined ? (
+        <Closed title="Publish" right="write" user={user} />
+      ) : (
+        <Publish topic={/[+#]/.test(topic) ? writable : topic} place={place} user={user} />
+      )}
+      {mayFollow(identity) ? (
+        <Follow
+          key={`${round} ${topic} ${from}`}
+          topic={topic}
+          from={from}
+          place={place}
+          user={user}
+          onAsked={again}
+        />
+      ) : (
+        <Closed title="Follow" right="read" user={user} />
+      )}
     </div>
   );
 }
 
-function Publish({ topic, place }: Pick<Followed, "topic" | "place">): VNode {
+function Closed({
+  title,
+  right,
+  user,
+}: { readonly title: string; readonly right: string } & Pick<Followed, "user">): VNode {
+  return (
+    <section aria-label={title}>
+      <h2>{title}</h2>
+      <p class="hint">
+        {user === null
+          ? `Log in to ${title.toLowerCase()}.`
+          : `You may not ${right} any topic here. An administrator can grant it.`}
+      </p>
+    </section>
+  );
+}
+
+function Publish({ topic, place, user }: Pick<Followed, "topic" | "place" | "user">): VNode {
   const doing = useDoing();
-  const [draft, setDraft] = useState<Draft>({
-    topic: topic === "" ? "room/1" : topic,
-    payload: "hello",
-    retain: false,
-    qos: 1,
-  });
+  const [draft, setDraft] = useState<Draft>({ topic, payload: "hello", retain: false, qos: 1 });
   const change = (part: Partial<Draft>): void => setDraft((before) => ({ ...before, ...part }));
   const publish = (event: Event): void => {
     event.preventDefault();
@@ -88,7 +122,7 @@ function Publish({ topic, place }: Pick<Followed, "topic" | "place">): VNode {
           <button type="submit">Publish</button>
         </div>
       </form>
-      <Commands lines={publishLines(HOME, draft, place)} />
+      <Commands lines={publishLines(HOME, draft, place, user)} />
     </section>
   );
 }
@@ -101,10 +135,11 @@ interface Followed {
   readonly topic: string;
   readonly from: string;
   readonly place: MqttPlace | null;
+  readonly user: string | null;
   readonly onAsked: () => void;
 }
 
-function Follow({ topic, from, place, onAsked }: Followed): VNode {
+function Follow({ topic, from, place, user, onAsked }: Followed): VNode {
   const [isPaused, setIsPaused] = useState(false);
   const { lines, count, connection, failure } = useTail(topic, from, isPaused);
   const go = (event: Event): void => {
@@ -147,7 +182,7 @@ function Follow({ topic, from, place, onAsked }: Followed): VNode {
           <Line key={line.key} line={line} />
         ))}
       </ol>
-      <Commands lines={followLines(HOME, topic, from, place)} />
+      <Commands lines={followLines(HOME, topic, from, place, user)} />
     </section>
   );
 }

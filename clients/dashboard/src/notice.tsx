@@ -1,6 +1,6 @@
 /** One line at the foot of the page that says what has just been done, or why it could not be; read out to who cannot see it. */
 import { type ComponentChildren, createContext, type VNode } from "preact";
-import { useCallback, useContext, useState } from "preact/hooks";
+import { useCallback, useContext, useLayoutEffect, useState } from "preact/hooks";
 import { messageOf } from "./use-polled.js";
 
 interface Word {
@@ -16,8 +16,15 @@ const DoingContext = createContext<Doing>(async () => false);
 /** How the views do things. */
 export const useDoing = (): Doing => useContext(DoingContext);
 
-export function Notice({ children }: { readonly children: ComponentChildren }): VNode {
+interface NoticeProps {
+  /** The line is cleared when this user's login ends. */
+  readonly user: string | null | undefined;
+  readonly children: ComponentChildren;
+}
+
+export function Notice({ user, children }: NoticeProps): VNode {
   const [word, setWord] = useState<Word | null>(null);
+  useLayoutEffect(() => (typeof user === "string" ? () => setWord(null) : undefined), [user]);
   const doing = useCallback<Doing>(async (task, done) => {
     try {
       await task();
@@ -32,7 +39,7 @@ export function Notice({ children }: { readonly children: ComponentChildren }): 
     <DoingContext.Provider value={doing}>
       {children}
       <p class={word?.isFailure === true ? "notice failure" : "notice"} role="status">
-        {word?.text}
+        {word?.text || null}
       </p>
     </DoingContext.Provider>
   );

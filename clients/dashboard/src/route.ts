@@ -1,7 +1,10 @@
 /** What the page shows stands in its address, behind the #, so that it can be sent to somebody and come back after a reload. Pure. */
 
-export const VIEWS = ["messages", "topics", "connections", "sessions", "cluster", "node"] as const;
+export const VIEWS = ["messages", "topics", "connections", "sessions", "cluster", "node", "access"] as const;
 export type View = (typeof VIEWS)[number];
+
+export const ACCESS_PARTS = ["users", "grants", "limits", "issuers", "why"] as const;
+export type AccessPart = (typeof ACCESS_PARTS)[number];
 
 export interface Route {
   readonly view: View;
@@ -9,6 +12,7 @@ export interface Route {
   readonly topic: string;
   /** Where it begins: "" for what comes, `earliest`, or an event id. */
   readonly from: string;
+  readonly part: AccessPart | undefined;
 }
 
 /** Reads `#/messages?topic=room%2F1&from=earliest`; anything else is the first view. */
@@ -16,13 +20,15 @@ export function routeOf(hash: string): Route {
   const [path = "", query = ""] = hash.replace(/^#\//, "").split("?");
   const given = new URLSearchParams(query);
   const view = VIEWS.find((name) => name === path) ?? "messages";
-  return { view, topic: given.get("topic") || "#", from: given.get("from") ?? "" };
+  const part = ACCESS_PARTS.find((name) => name === given.get("part"));
+  return { view, part, topic: given.get("topic") || "#", from: given.get("from") ?? "" };
 }
 
 /** The address of a view, for links. */
-export function hashOf(view: View, { topic, from }: Partial<Omit<Route, "view">> = {}): string {
+export function hashOf(view: View, { topic, from, part }: Partial<Omit<Route, "view">> = {}): string {
   const query = new URLSearchParams();
   if (topic !== undefined && topic !== "#") query.set("topic", topic);
   if (from !== undefined && from !== "") query.set("from", from);
+  if (part !== undefined) query.set("part", part);
   return `#/${view}${query.size === 0 ? "" : `?${query}`}`;
 }

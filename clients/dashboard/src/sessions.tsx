@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { formatNumber, formatSpan } from "../../format.js";
 import { node, ROWS_MAX, type Session } from "./api.js";
-import { type Column, Grid } from "./grid.js";
+import { type Column, columnsFor, Grid } from "./grid.js";
 import { useDoing } from "./notice.js";
 import { Sure } from "./sure.js";
 import { usePolled } from "./use-polled.js";
@@ -10,7 +10,7 @@ import { usePolled } from "./use-polled.js";
 const furthestBehindFirst = async (): Promise<readonly Session[]> =>
   [...(await node.sessions())].sort((one, other) => other.lag - one.lag || one.since - other.since);
 
-export function Sessions(): VNode {
+export function Sessions({ mayAct }: { readonly mayAct: boolean }): VNode {
   const doing = useDoing();
   const { answer, failure, refresh } = usePolled(furthestBehindFirst);
   const forget = async (id: string): Promise<void> => {
@@ -18,6 +18,7 @@ export function Sessions(): VNode {
   };
   const columns: readonly Column<Session>[] = [
     { name: "Client", cell: ({ clientId }) => clientId },
+    { name: "User", cell: ({ user }) => user || "-" },
     { name: "Is", cell: whereabouts },
     { name: "Behind", isNumber: true, cell: ({ lag }) => formatNumber(lag) },
     { name: "On their way", isNumber: true, cell: ({ inFlight }) => formatNumber(inFlight) },
@@ -48,7 +49,7 @@ export function Sessions(): VNode {
             ? `${ROWS_MAX} of the group's sessions`
             : "MQTT sessions of the group, the furthest behind first"
         }
-        columns={columns}
+        columns={columnsFor(mayAct, columns)}
         rows={answer ?? []}
         keyOf={({ clientId }) => clientId}
         empty={answer === null ? "…" : "No MQTT client has a session."}

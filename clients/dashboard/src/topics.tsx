@@ -22,7 +22,7 @@ async function topicsFrom(prefix: string): Promise<readonly Topic[]> {
   return topics;
 }
 
-export function Topics(): VNode {
+export function Topics({ mayAct }: { readonly mayAct: boolean }): VNode {
   const doing = useDoing();
   const [prefix, setPrefix] = useState("");
   const load = useCallback(() => topicsFrom(prefix), [prefix]);
@@ -30,6 +30,7 @@ export function Topics(): VNode {
   const act = async (task: () => Promise<unknown>, done: string): Promise<void> => {
     if (await doing(task, done)) refresh();
   };
+  const all = mayAct ? "All topics" : "Topics that you may read";
   const columns: readonly Column<Topic>[] = [
     { name: "Topic", cell: ({ name }) => <a href={hashOf("messages", { topic: name })}>{name}</a> },
     { name: "Messages", isNumber: true, cell: ({ messages }) => formatNumber(messages) },
@@ -41,16 +42,20 @@ export function Topics(): VNode {
       cell: ({ name, messages, retention }) => (
         <div class="row">
           <a href={hashOf("messages", { topic: name, from: "earliest" })}>Replay</a>
-          <Keep
-            retention={retention}
-            name={name}
-            onKeep={(change) => act(() => jangada.topics.retain(name, change), `${name} is kept so`)}
-          />
-          <Sure
-            label="Delete"
-            question={`Delete ${name} with its ${formatNumber(messages)} messages?`}
-            onSure={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
-          />
+          {mayAct && (
+            <>
+              <Keep
+                retention={retention}
+                name={name}
+                onKeep={(change) => act(() => jangada.topics.retain(name, change), `${name} is kept so`)}
+              />
+              <Sure
+                label="Delete"
+                question={`Delete ${name} with its ${formatNumber(messages)} messages?`}
+                onSure={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
+              />
+            </>
+          )}
         </div>
       ),
     },
@@ -67,11 +72,11 @@ export function Topics(): VNode {
             onInput={({ currentTarget }) => setPrefix(currentTarget.value)}
           />
         </label>
-        <Create onCreate={(name) => act(() => jangada.topics.create(name), `created ${name}`)} />
+        {mayAct && <Create onCreate={(name) => act(() => jangada.topics.create(name), `created ${name}`)} />}
       </div>
       {failure === null ? null : <p class="failure">{failure}</p>}
       <Grid
-        caption={answer?.length === ROWS_MAX ? `The first ${ROWS_MAX} topics` : "All topics"}
+        caption={answer?.length === ROWS_MAX ? `The first ${ROWS_MAX} topics` : all}
         columns={columns}
         rows={answer ?? []}
         keyOf={({ name }) => name}

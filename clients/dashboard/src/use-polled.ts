@@ -1,4 +1,5 @@
 /** A hook that asks again and again while somebody looks: what came last, and what went wrong last. */
+import { JangadaError } from "@jangada/client";
 import { useCallback, useEffect, useState } from "preact/hooks";
 
 export interface Polled<Answer> {
@@ -24,7 +25,9 @@ export function usePolled<Answer>(load: () => Promise<Answer>, everyMs = 2_000):
           setAnswer(() => now);
           setFailure(null);
         } catch (error) {
-          if (!isOver) setFailure(messageOf(error));
+          // The login form follows, or the new cookie after a change of the own password.
+          const isLoggedOut = error instanceof JangadaError && error.code === "login_required";
+          if (!isOver && !isLoggedOut) setFailure(messageOf(error));
         }
       }
       if (!isOver) timer = setTimeout(look, everyMs);

@@ -2,6 +2,7 @@
 import { type ConnectionState, type Gap, JangadaError, type TopicMessage } from "@jangada/client";
 import { useEffect, useState } from "preact/hooks";
 import { jangada } from "./api.js";
+import { lookAtLogin } from "./use-login.js";
 import { messageOf } from "./use-polled.js";
 
 const LINES_MAX = 200;
@@ -45,14 +46,21 @@ export function useTail(topic: string, from: string, isPaused: boolean): Tail {
       signal: ending.signal,
       ...(from === "" ? {} : { from }),
       onGap: (gap: Gap) => add({ key: `gap ${gap.after}`, gap }, 0),
-      onConnection: ({ state }: ConnectionState) => change({ connection: state }),
+      onConnection: (now: ConnectionState) =>
+        change({
+          connection: now.state,
+          failure: now.state === "lost" && now.code === "quota_exceeded" ? `waiting: ${now.reason}` : null,
+        }),
     };
     const follow = async (): Promise<void> => {
       for await (const message of jangada.subscribe(topic, options)) add({ key: message.id, message }, 1);
       change({ failure: "the topic was deleted" });
     };
     setTail(EMPTY);
-    follow().catch((error: unknown) => change({ failure: failureOf(error) }));
+    follow().catch((error: unknown) => {
+      change({ failure: failureOf(error) });
+      lookAtLogin();
+    });
     return () => {
       ending.abort();
       clearTimeout(timer);

@@ -1,5 +1,6 @@
 /** What the dashboard works out before it shows anything: addresses, commands to copy, figures, and how they are written. */
 import { describe, expect, it } from "vitest";
+import { groupsIn, keysIn } from "../../../clients/dashboard/src/access/input.js";
 import { followLines, publishLines } from "../../../clients/dashboard/src/command-lines.js";
 import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
 import { figuresOf, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
@@ -59,9 +60,38 @@ describe("a command", () => {
     expect(mqtt("http://[fe80::1]:8080/")).toBe("mosquitto_sub -h fe80::1 -t a -v");
   });
 
+  it("names the user, and never a password", () => {
+    const lines = followLines(new URL("http://localhost/"), "a", "", usual, "d'Ávila");
+    expect(lines.map(({ line }) => line)).toEqual([
+      "curl -u 'd'\\''Ávila' -N 'http://localhost/topic/stream?topic=a'",
+      expect.stringContaining("withCredentials: true"),
+      `mosquitto_sub -u 'd'\\''Ávila' -P "$JANGADA_PASSWORD" -t a -v`,
+    ]);
+  });
+
   it("keeps the path below which a proxy has put the node", () => {
     const [curl] = followLines(new URL("https://example.org/broker/"), "a/b", "earliest", usual);
     expect(curl?.line).toBe("curl -N 'https://example.org/broker/topic/stream?topic=a/b&from=earliest'");
+  });
+});
+
+describe("typed text", () => {
+  it("names groups with or without their @", () => {
+    expect(groupsIn(" a, @b @night shift,, a")).toEqual(["@a", "@b", "@night shift"]);
+  });
+
+  it.each(['{"kty":"EC"}', '[{"kty":"EC"}]', '\ufeff{"keys":[{"kty":"EC"}]}\r\n'])(
+    "%j has one key",
+    (text) => {
+      expect(keysIn(text)).toEqual([{ kty: "EC" }]);
+    },
+  );
+
+  it.each([
+    ["-----BEGIN", "not JSON"],
+    ['{"kty":"EC","d":"x"}', "private"],
+  ])("%j is not sent as a key", (text, words) => {
+    expect(() => keysIn(text)).toThrow(words);
   });
 });
 

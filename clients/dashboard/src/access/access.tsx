@@ -1,0 +1,102 @@
+/** The Access page: all rules for an administrator, the own rights for others, and the first user at an open node. */
+import type { Identity } from "@jangada/client";
+import type { VNode } from "preact";
+import { jangada } from "../api.js";
+import { Field, Form, type Values } from "../form.js";
+import { ACCESS_PARTS, type AccessPart, hashOf } from "../route.js";
+import { access } from "./api.js";
+import { Grants } from "./grants.js";
+import { Issuers } from "./issuers.js";
+import { UserLimits } from "./limits.js";
+import { Tags } from "./parts.js";
+import { OwnPassword, ownPassword } from "./passwords.js";
+import { Users } from "./users.js";
+import { Why } from "./why.js";
+
+const PARTS: Readonly<
+  Record<AccessPart, { title: string; Part: (props: { readonly me: string | null }) => VNode }>
+> = {
+  users: { title: "Users", Part: Users },
+  grants: { title: "Grants", Part: Grants },
+  limits: { title: "Limits", Part: UserLimits },
+  issuers: { title: "Issuers", Part: Issuers },
+  why: { title: "Why", Part: Why },
+};
+
+export function Access({
+  identity,
+  part,
+}: {
+  readonly identity: Identity;
+  readonly part: AccessPart;
+}): VNode {
+  if (identity.open) return <FirstUser />;
+  if (!identity.admin) return <OwnRights identity={identity} />;
+  const { Part } = PARTS[part];
+  return (
+    <section class="access" aria-labelledby="access">
+      <h2 id="access">Access</h2>
+      <nav class="tabs" aria-label="Access">
+        {ACCESS_PARTS.map((name) => (
+          <a
+            key={name}
+            href={hashOf("access", { part: name })}
+            aria-current={name === part ? "page" : undefined}
+          >
+            {PARTS[name].title}
+          </a>
+        ))}
+      </nav>
+      <Part me={identity.user} />
+    </section>
+  );
+}
+
+function FirstUser(): VNode {
+  const add = async (value: Values): Promise<void> => {
+    const [name, password] = [value("name").trim(), ownPassword(value)];
+    await access.addUser(name, { password });
+    await jangada.logIn(name, password);
+  };
+  return (
+    <section class="login" aria-labelledby="access">
+      <h2 id="access">This node is open</h2>
+      <p class="hint">
+        There are no users: every client that reaches it may read, write and manage everything.
+      </p>
+      <p class="hint">
+        The first user becomes an administrator and <strong>closes the cluster for good</strong>. Clients
+        without a login are disconnected.
+      </p>
+      <Form action="Add the first user" onSubmit={add}>
+        <Field label="Name" name="name" autocomplete="username" required />
+        <OwnPassword />
+      </Form>
+    </section>
+  );
+}
+
+function OwnRights({ identity: { user, groups, read, write } }: { readonly identity: Identity }): VNode {
+  return (
+    <section aria-labelledby="access">
+      <h2 id="access">Your access</h2>
+      <p class="hint">An administrator can grant more.</p>
+      <dl class="rights">
+        <dt>User</dt>
+        <dd>{user ?? "not logged in"}</dd>
+        <dt>Groups</dt>
+        <dd>
+          <Tags names={groups} none="none" />
+        </dd>
+        <dt>Read</dt>
+        <dd>
+          <Tags names={read} none="nothing" />
+        </dd>
+        <dt>Write</dt>
+        <dd>
+          <Tags names={write} none="nothing" />
+        </dd>
+      </dl>
+    </section>
+  );
+}

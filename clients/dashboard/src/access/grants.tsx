@@ -1,0 +1,121 @@
+/** The grants: all of them, and those that hold for one user. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { Dialog, FormButton } from "../dialog.js";
+import { Field, type Values } from "../form.js";
+import type { Column } from "../grid.js";
+import { Sure } from "../sure.js";
+import { usePolled } from "../use-polled.js";
+import { access, type Grant, type User } from "./api.js";
+import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.js";
+
+export const GRANT_COLUMNS: readonly Column<Grant>[] = [
+  { name: "To", cell: ({ to }) => to },
+  { name: "Right", cell: ({ right }) => right },
+  { name: "Filter", cell: ({ filter }) => <code>{filter}</code> },
+];
+
+export const keyOfGrant = (grant: Grant): string => JSON.stringify(grant);
+
+export function Grants(): VNode {
+  const [search, setSearch] = useState("");
+  const { answer, failure, refresh } = usePolled(access.grants, WHOLE_LIST_MS);
+  const { act, tell } = useChanges(refresh);
+  const add = async (value: Values): Promise<void> => {
+    const [to, filter] = [value("to").trim(), value("filter").trim()];
+    await access.grant(to, value("rights").split(" and "), filter);
+    await tell(`${to} may ${value("rights")} ${filter}`);
+  };
+  const revoke = (grant: Grant): VNode => {
+    const words = `${grant.right} on ${grant.filter} from ${grant.to}`;
+    return (
+      <Sure
+        label="Revoke"
+        question={`Revoke ${words}?`}
+        onSure={() => act(() => access.revoke(grant), `revoked ${words}`)}
+      />
+    );
+  };
+  return (
+    <>
+      <div class="row tools">
+        <Search label="Find a user, group or filter" onSearch={setSearch} />
+        <FormButton label="New grant" action="Grant" onSubmit={add}>
+          <Field
+            label="User or group"
+            name="to"
+            required
+            hint="@users have a login, @anonymous have none, @everyone is both."
+          />
+          <label>
+            Right
+            <select name="rights">
+              <option>read</option>
+              <option>write</option>
+              <option>read and write</option>
+            </select>
+          </label>
+          <Field
+            label="Topic or filter"
+            name="filter"
+            required
+            hint="As in devices/%u/#: %u is the user, %c the client id."
+          />
+        </FormButton>
+      </div>
+      {failure !== null && <p class="failure">{failure}</p>}
+      <PagedGrid
+        key={search}
+        caption="Grants"
+        columns={[...GRANT_COLUMNS, { name: "Actions", cell: revoke }]}
+        rows={answer?.grants.filter(({ to, filter }) => isFound(search, to, filter)) ?? []}
+        keyOf={keyOfGrant}
+        empty={answer === null ? "…" : "No grant was found. Without one, only @admins may read and write."}
+      />
+    </>
+  );
+}
+
+/** A button that shows the grants of a user and of the user's groups. */
+export function RightsOf({ user }: { readonly user: User }): VNode {
+  const [isOpen, setIsOpen] = useState(false);
+  const title = `Rights of ${user.name}`;
+  return (
+    <>
+      <button type="button" aria-label={title} onClick={() => setIsOpen(true)}>
+        Rights
+      </button>
+      {isOpen && (
+        <Dialog title={title} onClose={() => setIsOpen(false)}>
+          {(close) => (
+            <>
+              <GrantsOf {...user} />
+              <button type="button" onClick={close}>
+                Done
+              </button>
+            </>
+          )}
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+function GrantsOf({ name, groups, blocked, hasPassword }: User): VNode {
+  const { answer, failure } = usePolled(access.grants, WHOLE_LIST_MS);
+  const subjects = new Set([name, ...groups, "@users", "@everyone"]);
+  return (
+    <>
+      {blocked && <p class="failure">No right counts while the user is blocked.</p>}
+      {hasPassword && subjects.has("@admins") && <p>An administrator may do everything.</p>}
+      {!hasPassword && <p class="hint">A token may bring further groups, but never @admins.</p>}
+      <PagedGrid
+        caption="Grants"
+        columns={GRANT_COLUMNS}
+        rows={answer?.grants.filter(({ to }) => subjects.has(to)) ?? []}
+        keyOf={keyOfGrant}
+        empty={failure ?? (answer === null ? "…" : "There is none.")}
+      />
+    </>
+  );
+}

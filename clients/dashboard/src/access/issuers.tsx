@@ -1,0 +1,90 @@
+/** The issuers whose tokens the nodes accept. */
+import type { VNode } from "preact";
+import { FormButton } from "../dialog.js";
+import { Field, type Values } from "../form.js";
+import { type Column, Grid } from "../grid.js";
+import { Sure } from "../sure.js";
+import { usePolled } from "../use-polled.js";
+import { access, type Issuer } from "./api.js";
+import { keysIn, wordsIn } from "./input.js";
+import { Tags, useChanges } from "./parts.js";
+
+function settingsIn(value: Values): object {
+  const texts = ["audience", "jwksUrl", "userClaim", "groupsClaim", "userPrefix"].map((name) => [
+    name,
+    value(name).trim(),
+  ]);
+  return {
+    ...Object.fromEntries(texts.filter(([, text]) => text !== "")),
+    algorithms: wordsIn(value("algorithms")),
+    ...(value("keys").trim() === "" ? {} : { keys: keysIn(value("keys")) }),
+  };
+}
+
+function claimsOf({ userClaim = "sub", groupsClaim, userPrefix }: Issuer): string {
+  return `user from ${userClaim}${userPrefix ? ` after "${userPrefix}"` : ""}${groupsClaim ? `, groups from ${groupsClaim}` : ""}`;
+}
+
+export function Issuers(): VNode {
+  const { answer, failure, refresh } = usePolled(access.issuers, 5_000);
+  const { act, tell } = useChanges(refresh);
+  const set = async (value: Values): Promise<void> => {
+    const name = value("name").trim();
+    await access.setIssuer(name, settingsIn(value));
+    await tell(`tokens of ${name} are accepted`);
+  };
+  const columns: readonly Column<Issuer>[] = [
+    { name: "Issuer", cell: ({ name }) => name },
+    { name: "Audience", cell: ({ audience }) => audience },
+    { name: "Algorithms", cell: ({ algorithms }) => <Tags names={algorithms} none="-" /> },
+    { name: "Keys", cell: ({ jwksUrl }) => jwksUrl ?? "stored" },
+    { name: "Claims", cell: claimsOf },
+    {
+      name: "Actions",
+      cell: ({ name }) => (
+        <Sure
+          label="Remove"
+          question={`Remove ${name}? Connections with its tokens end.`}
+          onSure={() => act(() => access.removeIssuer(name), `removed ${name}`)}
+        />
+      ),
+    },
+  ];
+  return (
+    <>
+      <div class="row tools">
+        <p class="hint">An issuer signs tokens (JWT) with which users log in without a password.</p>
+        <FormButton label="New issuer" action="Save" onSubmit={set}>
+          <Field
+            label="Issuer"
+            name="name"
+            required
+            hint="The iss claim. An issuer of the same name is replaced."
+          />
+          <div class="pairs">
+            <Field label="Audience" name="audience" required hint="The aud claim." />
+            <Field label="Algorithms" name="algorithms" required defaultValue="RS256" />
+          </div>
+          <Field label="JWKS address" name="jwksUrl" type="url" />
+          <label>
+            Or the keys, as JWK or JWKS
+            <textarea name="keys" rows={2} spellcheck={false} />
+          </label>
+          <div class="pairs">
+            <Field label="User claim" name="userClaim" defaultValue="sub" />
+            <Field label="Groups claim" name="groupsClaim" />
+          </div>
+          <Field label="User prefix" name="userPrefix" hint="Keeps the names of several issuers apart." />
+        </FormButton>
+      </div>
+      {failure !== null && <p class="failure">{failure}</p>}
+      <Grid
+        caption="Issuers"
+        columns={columns}
+        rows={answer?.issuers ?? []}
+        keyOf={({ name }) => name}
+        empty={answer === null ? "…" : "There is none, so every token is refused."}
+      />
+    </>
+  );
+}

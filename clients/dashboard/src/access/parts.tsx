@@ -1,0 +1,102 @@
+/** What the tables of the Access page share: search, pages, and changes that are told and shown at once. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { formatNumber } from "../../../format.js";
+import { Grid, type GridProps } from "../grid.js";
+import { useDoing } from "../notice.js";
+import { lookAtLogin } from "../use-login.js";
+import { PAGE_ROWS } from "./api.js";
+
+/** For lists that come whole: they may have a row for each of 10,000 devices. */
+export const WHOLE_LIST_MS = 30_000;
+
+export interface Changes {
+  /** For a button: a failure is told at the foot of the page. */
+  readonly act: (task: () => Promise<unknown>, done: string) => Promise<void>;
+  /** For a form, which tells its own failures. */
+  readonly tell: (done: string) => Promise<void>;
+}
+
+export function useChanges(refresh: () => void): Changes {
+  const doing = useDoing();
+  const act: Changes["act"] = async (task, done) => {
+    await doing(task, done);
+    refresh();
+    // The change may concern the administrator's own user.
+    lookAtLogin();
+  };
+  return { act, tell: (done) => act(async () => undefined, done) };
+}
+
+export function Search({
+  label,
+  onSearch,
+}: {
+  readonly label: string;
+  readonly onSearch: (text: string) => void;
+}): VNode {
+  return (
+    <label>
+      {label}
+      <input
+        type="search"
+        autocapitalize="none"
+        onInput={({ currentTarget }) => onSearch(currentTarget.value.trim())}
+      />
+    </label>
+  );
+}
+
+/** Whether one of the texts contains the searched one, in any letter case. */
+export function isFound(search: string, ...texts: readonly string[]): boolean {
+  return texts.some((text) => text.toLowerCase().includes(search.toLowerCase()));
+}
+
+export function Tags({ names, none }: { readonly names: readonly string[]; readonly none: string }): VNode {
+  if (names.length === 0) return <>{none}</>;
+  return (
+    <span class="tags">
+      {names.map((name) => (
+        <code key={name}>{name}</code>
+      ))}
+    </span>
+  );
+}
+
+interface PagerProps {
+  /** From 0. */
+  readonly page: number;
+  readonly hasNext: boolean;
+  readonly onTurn: (page: number) => void;
+}
+
+export function Pager({ page, hasNext, onTurn }: PagerProps): VNode | null {
+  if (page === 0 && !hasNext) return null;
+  return (
+    <div class="pager">
+      <button type="button" disabled={page === 0} onClick={() => onTurn(page - 1)}>
+        Previous
+      </button>
+      <span>Page {formatNumber(page + 1)}</span>
+      <button type="button" disabled={!hasNext} onClick={() => onTurn(page + 1)}>
+        Next
+      </button>
+    </div>
+  );
+}
+
+export function PagedGrid<Row>({ rows, caption, ...grid }: GridProps<Row>): VNode {
+  const [asked, setPage] = useState(0);
+  const last = Math.max(0, Math.ceil(rows.length / PAGE_ROWS) - 1);
+  const page = Math.min(asked, last);
+  return (
+    <>
+      <Grid
+        {...grid}
+        caption={`${caption} (${formatNumber(rows.length)})`}
+        rows={rows.slice(page * PAGE_ROWS, (page + 1) * PAGE_ROWS)}
+      />
+      <Pager page={page} hasNext={page < last} onTurn={setPage} />
+    </>
+  );
+}

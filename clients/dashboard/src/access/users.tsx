@@ -1,0 +1,157 @@
+/** The users, a page at a time from the node. */
+import type { VNode } from "preact";
+import { useCallback, useState } from "preact/hooks";
+import { jangada } from "../api.js";
+import { FormButton } from "../dialog.js";
+import { Field, type Values } from "../form.js";
+import { type Column, Grid } from "../grid.js";
+import { Sure } from "../sure.js";
+import { usePolled } from "../use-polled.js";
+import { access, type ChangedUser, type User } from "./api.js";
+import { RightsOf } from "./grants.js";
+import { groupsIn } from "./input.js";
+import { type Changes, Pager, Search, Tags, useChanges } from "./parts.js";
+import { Generated, OtherPassword, OwnPassword, otherPassword, ownPassword } from "./passwords.js";
+
+const GROUPS_HINT = "With commas between them. @admins may do everything.";
+
+interface UserChanges extends Changes {
+  readonly onPassword: (user: ChangedUser) => void;
+}
+
+export function Users({ me }: { readonly me: string | null }): VNode {
+  // `afters` has the last name of each earlier page.
+  const [{ prefix, afters }, setPlace] = useState({ prefix: "", afters: [] as readonly string[] });
+  const [changed, onPassword] = useState<ChangedUser | null>(null);
+  const after = afters.at(-1) ?? "";
+  const load = useCallback(() => access.users(prefix, after), [prefix, after]);
+  const { answer, failure, refresh } = usePolled(load, 5_000);
+  const changes = { ...useChanges(refresh), onPassword };
+  const next = answer?.next ?? null;
+  const turn = (page: number): void => {
+    if (page < afters.length) setPlace({ prefix, afters: afters.slice(0, page) });
+    else if (next !== null && next !== after) setPlace({ prefix, afters: [...afters, next] });
+  };
+  const columns: readonly Column<User>[] = [
+    {
+      name: "User",
+      cell: ({ name }) => (
+        <>
+          <bdi>{name}</bdi>
+          {name === me && <small> (you)</small>}
+        </>
+      ),
+    },
+    { name: "Groups", cell: ({ groups }) => <Tags names={groups} none="-" /> },
+    {
+      name: "Login",
+      cell: ({ blocked, hasPassword }) =>
+        blocked ? <span class="failure">blocked</span> : hasPassword ? "password" : "token",
+    },
+    { name: "Actions", cell: (user) => <Actions user={user} isMe={user.name === me} {...changes} /> },
+  ];
+  return (
+    <>
+      <div class="row tools">
+        <Search label="Begins with" onSearch={(text) => setPlace({ prefix: text, afters: [] })} />
+        <NewUsers {...changes} />
+      </div>
+      {failure !== null && <p class="failure">{failure}</p>}
+      <Grid
+        caption="Users by name"
+        columns={columns}
+        rows={answer?.users ?? []}
+        keyOf={({ name }) => name}
+        empty={answer === null ? "…" : "No user was found."}
+      />
+      <Pager page={afters.length} hasNext={next !== null} onTurn={turn} />
+      {changed?.password !== undefined && (
+        <Generated name={changed.name} password={changed.password} onClose={() => onPassword(null)} />
+      )}
+    </>
+  );
+}
+
+function NewUsers({ tell, onPassword }: UserChanges): VNode {
+  const add = async (value: Values): Promise<void> => {
+    const name = value("name").trim();
+    onPassword(await access.addUser(name, { groups: groupsIn(value("groups")), ...otherPassword(value) }));
+    await tell(`added ${name}`);
+  };
+  const block = async (value: Values): Promise<void> => {
+    const { name } = await access.changeUser(value("name").trim(), { blocked: true });
+    await tell(`blocked ${name}`);
+  };
+  return (
+    <>
+      <FormButton label="New user" action="Add" onSubmit={add}>
+        <Field label="Name" name="name" required />
+        <Field label="Groups" name="groups" hint={GROUPS_HINT} />
+        <OtherPassword />
+      </FormButton>
+      <FormButton label="Block a name" action="Block" onSubmit={block}>
+        <Field label="Name" name="name" required hint="For a user of tokens, who need not be in the list." />
+      </FormButton>
+    </>
+  );
+}
+
+function Actions({
+  user,
+  isMe,
+  act,
+  tell,
+  onPassword,
+}: UserChanges & { readonly user: User; readonly isMe: boolean }): VNode {
+  const { name, groups, blocked } = user;
+  const warning = isMe ? " This is your own user: you will be locked out." : "";
+  const setGroups = async (value: Values): Promise<void> => {
+    await access.changeUser(name, { groups: groupsIn(value("groups")) });
+    await tell(`changed the groups of ${name}`);
+  };
+  const setPassword = async (value: Values): Promise<void> => {
+    if (isMe) {
+      const password = ownPassword(value);
+      await access.changeUser(name, { password });
+      await jangada.logIn(name, password);
+    } else {
+      onPassword(await access.changeUser(name, otherPassword(value) ?? { generatePassword: true }));
+    }
+    await tell(`changed the password of ${name}`);
+  };
+  const toggle = (): Promise<void> =>
+    act(() => access.changeUser(name, { blocked: !blocked }), `${blocked ? "unblocked" : "blocked"} ${name}`);
+  return (
+    <div class="row actions">
+      <RightsOf user={user} />
+      <FormButton label="Groups" title={`Groups of ${name}`} action="Save" onSubmit={setGroups}>
+        <Field
+          label="Groups"
+          name="groups"
+          defaultValue={groups.join(", ")}
+          hint={isMe ? `${GROUPS_HINT} Without it you lose this page.` : GROUPS_HINT}
+        />
+      </FormButton>
+      <FormButton label="Password" title={`Password of ${name}`} action="Change" onSubmit={setPassword}>
+        <p class="hint">Connections with the old password end.</p>
+        {isMe ? <OwnPassword /> : <OtherPassword />}
+      </FormButton>
+      {blocked ? (
+        <button type="button" aria-label={`Unblock ${name}`} onClick={toggle}>
+          Unblock
+        </button>
+      ) : (
+        <Sure
+          label="Block"
+          question={`Block ${name}? All connections of this user end.${warning}`}
+          onSure={toggle}
+        />
+      )}
+      <Sure
+        label="Remove"
+        question={`Remove ${name}, with grants, limits and sessions?${warning}`}
+        onSure={() => act(() => access.removeUser(name), `removed ${name}`)}
+      />
+    </div>
+  );
+}

@@ -1,0 +1,61 @@
+/** Asks the node why a user may, or may not, read or write a topic. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { Field, Form, type Values } from "../form.js";
+import { access, type Decision } from "./api.js";
+import { GRANT_COLUMNS, keyOfGrant } from "./grants.js";
+import { groupsIn } from "./input.js";
+import { PagedGrid } from "./parts.js";
+
+export function Why(): VNode {
+  const [decision, setDecision] = useState<Decision | null>(null);
+  const explain = async (value: Values): Promise<void> => {
+    setDecision(null);
+    const question = {
+      user: value("user").trim(),
+      right: value("right"),
+      topic: value("topic"),
+      clientId: value("clientId"),
+      groups: groupsIn(value("groups")).join(","),
+    };
+    setDecision(await access.why(question));
+  };
+  return (
+    <div class="columns">
+      <Form action="Explain" onSubmit={explain}>
+        <Field label="User" name="user" hint="Empty for a client without a login." />
+        <label>
+          Right
+          <select name="right">
+            <option>read</option>
+            <option>write</option>
+          </select>
+        </label>
+        <Field label="Topic" name="topic" required />
+        <div class="pairs">
+          <Field label="Client id" name="clientId" hint="For grants with %c." />
+          <Field label="Groups" name="groups" hint="Those of a token." />
+        </div>
+      </Form>
+      <div class="decision" aria-live="polite">
+        {decision === null ? (
+          <p class="hint">The node explains one decision, and names the grants behind it.</p>
+        ) : (
+          <>
+            <h3 class={decision.allowed ? "alive" : "failure"}>{decision.allowed ? "Allowed" : "Refused"}</h3>
+            <p>{decision.reason}</p>
+            {decision.grants.length > 0 && (
+              <PagedGrid
+                caption="Grants"
+                columns={GRANT_COLUMNS}
+                rows={decision.grants}
+                keyOf={keyOfGrant}
+                empty=""
+              />
+            )}
+          </>
+        )}
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,96 @@
+/** A form that waits for the node's answer, shows a refusal beside its fields, and keeps the input. */
+import type { ComponentChildren, VNode } from "preact";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { messageOf } from "./use-polled.js";
+
+/** Gives the text of a field by its name; "" for a box that is not checked. */
+export type Values = (name: string) => string;
+
+export interface FormProps {
+  /** On the button. */
+  readonly action: string;
+  readonly onSubmit: (value: Values) => Promise<unknown>;
+  readonly onCancel?: (() => void) | undefined;
+  readonly cancel?: string;
+  readonly takesFocus?: boolean;
+  readonly children: ComponentChildren;
+}
+
+export function Form({
+  action,
+  onSubmit,
+  onCancel,
+  cancel = "Cancel",
+  takesFocus = false,
+  children,
+}: FormProps): VNode {
+  const form = useRef<HTMLFormElement>(null);
+  const [isBusy, setIsBusy] = useState(false);
+  const [failure, setFailure] = useState<string | null>(null);
+  useLayoutEffect(() => {
+    if (takesFocus) form.current?.querySelector("input")?.focus();
+  }, [takesFocus]);
+  const submit = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    if (isBusy || form.current === null) return;
+    const given = new FormData(form.current);
+    setIsBusy(true);
+    setFailure(null);
+    try {
+      await onSubmit((name) => String(given.get(name) ?? ""));
+    } catch (error) {
+      setFailure(messageOf(error));
+    }
+    setIsBusy(false);
+  };
+  return (
+    <form ref={form} onSubmit={submit} aria-busy={isBusy}>
+      {children}
+      {failure !== null && (
+        <p class="failure" role="alert">
+          {failure}
+        </p>
+      )}
+      <div class="row">
+        <button type="submit">{action}</button>
+        {onCancel !== undefined && (
+          <button type="button" onClick={onCancel}>
+            {cancel}
+          </button>
+        )}
+      </div>
+    </form>
+  );
+}
+
+interface FieldProps {
+  readonly label: string;
+  readonly name: string;
+  readonly hint?: string;
+  readonly type?: "text" | "password" | "number" | "url";
+  readonly required?: boolean;
+  readonly defaultValue?: string;
+  readonly autocomplete?: "username" | "current-password" | "new-password";
+}
+
+/** For names and filters, which a phone must not correct. */
+export function Field({ label, hint, type = "text", ...input }: FieldProps): VNode {
+  const id = useId();
+  return (
+    <div class="field">
+      <label>
+        {label}
+        <input
+          autocomplete="off"
+          autocapitalize="none"
+          spellcheck={false}
+          aria-describedby={hint === undefined ? undefined : id}
+          {...input}
+          // Preact types each kind of input apart.
+          type={type as "text"}
+        />
+      </label>
+      {hint !== undefined && <small id={id}>{hint}</small>}
+    </div>
+  );
+}

@@ -1,0 +1,73 @@
+/** The login form and the header's account corner, for the dashboard and the chat. */
+import type { Identity } from "@jangada/client";
+import { Fragment, type VNode } from "preact";
+import { jangada } from "./api.js";
+import { Field, Form } from "./form.js";
+import { useDoing } from "./notice.js";
+import { needsLogin } from "./rights.js";
+import type { Login } from "./use-login.js";
+
+interface AccountProps {
+  readonly login: Login;
+  /** Runs while the login still counts. */
+  readonly beforeLogout?: () => Promise<unknown>;
+}
+
+export function Account({
+  login: { identity, showsForm, setForm },
+  beforeLogout,
+}: AccountProps): VNode | null {
+  const doing = useDoing();
+  if (identity === null || identity.open || showsForm) return null;
+  const logOut = async (): Promise<void> => {
+    await beforeLogout?.();
+    await jangada.logOut();
+  };
+  return (
+    <div class="account">
+      <bdi title={identity.user ?? undefined}>{identity.user ?? "not logged in"}</bdi>
+      {identity.user === null ? (
+        <button type="button" onClick={() => setForm("asked")}>
+          Log in
+        </button>
+      ) : (
+        <button type="button" onClick={() => doing(logOut, "")}>
+          Log out
+        </button>
+      )}
+    </div>
+  );
+}
+
+interface AdmittedProps {
+  readonly login: Login;
+  readonly children: (identity: Identity) => VNode;
+}
+
+/** The form, or the page's content. That is made anew for each user, so that nothing of the last one stays on screen. */
+export function Admitted({ login, children }: AdmittedProps): VNode {
+  const { identity, failure, showsForm, form, setForm } = login;
+  if (identity === null) return <p class={failure === null ? undefined : "failure"}>{failure ?? "…"}</p>;
+  if (!showsForm) return <Fragment key={`user ${identity.user ?? ""}`}>{children(identity)}</Fragment>;
+  return (
+    <section class="login" aria-labelledby="login">
+      <h2 id="login">Log in</h2>
+      {form === "ended" && <p class="hint">Your login has ended.</p>}
+      <Form
+        action="Log in"
+        takesFocus
+        onSubmit={(value) => jangada.logIn(value("user").trim(), value("password"))}
+        onCancel={needsLogin(identity) ? undefined : () => setForm(null)}
+        cancel="Go on as a visitor"
+      >
+        <Field label="User" name="user" autocomplete="username" required />
+        <Field label="Password" name="password" type="password" autocomplete="current-password" required />
+      </Form>
+      <p class="foot">
+        <small>
+          No user yet? Add one on the node's machine: <code>jangada user add NAME</code>
+        </small>
+      </p>
+    </section>
+  );
+}
