@@ -2,7 +2,7 @@
  * A client that stays connected: publishes at QoS 1 at a steady pace to a topic that it is subscribed to, and times each acknowledgement and
  * each message that comes back.
  *
- *   start {host, port} -> null
+ *   start {host, port, caFile, periodMs} -> null
  *   report -> NeighbourReport of the time since the last
  */
 import { drainSocket } from "../lib/drain-socket.js";
@@ -40,8 +40,9 @@ const acknowledged = new LatencyHistogram();
 const delivered = new LatencyHistogram();
 /** When each publish was sent, by packet identifier. */
 const sentAtMs = new Float64Array(PACKET_IDS + 1);
+let closed = false;
 
-async function start(address: Address): Promise<void> {
+async function start({ periodMs = PERIOD_MS, ...address }: Address & { periodMs?: number }): Promise<void> {
   let subscribed: () => void = () => undefined;
   const granted = new Promise<void>((resolve) => {
     subscribed = resolve;
@@ -58,7 +59,9 @@ async function start(address: Address): Promise<void> {
   });
   const socket = await drainSocket(address, {
     onBytes: (buffer, length) => reader.feed(buffer.subarray(0, length)),
-    onClose: () => undefined,
+    onClose: () => {
+      closed = true;
+    },
   });
   socket.write(connectPacket("neighbour"));
   await granted;
@@ -68,7 +71,7 @@ async function start(address: Address): Promise<void> {
     sent += 1;
     sentAtMs[packetId] = performance.now();
     socket.write(publishPacket(TOPIC, Buffer.from(String(packetId)), packetId));
-  }, PERIOD_MS);
+  }, periodMs);
 }
 
 function percentiles(latencies: LatencyHistogram): Percentiles {
@@ -76,6 +79,7 @@ function percentiles(latencies: LatencyHistogram): Percentiles {
 }
 
 function report(): NeighbourReport {
+  if (closed) throw new Error("the connected client lost its connection");
   const result = {
     acknowledged: percentiles(acknowledged),
     delivered: percentiles(delivered),

@@ -20,3 +20,6 @@ export const GRANTS_TARGET = 0.03;
 
 /** Connects/s of devices with their own users, over an open node's. */
 export const LOGINS_TARGET = 0.7;
+
+/** A connected client's p99 while a crowd arrives, over its calm p99: at most. */
+export const HANDSHAKES_TARGET = 2;

@@ -48,6 +48,11 @@ export class ClusterNode {
     return this.place.mqtt;
   }
 
+  /** Of the last start; null without a certificate. */
+  get mqtts(): Address | null {
+    return this.#server?.mqtts ?? null;
+  }
+
   /** It is started with `--join`, and was no founder. */
   get joins(): boolean {
     return this.#flags.includes("--join");

@@ -2,8 +2,9 @@
  * A socket that is only drained: all of them read into one buffer, so that a byte costs nothing but its copy out of the
  * kernel. What is read is valid until the callback returns.
  */
-import { connect, type OnReadOpts, type Socket } from "node:net";
+import type { OnReadOpts, Socket } from "node:net";
 import type { Address } from "./server.js";
+import { dial, openEvent } from "./tls.js";
 
 const sharedBuffer = Buffer.allocUnsafeSlow(1024 * 1024);
 
@@ -24,13 +25,13 @@ export function drainSocket(address: Address, handlers: DrainHandlers): Promise<
   };
   return new Promise((resolve, reject) => {
     let failure: Error | undefined;
-    const socket = connect({ host: address.host, port: address.port, noDelay: true, onread });
+    const socket = dial(address, { onread });
     socket.on("error", (error) => {
       failure = error;
       reject(error);
     });
     socket.once("close", () => handlers.onClose(failure));
-    socket.once("connect", () => resolve(socket));
+    socket.once(openEvent(address), () => resolve(socket));
   });
 }
 

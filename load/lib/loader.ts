@@ -32,6 +32,12 @@ export class Loader {
     return new Loader(await Child.start(process.execPath, [file], { cpu }));
   }
 
+  /** Starts a loader with all its threads at the lowest priority, for a load that stands for other machines. */
+  static async startInBackground(name: string): Promise<Loader> {
+    const file = builtFile("load", "loaders", `${name}.js`);
+    return new Loader(await Child.start("nice", ["-n", "19", process.execPath, file]));
+  }
+
   /** Runs a command there; `Result` is what that loader documents for it. Rejects with the loader's own error. */
   async ask<Result>(command: string, args: object = {}, timeoutMs = 30_000): Promise<Result> {
     this.#lastId += 1;

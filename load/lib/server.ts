@@ -5,12 +5,17 @@ import { builtFile } from "./paths.js";
 export interface Address {
   readonly host: string;
   readonly port: number;
+  /** For a TLS port: the file of the CA that the client trusts. */
+  readonly caFile?: string | undefined;
 }
 
 export interface Server {
   readonly child: Child;
   readonly http: Address;
   readonly mqtt: Address;
+  /** Null without a certificate. */
+  readonly https: Address | null;
+  readonly mqtts: Address | null;
   /** From spawn to the ready line, milliseconds. */
   readonly readyMs: number;
 }
@@ -59,7 +64,15 @@ export async function startServer(options: ServerOptions): Promise<Server> {
   try {
     const fields = await child.waitForLine(readyFields, options.readyTimeoutMs ?? 60_000, "its ready line");
     const readyMs = performance.now() - startedAt;
-    return { child, readyMs, http: parseAddress(fields["http"]), mqtt: parseAddress(fields["mqtt"]) };
+    const optional = (name: string): Address | null => (fields[name] ? parseAddress(fields[name]) : null);
+    return {
+      child,
+      readyMs,
+      http: parseAddress(fields["http"]),
+      mqtt: parseAddress(fields["mqtt"]),
+      https: optional("https"),
+      mqtts: optional("mqtts"),
+    };
   } catch (error) {
     await child.stop("SIGKILL");
     throw error;

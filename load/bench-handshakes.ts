@@ -1,0 +1,161 @@
+/**
+ * `npm run bench:handshakes -- [--only silent,no-connect,full,resumed,plain] [--silent 1000] [--devices 5000] [--calm SECONDS] [--write]`:
+ * the latency of a connected client while a crowd arrives at the leader of three nodes. Exits with 1 after an election or a wrong outcome
+ * for the crowd; the latency is only reported. A run without options (or --write) regenerates its part of load/RESULTS.md.
+ */
+import { randomBytes } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { loadavg } from "node:os";
+import { join } from "node:path";
+import { HANDSHAKES_TARGET } from "./bench/targets.js";
+import { PHASES, type Phase, phasesOf, type Verdict } from "./bench-handshakes/phases.js";
+import type { NeighbourReport } from "./bench-return/neighbour.js";
+import { Cluster } from "./lib/cluster.js";
+import { Loader } from "./lib/loader.js";
+import { describeCommit, describeMachine } from "./lib/machine.js";
+import { Options } from "./lib/options.js";
+import { writePart } from "./lib/results-page.js";
+import { delay, runMain, setDeadline, temporaryDirectory } from "./lib/support.js";
+import { formatMs, formatNumber, renderMarkdown, renderText, type Table } from "./lib/table.js";
+import { LoopbackTerrain } from "./lib/terrain.js";
+import { type Certificate, makeCertificate, tlsFlags, trusting } from "./lib/tls.js";
+
+const OPTIONS = ["only", "silent", "devices", "calm"];
+const PROBE_PERIOD_MS = 2;
+/** Time for the nodes to end the sessions of a crowd that left. */
+const SETTLE_MS = 2_000;
+const PHASE_MS_MAX = 120_000;
+
+interface Sample extends Verdict {
+  readonly title: string;
+  readonly before: NeighbourReport;
+  readonly busy: NeighbourReport;
+  readonly after: NeighbourReport;
+  readonly elections: number;
+}
+
+function startCluster(certificate: Certificate): Promise<Cluster> {
+  const directory = temporaryDirectory("handshakes");
+  const secret = join(directory, "secret");
+  writeFileSync(secret, randomBytes(32).toString("hex"), { mode: 0o600 });
+  const flags = ["--cluster-secret-file", secret, ...tlsFlags(certificate)];
+  return Cluster.start({ size: 3, terrain: new LoopbackTerrain(directory), flags });
+}
+
+async function termOf(cluster: Cluster): Promise<number> {
+  const statuses = await cluster.statuses();
+  if (statuses.length < cluster.nodes.length) throw new Error("a node does not answer");
+  return Math.max(...statuses.map(({ term }) => term));
+}
+
+async function measure(
+  cluster: Cluster,
+  probe: Loader,
+  crowd: Loader,
+  phases: readonly Phase[],
+  calmMs: number,
+): Promise<Sample[]> {
+  const calm = async (): Promise<NeighbourReport> => {
+    await probe.ask("report");
+    await delay(calmMs);
+    return probe.ask("report");
+  };
+  const samples: Sample[] = [];
+  // A cold node would raise the first calm p99 and flatter the ratio.
+  await delay(calmMs);
+  let before = await calm();
+  for (const { title, run } of phases) {
+    const term = await termOf(cluster);
+    await probe.ask("report");
+    const verdict = await run();
+    const busy = await probe.ask<NeighbourReport>("report");
+    await crowd.ask("drop");
+    await delay(SETTLE_MS);
+    const after = await calm();
+    samples.push({ ...verdict, title, before, busy, after, elections: (await termOf(cluster)) - term });
+    console.log(`  ${title}: ${verdict.text}, p99 ${formatMs(busy.acknowledged.p99Ms)}`);
+    before = after;
+  }
+  return samples;
+}
+
+function rowOf({ title, text, ok, before, busy, after, elections }: Sample): string[] {
+  const p99 = ({ acknowledged }: NeighbourReport): number => acknowledged.p99Ms;
+  const ratio = p99(busy) / ((p99(before) + p99(after)) / 2);
+  return [
+    title,
+    ...[before, busy, after].map(p99).map(formatMs),
+    `${ratio.toFixed(2)}x`,
+    ratio <= HANDSHAKES_TARGET ? "met" : "missed",
+    formatMs(busy.acknowledged.p50Ms),
+    formatNumber(busy.publishes),
+    String(elections),
+    ok ? text : `FAILED: ${text}`,
+  ];
+}
+
+function tableOf(samples: readonly Sample[], calmMs: number): Table {
+  return {
+    title: "A connected client's time to PUBACK while a crowd arrives",
+    columns: [
+      "crowd",
+      "p99 before",
+      "meanwhile",
+      "after",
+      "ratio",
+      `at most ${HANDSHAKES_TARGET}x`,
+      "p50 meanwhile",
+      "samples",
+      "elections",
+      "outcome",
+    ],
+    rows: samples.map(rowOf),
+    notes: [
+      `The client publishes at QoS 1 over TLS every ${PROBE_PERIOD_MS} ms without waiting for answers. The ratio is to the mean p99 of the ${calmMs / 1000} calm seconds before and after; their difference shows the noise.`,
+      "The client and the whole crowd connect to the leader of three nodes with encrypted peers. The crowd is one process at the lowest priority, and its time includes its own half of each handshake. Devices have clean sessions and no login, and retry after a second.",
+    ],
+  };
+}
+
+function writeResults(table: Table, busyBefore: number): string {
+  const lines = [
+    "# TLS handshakes",
+    "",
+    "Generated by `npm run bench:handshakes`; do not edit. The machine is shared and noisy: only ratios within one run count.",
+    "",
+    `- machine: ${describeMachine()}; three servers and the clients on all cores; load average ${busyBefore.toFixed(1)} before it began`,
+    `- commit: ${describeCommit()}, ${new Date().toISOString().slice(0, 10)}`,
+    "",
+    renderMarkdown(table),
+  ];
+  return writePart("bench:handshakes", lines.join("\n"));
+}
+
+async function main(): Promise<number> {
+  const given = new Options(OPTIONS, ["write"]);
+  const only = given.words("only", PHASES);
+  const sizes = { silent: given.number("silent", 1_000), devices: given.number("devices", 5_000) };
+  const calmMs = given.number("calm", 6) * 1000;
+  setDeadline((PHASES.length + 2) * (PHASE_MS_MAX + calmMs), "bench:handshakes");
+  const busyBefore = loadavg()[0] ?? 0;
+  const certificate = await makeCertificate();
+  const cluster = await startCluster(certificate);
+  const probe = await Loader.start("../bench-return/neighbour");
+  const crowd = await Loader.startInBackground("crowd");
+  try {
+    const leader = await cluster.leader();
+    const mqtts = trusting(leader.mqtts, certificate);
+    await probe.ask("start", { ...mqtts, periodMs: PROBE_PERIOD_MS });
+    const phases = phasesOf(only, { crowd, mqtt: leader.mqtt, mqtts, ...sizes });
+    const samples = await measure(cluster, probe, crowd, phases, calmMs);
+    const table = tableOf(samples, calmMs);
+    console.log(`\n${renderText(table)}`);
+    const everything = !OPTIONS.some((name) => given.has(name));
+    if (everything || given.has("write")) console.log(`\nwritten: ${writeResults(table, busyBefore)}`);
+    return samples.every(({ ok, elections }) => ok && elections === 0) ? 0 : 1;
+  } finally {
+    await Promise.all([crowd.stop(), probe.stop(), cluster.close()]);
+  }
+}
+
+runMain(main);

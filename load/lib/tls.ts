@@ -1,0 +1,66 @@
+/** TLS for load programs: a throwaway certificate for the servers, and connections that verify it. */
+import { readFileSync } from "node:fs";
+import { connect, type OnReadOpts, type Socket } from "node:net";
+import { join } from "node:path";
+import { connect as connectTls, createSecureContext, type SecureContext } from "node:tls";
+import { runCommand } from "./commands.js";
+import type { Address } from "./server.js";
+import { temporaryDirectory } from "./support.js";
+
+/** Paths of PEM files. */
+export interface Certificate {
+  readonly caFile: string;
+  readonly cert: string;
+  readonly key: string;
+}
+
+/** A certificate for 127.0.0.1, removed when the process ends. */
+export async function makeCertificate(): Promise<Certificate> {
+  const directory = temporaryDirectory("certs");
+  const [cert, key] = [join(directory, "server.pem"), join(directory, "server.key")];
+  const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -subj /CN=bench";
+  await runCommand(
+    "openssl",
+    ...request.split(" "),
+    "-addext",
+    "subjectAltName=IP:127.0.0.1",
+    "-out",
+    cert,
+    "-keyout",
+    key,
+  );
+  return { caFile: cert, cert, key };
+}
+
+/** The flags of a node that serves TLS on free ports. */
+export function tlsFlags({ cert, key }: Certificate): string[] {
+  return ["--tls-cert", cert, "--tls-key", key, "--mqtts-port", "0", "--https-port", "0"];
+}
+
+/** A TLS port of a node, as a client that trusts the certificate dials it. */
+export function trusting(address: Address | null, { caFile }: Certificate): Address {
+  if (address === null) throw new Error("the ready line names no TLS port");
+  return { ...address, caFile };
+}
+
+/** By CA file. A context for each connection would slow the load down. */
+const contexts = new Map<string, SecureContext>();
+
+interface DialOptions {
+  readonly onread?: OnReadOpts;
+  /** The TLS session to resume. */
+  readonly session?: Buffer | undefined;
+}
+
+/** Connects, with TLS where the address has a CA. */
+export function dial({ host, port, caFile }: Address, options: DialOptions = {}): Socket {
+  if (caFile === undefined) return connect({ host, port, noDelay: true, ...options });
+  const secureContext = contexts.get(caFile) ?? createSecureContext({ ca: readFileSync(caFile) });
+  contexts.set(caFile, secureContext);
+  return connectTls({ host, port, secureContext, ...options }).setNoDelay();
+}
+
+/** The event after which a dialled socket carries data. */
+export function openEvent({ caFile }: Address): string {
+  return caFile === undefined ? "connect" : "secureConnect";
+}
