@@ -13,7 +13,7 @@ export interface CliCommand {
   readonly summary: string;
   /** For completion: the flags, and either the subcommands or the names of the arguments. */
   readonly options?: Options;
-  readonly verbs?: Verbs<never>;
+  readonly verbs?: Verbs<never, never>;
   readonly takes?: readonly string[];
   /** What follows usage and summary in the command's help. */
   details(): string;

@@ -7,6 +7,7 @@ import { grant, revoke } from "./access/grant.js";
 import { issuer } from "./access/issuer.js";
 import { user } from "./access/user.js";
 import { bench } from "./bench.js";
+import { certs } from "./certs/certs.js";
 import { chat } from "./chat.js";
 import { cluster } from "./cluster.js";
 import type { CliCommand } from "./command.js";
@@ -32,6 +33,7 @@ const COMMANDS: readonly CliCommand[] = [
   revoke,
   issuer,
   access,
+  certs,
   top,
   chat,
   bench,

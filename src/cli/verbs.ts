@@ -2,26 +2,26 @@
 import { suggestion } from "../config/nearest.js";
 import { ConfigError } from "../errors.js";
 
-/** One word: its arguments, and what it does with them. */
-export interface Verb<Given> {
+/** One word: its arguments, and what it does with them. `Base` is what it works on: a node's address, or a folder. */
+export interface Verb<Given, Base = URL> {
   /** Names of the arguments; a name in brackets may be left out. */
   readonly takes: readonly string[];
-  run(base: URL, args: readonly string[], given: Given): Promise<void>;
+  run(base: Base, args: readonly string[], given: Given): Promise<void>;
 }
 
 /** The words of a command, and flags that belong to some of them only. */
-export interface Verbs<Given> {
+export interface Verbs<Given, Base = URL> {
   readonly command: string;
-  readonly words: ReadonlyMap<string, Verb<Given>>;
+  readonly words: ReadonlyMap<string, Verb<Given, Base>>;
   readonly onlyWith: Readonly<Record<string, readonly string[]>>;
 }
 
 /** The word that was asked for, with its arguments. Throws `ConfigError`. */
-export function askedVerb<Given extends object>(
-  { command, words, onlyWith }: Verbs<Given>,
+export function askedVerb<Given extends object, Base>(
+  { command, words, onlyWith }: Verbs<Given, Base>,
   positionals: readonly string[],
   given: Given,
-): { readonly verb: Verb<Given>; readonly args: readonly string[] } {
+): { readonly verb: Verb<Given, Base>; readonly args: readonly string[] } {
   const [word, ...args] = positionals;
   const known = [...words.keys()];
   if (word === undefined) throw new ConfigError(`${command} needs one of ${known.join(", ")}`);

@@ -1,0 +1,152 @@
+/** `jangada certs`: a private CA in a folder. It needs no node. */
+import { generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypto";
+import { join } from "node:path";
+import { quoted } from "../../../clients/format.js";
+import { count, path, printable, text } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../command.js";
+import { note, oneLine, print } from "../output.js";
+import { askedVerb, type Verbs } from "../verbs.js";
+import {
+  certsFailure,
+  readAuthority,
+  readCertificate,
+  readKey,
+  refuseExisting,
+  writePair,
+} from "./folder.js";
+import type { Holder } from "./issue.js";
+import { checkUser, clientGroups, fileNameOf, namesIn, serverNames } from "./names.js";
+
+const DEFAULTS = { dir: "certs", names: "localhost,127.0.0.1,::1", days: 365 } as const;
+/** Apple's systems refuse a server's certificate of more than 825 days. Ours begin a day early, and both end days count. */
+const SERVER_DAYS_MAX = 823;
+
+const options = {
+  names: {
+    kind: text("A,B"),
+    help: `host names and IP addresses that clients connect to (${DEFAULTS.names})`,
+  },
+  groups: { kind: printable("A,B"), help: "the client's groups" },
+  days: {
+    kind: count(1, 36_500),
+    help: `how long it is valid (${DEFAULTS.days}; the server's at most ${SERVER_DAYS_MAX})`,
+  },
+  dir: { kind: path(), help: `the CA's folder (${DEFAULTS.dir})` },
+};
+
+type CertsOptions = Given<typeof options>;
+
+const verbs: Verbs<CertsOptions, string> = {
+  command: "certs",
+  words: new Map([
+    ["init", { takes: [], run: init }],
+    ["client", { takes: ["CLIENT"], run: client }],
+    ["renew", { takes: ["[CLIENT]"], run: renew }],
+  ]),
+  onlyWith: { names: ["init", "renew"], groups: ["client", "renew"] },
+};
+
+export const certs: CliCommand = {
+  name: "certs",
+  usage: "certs init|client|renew [CLIENT]",
+  summary: "make a private CA, and certificates for nodes and clients",
+  options,
+  verbs,
+  details: () =>
+    "certs init [--names A,B]            a CA (ca.pem, ca.key) and the nodes' pair (server.pem, server.key)\n" +
+    "certs client CLIENT [--groups A,B]  clients/CLIENT.pem and .key, which log in as the user CLIENT\n" +
+    "certs renew [CLIENT]                the nodes' or a client's certificate anew, with the same CA and key\n\n" +
+    `Renewing keeps the names or groups unless they are given. A CA or a key is never overwritten.\n\n${optionsHelp(options)}`,
+  async run(argv) {
+    const { options: given, positionals } = readArguments(argv, options, [
+      [["host", "hosts", "hostname", "san", "domain", "ip", "address"], "did you mean --names?"],
+    ]);
+    const { verb, args } = askedVerb(verbs, positionals, given);
+    if (args.length === 0 && (given.days ?? 0) > SERVER_DAYS_MAX)
+      throw new ConfigError(
+        `flag --days: at most ${SERVER_DAYS_MAX} for a server, or Apple's systems refuse it`,
+      );
+    await verb.run(given.dir ?? DEFAULTS.dir, args, given);
+    return 0;
+  },
+};
+
+function newKey(): KeyObject {
+  return generateKeyPairSync("ec", { namedCurve: "P-256" }).privateKey;
+}
+
+async function init(directory: string, _args: readonly string[], given: CertsOptions): Promise<void> {
+  const names = serverNames(given.names ?? DEFAULTS.names);
+  const [ca, server] = [join(directory, "ca"), stemOf(directory)];
+  refuseExisting(ca, "jangada certs renew [--names A,B] keeps this CA, and another --dir starts a new one");
+  refuseExisting(server, "choose another --dir");
+  const { issueAuthority } = await import("./issue.js");
+  const key = newKey();
+  writePair(ca, await issueAuthority(key), key);
+  await say(`${ca}.pem: give it to every client; keep ${ca}.key secret, the nodes do not need it`);
+  await write(directory, { names }, given);
+  const [cert, serverKey, clientCa] = [`${server}.pem`, `${server}.key`, `${ca}.pem`].map((file) =>
+    quoted(file),
+  );
+  await say(`next: jangada serve --tls-cert ${cert} --tls-key ${serverKey} --tls-client-ca ${clientCa}`);
+}
+
+async function client(directory: string, [user = ""]: readonly string[], given: CertsOptions): Promise<void> {
+  const groups = clientGroups(given.groups ?? "");
+  refuseExisting(stemOf(directory, user), "jangada certs renew CLIENT renews it");
+  await write(directory, { user, groups }, given);
+  if (/[+#/]/.test(user)) note("warning: grants with %u match nothing for a name with +, # or /");
+}
+
+async function renew(directory: string, [user]: readonly string[], given: CertsOptions): Promise<void> {
+  if ((user === undefined ? given.groups : given.names) !== undefined)
+    throw new ConfigError("certs renew takes --names for the server, or a CLIENT with --groups");
+  if (given.names !== undefined) return await write(directory, { names: serverNames(given.names) }, given);
+  const stem = stemOf(directory, user);
+  const old = readCertificate(stem);
+  if (user === undefined) {
+    const names = old === undefined ? [] : namesIn(old);
+    if (names.length === 0)
+      throw certsFailure(`${stem}.pem is missing or has no names; check --dir, or give --names`);
+    return await write(directory, { names }, given);
+  }
+  const subject = old?.toLegacyObject().subject;
+  // A file system that ignores letter case may have found another user's file.
+  if (subject?.CN !== user)
+    throw certsFailure(
+      `${stem}.pem is missing or another user's; check --dir, or make it with jangada certs client`,
+    );
+  const groups = given.groups === undefined ? [subject.O ?? []].flat() : clientGroups(given.groups);
+  await write(directory, { user, groups }, given);
+}
+
+function stemOf(directory: string, user?: string): string {
+  if (user === undefined) return join(directory, "server");
+  checkUser(user);
+  return join(directory, "clients", fileNameOf(user));
+}
+
+async function write(
+  directory: string,
+  holder: Holder,
+  { days = DEFAULTS.days }: CertsOptions,
+): Promise<void> {
+  const authority = readAuthority(directory);
+  const stem = stemOf(directory, "user" in holder ? holder.user : undefined);
+  const kept = readKey(stem);
+  const key = kept ?? newKey();
+  const { issue } = await import("./issue.js");
+  const pem = await issue(authority, holder, key, days);
+  writePair(stem, pem, kept === undefined ? key : undefined);
+  const names = "user" in holder ? [holder.user, ...holder.groups.map((group) => `@${group}`)] : holder.names;
+  const { validTo } = new X509Certificate(pem);
+  await say(
+    `${stem}.pem and ${stem}.key: for ${names.join(", ")}, until ${new Date(validTo).toISOString().slice(0, 10)}`,
+  );
+  if (validTo === new X509Certificate(authority.pem).validTo) note("warning: it ends early, with its CA");
+}
+
+function say(line: string): Promise<void> {
+  return print(`${oneLine(line)}\n`);
+}
