@@ -153,10 +153,7 @@ const HTTP: Probes = {
 };
 
 export function follow({ node, proof }: Cell, prefix: string, query = ""): Promise<StreamClient> {
-  return StreamClient.open(urlOf(node, `/stream?topic=${prefix}/%23${query}`), {
-    ...headersOf(proof),
-    connection: "close",
-  });
+  return StreamClient.open(urlOf(node, `/stream?topic=${prefix}/%23${query}`), headersOf(proof));
 }
 
 /** The text of a stream up to its sentinel; "" for a refusal. */
