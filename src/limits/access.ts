@@ -14,4 +14,6 @@ export const accessLimits = {
   userBurstMs: 1_000,
   /** A user is slowed down up to this wait, and refused beyond it. */
   userWaitMsMax: 5_000,
+  /** Publishes of one MQTT connection that wait for their turn. Past it the connection is not read. */
+  pacedBytesMax: 1024 * 1024,
 };

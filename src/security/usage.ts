@@ -15,7 +15,7 @@ export class Account {
   /** MQTT connections and event streams, and their filters. The edges count them up and down. */
   connections = 0;
   subscriptions = 0;
-  /** Publishes after which the user had to wait, and refusals by any limit. */
+  /** Publishes that had to wait, and refusals by any limit. */
   slowed = 0;
   refused = 0;
   readonly #usage: Usage;
@@ -55,15 +55,15 @@ export class Account {
     return Math.max(0, this.#paidAtMs - this.#usage.clock.monotonicMs() - ceilings.userBurstMs);
   }
 
-  /** Counts a publish, and returns `waitMs` after it. */
+  /** Counts a publish, and returns how long it has to wait for its turn. */
   publish(messages: number, bytes: number): number {
     const { publishesPerSecond, bytesPerSecond } = this.limits;
+    const { waitMs } = this;
     const seconds = Math.max(
       publishesPerSecond === 0 ? 0 : messages / publishesPerSecond,
       bytesPerSecond === 0 ? 0 : bytes / bytesPerSecond,
     );
     this.#paidAtMs = Math.max(this.#paidAtMs, this.#usage.clock.monotonicMs()) + seconds * 1000;
-    const { waitMs } = this;
     if (waitMs > 0) {
       this.slowed += 1;
       this.#usage.slowed += 1;
@@ -134,7 +134,7 @@ export function registerUsage(metrics: Metrics, usage: Usage): void {
   const some = `the ${USERS_IN_METRICS} highest users with limits`;
   metrics.gauges("user_connections", `Connections and streams of ${some}`, "user", highest("connections"));
   metrics.gauges("user_subscriptions", `Subscriptions of ${some}`, "user", highest("subscriptions"));
-  metrics.totals("user_slowed", `Publishes followed by a wait, of ${some}`, "user", highest("slowed"));
+  metrics.totals("user_slowed", `Publishes that had to wait, of ${some}`, "user", highest("slowed"));
   metrics.totals("user_refused", `Refusals by a limit, of ${some}`, "user", highest("refused"));
   metrics.totals("limited", "Times that a limit of any user applied", "action", () => [
     ["slowed", usage.slowed],

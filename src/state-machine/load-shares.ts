@@ -73,7 +73,8 @@ export class SharedLoader {
     const { sessions, shares } = this.#state;
     for (const session of sessions.all()) {
       for (const subscription of session.subscriptions) {
-        if (subscription.share === "") continue;
+        // A narrowed one is out of its share until the right returns.
+        if (subscription.share === "" || subscription.within !== undefined) continue;
         if (!shares.loadSubscription(session, subscription)) {
           throw corrupt(`session ${session.number} is in share ${subscription.source}, which does not fit`);
         }

@@ -1,6 +1,6 @@
 /** Connecting and disconnecting: what becomes of the session of a client id, and of whoever had it before. */
 
-import { OPEN_LOGIN } from "../access/model.js";
+import { type Login, OPEN_LOGIN } from "../access/model.js";
 import { ownedCopy } from "../commands/codec/owned-copy.js";
 import type {
   CloseSessionCommand,
@@ -24,7 +24,7 @@ const FOREIGN_SESSION: CommandResult = Object.freeze({
   kind: "failed",
   code: "not_authorized",
   detail:
-    "the client id belongs to another user's session: choose another, or remove it with `jangada sessions rm`",
+    "the client id has a session of another user, or of topics without a grant: choose another id, grant them, or remove it with `jangada sessions rm`",
 });
 
 /** One live connection a client id (MQTT-3.1.4-3), Session Present (MQTT-3.2.2-2, 3.2.2-3), Clean Start (MQTT-3.1.2-4 to 3.1.2-6). */
@@ -40,9 +40,7 @@ export function applyOpen(
   const known = state.sessions.byClientId(clientId);
   if (!state.access.admits(login))
     return { kind: "failed", code: login.user === "" ? "login_required" : "login_failed" };
-  // A session without a user is not protected, or any visitor could occupy the client id of a device.
-  if (known !== undefined && known.login.user !== "" && known.login.user !== login.user)
-    return FOREIGN_SESSION;
+  if (known !== undefined && !mayTake(state, known, login, command.cleanStart)) return FOREIGN_SESSION;
   if (isTooMuch(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
   const present = known === undefined ? undefined : goesOn(state, known, command.cleanStart, effects);
   const isKept = command.expirySeconds > 0;
@@ -62,6 +60,16 @@ export function applyOpen(
   state.sessions.touch(session, CHANGED_SESSION);
   state.shares.online(session);
   return { kind: "opened", session: session.number, epoch: session.epoch, present: present !== undefined };
+}
+
+function mayTake(state: State, known: SessionState, login: Login, cleanStart: boolean): boolean {
+  if (known.login.user !== "") return known.login.user === login.user;
+  // A visitor's session is not protected, or any visitor could occupy the client id of a device.
+  if (known.login.by !== "open" || known.subscriptions.length === 0) return true;
+  // The backlog from before the first user waits for a login that may read it.
+  const rights = state.access.rightsOf(login, known.clientId);
+  if (login.user === "") return known.subscriptions.every(({ filter }) => rights.mayRead(filter));
+  return cleanStart || known.subscriptions.some(({ filter }) => rights.within(filter)?.length !== 0);
 }
 
 function isTooMuch(state: State, command: OpenSessionCommand, known: SessionState | undefined): boolean {

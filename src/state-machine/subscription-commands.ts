@@ -46,19 +46,23 @@ export function applyUnsubscribe(state: State, command: UnsubscribeCommand): Com
 export function fitToRights(state: State, session: SessionState): boolean {
   if (session.subscriptions.length + session.memberships.length === 0) return false;
   const rights = state.access.rightsOf(session.login, session.clientId);
-  const unfit = session.subscriptions.filter(
-    (it) => it.stands && !areSameParts(it.within, rights.within(it.filter)),
-  );
+  const unfit = session.subscriptions.filter((it) => it.stands && !fits(it, rights));
   const hadShare = state.shares.takeBack(session, (filter) => rights.mayRead(filter));
   if (unfit.length === 0) return hadShare;
   const hasLost = unfit.some(({ filter, within = [filter] }) => !rights.mayReadAll(within));
   const change = new SubscriptionChange(state, session);
   for (const it of unfit) {
     if (it.share === "") change.narrow(it, rights);
-    else change.unsubscribe(it.filter, it.share);
+    else change.toggleShare(it);
   }
   change.finish();
   return hasLost || hadShare;
+}
+
+function fits({ filter, share, within }: StoredSubscription, rights: Rights): boolean {
+  return share === ""
+    ? areSameParts(within, rights.within(filter))
+    : (within === undefined) === rights.mayRead(filter);
 }
 
 /** Forgets subscriptions that the session's cursor has passed. */
@@ -143,6 +147,16 @@ class SubscriptionChange {
         { ...options, within: present.within?.filter((part) => rights.mayRead(part)) ?? [] },
         0,
       );
+  }
+
+  /** Leaves the share, or joins it again. The subscription stays, narrowed to nothing: a client whose session is present does not ask again. */
+  toggleShare(present: StoredSubscription): void {
+    const { filter, share, terms } = present;
+    this.#isChanged = true;
+    if (present.within === undefined) {
+      this.#state.shares.leave(this.#session, filter, share);
+      present.terms = termsOf({ ...terms, within: [] }, 0);
+    } else this.#share({ ...terms, filter, within: undefined }, present);
   }
 
   finish(): void {

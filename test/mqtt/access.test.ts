@@ -86,7 +86,9 @@ it("a session from before the first user goes on under a login, with the readabl
   await expectDisconnect(first, 0x87);
   await Promise.all(Array.from({ length: 10_000 }, () => send(1, "secret")));
   await send(1, "x");
-  await set(grant("a", "read", "x"));
+  await answered("c", RESUMED, "20 03 00 87 00");
+  await set(grant("@everyone", "read", "x"));
+  await answered("c", { flags: 0x02, rest: "" }, "20 03 00 87 00");
   const second = await answered("c", RESUMED, connack(1));
   await second.expect(publishPacket("x", "m", { id: 10_001 }));
 });
@@ -111,20 +113,34 @@ it("connections and subscriptions count for the user, and are given back", async
   await subscribe(await connected(server.port, "three", CLEAN), "x", 0);
 });
 
-it("a user ahead of its rate is slowed down, and refused when far ahead", async () => {
+it("publishes above the rate wait, also of a new connection and past its goodbye, while pings are answered", async () => {
   await set(user("a", "@admins"), limit("a", { bytesPerSecond: 1 }));
   const one = await connected(server.port, "one", CLEAN);
-  one.send(
-    Buffer.concat([publishPacket("x", "m".repeat(78), { id: 1 }), publishPacket("x", "m", { id: 2 })]),
-  );
+  one.send(publishPacket("x", "m".repeat(72), { id: 1 }));
   await one.expect("40 02 00 01");
-  const two = await connected(server.port, "two", CLEAN);
-  two.send(publishPacket("x", "m", { id: 1 }));
-  await two.expect("40 03 00 01 97");
-  two.send(publishPacket("x", "m"));
-  await expectDisconnect(two, 0x96);
+  const older = await RawClient.open(server.port);
+  older.send("10 14 00 04 'MQTT' 04 c2 00 00 00 01 'o' 00 01 'a' 00 02 'pw'");
+  await older.expect("20 02 00 00");
+  older.send("30 04 00 01 'x' 'm' 30 04 00 01 'x' 'n'");
+  await older.expectNothing();
+  older.send("e0 00");
+  const left = older.leave();
+  one.send(publishPacket("x", "m", { id: 1 }));
+  await one.expect("40 03 00 01 97");
+  one.send(publishPacket("x", "m"));
+  await expectDisconnect(one, 0x96);
   expect(server.broker.head).toBe(1);
   expect(waits).toContain(77_000);
   await set(limit("a", { bytesPerSecond: 1_000 }));
-  await one.expect("40 02 00 02");
+  await left;
+  await until(() => server.broker.head === 3);
+});
+
+it("the subscriptions of a session count when it is resumed", async () => {
+  await set(user("a", "@admins"), limit("a", { subscriptions: 1 }));
+  const one = await connected(server.port, "one", RESUMED);
+  await subscribe(one, "x", 0);
+  await one.leave();
+  await subscribe(await connected(server.port, "two", CLEAN), "x", 0);
+  await answered("one", RESUMED, "20 03 00 97 00");
 });

@@ -1,18 +1,20 @@
 /** The login of one connection: its rights as they change, and its part of the user's limits. */
+
 import type { Login } from "../../access/model.js";
 import type { Rights } from "../../access/rights.js";
 import type { Cancel } from "../../runtime/clock.js";
-import type { Account } from "../../security/usage.js";
+import { type Account, hasRates } from "../../security/usage.js";
 import type { Client } from "./client.js";
 import type { Connection } from "./connection.js";
-import { Hold } from "./hold.js";
+import { Pacer } from "./pacer.js";
+import { PacketType } from "./packets/protocol.js";
 
 export class ClientAccess {
   readonly login: Login;
   rights: Rights;
   readonly #connection: Connection;
   readonly #cancelExpiry: Cancel;
-  #cancelWait: Cancel | null = null;
+  #pacer: Pacer | null = null;
   /** As counted in the account. */
   #subscriptions = 0;
 
@@ -36,13 +38,15 @@ export class ClientAccess {
     this.#subscriptions = count;
   }
 
-  /** Counts a publish. The client is not read while its user is ahead of the rates. */
-  pace(client: Client, payloadBytes: number): void {
-    const waitMs = this.account.publish(1, payloadBytes);
-    if (waitMs === 0) return;
-    this.#connection.hold(Hold.Rate);
-    this.#cancelWait?.();
-    this.#cancelWait = client.context.clock.after(waitMs, () => client.release(Hold.Rate));
+  /** Publishes wait for their turn. */
+  get isPacing(): boolean {
+    return this.#pacer?.isWaiting === true;
+  }
+
+  /** The pacer, if a packet of this type has to go through it. */
+  pacerFor(client: Client, type: number): Pacer | null {
+    if (type === PacketType.Publish && hasRates(this.rights.limits)) this.#pacer ??= new Pacer(client);
+    return type === PacketType.Publish || type === PacketType.Disconnect ? this.#pacer : null;
   }
 
   /** The rules have changed. A client that lost a topic that it reads is disconnected; a gain widens its subscriptions. */
@@ -58,14 +62,14 @@ export class ClientAccess {
       return;
     }
     // Asking for the account also gives it the new limits.
-    if (this.account.waitMs === 0 && this.#connection.isHeldBy(Hold.Rate)) client.release(Hold.Rate);
+    if (this.account.waitMs === 0 && this.isPacing) client.context.clock.soon(() => this.#pacer?.goOn());
     client.subscriptions.narrow(this.rights);
     client.rightsChanged();
   }
 
   end(): void {
     this.#cancelExpiry();
-    this.#cancelWait?.();
+    this.#pacer?.stop();
     this.countSubscriptions(0);
     this.account.connections -= 1;
   }

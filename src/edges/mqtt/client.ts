@@ -144,6 +144,10 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     return this.#receipts;
   }
 
+  get hasRest(): boolean {
+    return this.access.isPacing;
+  }
+
   get isIdle(): boolean {
     return this.publishes.isEmpty && this.#unanswered === 0;
   }
@@ -173,7 +177,9 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
 
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
     const type = packetType(first);
-    if (type === PacketType.Publish) handlePublish(this, first, bytes, start, end, skipped);
+    const pacer = this.access.pacerFor(this, type);
+    if (pacer !== null) pacer.take(first, bytes.subarray(start, end), skipped);
+    else if (type === PacketType.Publish) handlePublish(this, first, bytes, start, end, skipped);
     else {
       // An acknowledgement makes room: more is sent when the chunk is read.
       this.#isPumpAsked = true;

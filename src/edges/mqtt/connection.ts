@@ -123,7 +123,7 @@ export class Connection implements Flushable {
     this.#framer.release();
     this.#handle(null);
     if (this.#holds === 0) this.#stream.resume();
-    this.#closeWhenRead();
+    this.closeWhenRead();
   }
 
   /** Hands on no further packet for a reason, until that reason and all others are released. */
@@ -211,7 +211,7 @@ export class Connection implements Flushable {
     this.#hasInputEnded = true;
     // Nobody is left to read answers.
     if (this.#stream.destroyed) this.release(Hold.Replies);
-    this.#closeWhenRead();
+    this.closeWhenRead();
     this.#leave();
   }
 
@@ -222,8 +222,8 @@ export class Connection implements Flushable {
     this.#onGone();
   }
 
-  #closeWhenRead(): void {
-    if (this.#hasInputEnded && !this.#framer.hasRest) this.close();
+  closeWhenRead(): void {
+    if (this.#hasInputEnded && !this.#framer.hasRest && this.#speaker.hasRest !== true) this.close();
   }
 
   #read(chunk: Buffer): void {

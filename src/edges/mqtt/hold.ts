@@ -19,7 +19,7 @@ export const Hold = {
   Authentication: 64,
   /** A change of its many subscriptions took long: others have their turn. */
   Resting: 128,
-  /** The user publishes faster than its limits allow. */
+  /** Too many publishes wait for their turn at the user's rates. */
   Rate: 256,
 } as const;
 export type Hold = (typeof Hold)[keyof typeof Hold];

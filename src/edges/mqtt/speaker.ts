@@ -17,6 +17,8 @@ export interface Speaker extends FrameHandler {
   readonly clientId: string | undefined;
   /** Nothing that it asked for waits for commit. */
   readonly isIdle: boolean;
+  /** Packets were read and wait to be handled: the end of the input does not close the connection yet. */
+  readonly hasRest?: boolean;
   /** Packets were handled: those of a received chunk, or what a hold had left of one. */
   afterRead(): void;
   /** A part of a long packet came. */

@@ -42,7 +42,7 @@ it("a gain widens a subscription from its position on; a loss also ends the conn
   ]);
 });
 
-it("a session that is away leaves a share that it may no longer read, and its delayed will is dropped", () => {
+it("a session that is away is out of a share while it may not read it, and its delayed will is dropped", () => {
   const driver = driverWith(user("a", "@g"), grant("@g", "read", "x"), grant("@g", "write", "w"));
   driver.apply(
     open("c", { login, will: willOf("w", { delaySeconds: 1 }) }),
@@ -55,6 +55,10 @@ it("a session that is away leaves a share that it may no longer read, and its de
   driver.apply({ kind: "tick" });
   expect(driver.machine.sharedCounts().shares).toBe(0);
   expect(driver.machine.sessionCounts()).toMatchObject({ willsDropped: 1, willsPublished: 0 });
+  driver.checkpoint();
+  driver.restart();
+  driver.apply(change(user("a", "@g")), publishOf("x", "m"));
+  expect(driver.machine.sharedCounts()).toMatchObject({ shares: 1, waiting: 1 });
 });
 
 it("a message of a share goes to another member, also when the revoked one comes back in the same entry", () => {

@@ -1,7 +1,9 @@
 /** The user name and password of CONNECT (MQTT 5.0, 3.1.3.5 and 3.1.3.6), and whether the login may have the connection that it asks for. */
+
 import type { Login } from "../../../access/model.js";
 import { ERROR_CODES, JangadaError } from "../../../errors.js";
 import type { Credentials } from "../../../security/credentials.js";
+import type { Account } from "../../../security/usage.js";
 import { ClientAccess } from "../client-access.js";
 import type { Connection } from "../connection.js";
 import { Hold } from "../hold.js";
@@ -46,11 +48,11 @@ function refusalOf(error: unknown): unknown {
 /** Throws `PacketRefused`. The state machine checks the login again, and the owner of the session. */
 export function admit(
   connection: Connection,
-  { will }: ConnectPacket,
+  { will, cleanStart }: ConnectPacket,
   clientId: string,
   login: Login,
 ): ClientAccess {
-  const { gate, clients } = connection.context;
+  const { broker, gate, clients } = connection.context;
   if (!gate.admits(login)) {
     const code = login.user === "" ? "login_required" : "login_failed";
     throw new PacketRefused(code, ERROR_CODES[code]);
@@ -63,12 +65,23 @@ export function admit(
     );
   }
   // A device that comes back takes the place of its own dead connection.
-  const replaces = clients.get(clientId)?.access.login.user === login.user;
-  if (!replaces && !gate.usage.of(login.user, rights.limits).hasRoom("connections", 1)) {
-    throw new PacketRefused(
-      "quota_exceeded",
-      `the user may have ${rights.limits.connections} connections to this node`,
-    );
+  if (clients.get(clientId)?.access.login.user !== login.user) {
+    const account = gate.usage.of(login.user, rights.limits);
+    assertRoom(account, "connections", 1);
+    // A user's only session gets in after its limit was lowered.
+    const kept =
+      cleanStart || account.subscriptions === 0 ? [] : (broker.sessionOf(clientId)?.subscriptions ?? []);
+    if (kept.length > 0)
+      assertRoom(
+        account,
+        "subscriptions",
+        kept.filter(({ until }) => until === Number.POSITIVE_INFINITY).length,
+      );
   }
   return new ClientAccess(connection, login, rights);
+}
+
+function assertRoom(account: Account, kind: "connections" | "subscriptions", more: number): void {
+  if (account.hasRoom(kind, more)) return;
+  throw new PacketRefused("quota_exceeded", `the user may have ${account.limits[kind]} ${kind} on this node`);
 }

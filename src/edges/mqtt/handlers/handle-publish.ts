@@ -5,17 +5,16 @@
 
 import { ERROR_CODES } from "../../../errors.js";
 import { limits } from "../../../limits.js";
-import { hasRates } from "../../../security/usage.js";
 import type { Client } from "../client.js";
 import type { AckType } from "../packets/acknowledgement.js";
-import { LEVEL_5, PacketType } from "../packets/protocol.js";
+import { PacketType } from "../packets/protocol.js";
 import { type MessageFault, type PublishPacket, readPublish } from "../packets/publish.js";
 import { PacketRefused } from "../refusal.js";
 import { refuseMessage } from "../refused-message.js";
 
 /**
  * Submits the message, or refuses it by itself; `skipped` bytes of its packet were too many to be kept. Throws `PacketRefused`: what `readPublish`
- * and `TopicCache.read` throw, a bad topic alias.
+ * and `TopicCache.read` throw, a bad topic alias, `isOverRate` at QoS 0, which has no answer to say it in.
  */
 export function handlePublish(
   client: Client,
@@ -24,6 +23,7 @@ export function handlePublish(
   start: number,
   end: number,
   skipped: number,
+  isOverRate = false,
 ): void {
   const { context, session, publishes } = client;
   const packet = readPublish(client.level, first, bytes, start, end, skipped);
@@ -37,9 +37,9 @@ export function handlePublish(
     refuse(client, packet, topic ?? textOf(packet, bytes), payloadBytes, faultOf(client, packet, topic));
     return;
   }
-  const denied = denialOf(client, topic, packet);
-  if (denied !== null) {
-    refuse(client, packet, topic, payloadBytes, denied);
+  if (isOverRate && qos === 0) throw new PacketRefused(RATE_LIMITED.code, RATE_LIMITED.detail);
+  if (isOverRate || !client.access.rights.mayWrite(topic)) {
+    refuse(client, packet, topic, payloadBytes, isOverRate ? RATE_LIMITED : NOT_AUTHORIZED);
     return;
   }
   if (qos === 2 && isRepeated(client, packetId)) return;
@@ -71,24 +71,6 @@ export function handlePublish(
 
 const NOT_AUTHORIZED: MessageFault = { code: "not_authorized", detail: ERROR_CODES.not_authorized };
 const RATE_LIMITED: MessageFault = { code: "rate_limited", detail: ERROR_CODES.rate_limited };
-
-/** Why the user may not publish this; `null` when it may, and the message then counts against its rates. */
-function denialOf(
-  client: Client,
-  topic: string,
-  { qos, payload, properties }: PublishPacket,
-): MessageFault | null {
-  const { access } = client;
-  if (!access.rights.mayWrite(topic)) return NOT_AUTHORIZED;
-  if (!hasRates(access.rights.limits)) return null;
-  // 3.1.1 has no way to refuse, so its clients are only ever slowed down.
-  if (client.level === LEVEL_5 && !access.account.mayPublish()) {
-    if (qos === 0) throw new PacketRefused(RATE_LIMITED.code, RATE_LIMITED.detail);
-    return RATE_LIMITED;
-  }
-  access.pace(client, payload.length + properties.length);
-  return null;
-}
 
 function answerType(qos: 0 | 1 | 2): AckType | 0 {
   if (qos === 0) return 0;

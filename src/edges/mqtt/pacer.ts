@@ -1,0 +1,89 @@
+/**
+ * Slows the publishes of one connection down to its user's rates. They wait here, in order, while pings and acknowledgements behind them are
+ * answered: a client that is not read at all would time out and lose its messages of QoS 0.
+ */
+import { limits } from "../../limits.js";
+import type { Cancel } from "../../runtime/clock.js";
+import type { Client } from "./client.js";
+import { handleDisconnect } from "./handlers/handle-disconnect.js";
+import { handlePublish } from "./handlers/handle-publish.js";
+import { Hold } from "./hold.js";
+import { LEVEL_5, PacketType, packetType } from "./packets/protocol.js";
+
+/** A PUBLISH, or the DISCONNECT behind it. */
+interface Packet {
+  readonly first: number;
+  readonly body: Buffer;
+  readonly skipped: number;
+}
+
+/** Memory of a waiting packet beside its body. */
+const OVERHEAD_BYTES = 128;
+
+export class Pacer {
+  readonly #client: Client;
+  readonly #waiting: Packet[] = [];
+  #bytes = 0;
+  /** Set while the first packet, which is paid for, waits for its time. */
+  #cancel: Cancel | null = null;
+
+  constructor(client: Client) {
+    this.#client = client;
+  }
+
+  get isWaiting(): boolean {
+    return this.#cancel !== null;
+  }
+
+  /** Copies the body. Throws as the packet's handler does. */
+  take(first: number, body: Buffer, skipped: number): void {
+    this.#waiting.push({ first, body: Buffer.from(body), skipped });
+    this.#bytes += body.length + OVERHEAD_BYTES;
+    if (!this.isWaiting) this.#drain();
+    if (this.#bytes > limits.pacedBytesMax) this.#client.connection.hold(Hold.Rate);
+  }
+
+  /** Ends the present wait. */
+  goOn(): void {
+    if (!this.isWaiting) return;
+    const { connection } = this.#client;
+    this.stop();
+    connection.attempt(() => {
+      this.#handleFirst(false);
+      this.#drain();
+    });
+    if (this.#bytes <= limits.pacedBytesMax && connection.isHeldBy(Hold.Rate))
+      this.#client.release(Hold.Rate);
+    connection.closeWhenRead();
+  }
+
+  stop(): void {
+    this.#cancel?.();
+    this.#cancel = null;
+  }
+
+  #drain(): void {
+    const { access, connection, context, level } = this.#client;
+    for (let next = this.#waiting[0]; next !== undefined && connection.isOpen; next = this.#waiting[0]) {
+      const { account } = access;
+      const isPublish = packetType(next.first) === PacketType.Publish;
+      // 3.1.1 has no way to refuse, so its clients are only ever slowed down.
+      const isRefused = isPublish && level === LEVEL_5 && !account.mayPublish();
+      const waitMs = isPublish && !isRefused ? account.publish(1, next.body.length) : 0;
+      if (waitMs > 0) {
+        this.#cancel = context.clock.after(waitMs, () => this.goOn());
+        return;
+      }
+      this.#handleFirst(isRefused);
+    }
+  }
+
+  #handleFirst(isOverRate: boolean): void {
+    const packet = this.#waiting.shift();
+    if (packet === undefined) return;
+    const { first, body, skipped } = packet;
+    this.#bytes -= body.length + OVERHEAD_BYTES;
+    if (packetType(first) === PacketType.Disconnect) handleDisconnect(this.#client, body, 0, body.length);
+    else handlePublish(this.#client, first, body, 0, body.length, skipped, isOverRate);
+  }
+}
