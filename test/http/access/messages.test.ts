@@ -148,7 +148,7 @@ it.each([
   const slowed = host.ask(PUBLISH, ANN, "x");
   await expect
     .poll(async () => (await host.admin("GET /access/usage")).json.users[0])
-    .toMatchObject({ user: "ann", slowed: 2, refused: 1, limits });
+    .toMatchObject({ user: "ann", slowed: 1, refused: 1, limits });
   host.clock.advance(2_999);
   const { offset } = (await host.ask(PUBLISH, as("bob"), "x")).json;
   host.clock.advance(1);

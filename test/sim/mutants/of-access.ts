@@ -42,7 +42,7 @@ export const MUTANTS_OF_ACCESS: readonly Mutant[] = [
   ),
   ofAccess(
     "a member that lost the right keeps its share",
-    edit(`${MACHINE}/subscription-commands.js`, "change.unsubscribe(it.filter, it.share);", ";"),
+    edit(`${MACHINE}/subscription-commands.js`, "change.toggleShare(it);", ";"),
     /without the right|of its share/,
   ),
   ofAccess(
