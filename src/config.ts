@@ -59,6 +59,7 @@ export function loadConfig({ argv, environment, readFile }: ConfigSources): Serv
     ...config,
     initialCluster: Object.freeze([...config.initialCluster]),
     corsOrigins: Object.freeze([...config.corsOrigins]),
+    proxyProtocolFrom: Object.freeze([...config.proxyProtocolFrom]),
     httpHosts: Object.freeze([...config.httpHosts]),
   });
 }

@@ -67,7 +67,7 @@ async function ask(
     body = await response.json();
   } catch (error) {
     const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-    return { reason: cause instanceof Error ? cause.message : String(cause) };
+    return { reason: cause instanceof Error ? cause.message + tlsRemedy(cause) : String(cause) };
   }
   const ticket = ticketShape.safeParse(body);
   if (response.ok && ticket.success) return ticket.data;
@@ -79,6 +79,14 @@ async function ask(
   if (code === "change_pending") return { reason: detail };
   const reason = code === "login_required" || code === "login_failed" ? secretRemedy(secret) : detail;
   throw new FatalError("join_refused", `${target.origin} refuses node ${id}: ${code}: ${reason}`);
+}
+
+function tlsRemedy({ code = "" }: NodeJS.ErrnoException): string {
+  if (code === "ERR_TLS_CERT_ALTNAME_INVALID")
+    return "; give --join a name that is in the member's certificate";
+  if (/SELF_SIGNED|UNABLE_TO_/.test(code))
+    return "; for a private CA, start this node with NODE_EXTRA_CA_CERTS=ca.pem";
+  return /^ERR_SSL_/.test(code) ? "; an https:// address needs the member's --https-port" : "";
 }
 
 function secretRemedy(secret: Uint8Array | null): string {

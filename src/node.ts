@@ -8,6 +8,8 @@ import type { ConnectedClient, Edge } from "./edges/edge.js";
 import type { NodeFacts } from "./edges/http/context.js";
 import { HttpListener } from "./edges/http/listener.js";
 import { createHttpEdge } from "./edges/http/server.js";
+import { TlsService } from "./edges/listen/tls-service.js";
+import { TLS_MARK } from "./edges/mqtt/connect/farewells.js";
 import { createMqttEdge } from "./edges/mqtt/server.js";
 import { SocketBudget } from "./edges/socket-budget.js";
 import { Lifecycle } from "./lifecycle.js";
@@ -22,10 +24,12 @@ import { openFilesMax, socketsWithin } from "./runtime/open-files.js";
 import { systemRandom } from "./runtime/random.js";
 import { version } from "./runtime/version.js";
 import { createAuthenticator } from "./security/authenticator.js";
+import { isCertified } from "./security/certificate-files.js";
 import type { Authenticator } from "./security/credentials.js";
 import { NO_ENHANCED_AUTHENTICATION } from "./security/enhanced-auth.js";
 import { Gate } from "./security/gate.js";
 import { LocalSecretFile } from "./security/local-secret.js";
+import { loadCertificate } from "./security/served-certificate.js";
 import { registerUsage } from "./security/usage.js";
 
 /** How often the stop looks whether what it waits for is there. */
@@ -45,6 +49,8 @@ export interface RunningNode {
   /** `host:port` */
   readonly mqtt: string;
   readonly http: string;
+  /** `null` without a certificate. */
+  readonly tls: { readonly mqtts: string; readonly https: string; readonly names: readonly string[] } | null;
   /** Where it listens for its peers; `null` when it does not. */
   readonly peer: string | null;
   /** Resolves when the node has to stop by itself: its disk failed, or it found its own rules broken. */
@@ -61,19 +67,30 @@ export interface StartOptions {
 
 /**
  * Builds and starts a node. Rejects with `FatalError` or `ClusterError`: port taken, directory locked, log corrupt, disk full; with
- * `StoppedEarly` when it is told to stop before it serves.
+ * `StoppedEarly` when it is told to stop before it serves; with `ConfigError` for TLS files that cannot be used.
  */
 export async function startNode(config: ServeConfig, options: StartOptions): Promise<RunningNode> {
-  const directory = await openDataDirectory(config.dataDir, config.nodeId, GROUP, systemClock.nowMs());
-  const local = new LocalSecretFile(directory.root, options.logger);
-  // Removed under the lock: afterwards the file may be another node's.
-  const unlock = once(() => local.remove().then(directory.unlock));
+  const tls = await openTls(config, options.logger);
+  let unlock = async (): Promise<void> => tls?.close();
   try {
-    return await startInDirectory(config, options, { ...directory, unlock }, local);
+    const directory = await openDataDirectory(config.dataDir, config.nodeId, GROUP, systemClock.nowMs());
+    const local = new LocalSecretFile(directory.root, options.logger);
+    unlock = once(() => {
+      tls?.close();
+      // Removed under the lock: afterwards the file may be another node's.
+      return local.remove().then(directory.unlock);
+    });
+    return await startInDirectory(config, options, { ...directory, unlock }, local, tls);
   } catch (error) {
     await unlock();
     throw error;
   }
+}
+
+async function openTls(config: ServeConfig, logger: Logger): Promise<TlsService | null> {
+  if (config.tlsCert === null) return null;
+  const options = { ...config, tlsCert: config.tlsCert, clock: systemClock, logger };
+  return new TlsService(await loadCertificate(options), options);
 }
 
 async function startInDirectory(
@@ -81,20 +98,18 @@ async function startInDirectory(
   { logger, stopAsked }: StartOptions,
   directory: DataDirectory,
   local: LocalSecretFile,
+  tls: TlsService | null,
 ): Promise<RunningNode> {
   const lifecycle = new Lifecycle(systemClock);
   void stopAsked?.then(() => lifecycle.stopAsked());
   const metrics = createMetrics();
+  tls?.register(metrics);
   const sockets = socketBudget(config, logger);
   const httpMetrics = metrics.edge("http");
   const parts = { config, logger, directory, metrics, lifecycle };
-  const listener = createListener(parts, sockets, httpMetrics);
-  const logins = createAuthenticator({
-    rules: () => core.broker.access,
-    clock: systemClock,
-    logger,
-    localSecret: local.secret,
-  });
+  const listener = createListener(parts, sockets, httpMetrics, tls);
+  const rules = (): Core["broker"]["access"] => core.broker.access;
+  const logins = createAuthenticator({ rules, clock: systemClock, logger, localSecret: local.secret });
   const clusterSecret =
     config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile).bytes;
   const core = await coreBehind(listener, parts, local);
@@ -107,23 +122,25 @@ async function startInDirectory(
     ...config,
     ...shared,
     port: config.mqttPort,
+    tls: tls && { service: tls, port: config.mqttsPort },
     metrics: metrics.edge("mqtt"),
     random: systemRandom,
     enhancedAuthentication: NO_ENHANCED_AUTHENTICATION,
     sys: { intervalMs: config.sysIntervalMs, version: version() },
   });
+  const secure = (): RunningNode["tls"] => tlsFacts(tls, mqtt.secureAddress, listener.secureAddress);
   const http = createHttpEdge(
     {
+      ...config,
       ...shared,
       port: config.httpPort,
+      tls: tls && { service: tls, port: config.httpsPort },
       metrics: httpMetrics,
       expose: metrics.expose,
-      corsOrigins: config.corsOrigins,
-      httpHosts: config.httpHosts,
-      node: () => factsOf(config, core, mqttAddress),
+      node: () => factsOf(config, core, mqttAddress, secure()),
       clients,
       kick,
-      serveMqtt: (stream, address) => mqtt.attach(stream, address),
+      serveMqtt: (stream, address, channel) => mqtt.attach(stream, address, channel),
     },
     listener,
   );
@@ -134,8 +151,8 @@ async function startInDirectory(
     mqttAddress = await mqtt.start();
     await local.write(await listener.open(), mqttAddress);
     const httpAddress = await http.start();
-    void core.presence.announce(reachable(config, mqttAddress));
-    const addresses = { mqtt: mqttAddress, http: httpAddress, peer: core.peer };
+    void core.presence.announce(reachable(config, mqtt.secureAddress ?? mqttAddress, tls));
+    const addresses = { mqtt: mqttAddress, http: httpAddress, tls: secure(), peer: core.peer };
     return { nodeId: config.nodeId, ...addresses, failed: lifecycle.failed, stop };
   } catch (error) {
     await stop();
@@ -181,11 +198,13 @@ function createListener(
   { config, logger, lifecycle }: CoreParts,
   sockets: SocketBudget,
   metrics: EdgeMetrics,
+  tls: TlsService | null,
 ): HttpListener {
   const waiting = (): string => lifecycle.waiting();
   return new HttpListener({
     ...config,
     port: config.httpPort,
+    tls: tls && { service: tls, port: config.httpsPort },
     clock: systemClock,
     logger,
     sockets,
@@ -194,13 +213,23 @@ function createListener(
   });
 }
 
-function factsOf(config: ServeConfig, { disk }: Core, mqttAddress: string): NodeFacts {
+function tlsFacts(tls: TlsService | null, mqtts: string | null, https: string | null): RunningNode["tls"] {
+  return tls && mqtts && https ? { mqtts, https, names: tls.certificate.pair().names } : null;
+}
+
+function factsOf(
+  config: ServeConfig,
+  { disk }: Core,
+  mqttAddress: string,
+  tls: RunningNode["tls"],
+): NodeFacts {
   const { nodeId, mqttAdvertise, durability, sysIntervalMs } = config;
-  const mqttPort = Number(mqttAddress.split(":").at(-1));
+  const portOf = (address: string): number => Number(address.split(":").at(-1));
   return {
     nodeId,
     version: version(),
-    mqttPort,
+    mqttPort: portOf(mqttAddress),
+    ...(tls && { mqttsPort: portOf(tls.mqtts), httpsPort: portOf(tls.https) }),
     mqttAdvertise,
     durability,
     sysIntervalMs,
@@ -225,10 +254,12 @@ async function coreBehind(listener: HttpListener, parts: CoreParts, local: Local
   }
 }
 
-/** Where clients elsewhere may be sent; "" when nobody said and the node listens everywhere. */
-function reachable({ mqttAdvertise, host }: ServeConfig, listening: string): string {
-  if (mqttAdvertise !== null) return mqttAdvertise;
-  return host === "0.0.0.0" || host === "::" ? "" : listening;
+/** Where clients elsewhere may be sent; "" without --mqtt-advertise if the node listens everywhere, or its certificate lacks the address. */
+function reachable({ mqttAdvertise, host }: ServeConfig, listening: string, tls: TlsService | null): string {
+  const mark = tls === null ? "" : TLS_MARK;
+  if (mqttAdvertise !== null) return mark + mqttAdvertise;
+  if (tls !== null && !isCertified(tls.certificate.pair(), host)) return "";
+  return host === "0.0.0.0" || host === "::" ? "" : mark + listening;
 }
 
 /** Says so when the system allows fewer sockets than the configuration: a warning only where somebody asked for that many. */

@@ -26,7 +26,7 @@ export function programWords(script: string, folder: string, path: string): stri
   return `node ${quoted(inFolder.startsWith("..") ? file : inFolder)}`;
 }
 
-export function greeting({ nodeId, http, mqtt, peer }: RunningNode, dataDir: string): string {
+export function greeting({ nodeId, http, mqtt, tls, peer }: RunningNode, dataDir: string): string {
   const program = programWords(process.argv[1] ?? "", process.cwd(), process.env["PATH"] ?? "");
   const url = `http://${localAddress(http)}`;
   const urlFlag = url === DEFAULT_URL && !process.env["JANGADA_URL"] ? "" : ` --url ${quoted(url)}`;
@@ -39,6 +39,13 @@ export function greeting({ nodeId, http, mqtt, peer }: RunningNode, dataDir: str
     "",
     `  Dashboard  ${url}/`,
     `  MQTT       mqtt://${localAddress(mqtt)}`,
+    ...(tls === null
+      ? []
+      : [
+          `  HTTPS      https://${localAddress(tls.https)}/`,
+          `  MQTTS      mqtts://${localAddress(tls.mqtts)}`,
+          `  TLS names  ${tls.names.join(", ")}`,
+        ]),
     ...(peer === null ? [] : [`  Peer port  ${peer}`]),
     `  Data       ${resolve(dataDir)}`,
     "",

@@ -1,7 +1,7 @@
 /** One node from start to exit code: says ready, and one clear line about whatever ends it. */
 import { readClusterSecret } from "../config/secret-file.js";
 import type { ServeConfig } from "../config.js";
-import { FatalError } from "../errors.js";
+import { ConfigError, FatalError } from "../errors.js";
 import { StoppedEarly } from "../lifecycle.js";
 import { limits } from "../limits.js";
 import { type RunningNode, startNode } from "../node.js";
@@ -15,7 +15,7 @@ async function loggerFor(level: LogLevel): Promise<Logger> {
   return createLogger(level, pretty({ translateTime: "SYS:HH:MM:ss.l", singleLine: true, sync: true }));
 }
 
-/** Runs a node until it is told to stop or has to; gives the exit code. Throws `ConfigError` for a bad secret file, before anything runs. */
+/** Runs a node until it is told to stop or has to; gives the exit code. Throws `ConfigError` for a bad secret or TLS file, before anything runs. */
 export async function runNode(config: ServeConfig): Promise<number> {
   const secret = config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile);
   // No --log-level silences the ready line or a fatal one.
@@ -33,12 +33,14 @@ export async function runNode(config: ServeConfig): Promise<number> {
   try {
     node = await Promise.race([starting, death]);
   } catch (error) {
+    if (error instanceof ConfigError) throw error;
     if (!(error instanceof StoppedEarly)) return fatal(loud, error, "the node cannot start");
     log.info({}, "stopped before it served");
     return 0;
   }
+  const { nodeId, mqtt, http, tls, peer } = node;
   if (process.stdout.isTTY) process.stdout.write(greeting(node, config.dataDir));
-  else loud.info({ nodeId: node.nodeId, mqtt: node.mqtt, http: node.http, peer: node.peer }, "ready");
+  else loud.info({ nodeId, mqtt, http, mqtts: tls?.mqtts, https: tls?.https, peer }, "ready");
 
   const end = await Promise.race([stopping, node.failed, death.catch(asError)]);
   if (typeof end !== "string") return fatal(loud, end, "the node has to stop");

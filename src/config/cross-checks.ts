@@ -36,17 +36,45 @@ class Judge {
 export function checkTogether(config: ServeConfig, placeOf: PlaceOf): void {
   const judge = new Judge(config, placeOf);
   checkDoors(judge);
+  checkTls(judge);
   checkSizes(judge);
   checkBeginning(judge);
   checkPeers(judge);
 }
 
+const PORTS = [
+  ["mqttPort", "MQTT"],
+  ["httpPort", "HTTP"],
+  ["mqttsPort", "MQTTS"],
+  ["httpsPort", "HTTPS"],
+] as const;
+
+function openPorts({ tlsCert }: ServeConfig): readonly (typeof PORTS)[number][] {
+  return tlsCert === null ? PORTS.slice(0, 2) : PORTS;
+}
+
 function checkDoors(judge: Judge): void {
-  const { mqttPort, httpPort } = judge.config;
+  const { config } = judge;
+  const ports = openPorts(config);
+  for (const [index, [key]] of ports.entries()) {
+    for (const [other, name] of ports.slice(0, index)) {
+      const isTaken = config[key] !== 0 && config[key] === config[other];
+      judge.refuse(isTaken, key, `${config[key]} is the ${name} port too (${judge.place(other)})`);
+    }
+  }
+}
+
+function checkTls(judge: Judge): void {
+  const { tlsCert, mqttAdvertise, mqttPort, mqttsPort } = judge.config;
+  for (const key of ["tlsKey", "tlsClientCa", "mqttsPort", "httpsPort"] as const) {
+    // A file that lists every default asks for no TLS.
+    const isAsked = judge.config[key] !== SETTINGS[key].defaultValue && judge.config[key] !== 0;
+    judge.refuse(tlsCert === null && isAsked, key, "needs --tls-cert; `jangada certs init` makes one");
+  }
   judge.refuse(
-    mqttPort !== 0 && mqttPort === httpPort,
-    "httpPort",
-    `${httpPort} is the MQTT port too (${judge.place("mqttPort")})`,
+    tlsCert !== null && mqttAdvertise?.endsWith(`:${mqttPort}`) === true,
+    "mqttAdvertise",
+    `${mqttPort} is the plain port, which --tls-cert keeps on loopback; name the TLS port (${mqttsPort})`,
   );
 }
 
@@ -105,10 +133,7 @@ function checkPeers(judge: Judge): void {
   if (listening === null) return;
   const { host, port, advertise } = listening;
   const portPlace = config.peerPort === null ? "initialCluster" : "peerPort";
-  for (const [key, name] of [
-    ["mqttPort", "MQTT"],
-    ["httpPort", "HTTP"],
-  ] as const) {
+  for (const [key, name] of openPorts(config)) {
     const isTaken = port !== 0 && port === config[key];
     judge.refuse(isTaken, portPlace, `${port} is this node's ${name} port too (${judge.place(key)})`);
   }

@@ -11,3 +11,8 @@ export function isLoopback(host: string): boolean {
   const family = isIP(host);
   return family !== 0 && loopback.check(host, family === 6 ? "ipv6" : "ipv4");
 }
+
+/** Where the ports without TLS listen: a node with a certificate keeps them to its own machine. */
+export function plainHost(host: string, hasCertificate: boolean): string {
+  return hasCertificate && !isLoopback(host) ? "127.0.0.1" : host;
+}

@@ -4,6 +4,7 @@
  */
 import * as z from "zod";
 import { isPrintable, isTopicFilter } from "../topics/topic-name.js";
+import { isNetwork } from "./networks.js";
 import { isHost } from "./peer-address.js";
 import { formatBytes, formatDurationMs, parseBytes, parseDurationMs } from "./units.js";
 
@@ -166,6 +167,10 @@ export function origins(): Kind<readonly string[]> {
 export function hostNames(): Kind<readonly string[]> {
   const isGood = (name: string): boolean => name === "*" || isHost(name);
   return listOf("NAMES", "host names without ports separated by commas, or *", isGood);
+}
+
+export function networks(): Kind<readonly string[]> {
+  return listOf("ADDRESSES", "IP addresses or networks such as 10.0.0.0/24 separated by commas", isNetwork);
 }
 
 /** MQTT topic filters. None may be missing behind a comma: YAML takes the end of `secret/#, #` for a comment. */

@@ -29,6 +29,14 @@ export interface ServeConfig {
   readonly host: string;
   readonly mqttPort: number;
   readonly httpPort: number;
+  /** Paths, read by security/certificate-files.ts. Without `tlsCert` the TLS ports stay closed. */
+  readonly tlsCert: string | null;
+  readonly tlsKey: string | null;
+  readonly tlsClientCa: string | null;
+  readonly mqttsPort: number;
+  readonly httpsPort: number;
+  /** Addresses and networks whose connections may begin with a PROXY header. */
+  readonly proxyProtocolFrom: readonly string[];
   readonly allowAnonymous: boolean;
   readonly autoCreate: boolean;
   /** "fsync": a commit is on disk before it is acknowledged; "os": it is in the page cache (lost on power failure). */

@@ -11,6 +11,7 @@ import {
   httpUrl,
   type Kind,
   listenAddress,
+  networks,
   nodeNumber,
   oneOf,
   optional,
@@ -103,7 +104,47 @@ const identity = {
     name: "http-hosts",
     kind: hostNames(),
     defaultValue: [],
-    help: "names that HTTP answers to besides addresses, localhost, the machine's own and those in --cors-origins; * for any: so unless --host is loopback",
+    help: "names that HTTP answers to besides addresses, localhost, the machine's own and those in --tls-cert and --cors-origins; * for any: so unless --host is loopback",
+  },
+} satisfies Partial<Settings>;
+
+/** TLS for clients, and balancers in front. */
+const transport = {
+  tlsCert: {
+    name: "tls-cert",
+    kind: optional(path("FILE")),
+    defaultValue: null,
+    help: "certificate with its chain, read again when it changes; opens the TLS ports and keeps the plain ones on loopback",
+  },
+  tlsKey: {
+    name: "tls-key",
+    kind: optional(path("FILE")),
+    defaultValue: null,
+    help: "the certificate's private key, unless it is in the same file",
+  },
+  tlsClientCa: {
+    name: "tls-client-ca",
+    kind: optional(path("FILE")),
+    defaultValue: null,
+    help: "authorities whose client certificates count as logins: CN is the user, each O a group",
+  },
+  mqttsPort: {
+    name: "mqtts-port",
+    kind: count(0, PORT_MAX, "PORT"),
+    defaultValue: 8883,
+    help: "with --tls-cert: port of MQTT over TLS; 0 picks a free one",
+  },
+  httpsPort: {
+    name: "https-port",
+    kind: count(0, PORT_MAX, "PORT"),
+    defaultValue: 8443,
+    help: "with --tls-cert: port of HTTPS and WSS; 0 picks a free one",
+  },
+  proxyProtocolFrom: {
+    name: "proxy-protocol-from",
+    kind: networks(),
+    defaultValue: [],
+    help: "balancers whose PROXY header (version 1 or 2) gives the client's address, separated by commas",
   },
 } satisfies Partial<Settings>;
 
@@ -195,7 +236,7 @@ const behaviour = {
     name: "mqtt-advertise",
     kind: optional(peerAddress()),
     defaultValue: null,
-    help: "where MQTT clients reach this node, for the dashboard's commands and for other nodes that stop; else the address listened on, unless that is every one",
+    help: "where MQTT clients reach this node (with --tls-cert: over TLS), for the dashboard's commands and for other nodes that stop; else the address listened on, unless that is every one",
   },
   sessionExpirySecondsMax: {
     name: "max-session-expiry",
@@ -266,7 +307,7 @@ const behaviour = {
 } satisfies Partial<Settings>;
 
 /** Every setting of `jangada serve`, in the order of help and documentation. */
-export const SETTINGS: Settings = { ...identity, ...cluster, ...behaviour };
+export const SETTINGS: Settings = { ...identity, ...transport, ...cluster, ...behaviour };
 
 /** Names the file: a flag and a variable, and no key, since a file does not name another. */
 export const CONFIG_FILE = {
@@ -282,6 +323,9 @@ export const CLIENT_VARIABLES: readonly string[] = [
   "JANGADA_USER",
   "JANGADA_PASSWORD",
   "JANGADA_TOKEN",
+  "JANGADA_CA",
+  "JANGADA_CERT",
+  "JANGADA_CERT_KEY",
 ];
 
 const VARIABLE_PREFIX = "JANGADA_";

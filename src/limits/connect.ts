@@ -22,4 +22,16 @@ export const connectLimits = {
   handshakesMax: 1_024,
   /** MQTT: how long a closed connection may take to read its last bytes. */
   closeLingerMs: 1_000,
+  /** For a PROXY header and a TLS handshake together, without the wait in the node's own queue. */
+  tlsHandshakeMs: 5_000,
+  /** The largest plain TLS record with its header (RFC 8446, 5.1). */
+  tlsHelloBytesMax: 16 * KIB + 5,
+  /** The part of the time that goes to answering ClientHellos. The rest of each handshake and the login cost about as much again. */
+  tlsTimeShare: 0.25,
+  /** After so long no further handshake begins in one turn of the event loop. */
+  tlsTurnMsMax: 5,
+  /** The life of a session ticket and of its key, which could decrypt the recorded TLS 1.2 sessions of that time. */
+  tlsSessionMs: 24 * 3_600_000,
+  /** Between two looks at the certificate's files. */
+  certificateLookMs: 500,
 };

@@ -1,10 +1,11 @@
-/** Tells passwords, tokens, cookies and the local secret apart, and makes a login of each. The gate decides whether that login is admitted. */
+/** Tells passwords, tokens, certificates, cookies and the local secret apart, and makes a login of each. The gate decides whether that login is admitted. */
 import { LOCAL_LOGIN, type Login, NO_LOGIN } from "../access/model.js";
 import type { AccessRules } from "../access/rules.js";
 import { JangadaError } from "../errors.js";
 import { loginLimits } from "../limits/login.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
+import { certificateLogin } from "./client-certificate.js";
 import { isSameSecret, readCookie, writeCookie } from "./cookies.js";
 import type { Authenticator, Credentials } from "./credentials.js";
 import { HashThread } from "./hash-thread.js";
@@ -47,6 +48,8 @@ class NodeAuthenticator implements Authenticator {
     if (credentials.kind === "password")
       return this.#byPassword(credentials.user, credentials.password, address);
     if (credentials.kind === "cookie") return this.#byCookie(credentials.value);
+    if (credentials.kind === "certificate")
+      return certificateLogin(credentials, this.#rules(), this.#clock.nowMs());
     const token = credentials.token.trim();
     if (isSameSecret(Buffer.from(token), this.#localSecret)) return LOCAL_LOGIN;
     return (

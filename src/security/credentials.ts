@@ -1,12 +1,22 @@
 /** Port: from the secrets that a client shows to its login. */
 import type { Login } from "../access/model.js";
 
+export interface ClientCertificate {
+  readonly kind: "certificate";
+  /** OpenSSL's code for a certificate that is not valid. */
+  readonly failure: string | null;
+  readonly commonNames: readonly string[];
+  readonly organizations: readonly string[];
+  readonly expiresAtMs: number;
+}
+
 export type Credentials =
   /** MQTT and HTTP Basic. The password may also be a token or the local secret, under any name. */
   | { readonly kind: "password"; readonly user: string; readonly password: Uint8Array }
   /** A token, or the local secret. */
   | { readonly kind: "bearer"; readonly token: string }
-  | { readonly kind: "cookie"; readonly value: string };
+  | { readonly kind: "cookie"; readonly value: string }
+  | ClientCertificate;
 
 export interface Authenticator {
   /**

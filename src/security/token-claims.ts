@@ -51,6 +51,11 @@ function groupsOf(claims: JWTPayload, claim: string): string[] {
   const value = claimAt(claims, claim);
   const names: unknown[] =
     typeof value === "string" && SCOPE_CLAIMS.includes(claim) ? value.split(" ") : [value].flat();
+  return conferredGroups(names);
+}
+
+/** The valid groups among the names in a token or a certificate, with their `@`. */
+export function conferredGroups(names: readonly unknown[]): string[] {
   const groups = names
     .filter((name) => typeof name === "string")
     .map((name) => (name.startsWith("@") ? name : `@${name}`));

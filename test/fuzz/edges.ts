@@ -2,9 +2,10 @@
  * The production edges over the tests' broker (production proposer, state machine and topic brokers), with sockets in memory: what a stranger
  * sends goes in as an input, what he is answered is kept, and when he is gone nothing of him must be left.
  */
-import { Server } from "node:http";
+import type { Server } from "node:http";
 import { Duplex } from "node:stream";
 import { NO_PROPERTIES, type OutgoingMessage } from "../../src/commands/command.js";
+import { HttpListener } from "../../src/edges/http/listener.js";
 import type { HttpEdgeOptions } from "../../src/edges/http/server.js";
 import type { MqttEdge } from "../../src/edges/mqtt/server.js";
 import { type Clock, systemClock } from "../../src/runtime/clock.js";
@@ -151,21 +152,19 @@ async function startedWithoutPort(
   overrides: Partial<HttpEdgeOptions>,
   broker: HttpTestBroker,
 ): Promise<{ readonly host: HttpHost; readonly server: Server }> {
-  const { listen } = Server.prototype;
+  const { open } = HttpListener.prototype;
   let server: Server | null = null;
-  Server.prototype.listen = function listenToNobody(this: Server, ...args: unknown[]): Server {
-    server = this;
-    this.emit("listening");
-    const done = args.at(-1);
-    if (typeof done === "function") queueMicrotask(() => done());
-    return this;
+  HttpListener.prototype.open = async function openNoPort(this: HttpListener): Promise<string> {
+    server = this.server;
+    server.emit("listening");
+    return "127.0.0.1:1";
   };
   try {
     const host = await startHttpHost({ ...overrides, port: 1 }, broker, METRICS);
     must(server !== null, "the edge did not listen");
     return { host, server };
   } finally {
-    Server.prototype.listen = listen;
+    HttpListener.prototype.open = open;
   }
 }
 

@@ -36,6 +36,7 @@ const BYTES = [
 
 /** What edges have in common. */
 const EDGES_SHARE = [
+  "src/edges/listen/",
   "src/edges/edge.ts",
   "src/edges/message-properties.ts",
   "src/edges/retained-queue.ts",
@@ -174,7 +175,9 @@ export const IMPORT_TABLE: readonly Row[] = [
       "npm:zod",
     ],
   },
-  { files: "src/edges/mqtt/", may: [...EDGE_VIEW, "node:"] },
+  // Ports, TLS and the PROXY protocol for both edges; addresses are read as the settings have them.
+  { files: "src/edges/listen/", may: [...EDGE_VIEW, "src/config/", "node:"] },
+  { files: "src/edges/mqtt/", may: [...EDGE_VIEW, "src/config/peer-address.ts", "node:"] },
   // Bytes and values: pure, so that any bytes can be tried on it.
   {
     files: "src/edges/mqtt/packets/",

@@ -113,6 +113,12 @@ describe("sources", () => {
     host: ["127.0.0.9", "127.0.0.9"],
     mqttPort: ["2883", 2883],
     httpPort: ["9080", 9080],
+    tlsCert: ["server.pem", "server.pem"],
+    tlsKey: ["server.key", "server.key"],
+    tlsClientCa: ["ca.pem", "ca.pem"],
+    mqttsPort: ["9883", 9883],
+    httpsPort: ["443", 443],
+    proxyProtocolFrom: ["10.0.0.0/8, fd00::1", ["10.0.0.0/8", "fd00::1"]],
     allowAnonymous: ["true", true],
     autoCreate: ["false", false],
     durability: ["os", "os"],
@@ -140,6 +146,10 @@ describe("sources", () => {
   const also: { readonly [Key in keyof ServeConfig]?: readonly string[] } = {
     joinUrl: ["--node-id=9", "--peer-port=0"],
     isLearner: ["--join=http://127.0.0.1:8081", "--node-id=9", "--peer-port=0"],
+    tlsKey: ["--tls-cert=c"],
+    tlsClientCa: ["--tls-cert=c"],
+    mqttsPort: ["--tls-cert=c"],
+    httpsPort: ["--tls-cert=c"],
     peerHost: ["--peer-port=0"],
     peerAdvertise: ["--peer-port=0"],
   };

@@ -24,6 +24,8 @@ export interface NodeFacts {
   readonly nodeId: string;
   readonly version: string;
   readonly mqttPort: number;
+  readonly mqttsPort?: number;
+  readonly httpsPort?: number;
   readonly mqttAdvertise: string | null;
   readonly durability: "fsync" | "os";
   readonly sysIntervalMs: number;

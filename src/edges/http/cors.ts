@@ -51,7 +51,7 @@ export class Cors {
     return !this.#any && this.#isUnnamedPage(headers);
   }
 
-  /** Whether the cookie of a request counts: not for a page that only `*` admits, nor for a sandbox, which any site can make. */
+  /** Whether the cookie or the client certificate of a request counts: not for a page that only `*` admits, nor for a sandbox, which any site can make. */
   takesCookies(headers: IncomingHttpHeaders): boolean {
     if (headers.origin === "null") return headers["sec-fetch-site"] === "same-origin";
     return !this.#isUnnamedPage(headers);

@@ -11,7 +11,7 @@ import { type Problem, problemBytes, problemOf } from "./problem.js";
 import type { HttpEdgeOptions } from "./server.js";
 
 /** Connections beyond the ceiling that are still told so; more are dropped without a word. */
-const REFUSED_AT_ONCE_MAX = 256;
+export const REFUSED_AT_ONCE_MAX = 256;
 const BODY_STANDS_STILL = problemOf(
   "invalid_request",
   "the rest of the body did not come: it may be slow, but has to go on; send the request again",
@@ -44,7 +44,7 @@ function problemOfClientError(code: string | undefined): Problem {
     return problemOf("payload_too_large", "the extensions of the body's chunks are too large");
   return problemOf(
     "invalid_request",
-    "the request is not HTTP/1.1: TLS takes a proxy in front, and MQTT has a port of its own (--mqtt-port)",
+    "the request is not HTTP/1.1: TLS and MQTT have ports of their own (--https-port, --mqtt-port, --mqtts-port)",
   );
 }
 
@@ -59,10 +59,7 @@ function isBusy(response: ServerResponse | undefined): boolean {
   return response.headersSent || response.req.complete;
 }
 
-type DoorOptions = Pick<
-  HttpEdgeOptions,
-  "clock" | "connectionsMax" | "metrics" | "requestTimeoutMs" | "sockets"
->;
+type DoorOptions = Pick<HttpEdgeOptions, "clock" | "connectionsMax" | "metrics" | "requestTimeoutMs">;
 
 /** Ends connections that speak no HTTP, or whose requests do not go on. */
 function turnAwaySlowAndWrong(
@@ -92,29 +89,21 @@ function turnAwaySlowAndWrong(
 
 /** Puts the doors on a server. */
 export function addDoors(server: Server, options: DoorOptions): Doors {
-  const { connectionsMax, metrics, sockets } = options;
+  const { connectionsMax, metrics } = options;
   const newest = new WeakMap<Duplex, ServerResponse>();
   const refused = new WeakSet<Socket>();
   const inside = new Set<Socket>();
   let open = 0;
-  server.maxConnections = connectionsMax + REFUSED_AT_ONCE_MAX;
   server.on("connection", (socket: Socket) => {
-    if (!sockets.take()) {
-      metrics.refused("too_many_connections");
-      socket.destroy();
-      return;
-    }
     open += 1;
     inside.add(socket);
     metrics.connections.inc();
     if (open > connectionsMax) refused.add(socket);
     socket.once("close", () => {
-      sockets.release();
       open -= 1;
       inside.delete(socket);
     });
   });
-  server.on("drop", () => metrics.refused("too_many_connections"));
   turnAwaySlowAndWrong(server, options, inside, newest);
   const last = new WeakSet<ServerResponse>();
   /** Closes a connection once its answer, which is made, is out. */

@@ -5,6 +5,8 @@
  */
 import { isIP } from "node:net";
 import { limits } from "../../limits.js";
+import { type CertificatePair, isCertified } from "../../security/certificate-files.js";
+import type { ServedCertificate } from "../../security/served-certificate.js";
 import { Patterns } from "./patterns.js";
 
 /** What hosts files call a loopback address. */
@@ -25,14 +27,22 @@ function nameIn(host: string): string {
 export class HostNames {
   readonly #names: Patterns;
   readonly #any: boolean;
+  readonly #certificate: ServedCertificate | undefined;
+  #pair: CertificatePair | undefined;
   /** Headers that were right: nearly every request brings one of them, and needs no second look. */
   readonly #right = new Set<string>();
 
   /**
    * Takes the names that the operator has given, and the origins of pages that may call, whose names count too; `*` in either is any.
-   * `machineName` is what the machine calls itself.
+   * `machineName` is what the machine calls itself. The names in the certificate count while it is served.
    */
-  constructor(names: readonly string[], origins: readonly string[], machineName: string) {
+  constructor(
+    names: readonly string[],
+    origins: readonly string[],
+    machineName: string,
+    certificate?: ServedCertificate,
+  ) {
+    this.#certificate = certificate;
     this.#any = names.includes("*") || origins.includes("*");
     const hosts = this.#any
       ? []
@@ -42,10 +52,13 @@ export class HostNames {
 
   /** Whether a request with this `Host` header is for this node. No browser leaves it out or empty; health checkers do. */
   has(host: string | undefined): boolean {
+    const pair = this.#certificate?.pair();
+    if (pair !== this.#pair) this.#right.clear();
+    this.#pair = pair;
     if (this.#any || host === undefined || host === "" || this.#right.has(host)) return true;
     const name = nameIn(host);
     const isRight = isIP(name) !== 0 || name.endsWith(".localhost") || this.#names.has(name);
-    if (!isRight) return false;
+    if (!isRight && !(pair !== undefined && isCertified(pair, name))) return false;
     if (this.#right.size >= limits.hostsRememberedMax) this.#right.clear();
     this.#right.add(host);
     return true;

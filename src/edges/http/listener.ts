@@ -1,19 +1,20 @@
 /**
- * The HTTP port of a node, open from its first moment: probes hear that the process lives, everybody else that the node is starting, which may take
- * until a majority of its group is there. The edge takes it over once there is something to serve.
+ * The HTTP and HTTPS ports of a node, open from its first moment: probes hear that the process lives, everybody else that the node is starting, which may take
+ * until a majority of its group is there. The edge takes them over once there is something to serve.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
-import { type AddressInfo, Server as NetServer } from "node:net";
+import type { Socket } from "node:net";
 import { hostname } from "node:os";
-import { FatalError } from "../../errors.js";
+import { joinPeer } from "../../config/peer-address.js";
 import { limits } from "../../limits.js";
-import { listenOnSecondLoopback } from "../../runtime/loopback.js";
+import { silentLogger } from "../../runtime/logger.js";
+import { Ports } from "../listen/ports.js";
 import type { HttpContext } from "./context.js";
 import { Cors } from "./cors.js";
-import { addDoors, type Doors } from "./doors.js";
+import { addDoors, type Doors, REFUSED_AT_ONCE_MAX } from "./doors.js";
 import { HostNames } from "./host-names.js";
 import { refuseUnread } from "./linger.js";
-import { type Problem, problemOf } from "./problem.js";
+import { type Problem, problemBytes, problemOf } from "./problem.js";
 import type { HttpEdgeOptions } from "./server.js";
 import { refuseUpgrade, ServerRequest } from "./websocket.js";
 
@@ -22,6 +23,8 @@ export type HttpListenerOptions = Pick<
   | "clock"
   | "host"
   | "port"
+  | "tls"
+  | "proxyProtocolFrom"
   | "connectionsMax"
   | "sockets"
   | "metrics"
@@ -46,13 +49,14 @@ const STARTING = problemOf(
   "not_ready",
   "the node is starting: it waits for a majority of its group, or takes over what it has missed",
 );
+const NEEDS_TLS = problemOf("invalid_request", "this port speaks TLS: use https:// or wss://");
 const ALIVE = JSON.stringify({ status: "ok" });
 
 export class HttpListener {
+  /** Does not listen: it gets its connections from the ports. */
   readonly server: Server;
   readonly doors: Doors;
-  /** For the other loopback address: its connections are the server's. */
-  readonly #second: NetServer;
+  readonly #ports: Ports;
   readonly #options: HttpListenerOptions;
   #address: Promise<string> | null = null;
   #service: Service;
@@ -66,15 +70,18 @@ export class HttpListener {
       headersTimeout,
       connectionsCheckingInterval: Math.max(50, Math.min(1_000, headersTimeout / 4)),
       maxHeaderSize: limits.headerBytesMax,
-      noDelay: true,
     });
     this.doors = addDoors(this.server, options);
-    this.#second = new NetServer({ allowHalfOpen: true, noDelay: true }, (socket) => {
-      if (this.doors.connectionsOpen < this.server.maxConnections) this.server.emit("connection", socket);
-      else {
-        socket.destroy();
-        this.server.emit("drop");
-      }
+    this.#ports = new Ports({
+      ...options,
+      name: "HTTP",
+      logger: options.logger ?? silentLogger,
+      socketsMax: options.connectionsMax + REFUSED_AT_ONCE_MAX,
+      plainAnswer: problemBytes(NEEDS_TLS),
+      accept: (socket) => this.server.emit("connection", socket),
+    });
+    this.server.prependListener("clientError", ({ rawPacket }: Error & { rawPacket?: Buffer }, socket) => {
+      if (rawPacket !== undefined) this.#ports.explain(socket as Socket, rawPacket);
     });
     const answer = (request: IncomingMessage, response: ServerResponse): void =>
       this.#service.answer(request, response, this.doors.begun(response));
@@ -94,10 +101,20 @@ export class HttpListener {
   }
 
   async #listen(): Promise<string> {
-    const { host, port, logger } = this.#options;
-    const bound = await listen(this.server, host, port);
-    await listenOnSecondLoopback(this.#second, { host, bound, backlog: limits.acceptBacklog, logger });
-    return `${host.includes(":") ? `[${host}]` : host}:${bound.port}`;
+    // At this event Node begins to track connections and to look for slow headers.
+    this.server.emit("listening");
+    try {
+      return joinPeer(await this.#ports.open(this.#options.port));
+    } catch (error) {
+      this.abandon();
+      throw error;
+    }
+  }
+
+  /** `host:port` of the TLS port, after `open`. */
+  get secureAddress(): string | null {
+    const { secure } = this.#ports;
+    return secure && joinPeer(secure);
   }
 
   /** From now on this one answers. */
@@ -107,18 +124,12 @@ export class HttpListener {
 
   /** Takes no more connections. Node's own `close` of an HTTP server would cut off answers too whose end has not left yet. */
   stopListening(): void {
-    if (this.server.listening) NetServer.prototype.close.call(this.server);
-    if (this.#second.listening) this.#second.close();
+    void this.#ports.close();
   }
 
   /** Resolves when the last connection is gone. */
   async ended(): Promise<void> {
-    // On a server that does not listen any more Node calls back all the same, with an error that says so.
-    for (const server of [this.server, this.#second]) {
-      await new Promise<void>((resolve) => {
-        NetServer.prototype.close.call(server, () => resolve());
-      });
-    }
+    await this.#ports.close();
     // Now for what only an HTTP server has to end: its search for slow requests.
     this.server.close();
   }
@@ -126,7 +137,7 @@ export class HttpListener {
   /** For a node that never came to serve. */
   abandon(): void {
     this.server.close();
-    this.#second.close();
+    this.stopListening();
     this.server.closeAllConnections();
   }
 }
@@ -134,7 +145,7 @@ export class HttpListener {
 /** Says that the node lives, and that everything else has to wait. */
 function whileStarting(context: HttpListenerOptions & Pick<HttpContext, "cors">): Service {
   const { waiting, httpHosts = [], corsOrigins } = context;
-  const hostNames = new HostNames(httpHosts, corsOrigins, hostname());
+  const hostNames = new HostNames(httpHosts, corsOrigins, hostname(), context.tls?.service.certificate);
   // The members' addresses are not for a page that has pointed its own name at this machine.
   const problemFor = ({ headers }: IncomingMessage): Problem =>
     waiting !== undefined && hostNames.has(headers.host)
@@ -153,22 +164,4 @@ function whileStarting(context: HttpListenerOptions & Pick<HttpContext, "cors">)
     },
     upgrade: (request) => refuseUpgrade(context, request, problemFor(request)),
   };
-}
-
-function listen(server: Server, host: string, port: number): Promise<Pick<AddressInfo, "address" | "port">> {
-  return new Promise((resolve, reject) => {
-    const failed = (error: NodeJS.ErrnoException): void => {
-      const isTaken = error.code === "EADDRINUSE";
-      const text = isTaken
-        ? `HTTP port ${port} on ${host} is taken: end the other process or choose another port with --http-port`
-        : `HTTP cannot listen on ${host}:${port}: ${error.message}; look at --host and --http-port`;
-      reject(new FatalError(isTaken ? "port_taken" : "listen_failed", text, { cause: error }));
-    };
-    server.once("error", failed);
-    server.listen({ port, host, backlog: limits.acceptBacklog }, () => {
-      server.off("error", failed);
-      const address = server.address();
-      resolve(address !== null && typeof address === "object" ? address : { address: host, port });
-    });
-  });
 }

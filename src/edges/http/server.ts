@@ -4,6 +4,7 @@
  */
 import { hostname } from "node:os";
 import type { Edge } from "../edge.js";
+import type { TransportOptions } from "../listen/ports.js";
 import type { SocketBudget } from "../socket-budget.js";
 import { Audit } from "./access/audit.js";
 import { Guard } from "./access/guard.js";
@@ -24,10 +25,8 @@ export type { ServeMqtt } from "./websocket.js";
 
 /** What the edge is given; times are milliseconds. */
 export interface HttpEdgeOptions
-  extends Pick<
-    HttpContext,
-    "node" | "broker" | "gate" | "cluster" | "metrics" | "expose" | "logger" | "clock"
-  > {
+  extends TransportOptions,
+    Pick<HttpContext, "node" | "broker" | "gate" | "cluster" | "metrics" | "expose" | "logger" | "clock"> {
   readonly host: string;
   /** 0 picks a free one. */
   readonly port: number;
@@ -81,7 +80,12 @@ class NodeHttpEdge implements HttpEdge {
       guard: new Guard({ ...options, cors }),
       audit: new Audit(options.logger, options.clock),
       clusterSecret: options.clusterSecret ?? null,
-      hostNames: new HostNames(options.httpHosts, options.corsOrigins, hostname()),
+      hostNames: new HostNames(
+        options.httpHosts,
+        options.corsOrigins,
+        hostname(),
+        options.tls?.service.certificate,
+      ),
       isStopping: () => this.#isStopping,
       bodies: new BodyReader(options.clock),
       answers: new AnswerBudget(options.clock),

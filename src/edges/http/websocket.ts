@@ -10,6 +10,7 @@ import WebSocket, { WebSocketServer } from "ws";
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { Cancel } from "../../runtime/clock.js";
+import { type Channel, channelOf } from "../listen/channel.js";
 import { requires } from "./access/requirement.js";
 import { type HttpContext, strangersProblem } from "./context.js";
 import type { Doors } from "./doors.js";
@@ -19,7 +20,7 @@ import { pathOf } from "./topic-path.js";
 import { CloseCode, WebSocketStream } from "./websocket-stream.js";
 
 /** Serves MQTT on a stream of bytes; `address` is whom it connects. It listens to the stream's errors and ends it. */
-export type ServeMqtt = (stream: Duplex, address: string) => void;
+export type ServeMqtt = (stream: Duplex, address: string, channel: Channel) => void;
 
 const PATH = "/mqtt";
 const VERSION = "13";
@@ -138,7 +139,7 @@ export class WebSockets {
 
   #open(request: IncomingMessage, head: Buffer): void {
     const { socket } = request;
-    const { isStopping, metrics } = this.#context;
+    const { cors, isStopping, metrics } = this.#context;
     this.#server.handleUpgrade(request, socket, head, (webSocket) => {
       socket.setKeepAlive(true, TCP_KEEP_ALIVE_MS);
       const stream = new WebSocketStream({
@@ -147,7 +148,9 @@ export class WebSockets {
         closeCode: () => (isStopping() ? CloseCode.GoingAway : CloseCode.Normal),
         onRefused: (code) => metrics.refused(code),
       });
-      this.#serve(stream, `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`);
+      // A browser shows its certificate for the pages of any site.
+      const channel = channelOf(socket, cors.takesCookies(request.headers));
+      this.#serve(stream, `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`, channel);
     });
   }
 

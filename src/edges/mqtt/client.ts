@@ -287,7 +287,7 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
   }
 
   farewell(refusal: Refusal): Buffer | null {
-    return goodbye(this.context, this.connect, refusal);
+    return goodbye(this.connection, this.connect, refusal);
   }
 
   ended(): void {

@@ -5,6 +5,7 @@
 import type { Duplex } from "node:stream";
 import { FatalError } from "../../errors.js";
 import { limits } from "../../limits.js";
+import type { Channel } from "../listen/channel.js";
 import type { EdgeContext } from "./context.js";
 import type { Flushable } from "./flusher.js";
 import { Framer } from "./framer.js";
@@ -25,6 +26,7 @@ export interface ConnectionOptions {
   readonly stream: Duplex;
   /** Whom it connects, for people. */
   readonly address: string;
+  readonly channel: Channel;
   /** Makes the first speaker. */
   readonly greet: (connection: Connection) => Speaker;
   /** The stream has closed, and all that came on it is dealt with. Called once. */
@@ -34,6 +36,7 @@ export interface ConnectionOptions {
 export class Connection implements Flushable {
   readonly context: EdgeContext;
   readonly address: string;
+  readonly channel: Channel;
   readonly #stream: Duplex;
   readonly #framer: Framer;
   readonly #onGone: () => void;
@@ -51,9 +54,10 @@ export class Connection implements Flushable {
   /** Answers written since the stream was last empty. */
   #replyBytes = 0;
 
-  constructor({ context, stream, address, greet, onGone }: ConnectionOptions) {
+  constructor({ context, stream, address, channel, greet, onGone }: ConnectionOptions) {
     this.context = context;
     this.address = address;
+    this.channel = channel;
     this.#stream = stream;
     this.#onGone = onGone;
     this.#speaker = greet(this);

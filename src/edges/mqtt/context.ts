@@ -7,6 +7,7 @@ import type { EdgeMetrics } from "../../runtime/metrics.js";
 import type { Random } from "../../runtime/random.js";
 import type { EnhancedAuthentication } from "../../security/enhanced-auth.js";
 import type { Gate } from "../../security/gate.js";
+import type { TransportOptions } from "../listen/ports.js";
 import type { SocketBudget } from "../socket-budget.js";
 import type { ClientRegistry } from "./client-registry.js";
 import type { DeliveryContext } from "./delivery/context.js";
@@ -18,7 +19,7 @@ import type { Traffic } from "./sys/tallies.js";
 import type { TopicCache } from "./topic-cache.js";
 
 /** What the node gives the edge. */
-export interface MqttEdgeOptions {
+export interface MqttEdgeOptions extends TransportOptions {
   readonly broker: Broker;
   readonly gate: Gate;
   readonly metrics: EdgeMetrics;

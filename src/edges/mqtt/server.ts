@@ -1,13 +1,14 @@
 /**
- * The MQTT edge: a TCP listener, streams that others hand over, their connections, and what the group does to the sessions of those.
+ * The MQTT edge: its ports, streams that others hand over, their connections, and what the group does to the sessions of those.
  */
-import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { SessionListener } from "../../broker.js";
-import { FatalError } from "../../errors.js";
+import { joinPeer } from "../../config/peer-address.js";
 import { limits } from "../../limits.js";
-import { listenOnSecondLoopback } from "../../runtime/loopback.js";
 import type { ConnectedClient, Edge } from "../edge.js";
+import { type Channel, channelOf, PLAIN } from "../listen/channel.js";
+import { Ports } from "../listen/ports.js";
 import { ClientRegistry } from "./client-registry.js";
 import { Lobby } from "./connect/lobby.js";
 import { Stranger } from "./connect/stranger.js";
@@ -33,7 +34,9 @@ export interface MqttEdge extends Edge {
    * Serves MQTT on a stream of bytes that somebody else accepted, a WebSocket's; `address` is whom it connects. One above the ceiling is
    * destroyed. The edge ends the stream; whoever made it counts its socket.
    */
-  attach(stream: Duplex, address: string): void;
+  attach(stream: Duplex, address: string, channel?: Channel): void;
+  /** `host:port` of the TLS port, after `start`. */
+  readonly secureAddress: string | null;
 }
 
 /** Builds the edge; nothing listens before `start`. */
@@ -43,9 +46,7 @@ export function createMqttEdge(options: MqttEdgeOptions): MqttEdge {
 
 class MqttServer implements MqttEdge, SessionListener {
   readonly #context: EdgeContext;
-  readonly #server: Server;
-  /** For the other loopback address. */
-  readonly #second: Server;
+  readonly #ports: Ports;
   readonly #connections = new Set<Connection>();
   readonly #lobby: Lobby;
   #isAccepting = false;
@@ -99,28 +100,35 @@ class MqttServer implements MqttEdge, SessionListener {
         if (isTouched(client.access.login)) client.connection.attempt(() => client.access.renew(client));
       }
     });
-    this.#server = this.#createServer();
-    this.#second = this.#createServer();
+    this.#ports = new Ports({
+      ...this.#context,
+      name: "MQTT",
+      socketsMax: options.connectionsMax + limits.handshakesMax,
+      tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },
+      // No code of CONNACK says that TLS is needed, and each of them would mislead.
+      plainAnswer: "",
+      accept: (socket) => this.#accept(socket),
+    });
+  }
+
+  get secureAddress(): string | null {
+    const { secure } = this.#ports;
+    return secure && joinPeer(secure);
   }
 
   async start(): Promise<string> {
-    const { host, port, logger } = this.#context;
-    if (port === null) {
-      this.#isAccepting = true;
-      return "";
-    }
-    const bound = await this.#listen(host, port);
-    await listenOnSecondLoopback(this.#second, { host, bound, backlog: limits.acceptBacklog, logger });
-    for (const server of [this.#server, this.#second]) {
-      server.on("error", (error) => logger.error({ err: error }, "the MQTT listener failed"));
-    }
-    return bound.family === "IPv6" ? `[${bound.address}]:${bound.port}` : `${bound.address}:${bound.port}`;
+    const { port, sysBoard } = this.#context;
+    this.#isAccepting = true;
+    if (port === null) return "";
+    const bound = await this.#ports.open(port);
+    sysBoard.start();
+    return joinPeer({ host: bound.address, port: bound.port });
   }
 
   stopAccepting(): void {
     if (!this.#isAccepting) return;
     this.#isAccepting = false;
-    for (const server of [this.#server, this.#second]) if (server.listening) server.close();
+    void this.#ports.close();
   }
 
   async stop(): Promise<void> {
@@ -135,13 +143,13 @@ class MqttServer implements MqttEdge, SessionListener {
     await this.#context.closer.settled(limits.sessionsCloseMs);
   }
 
-  attach(stream: Duplex, address: string): void {
+  attach(stream: Duplex, address: string, channel: Channel = PLAIN): void {
     if (this.#isFull()) {
       this.#context.metrics.refused("too_many_connections");
       stream.destroy();
       return;
     }
-    this.#connect(stream, address);
+    this.#connect(stream, address, channel);
   }
 
   clients(): readonly ConnectedClient[] {
@@ -163,41 +171,9 @@ class MqttServer implements MqttEdge, SessionListener {
     client?.connection.attempt(() => client.delivery.assigned(items));
   }
 
-  #createServer(): Server {
-    // Half open: who has said its last word is heard to the end.
-    const options = {
-      allowHalfOpen: true,
-      noDelay: true,
-      keepAlive: true,
-      keepAliveInitialDelay: TCP_KEEP_ALIVE_MS,
-    };
-    return createServer(options, (socket) => this.#accept(socket));
-  }
-
-  #listen(host: string, port: number): Promise<AddressInfo> {
-    const server = this.#server;
-    return new Promise((resolve, reject) => {
-      server.once("error", (error: NodeJS.ErrnoException) => reject(listenError(error, host, port)));
-      server.listen({ host, port, backlog: limits.acceptBacklog }, () => {
-        this.#isAccepting = true;
-        this.#context.sysBoard.start();
-        server.removeAllListeners("error");
-        const address = server.address();
-        if (address !== null && typeof address === "object") resolve(address);
-        else reject(new FatalError("listen_failed", "no MQTT address"));
-      });
-    });
-  }
-
   #accept(socket: Socket): void {
-    const { metrics, sockets } = this.#context;
-    if (this.#isFull() || !sockets.take()) {
-      metrics.refused("too_many_connections");
-      socket.destroy();
-      return;
-    }
-    socket.once("close", () => sockets.release());
-    this.#connect(socket, `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`);
+    socket.once("data", (bytes: Buffer) => this.#ports.explain(socket, bytes));
+    this.attach(socket, `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`, channelOf(socket));
   }
 
   #isFull(): boolean {
@@ -206,7 +182,7 @@ class MqttServer implements MqttEdge, SessionListener {
     );
   }
 
-  #connect(stream: Duplex, address: string): void {
+  #connect(stream: Duplex, address: string, channel: Channel): void {
     const context = this.#context;
     context.metrics.connections.inc();
     const greet = (connection: Connection): Stranger => new Stranger(connection, stream, this.#lobby);
@@ -214,7 +190,7 @@ class MqttServer implements MqttEdge, SessionListener {
       this.#connections.delete(connection);
       if (this.#connections.size === 0) this.#onAllClosed?.();
     };
-    const connection = new Connection({ context, stream, address, greet, onGone });
+    const connection = new Connection({ context, stream, address, channel, greet, onGone });
     this.#connections.add(connection);
   }
 
@@ -224,13 +200,4 @@ class MqttServer implements MqttEdge, SessionListener {
       else this.#onAllClosed = resolve;
     });
   }
-}
-
-function listenError(error: NodeJS.ErrnoException, host: string, port: number): FatalError {
-  if (error.code === "EADDRINUSE") {
-    const text = `MQTT port ${port} on ${host} is taken: end the other process or choose another port with --mqtt-port`;
-    return new FatalError("port_taken", text, { cause: error });
-  }
-  const text = `MQTT cannot listen on ${host}:${port}: ${error.message}; look at --host and --mqtt-port`;
-  return new FatalError("listen_failed", text, { cause: error });
 }

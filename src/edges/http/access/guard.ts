@@ -3,6 +3,7 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../../access/model.js";
 import { limits } from "../../../limits.js";
+import { certificateOf } from "../../../security/client-certificate.js";
 import type { Credentials } from "../../../security/credentials.js";
 import type { HttpContext } from "../context.js";
 import { credentialsOf } from "./authorization.js";
@@ -16,6 +17,9 @@ interface Proved {
   readonly header: string;
   readonly login: Login;
 }
+
+/** Stands for the header of a request that has only its certificate. No header has a line end. */
+const CERTIFICATE_ONLY = "\n";
 
 export class Guard {
   readonly #context: Surroundings;
@@ -73,10 +77,12 @@ export class Guard {
     });
   }
 
-  #headerOf({ headers }: IncomingMessage): string {
+  #headerOf({ headers, socket }: IncomingMessage): string {
     const { authorization = "", cookie } = headers;
     if (authorization !== "") return authorization;
-    return cookie !== undefined && this.#context.cors.takesCookies(headers) ? cookie : "";
+    // A browser sends both unasked, also for the pages of other sites.
+    const unasked = cookie || (certificateOf(socket) === null ? "" : CERTIFICATE_ONLY);
+    return unasked !== "" && this.#context.cors.takesCookies(headers) ? unasked : "";
   }
 
   async #logIn(request: IncomingMessage): Promise<Login> {
@@ -90,9 +96,16 @@ export class Guard {
     this.#proved.delete(socket);
     const login = await (header === headers.authorization
       ? this.verify(credentialsOf(header), address)
-      : this.#logInByCookie(header, address));
+      : this.#logInUnasked(header, socket, address));
     if (login.user !== "") this.#proved.set(socket, { header, login });
     return login;
+  }
+
+  /** A cookie stands for a password or a token, so it counts before the certificate. */
+  async #logInUnasked(header: string, socket: Socket, address: string): Promise<Login> {
+    const login = await this.#logInByCookie(header, address);
+    const certificate = header === "" ? null : certificateOf(socket);
+    return login === NO_LOGIN && certificate !== null ? this.verify(certificate, address) : login;
   }
 
   /** The browser sends a stale cookie unasked, so it counts as none and public topics stay readable. */

@@ -14,7 +14,7 @@ import { PacketRefused } from "../refusal.js";
 export function logIn(connection: Connection, connect: ConnectPacket, onLogin: (login: Login) => void): void {
   let login: Login | Promise<Login>;
   try {
-    login = connection.context.gate.logIn(credentialsOf(connect), connection.host);
+    login = connection.context.gate.logIn(credentialsOf(connect, connection), connection.host);
   } catch (error) {
     throw refusalOf(error);
   }
@@ -35,8 +35,9 @@ export function logIn(connection: Connection, connect: ConnectPacket, onLogin: (
   );
 }
 
-/** Many devices send empty fields where none are configured. */
-function credentialsOf({ userName, password }: ConnectPacket): Credentials | null {
+/** Many devices send empty fields where none are configured, or a name without a password beside their certificate. */
+function credentialsOf({ userName, password }: ConnectPacket, { channel }: Connection): Credentials | null {
+  if (channel.certificate !== null && !password?.length) return channel.certificate;
   if (!userName && !password?.length) return null;
   return { kind: "password", user: userName ?? "", password: password ?? new Uint8Array(0) };
 }

@@ -86,7 +86,7 @@ export class Stranger implements Speaker {
     logDenied(this.#connection, this.#clientId, this.#connect?.userName ?? "", refusal);
     return this.#level === null
       ? null
-      : refusalConnack(this.#connection.context, this.#level, this.#connect, refusal);
+      : refusalConnack(this.#connection, this.#level, this.#connect, refusal);
   }
 
   ended(): void {

@@ -1,0 +1,164 @@
+/**
+ * A connection on its way to an edge: the PROXY header, then the TLS handshake. No TLS state exists before the first record is complete and has
+ * had its turn, so a silent client costs a socket and a timer.
+ */
+import type { Socket } from "node:net";
+import { limits } from "../../limits.js";
+import type { Cancel, Clock } from "../../runtime/clock.js";
+import { type Failure, handshakeFailure, isTlsStart, misdirectionOf } from "./failures.js";
+import { readProxyHeader, type Source } from "./proxy-header.js";
+import type { HandshakeListener, TlsService } from "./tls-service.js";
+
+/** The same for all connections of an edge. */
+export interface Destination {
+  readonly name: string;
+  readonly clock: Clock;
+  /** The sockets that the edge has not got. */
+  readonly arriving: Set<Socket>;
+  /** The answer to plain text on the TLS port. */
+  readonly plainAnswer: Uint8Array | string;
+  accept(socket: Socket): void;
+  report(failure: Failure, address: string | undefined, cause?: string): void;
+}
+
+const RECORD_HEADER_BYTES = 5;
+const NOTHING: Buffer = Buffer.alloc(0);
+
+export class Arrival implements HandshakeListener {
+  readonly #socket: Socket;
+  readonly #to: Destination;
+  readonly #tls: TlsService | null;
+  readonly #dueMs: number;
+  /** A socket that has closed does not tell it any more. */
+  readonly #peerAddress: string | undefined;
+  #step: "header" | "hello" | "queue" | "handshake" | "over";
+  #bytes = NOTHING;
+  #source: Source | null = null;
+  /** Of the deadline, or of the place in the queue. */
+  #cancel: Cancel;
+
+  constructor(socket: Socket, to: Destination, tls: TlsService | null, isFromProxy: boolean) {
+    this.#socket = socket;
+    this.#to = to;
+    this.#tls = tls;
+    this.#peerAddress = socket.remoteAddress;
+    this.#step = isFromProxy ? "header" : "hello";
+    this.#dueMs = to.clock.monotonicMs() + limits.tlsHandshakeMs;
+    this.#cancel = this.#deadline(limits.tlsHandshakeMs);
+    to.arriving.add(socket);
+    socket.on("data", this.#read).on("end", this.#left).on("error", this.#left).on("close", this.#closed);
+  }
+
+  secured(socket: Socket): void {
+    this.#handOver(socket);
+  }
+
+  failed(code: string): void {
+    this.#fail(handshakeFailure(code), code);
+  }
+
+  readonly #read = (chunk: Buffer): void => {
+    if (this.#step === "over") return;
+    this.#bytes = Buffer.concat([this.#bytes, chunk]);
+    if (this.#step === "header") this.#readHeader();
+    if (this.#step === "hello") {
+      if (this.#tls === null) this.#passPlain();
+      else this.#readHello(this.#tls);
+    } else if (this.#step === "queue" && this.#bytes.length > limits.tlsHelloBytesMax) this.#socket.pause();
+  };
+
+  /** A balancer's health check connects and leaves without a word, which is no failure. */
+  readonly #left = (): void => {
+    if (this.#step === "queue") this.#fail("tls_abandoned", "it waited behind other handshakes");
+    else this.#socket.destroy();
+  };
+
+  readonly #closed = (): void => {
+    this.#cancel();
+    this.#to.arriving.delete(this.#socket);
+  };
+
+  /** The header is optional: probes and the command line may come from the same addresses as the balancer. */
+  #readHeader(): void {
+    const header = readProxyHeader(this.#bytes);
+    if (header === "malformed") this.#fail("proxy_header_invalid");
+    else if (header !== "incomplete") {
+      this.#source = header.source;
+      this.#bytes = this.#bytes.subarray(header.length);
+      this.#step = "hello";
+    }
+  }
+
+  #readHello(tls: TlsService): void {
+    const bytes = this.#bytes;
+    if (bytes.length < RECORD_HEADER_BYTES) return;
+    const length = RECORD_HEADER_BYTES + bytes.readUInt16BE(3);
+    if (!isTlsStart(bytes)) {
+      this.#report(misdirectionOf(bytes) ?? "tls_expected");
+      // The rest is read until the deadline: a reset could take the answer with it.
+      this.#socket.end(this.#to.plainAnswer);
+    } else if (length > limits.tlsHelloBytesMax) this.#fail("tls_failed", "the first record is too long");
+    else if (bytes.length >= length) this.#enqueue(tls);
+  }
+
+  /** The deadline rests while the client waits for this node. */
+  #enqueue(tls: TlsService): void {
+    const restMs = Math.max(0, Math.ceil(this.#dueMs - this.#to.clock.monotonicMs()));
+    this.#step = "queue";
+    this.#cancel();
+    this.#cancel = tls.queue.add(this.#to.name, () => {
+      if (this.#socket.destroyed) return;
+      this.#step = "handshake";
+      this.#cancel = this.#deadline(restMs);
+      this.#stopReading();
+      tls.handshake(this.#socket, this);
+    });
+  }
+
+  #deadline(afterMs: number): Cancel {
+    const { clock } = this.#to;
+    return clock.after(afterMs, () => {
+      // After a long turn the client's bytes may have come without being read.
+      this.#cancel = clock.soon(() => {
+        if (this.#step === "header" && this.#bytes.length > 0) this.#fail("proxy_header_invalid");
+        else if (this.#tls === null) this.#passPlain();
+        else this.#fail("tls_timeout");
+      });
+    });
+  }
+
+  #stopReading(): void {
+    this.#socket.pause().off("data", this.#read).off("end", this.#left);
+    if (this.#bytes.length > 0) this.#socket.unshift(this.#bytes);
+    this.#bytes = NOTHING;
+  }
+
+  #passPlain(): void {
+    this.#stopReading();
+    this.#handOver(this.#socket);
+    this.#socket.resume();
+  }
+
+  #handOver(socket: Socket): void {
+    if (this.#socket.destroyed) return;
+    this.#step = "over";
+    this.#closed();
+    this.#socket.off("error", this.#left).off("close", this.#closed);
+    if (this.#source !== null) {
+      // On the socket itself, so that every reader of an address gets the client's.
+      const { address, port } = this.#source;
+      Object.defineProperties(socket, { remoteAddress: { value: address }, remotePort: { value: port } });
+    }
+    this.#to.accept(socket);
+  }
+
+  #report(failure: Failure, cause?: string): void {
+    if (this.#step !== "over") this.#to.report(failure, this.#source?.address ?? this.#peerAddress, cause);
+    this.#step = "over";
+  }
+
+  #fail(failure: Failure, cause?: string): void {
+    this.#report(failure, cause);
+    this.#socket.destroy();
+  }
+}

@@ -1,0 +1,152 @@
+/** The plain and the TLS port of an edge. Sockets are counted as they are accepted, and reach the edge when they are ready for its protocol. */
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from "node:net";
+import { plainHost } from "../../config/doors.js";
+import { inNetworks } from "../../config/networks.js";
+import { FatalError } from "../../errors.js";
+import { limits } from "../../limits.js";
+import type { Clock } from "../../runtime/clock.js";
+import type { Logger } from "../../runtime/logger.js";
+import { listenOnSecondLoopback } from "../../runtime/loopback.js";
+import type { EdgeMetrics } from "../../runtime/metrics.js";
+import { SparingLog } from "../../runtime/sparing-log.js";
+import type { SocketBudget } from "../socket-budget.js";
+import { Arrival, type Destination } from "./arrival.js";
+import { FAILURES, type Failure, misdirectionOf } from "./failures.js";
+import type { TlsService } from "./tls-service.js";
+
+/** Settings that the edges pass through. */
+export interface TransportOptions {
+  readonly tls?: { readonly service: TlsService; readonly port: number } | null;
+  readonly proxyProtocolFrom?: readonly string[];
+}
+
+export interface PortsOptions extends TransportOptions, Pick<Destination, "accept" | "plainAnswer"> {
+  readonly name: "MQTT" | "HTTP";
+  readonly host: string;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Pick<EdgeMetrics, "refused">;
+  readonly sockets: SocketBudget;
+  /** Of both ports together. */
+  readonly socketsMax: number;
+  readonly tcp?: ServerOpts;
+}
+
+export interface Bound {
+  /** As the settings have it; `address` is the IP address. */
+  readonly host: string;
+  readonly address: string;
+  readonly port: number;
+}
+
+export class Ports {
+  readonly #options: PortsOptions;
+  readonly #destination: Destination;
+  readonly #isProxy: ((address: string) => boolean) | null;
+  readonly #log: SparingLog;
+  readonly #servers: Server[] = [];
+  #secure: Bound | null = null;
+  #open = 0;
+  #closed: Promise<unknown> | null = null;
+
+  constructor(options: PortsOptions) {
+    const { proxyProtocolFrom = [] } = options;
+    this.#options = options;
+    this.#isProxy = proxyProtocolFrom.length === 0 ? null : inNetworks(proxyProtocolFrom);
+    this.#log = new SparingLog(options.logger, options.clock);
+    this.#destination = {
+      ...options,
+      arriving: new Set(),
+      report: (failure, address, cause) => {
+        if (this.#closed !== null) return;
+        options.metrics.refused(failure);
+        this.#warn(failure, address, cause);
+      },
+    };
+  }
+
+  /** The TLS port, once it is open. */
+  get secure(): Bound | null {
+    return this.#secure;
+  }
+
+  /** Opens both ports and gives the plain one. Rejects with `FatalError` `port_taken` or `listen_failed`, and then neither is open. */
+  async open(port: number): Promise<Bound> {
+    const { host, tls = null } = this.#options;
+    try {
+      const plain = await this.#listen(plainHost(host, tls !== null), port, null);
+      if (tls !== null) this.#secure = await this.#listen(host, tls.port, tls.service);
+      return plain;
+    } catch (error) {
+      void this.close();
+      throw error;
+    }
+  }
+
+  /** Stops listening and drops the connections that have not reached the edge. Resolves when the edge has closed the others. */
+  close(): Promise<unknown> {
+    this.#closed ??= Promise.all(this.#servers.map((server) => new Promise((done) => server.close(done))));
+    for (const socket of this.#destination.arriving) socket.destroy();
+    return this.#closed;
+  }
+
+  /** Logs the remedy if a connection's first bytes are TLS or a PROXY header. The edge refuses and counts them as any other bad input. */
+  explain(socket: Socket, bytes: Buffer): void {
+    const failure = misdirectionOf(bytes);
+    if (failure !== null) this.#warn(failure, socket.remoteAddress);
+  }
+
+  /** One line a minute for each code, whatever the address: a public port is scanned from many. */
+  #warn(code: Failure, address: string | undefined, cause?: string): void {
+    this.#log.warn(code, { edge: this.#options.name.toLowerCase(), code, address, cause }, FAILURES[code]);
+  }
+
+  async #listen(host: string, port: number, tls: TlsService | null): Promise<Bound> {
+    const { logger, tcp } = this.#options;
+    const name = this.#options.name + (tls === null ? "" : "S");
+    // Half open: a client that has sent its last byte still gets its answers.
+    const create = (): Server =>
+      createServer({ allowHalfOpen: true, noDelay: true, ...tcp }, (socket) => this.#accept(socket, tls));
+    const [first, second] = [create(), create()];
+    this.#servers.push(first, second);
+    const backlog = limits.acceptBacklog;
+    await once(first.listen({ host, port, backlog }), "listening").catch((error) => {
+      throw listenError(error, name, host, port);
+    });
+    const bound = first.address() as AddressInfo;
+    await listenOnSecondLoopback(second, { host, bound, backlog, logger });
+    for (const server of [first, second])
+      server.on("error", (error) => logger.error({ err: error }, `the ${name} listener failed`));
+    return { host, address: bound.address, port: bound.port };
+  }
+
+  #accept(socket: Socket, tls: TlsService | null): void {
+    const { metrics, sockets, socketsMax, accept } = this.#options;
+    if (this.#open >= socketsMax || !sockets.take()) {
+      metrics.refused("too_many_connections");
+      socket.destroy();
+      return;
+    }
+    this.#open += 1;
+    socket.on("close", this.#release);
+    const isFromProxy = this.#isProxy?.(socket.remoteAddress ?? "") ?? false;
+    if (tls === null && !isFromProxy) accept(socket);
+    else new Arrival(socket, this.#destination, tls, isFromProxy);
+  }
+
+  readonly #release = (): void => {
+    this.#open -= 1;
+    this.#options.sockets.release();
+  };
+}
+
+function listenError(cause: NodeJS.ErrnoException, name: string, host: string, port: number): FatalError {
+  const flag = `--${name.toLowerCase()}-port`;
+  if (cause.code === "EADDRINUSE") {
+    const text = `${name} port ${port} on ${host} is taken: end the other process or choose another port with ${flag}`;
+    return new FatalError("port_taken", text, { cause });
+  }
+  const text = `${name} cannot listen on ${host}:${port}: ${cause.message}; look at --host and ${flag}`;
+  return new FatalError("listen_failed", text, { cause });
+}

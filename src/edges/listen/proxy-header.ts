@@ -1,0 +1,66 @@
+/** The header of HAProxy's PROXY protocol, versions 1 and 2 (sections 2.1 and 2.2 of its specification). Pure. */
+import { isIP, SocketAddress } from "node:net";
+
+export interface Source {
+  readonly address: string;
+  readonly port: number;
+}
+
+export interface ProxyHeader {
+  /** 0 where the bytes begin with no header. */
+  readonly length: number;
+  /** `null` where the proxy speaks for itself, as in a health check, or for a client without an IP address. */
+  readonly source: Source | null;
+}
+
+type Reading = ProxyHeader | "incomplete" | "malformed";
+
+const V1_START = Buffer.from("PROXY ");
+const V1_BYTES_MAX = 107;
+const V2_START = Buffer.from("\r\n\r\n\0\r\nQUIT\n");
+const V2_FIXED_BYTES = 16;
+const [V2_LOCAL, V2_PROXY] = [0x20, 0x21];
+/** The bytes of an address, by the code of TCP over IPv4 and over IPv6. */
+const V2_ADDRESS_BYTES: Readonly<Record<number, number>> = { 17: 4, 33: 16 };
+
+export function readProxyHeader(bytes: Buffer): Reading {
+  const fits = (start: Buffer): boolean =>
+    start.subarray(0, bytes.length).equals(bytes.subarray(0, start.length));
+  if (fits(V1_START)) return readV1(bytes);
+  return fits(V2_START) ? readV2(bytes) : { length: 0, source: null };
+}
+
+export function hasProxySignature(bytes: Buffer): boolean {
+  return [V1_START, V2_START].some((start) => start.equals(bytes.subarray(0, start.length)));
+}
+
+function readV1(bytes: Buffer): Reading {
+  const end = bytes.subarray(0, V1_BYTES_MAX).indexOf("\r\n");
+  if (end === -1) return bytes.length < V1_BYTES_MAX ? "incomplete" : "malformed";
+  const line = bytes.toString("latin1", V1_START.length, end);
+  if (/^UNKNOWN( |$)/.test(line)) return { length: end + 2, source: null };
+  const [, address = "", port] = /^TCP[46] ([\da-fA-F.:]+) \S+ (\d{1,5}) \d{1,5}$/.exec(line) ?? [];
+  if (isIP(address) === 0 || Number(port) > 65_535) return "malformed";
+  return { length: end + 2, source: { address: shortest(address), port: Number(port) } };
+}
+
+/** Fields behind the addresses (TLVs) are skipped. */
+function readV2(bytes: Buffer): Reading {
+  if (bytes.length < V2_FIXED_BYTES) return "incomplete";
+  const command = bytes.readUInt8(12);
+  if (command !== V2_LOCAL && command !== V2_PROXY) return "malformed";
+  const length = V2_FIXED_BYTES + bytes.readUInt16BE(14);
+  if (bytes.length < length) return "incomplete";
+  const size = V2_ADDRESS_BYTES[bytes.readUInt8(13)];
+  if (command === V2_LOCAL || size === undefined) return { length, source: null };
+  const portsAt = V2_FIXED_BYTES + 2 * size;
+  if (length < portsAt + 4) return "malformed";
+  const octets = bytes.subarray(V2_FIXED_BYTES, V2_FIXED_BYTES + size);
+  const address = size === 4 ? octets.join(".") : octets.toString("hex").replace(/.{4}(?!$)/g, "$&:");
+  return { length, source: { address: shortest(address), port: bytes.readUInt16BE(portsAt) } };
+}
+
+/** As a socket would give it, so that the login throttle knows one spelling. */
+function shortest(address: string): string {
+  return isIP(address) === 4 ? address : new SocketAddress({ address, family: "ipv6" }).address;
+}

@@ -1,0 +1,143 @@
+/** The node's certificate and client authorities, taken anew when their files change. */
+import type { SecureContextOptions } from "node:tls";
+import { asError } from "../errors.js";
+import { limits } from "../limits.js";
+import type { Cancel, Clock } from "../runtime/clock.js";
+import type { Logger } from "../runtime/logger.js";
+import {
+  authoritiesOf,
+  type CertificatePair,
+  pairOf,
+  readPairFiles,
+  readTlsFile,
+  type TlsFile,
+} from "./certificate-files.js";
+
+export interface ServedCertificateOptions {
+  readonly tlsCert: string;
+  readonly tlsKey: string | null;
+  readonly tlsClientCa: string | null;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const DAY_MS = 86_400_000;
+const WARNING_MS = 14 * DAY_MS;
+/** A certificate and its key are written one after the other, so a failure is logged only when it has lasted for this many looks. */
+const LOOKS_BEFORE_LOG = 3;
+
+/** Compares contents, because events of the file system miss swapped links and mounted folders. */
+class Watched<Files extends TlsFile[], Value> {
+  readonly #read: () => Promise<Files>;
+  readonly #parse: (...files: Files) => Value;
+  #taken: Buffer | null = null;
+  #failure = { reason: "", looks: 0 };
+
+  constructor(read: () => Promise<Files>, parse: (...files: Files) => Value) {
+    this.#read = read;
+    this.#parse = parse;
+  }
+
+  async first(): Promise<Value> {
+    const files = await this.#read();
+    this.#taken = contentOf(files);
+    return this.#parse(...files);
+  }
+
+  /** Calls `take`, which may throw a refusal, if the files have changed. */
+  async look(logger: Logger, take: (value: Value) => void): Promise<void> {
+    try {
+      const files = await this.#read();
+      const content = contentOf(files);
+      if (!this.#taken?.equals(content)) take(this.#parse(...files));
+      this.#taken = content;
+      this.#failure.looks = 0;
+    } catch (error) {
+      const reason = asError(error).message;
+      this.#failure = { reason, looks: reason === this.#failure.reason ? this.#failure.looks + 1 : 1 };
+      if (this.#failure.looks === LOOKS_BEFORE_LOG)
+        logger.error({ reason }, "the changed TLS files cannot be used; the old certificate stays");
+    }
+  }
+}
+
+function contentOf(files: readonly TlsFile[]): Buffer {
+  return Buffer.concat(files.map(({ bytes }) => bytes));
+}
+
+export interface ServedCertificate {
+  pair(): CertificatePair;
+  material(): Pick<SecureContextOptions, "cert" | "key" | "ca">;
+  /** Looks at the files and at the expiry until it is cancelled. */
+  watch(onChange: () => void): Cancel;
+}
+
+/** Rejects with `ConfigError`. An expired certificate does not stop the start: the cluster may need this node's vote. */
+export async function loadCertificate(options: ServedCertificateOptions): Promise<ServedCertificate> {
+  const { tlsCert, tlsKey, tlsClientCa, clock, logger } = options;
+  const pairFiles = new Watched(() => readPairFiles(tlsCert, tlsKey), pairOf);
+  const caFile =
+    tlsClientCa === null
+      ? null
+      : new Watched(
+          async (): Promise<[TlsFile]> => [await readTlsFile("--tls-client-ca", tlsClientCa)],
+          authoritiesOf,
+        );
+  let pair = await pairFiles.first();
+  // An empty list, because Node would otherwise load and trust the public authorities.
+  let ca = (await caFile?.first()) ?? [];
+  const warn = expiryWarner(options);
+  const look = async (onChange: () => void): Promise<void> => {
+    await pairFiles.look(logger, (next) => {
+      const problem = dateProblem(next, clock.nowMs());
+      if (problem !== null && dateProblem(pair, clock.nowMs()) === null) throw new Error(problem);
+      pair = next;
+      onChange();
+      logger.info(factsOf(pair), "the new TLS certificate is served");
+    });
+    await caFile?.look(logger, (next) => {
+      ca = next;
+      onChange();
+      logger.info({ authorities: ca.length }, "the new client CA is used");
+    });
+    warn(pair);
+  };
+  return {
+    pair: () => pair,
+    material: () => ({ cert: pair.cert, key: pair.key, ca }),
+    watch(onChange) {
+      warn(pair);
+      // One look at a time: a folder that hangs must not fill the thread pool that writes the log.
+      let isLooking = false;
+      return clock.every(limits.certificateLookMs, () => {
+        if (isLooking) return;
+        isLooking = true;
+        void look(onChange).finally(() => {
+          isLooking = false;
+        });
+      });
+    },
+  };
+}
+
+function factsOf({ names, expiresAtMs }: CertificatePair): object {
+  return { names, expiresAt: new Date(expiresAtMs).toJSON() };
+}
+
+function dateProblem({ validFromMs, expiresAtMs }: CertificatePair, nowMs: number): string | null {
+  if (expiresAtMs <= nowMs) return "the TLS certificate or its issuer has expired: renew it";
+  return validFromMs > nowMs ? "the TLS certificate is not valid yet: check this machine's clock" : null;
+}
+
+/** Warns once a day. A short-lived certificate is usually renewed with a third of its life left, so its warning waits for the last quarter. */
+function expiryWarner({ clock, logger }: ServedCertificateOptions): (pair: CertificatePair) => void {
+  let last = { text: "", atMs: 0 };
+  return (pair) => {
+    const nowMs = clock.nowMs();
+    const isSoon = pair.expiresAtMs - nowMs < Math.min(WARNING_MS, (pair.expiresAtMs - pair.validFromMs) / 4);
+    const text = dateProblem(pair, nowMs) ?? (isSoon ? "the TLS certificate expires soon: renew it" : "");
+    if (text === last.text && nowMs - last.atMs < DAY_MS) return;
+    last = { text, atMs: nowMs };
+    if (text !== "") logger.warn(factsOf(pair), text);
+  };
+}
