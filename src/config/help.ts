@@ -65,12 +65,27 @@ the command line; \`--no-\` before one (\`JANGADA_NO_\`, \`no-\`) turns it off. 
 
 What is unknown or wrong ends the program with exit code 2 and one line that says which setting, where it was written and
 why. That goes for \`JANGADA_\` variables too, except those that the client commands read: \`JANGADA_URL\`, \`JANGADA_MQTT_URL\`,
-\`JANGADA_USER\`, \`JANGADA_PASSWORD\` and \`JANGADA_TOKEN\`.
+\`JANGADA_USER\`, \`JANGADA_PASSWORD\`, \`JANGADA_TOKEN\`, \`JANGADA_CA\`, \`JANGADA_CERT\` and \`JANGADA_CERT_KEY\`.
 What Kubernetes says of a Service called \`jangada\` or \`jangada-mqtt\` (\`JANGADA_SERVICE_HOST\`, \`JANGADA_MQTT_PORT=tcp://...\`) is no
 setting either and is passed over.
 `;
 
 const AFTER_TABLE = `
+## TLS files
+
+Certificates and keys are PEM or DER, RSA or EC. One PEM file may hold the key and the chain in any order. PKCS#12 and a key with a
+passphrase are refused with the command that converts them. The client CA's file needs the root certificate.
+
+The node compares the files twice a second and uses changed ones for new connections. Files that cannot be used, or an expired certificate
+in place of a valid one, are logged once and change nothing. TLS sessions can be resumed on the same node for up to a day, and not after a
+restart or a change of the files. Open connections keep their login when the client CA changes; \`jangada user block\` ends them.
+
+## PROXY protocol
+
+On all four ports, a connection from an address in \`--proxy-protocol-from\` may begin with a PROXY header, before TLS. The address in it is then
+used in \`/clients\`, in the log and for the throttle on wrong passwords. The header is optional, so probes and local commands still work. Name only
+balancers that always send it: through any other, a client could send its own.
+
 ## Behind a reverse proxy
 
 A web page can have its own name point at your machine, and its browser then sends it whatever a node answers. So a node on a loopback

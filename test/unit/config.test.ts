@@ -7,6 +7,7 @@ import { SETTINGS, settingKeys, variableOf } from "../../src/config/settings.js"
 import { formatBytes, formatDurationMs, parseBytes, parseDurationMs } from "../../src/config/units.js";
 import { type ConfigSources, defaultConfig, loadConfig, type ServeConfig } from "../../src/config.js";
 import { ConfigError } from "../../src/errors.js";
+import { also, other } from "./config-values.js";
 
 /** Files by path; others do not exist. */
 function load(
@@ -97,62 +98,6 @@ describe("sources", () => {
     expect(loadConfig({ argv: ["--help", "--nonsense"], environment: {}, readFile })).toBe("help");
     expect(loadConfig({ argv: ["-h"], environment: {}, readFile })).toBe("help");
   });
-
-  /** A value other than the default, as text, for every setting: all three sources must take it. */
-  const other: { readonly [Key in keyof ServeConfig]: readonly [string, ServeConfig[Key]] } = {
-    nodeId: ["7", "7"],
-    singleNode: ["true", true],
-    initialCluster: ["1=127.0.0.1:7001", [{ id: "1", peer: "127.0.0.1:7001" }]],
-    joinUrl: ["http://127.0.0.1:8081", "http://127.0.0.1:8081"],
-    isLearner: ["true", true],
-    peerHost: ["127.0.0.8", "127.0.0.8"],
-    peerPort: ["7009", 7009],
-    peerAdvertise: ["[::1]:7001", "[::1]:7001"],
-    clusterSecretFile: ["/run/secrets/cluster", "/run/secrets/cluster"],
-    dataDir: ["/var/lib/jangada", "/var/lib/jangada"],
-    host: ["127.0.0.9", "127.0.0.9"],
-    mqttPort: ["2883", 2883],
-    httpPort: ["9080", 9080],
-    tlsCert: ["server.pem", "server.pem"],
-    tlsKey: ["server.key", "server.key"],
-    tlsClientCa: ["ca.pem", "ca.pem"],
-    mqttsPort: ["9883", 9883],
-    httpsPort: ["443", 443],
-    proxyProtocolFrom: ["10.0.0.0/8, fd00::1", ["10.0.0.0/8", "fd00::1"]],
-    allowAnonymous: ["true", true],
-    autoCreate: ["false", false],
-    durability: ["os", "os"],
-    logLevel: ["warn", "warn"],
-    payloadBytesMax: ["64KiB", 65_536],
-    connectionsMax: ["10", 10],
-    subscriptionsMax: ["500", 500],
-    mqttAdvertise: ["broker.example:1883", "broker.example:1883"],
-    sessionExpirySecondsMax: ["7d", 604_800],
-    keepAliveSecondsMax: ["60", 60],
-    sessionBacklogBytes: ["2GiB", 2 * 1024 ** 3],
-    denySubscribe: ["a/#, b/+", ["a/#", "b/+"]],
-    sysIntervalMs: ["1m", 60_000],
-    topicsMax: ["11", 11],
-    retentionAgeMs: ["7d", 604_800_000],
-    retentionBytes: ["10GiB", 10 * 1024 ** 3],
-    logSegmentBytes: ["32MiB", 32 * 1024 ** 2],
-    messageSegmentBytes: ["33554432", 32 * 1024 ** 2],
-    snapshotLogBytes: ["10MB", 10_000_000],
-    httpHosts: ["a.example, *", ["a.example", "*"]],
-    corsOrigins: ["https://a.example, http://b:81", ["https://a.example", "http://b:81"]],
-  };
-
-  /** What else has to be given with a setting. */
-  const also: { readonly [Key in keyof ServeConfig]?: readonly string[] } = {
-    joinUrl: ["--node-id=9", "--peer-port=0"],
-    isLearner: ["--join=http://127.0.0.1:8081", "--node-id=9", "--peer-port=0"],
-    tlsKey: ["--tls-cert=c"],
-    tlsClientCa: ["--tls-cert=c"],
-    mqttsPort: ["--tls-cert=c"],
-    httpsPort: ["--tls-cert=c"],
-    peerHost: ["--peer-port=0"],
-    peerAdvertise: ["--peer-port=0"],
-  };
 
   test.each(Object.entries(other))("%s comes from flag, variable and file alike", (key, [text, value]) => {
     const { name } = SETTINGS[key as keyof ServeConfig];
