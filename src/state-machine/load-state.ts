@@ -55,6 +55,7 @@ export function loadState(state: State, records: Iterable<StateRecord>): number 
   if (seen === 0) return 0;
   if (meta === null) throw corrupt("its first record is missing");
   if (meta.behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("store_version", meta.behaviour);
+  if (meta.nextPosition === 0) throw corrupt("positions begin at 1");
   state.behaviour = meta.behaviour;
   state.timeMs = meta.timeMs;
   state.nextPosition = meta.nextPosition;

@@ -2,9 +2,11 @@
  * Envelopes of commands, as they come out of the log. Only `invalid_command` and `command_version` are thrown; what is decoded gives the same when it is
  * encoded and decoded again; and it can be applied: one that could not would stop every node of the group, at every start.
  */
+
 import { decodeEnvelope, EnvelopeEncoder } from "../../../src/commands/codec.js";
 import type { Envelope } from "../../../src/commands/command.js";
 import { FatalError } from "../../../src/errors.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ACCESS_COMMANDS, ACCESS_WORDS, closedMachine } from "../closed-machine.js";
 import { goldenCases } from "../golden.js";
@@ -85,6 +87,9 @@ export const target: Target = {
     if (envelope === null) return;
     const again = decodeEnvelope(encoded(envelope));
     must(said(again) === said(envelope), "an envelope changes when it is encoded again");
+    // A node stops on purpose at a behaviour that it does not know, as it does at a newer format.
+    if (envelope.commands.some((it) => it.kind === "adopt-behaviour" && it.behaviour > NEWEST_BEHAVIOUR))
+      return;
     apply(envelope, openMachine());
     const closed = closedMachine();
     apply(envelope, closed);
