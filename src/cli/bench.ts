@@ -15,6 +15,7 @@ import { isRefusal, type Proof, proofFor } from "./login/identity.js";
 import { logIn, nodeOptions } from "./login/log-in.js";
 import { note, print } from "./output.js";
 import { ProgressLine } from "./progress.js";
+import { clientTls } from "./tls/client-tls.js";
 
 const options = {
   clients: { kind: count(1, 1_000), help: "publishers that each wait for their answer (50)" },
@@ -43,7 +44,6 @@ export const bench: CliCommand = {
     const { options: given, positionals } = readArguments(argv, options);
     if (positionals.length > 0) throw new ConfigError("bench takes flags alone");
     const base = await logIn(given);
-    if (base.protocol !== "http:") throw new ConfigError("bench speaks plain http");
     const topic = `bench/${systemRandom.tag(TAG_LENGTH)}`;
     const path = topicPath(topic);
     const stopped = new AbortController();
@@ -78,7 +78,8 @@ interface Measured {
 
 /** Throws `ClientFailure` for the first message that is refused for good, or not answered. */
 async function measure(url: URL, { clients, time, size, signal }: Run): Promise<Measured> {
-  const agent = new Agent({ keepAlive: true, maxSockets: clients, noDelay: true });
+  const pool = { keepAlive: true, maxSockets: clients, noDelay: true, ...clientTls().options };
+  const agent = url.protocol === "https:" ? new (await import("node:https")).Agent(pool) : new Agent(pool);
   // That breaks off what is under way.
   signal.addEventListener("abort", () => agent.destroy());
   const payload = Buffer.alloc(size, "x");

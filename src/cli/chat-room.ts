@@ -1,10 +1,14 @@
 /** A room of the chat over MQTT 5.0. The session is kept while the program runs, so that nothing is missed when a node dies and another is found. */
 import { connect } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
+import { connect as connectTls } from "node:tls";
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
 import { HERE, hereTopic, type Said, saidIn, saidTopic } from "../../clients/chat/words.js";
 import { ClientFailure } from "./failure.js";
 import { mqttRefusal, proofFor } from "./login/identity.js";
+import { clientTls } from "./tls/client-tls.js";
+import { endpointOf } from "./tls/endpoint.js";
+import { tlsCause } from "./tls/tls-failure.js";
 
 /** What a room tells. */
 export interface RoomEvents {
@@ -15,7 +19,7 @@ export interface RoomEvents {
 }
 
 export interface RoomOptions {
-  /** `mqtt://host:port` of each node that will do. */
+  /** `mqtt://host:port` or `mqtts://host:port` of each node that will do. */
   readonly urls: readonly string[];
   readonly room: string;
   readonly name: string;
@@ -143,8 +147,8 @@ function connected(client: MqttClient, urls: readonly string[]): Promise<void> {
       client.end(true);
       reject(new ClientFailure("unreachable", `no node answers at ${urls.join(", ")} (${reason})`));
     };
-    client.on("error", ({ message }) => {
-      reason = message;
+    client.on("error", (error) => {
+      reason = tlsCause(error) ?? error.message;
     });
     client.on("close", next);
     client.once("connect", () => {
@@ -161,8 +165,10 @@ function clientOf(options: RoomOptions): MqttClient {
     const { url, mqtt: login } = proofFor(new URL(options.urls[tries % options.urls.length] ?? ""));
     tries += 1;
     Object.assign(client.options, login);
-    // Brackets are how a URL writes an IPv6 address, and no part of it.
-    return connect(Number(url.port || 1883), url.hostname.replace(/^\[|\]$/g, ""));
+    const endpoint = endpointOf(url);
+    return url.protocol === "mqtts:"
+      ? connectTls({ ...endpoint, ...clientTls().options })
+      : connect(endpoint);
   }, connectOptions(options));
 }
 

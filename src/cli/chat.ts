@@ -12,13 +12,14 @@ import { address, type Fields, fieldsOf, jsonOf, request, topicPath, urlOption }
 import { actAs } from "./login/identity.js";
 import { nodeOptions, targetOf } from "./login/log-in.js";
 import { note, oneLine } from "./output.js";
+import { chooseTls } from "./tls/client-tls.js";
 
 const DEFAULT_MQTT = "mqtt://127.0.0.1:1883";
 const options = {
   name: { kind: text("NAME"), help: "the name that others see (of --user, else of the account)" },
   mqtt: {
     kind: text("URL,..."),
-    help: `nodes to connect to, any of them (JANGADA_MQTT_URL, else ${DEFAULT_MQTT})`,
+    help: `mqtt:// or mqtts:// nodes, any of them (JANGADA_MQTT_URL, else ${DEFAULT_MQTT})`,
   },
   ...nodeOptions,
   url: { ...urlOption, help: "where what was said before is asked for (JANGADA_URL)" },
@@ -59,6 +60,12 @@ export const chat: CliCommand = {
       throw new ConfigError("with a login, chat needs both --mqtt and --url, or neither");
     actAs(identity);
     const urls = mqttUrls(named ?? DEFAULT_MQTT);
+    if ((given.ca ?? given.cert) !== undefined && urls.some((url) => url.startsWith("mqtt:")))
+      throw new ConfigError("with --ca or --cert, chat needs --mqtt mqtts://HOST:8883");
+    await chooseTls(
+      given,
+      [base.href, ...urls].some((url) => /^(https|mqtts):/.test(url)),
+    );
     const clientId = `chat-${name}-${systemRandom.tag(ID_LENGTH)}`;
     await new Talk(name).run({ urls, room, name, clientId }, base);
     return 0;
@@ -77,8 +84,8 @@ function userName(): string {
 function mqttUrls(list: string): readonly string[] {
   const urls = list.split(",");
   for (const url of urls) {
-    const isGood = /^mqtt:\/\/[^/?#@]+$/.test(url) && URL.canParse(url);
-    if (!isGood) throw new ConfigError(`${JSON.stringify(url)} is no mqtt://host:port`);
+    const isGood = /^mqtts?:\/\/[^/?#@]+$/.test(url) && URL.canParse(url);
+    if (!isGood) throw new ConfigError(`${JSON.stringify(url)} is no mqtt://host:port or mqtts://host:port`);
   }
   return urls;
 }

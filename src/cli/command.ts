@@ -42,6 +42,8 @@ export interface Arguments<Table extends Options> {
 }
 
 const NODE_ADVICE: Advice = [
+  [["cafile", "cacert", "capath", "tls-ca"], "did you mean --ca?"],
+  [["insecure"], "the server's certificate is always checked: --ca FILE trusts a private or self-signed one"],
   [["u", "username"], "did you mean --user?"],
   [
     ["P", "pw", "pass", "password", "token"],

@@ -1,5 +1,6 @@
 /** `jangada doctor`: examines this machine for the settings that `serve` would have, and the node that is running. */
 
+import { plainHost } from "../config/doors.js";
 import { parseFlags } from "../config/flags.js";
 import { joinPeer } from "../config/peer-address.js";
 import type { ServeConfig } from "../config.js";
@@ -8,13 +9,15 @@ import { type CliCommand, optionsHelp, readArguments, shapesOf } from "./command
 import { EXAMINATIONS, type Finding } from "./examinations.js";
 import { ClientFailure } from "./failure.js";
 import { localAddress } from "./greeting.js";
-import { urlOption } from "./http.js";
+import { nodeUrl, urlOption } from "./http.js";
 import { actAs, isRefusal } from "./login/identity.js";
 import { logIn, nodeOptions } from "./login/log-in.js";
 import { nodeConfig } from "./node-config.js";
 import { examineNode, localGroup } from "./node-examination.js";
 import { oneLine, print } from "./output.js";
 import { serve } from "./serve.js";
+import { caFile, tlsOptions } from "./tls/client-tls.js";
+import { endpointOf } from "./tls/endpoint.js";
 
 const SIGNS: Readonly<Record<Finding["verdict"], string>> = { good: "ok  ", think: "hm  ", bad: "bad " };
 /** Another program on the port may never answer. */
@@ -23,9 +26,10 @@ const PROBE_MS_MAX = 3_000;
 const options = {
   url: {
     ...urlOption,
-    help: "examine only the node at this HTTP address; takes --user, --data-dir and --config",
+    help: "examine only the node at this HTTP address; takes the flags below, --data-dir and --config",
   },
   user: nodeOptions.user,
+  ...tlsOptions,
 };
 
 export const doctor: CliCommand = {
@@ -37,6 +41,7 @@ export const doctor: CliCommand = {
     "Looks at ports, memory, open files, room and speed of the disk, and the clock, for the settings that\n" +
     "jangada serve would have: the same flags, variables and file. A node that answers at JANGADA_URL, or at the\n" +
     "HTTP port of these settings, is examined too: leader, members, logins, disk, clients and load.\n" +
+    "Of --tls-cert or an https address it shows names, chain and days left, as a client with --ca sees them.\n" +
     `ok: good; hm: worth a thought; bad: in the way. Ends with 1 when something is in the way.\n\n${optionsHelp(options)}`,
   async run(argv) {
     let isWell = true;
@@ -60,30 +65,51 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     nodeOptions,
   );
   if (given.url !== undefined) {
-    yield* await examineNode(await logIn(given));
+    const base = await logIn(given);
+    yield* await certificateAt(base);
+    yield* await examineNode(base);
     return;
   }
-  const config = await nodeConfig(words((name) => name !== "user"));
+  const config = await nodeConfig(words((name) => !(name in options)));
   if (config === "help") return;
   // A password or a token is sent only once the port has shown itself to be a node's.
   actAs({ by: "directory", directory: config.dataDir });
   const own = await ownNode(config);
   // The node's own ports are not in its way, and port 0 is not examined.
-  const settings = own === null ? config : { ...config, mqttPort: 0, httpPort: 0, peerPort: 0 };
+  const settings =
+    own === null ? config : { ...config, mqttPort: 0, httpPort: 0, peerPort: 0, mqttsPort: 0, httpsPort: 0 };
   for (const examine of EXAMINATIONS) yield* await examine(settings);
-  if (own !== null) yield* await examineNode(await logIn({ ...given, url: own.href }), config.host);
+  if (config.tlsCert !== null) {
+    const { examineFiles } = await import("./tls/tls-examination.js");
+    const running = own && localUrl(config.host, config.httpsPort);
+    yield* examineFiles(config, caFile(given), running ? endpointOf(running).host : undefined);
+  }
+  // Here the TLS flags may be meant for the files alone, so a plain address does not refuse them.
+  const { ca, cert, "cert-key": key, ...plain } = given;
+  if (own !== null) yield* await examineNode(await logIn({ ...plain, url: own.href }), config.host);
   else if (process.env["JANGADA_URL"]) {
-    const named = await logIn(given);
+    const named = await logIn(nodeUrl(undefined).protocol === "https:" ? given : plain);
+    yield* await certificateAt(named);
     if (await runsAt(named)) yield* await examineNode(named);
   }
 }
 
+async function certificateAt(base: URL): Promise<readonly Finding[]> {
+  if (base.protocol !== "https:") return [];
+  const { examineServed } = await import("./tls/tls-examination.js");
+  return await examineServed(base);
+}
+
+/** `null` for an IPv6 address with a zone, which a URL cannot hold. */
+function localUrl(host: string, port: number): URL | null {
+  const url = `http://${localAddress(joinPeer({ host, port }))}/`;
+  return URL.canParse(url) ? new URL(url) : null;
+}
+
 /** The address of the node that runs with this HTTP port and node id, if one does. */
-async function ownNode({ host, httpPort, nodeId }: ServeConfig): Promise<URL | null> {
-  const url = `http://${localAddress(joinPeer({ host, port: httpPort }))}/`;
-  // A URL cannot hold an IPv6 address with a zone.
-  if (httpPort === 0 || !URL.canParse(url)) return null;
-  return (await runsAt(new URL(url), nodeId)) ? new URL(url) : null;
+async function ownNode({ host, httpPort, nodeId, tlsCert }: ServeConfig): Promise<URL | null> {
+  const url = httpPort === 0 ? null : localUrl(plainHost(host, tlsCert !== null), httpPort);
+  return url !== null && (await runsAt(url, nodeId)) ? url : null;
 }
 
 /** A node that is still starting, or that asks for a login, does not give its id, and counts as the wanted one. */

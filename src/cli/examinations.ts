@@ -4,6 +4,7 @@ import { createServer } from "node:net";
 import { totalmem } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { nodeDisk } from "../../cluster/log/node-disk.js";
+import { plainHost } from "../config/doors.js";
 import { peerSettings } from "../config/peer-address.js";
 import { approximateBytes } from "../config/units.js";
 import type { ServeConfig } from "../config.js";
@@ -20,9 +21,9 @@ export interface Finding {
 
 export type Examination = (config: ServeConfig) => Promise<readonly Finding[]>;
 
-const good = (text: string): Finding => ({ verdict: "good", text });
-const think = (text: string): Finding => ({ verdict: "think", text });
-const bad = (text: string): Finding => ({ verdict: "bad", text });
+export const good = (text: string): Finding => ({ verdict: "good", text });
+export const think = (text: string): Finding => ({ verdict: "think", text });
+export const bad = (text: string): Finding => ({ verdict: "bad", text });
 
 const MIB = 1024 * 1024;
 const MEMORY_BYTES_MIN = 512 * MIB;
@@ -46,9 +47,16 @@ const memory: Examination = async () => {
 
 const ports: Examination = async (config) => {
   const peer = peerSettings(config);
+  const hasTls = config.tlsCert !== null;
+  const plain = plainHost(config.host, hasTls);
+  const secure = [
+    { what: "MQTT over TLS", host: config.host, port: config.mqttsPort, flag: "--mqtts-port" },
+    { what: "HTTPS", host: config.host, port: config.httpsPort, flag: "--https-port" },
+  ];
   const wanted = [
-    { what: "MQTT", host: config.host, port: config.mqttPort, flag: "--mqtt-port" },
-    { what: "HTTP", host: config.host, port: config.httpPort, flag: "--http-port" },
+    { what: "MQTT", host: plain, port: config.mqttPort, flag: "--mqtt-port" },
+    { what: "HTTP", host: plain, port: config.httpPort, flag: "--http-port" },
+    ...(hasTls ? secure : []),
     ...(peer === null
       ? []
       : [{ what: "other nodes", host: peer.host, port: peer.port, flag: "--peer-port" }]),

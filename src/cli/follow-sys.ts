@@ -9,6 +9,7 @@ import { address, SILENCE_MS_MAX } from "./http.js";
 import { mqttRefusal, proofFor } from "./login/identity.js";
 import { nodeFacts } from "./node-facts.js";
 import { oneLine } from "./output.js";
+import { clientTls } from "./tls/client-tls.js";
 
 /** MQTT 5.0, 2.4. */
 const FIRST_FAILURE_CODE = 0x80;
@@ -34,7 +35,7 @@ export async function followSys(
     reconnectOnConnackError: true,
     resubscribe: false,
     // For a proxy; the node reads the login from CONNECT.
-    wsOptions: { headers: isLocal ? {} : headers },
+    wsOptions: { headers: isLocal ? {} : headers, ...clientTls().options },
     ...(login as IClientOptions),
   });
   client.on("reconnect", () => Object.assign(client.options, proofFor(asked).mqtt));

@@ -4,10 +4,9 @@ import { NEVER_ARRIVED } from "../../clients/js/src/unreached.js";
 import { ClientFailure } from "./failure.js";
 import { withRemedy } from "./login/identity.js";
 import { oneLine } from "./output.js";
+import { tlsCause } from "./tls/tls-failure.js";
 import { inCommandWords } from "./wording.js";
 
-/** Codes of Node for a TLS handshake that failed: nothing was sent, and another try ends the same. */
-const HANDSHAKE_FAILED = /CERT|^ERR_(SSL|TLS)_|^UNABLE_TO_/;
 /** Codes of Node's HTTP parser. */
 const NOT_HTTP = /^HPE_/;
 
@@ -22,11 +21,10 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
       `no node answers at ${url.origin} (${code}): it does not run there, or is still starting; --url names another`,
     );
   }
-  if (HANDSHAKE_FAILED.test(code)) {
-    return new ClientFailure(
-      "unreachable",
-      `TLS with ${url.origin} failed (${code}): is it https? NODE_EXTRA_CA_CERTS names a certificate to trust`,
-    );
+  // Nothing was sent, and another try ends the same.
+  const ofTls = tlsCause(cause);
+  if (ofTls !== undefined) {
+    return new ClientFailure("unreachable", `TLS with ${url.origin} failed (${code}): ${ofTls}`);
   }
   if (NOT_HTTP.test(code))
     return new ClientFailure("bad_answer", `what answers at ${url.origin} does not speak HTTP (${code})`);
@@ -36,7 +34,8 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
       `HTTP clients refuse the port of ${url.origin}: --http-port moves the node`,
     );
   const reason = code === "" ? cause.message : code;
-  return new ClientFailure("connection_lost", `the connection to ${url.origin} broke (${reason})`, {
+  const hint = url.port === "8883" ? ": that is MQTT's port; HTTPS is on 8443 by default" : "";
+  return new ClientFailure("connection_lost", `the connection to ${url.origin} broke (${reason})${hint}`, {
     retryable: true,
   });
 }

@@ -7,6 +7,7 @@ import { ClientFailure } from "./failure.js";
 import { connectionFailure, problemOf } from "./http-failure.js";
 import { type Proof, proofFor } from "./login/identity.js";
 import { patiently } from "./retry.js";
+import { clientTls } from "./tls/client-tls.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
 /** A node answers within its own 10 s, and a change of members within 14: one that says nothing for longer hangs. */
@@ -154,6 +155,7 @@ const MOVED_AS_IT_IS: ReadonlySet<number> = new Set([307, 308]);
 
 async function fetched({ url, headers: login, isLocal }: Proof, init: RequestInit): Promise<Response> {
   const headers = { ...Object.fromEntries(new Headers(init.headers)), ...login };
+  const { fetch } = clientTls();
   const isGet = init.method === undefined || init.method === "GET";
   // `fetch` itself keeps a login from other origins. The local secret follows no redirection at all.
   if (isGet && !isLocal) return await fetch(url, { ...init, headers });

@@ -4,6 +4,7 @@ import { resolve } from "node:path";
 import querystring from "node:querystring";
 import type { IClientOptions, Packet } from "mqtt";
 import { ClientFailure } from "../failure.js";
+import { clientTls } from "../tls/client-tls.js";
 import { localSecretFor } from "./local-nodes.js";
 
 export type Identity =
@@ -77,6 +78,8 @@ function remedyOf(code: string): string {
   if (identity?.by === "password")
     return `check the password of ${identity.user}; an administrator sets a new one with jangada user passwd`;
   if (identity?.by === "token") return "check JANGADA_TOKEN, or get a new token";
+  if (clientTls().hasCertificate)
+    return "check that the certificate of --cert is from the node's --tls-client-ca, and that its user is not blocked and has no password";
   const looked =
     identity === undefined ? "" : ` (its secret is not readable in ${resolve(identity.directory)})`;
   return `log in with --user NAME or JANGADA_TOKEN, or name the node's --data-dir${looked}`;
@@ -95,7 +98,12 @@ export function mqttRefusal(
   const codes: readonly unknown[] =
     packet.cmd === "connack" ? [packet.reasonCode] : packet.cmd === "suback" ? packet.granted : [];
   const refusal = (code: string, of: string): ClientFailure =>
-    withRemedy(new ClientFailure(password === undefined ? "login_required" : code, `the node refuses ${of}`));
+    withRemedy(
+      new ClientFailure(
+        password === undefined && !clientTls().hasCertificate ? "login_required" : code,
+        `the node refuses ${of}`,
+      ),
+    );
   if (codes.includes(BAD_PASSWORD)) return refusal("login_failed", "the login");
   return codes.includes(NOT_AUTHORIZED) ? refusal("not_authorized", what) : undefined;
 }

@@ -5,6 +5,7 @@ import { ConfigError } from "../../errors.js";
 import type { Given } from "../command.js";
 import { ClientFailure } from "../failure.js";
 import { nodeUrl, urlOption } from "../http.js";
+import { chooseTls, tlsOptions } from "../tls/client-tls.js";
 import { askHidden } from "./hidden-input.js";
 import { actAs, type Identity } from "./identity.js";
 import { DEFAULT_DIRECTORY, localNodes, namedDirectory } from "./local-nodes.js";
@@ -20,6 +21,7 @@ export const nodeOptions = {
     help: `else act as administrator of the node with this directory (JANGADA_DATA_DIR, else ${DEFAULT_DIRECTORY})`,
   },
   config: { kind: path("FILE"), help: "take the data directory from the node's file (JANGADA_CONFIG)" },
+  ...tlsOptions,
 };
 
 export type NodeOptions = Given<typeof nodeOptions>;
@@ -34,6 +36,7 @@ export interface Target {
 /** Chooses the login of all later requests, and gives the node's HTTP address. Throws `ConfigError` and `ClientFailure`. */
 export async function logIn(given: NodeOptions, mayAsk = true): Promise<URL> {
   const { base, identity } = await targetOf(given, mayAsk);
+  await chooseTls(given, base.protocol === "https:");
   actAs(identity);
   return base;
 }

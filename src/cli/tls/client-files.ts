@@ -1,0 +1,37 @@
+/** Reads the files of `--ca`, `--cert` and `--cert-key` in the formats that a node takes. */
+import { existsSync } from "node:fs";
+import { format, parse } from "node:path";
+import { createSecureContext, type SecureContext } from "node:tls";
+import { yamlText } from "../../config/encoding.js";
+import { ConfigError } from "../../errors.js";
+import { authoritiesOf, pairOf, readTlsFile } from "../../security/certificate-files.js";
+
+/** The reader's messages are about a node's flags. */
+const CLIENT_WORDS = [
+  ["--tls-key", "--cert-key"],
+  ["the node's account", "this account"],
+  ["the clients' chain", "the server's chain"],
+  ["-out server.", "-out client."],
+] as const;
+
+/** Throws `ConfigError`. */
+export async function clientContext(ca?: string, cert?: string, key?: string): Promise<SecureContext> {
+  try {
+    return createSecureContext({
+      ...(ca !== undefined && { ca: authoritiesOf(await readTlsFile("--ca", ca)) }),
+      ...(cert !== undefined && (await clientPair(cert, key))),
+    });
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    throw new ConfigError(CLIENT_WORDS.reduce((text, [from, to]) => text.replace(from, to), error.message));
+  }
+}
+
+async function clientPair(path: string, named?: string): Promise<{ cert: string; key: string }> {
+  const file = await readTlsFile("--cert", path);
+  const beside = format({ ...parse(path), base: "", ext: ".key" });
+  const isBeside = !yamlText(file.bytes).includes("PRIVATE KEY") && existsSync(beside);
+  const keyPath = named ?? (isBeside ? beside : undefined);
+  const { cert, key } = pairOf(file, keyPath === undefined ? file : await readTlsFile("--cert-key", keyPath));
+  return { cert, key };
+}

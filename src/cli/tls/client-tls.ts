@@ -1,0 +1,63 @@
+/** The CA that the client commands trust and the certificate that they show, for this run of the program. */
+import type { SecureContext } from "node:tls";
+import { path } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
+import type { Given } from "../command.js";
+import type { Fetch } from "./https-fetch.js";
+
+export const tlsOptions = {
+  ca: { kind: path("FILE"), help: "over TLS, trust this CA instead of the public ones (JANGADA_CA)" },
+  cert: { kind: path("FILE"), help: "over TLS, log in with this certificate (JANGADA_CERT)" },
+  "cert-key": {
+    kind: path("FILE"),
+    help: "its key (JANGADA_CERT_KEY, else in that file, else NAME.key beside it)",
+  },
+};
+
+type TlsOptions = Given<typeof tlsOptions>;
+
+export interface ClientTls {
+  /** For `tls.connect` and its kin. */
+  readonly options: { readonly secureContext?: SecureContext };
+  readonly fetch: Fetch;
+  readonly hasCertificate: boolean;
+}
+
+const PUBLIC: ClientTls = { options: {}, fetch: (url, init) => fetch(url, init), hasCertificate: false };
+let current = PUBLIC;
+
+export function clientTls(): ClientTls {
+  return current;
+}
+
+export function caFile(given: TlsOptions): string | undefined {
+  return given.ca ?? (process.env["JANGADA_CA"] || undefined);
+}
+
+/** For a plain address the variables are ignored, but a flag is refused: the user expects encryption. Throws `ConfigError`. */
+export async function chooseTls(given: TlsOptions, isEncrypted: boolean): Promise<void> {
+  current = PUBLIC;
+  if (!isEncrypted) {
+    const flag = Object.keys(tlsOptions).find((name) => name in given);
+    if (flag === undefined) return;
+    throw new ConfigError(
+      `flag --${flag}: the node's address is not encrypted; give --url https://HOST:8443`,
+    );
+  }
+  const ca = caFile(given);
+  const cert = given.cert ?? (process.env["JANGADA_CERT"] || undefined);
+  // The variable's key belongs to the variable's certificate, if there is one.
+  const isReplaced = given.cert !== undefined && Boolean(process.env["JANGADA_CERT"]);
+  const key = given["cert-key"] ?? (isReplaced ? undefined : process.env["JANGADA_CERT_KEY"] || undefined);
+  if (key !== undefined && cert === undefined)
+    throw new ConfigError("--cert-key or JANGADA_CERT_KEY needs --cert");
+  if (ca === undefined && cert === undefined) return;
+  const { clientContext } = await import("./client-files.js");
+  const { httpsFetch } = await import("./https-fetch.js");
+  const secureContext = await clientContext(ca, cert, key);
+  current = {
+    options: { secureContext },
+    fetch: httpsFetch(secureContext),
+    hasCertificate: cert !== undefined,
+  };
+}
