@@ -10,6 +10,9 @@ scrape_configs:
     # Once the cluster has users: `jangada user add prometheus` prints a password; mount it as a file. Then
     # `jangada grant prometheus read '$SYS/#'`, and:
     # basic_auth: { username: prometheus, password_file: /etc/prometheus/jangada-password }
+    # With docker-compose.tls.yml, also mount ca.pem, change the ports below to 8443, and:
+    # scheme: https
+    # tls_config: { ca_file: /etc/prometheus/ca.pem }
     static_configs:
       - targets: ["node1:8080"]
         labels: { node: "1" }

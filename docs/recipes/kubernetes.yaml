@@ -2,7 +2,7 @@
 #
 #     kubectl create secret generic jangada-cluster --from-literal=secret=$(openssl rand -hex 32)
 #
-# Clients in the cluster find MQTT at jangada:1883 and HTTP at jangada:8080.
+# Clients in the cluster find MQTT at jangada:1883 and HTTP at jangada:8080. kubernetes-tls.yaml turns TLS and logins on.
 apiVersion: v1
 kind: Service
 metadata:
@@ -79,7 +79,7 @@ spec:
               id=$((${HOSTNAME##*-} + 1))
               if [ -e /run/numbers/$HOSTNAME ]; then
                 unset JANGADA_INITIAL_CLUSTER; id=$(cat /run/numbers/$HOSTNAME)
-                set -- --join http://jangada:8080 --peer-port 7000 --peer-advertise $HOSTNAME.jangada-nodes:7000
+                set -- --join ${JOIN_URL:-http://jangada:8080} --peer-port 7000 --peer-advertise $HOSTNAME.jangada-nodes:7000
               fi
               exec node /app/dist/jangada.js serve --node-id $id "$@"
           env:

@@ -22,7 +22,7 @@ const LAUNCH_ARGS = [
 ];
 
 /** Starts Chromium. Throws when there is none. */
-export async function launchBrowser(profileDir: string): Promise<BrowserContext> {
+export async function launchBrowser(profileDir: string, env = process.env): Promise<BrowserContext> {
   if (!existsSync(EXECUTABLE)) {
     throw new Error(`there is no Chromium at ${EXECUTABLE}: install it, or say where it is in CHROMIUM`);
   }
@@ -30,6 +30,7 @@ export async function launchBrowser(profileDir: string): Promise<BrowserContext>
     executablePath: EXECUTABLE,
     args: LAUNCH_ARGS,
     headless: true,
+    env,
   });
 }
 
