@@ -5,7 +5,7 @@
 import { limits } from "../limits.js";
 import { filterMatches, isWildcard } from "./topic-name.js";
 
-/** One filter with what it was granted. Edges that know no QoS use 0 and leave the rest out. */
+/** One filter with its options. Edges that know no QoS use 0 and leave the rest out. */
 export interface Filter {
   readonly filter: string;
   readonly qos: 0 | 1 | 2;
@@ -19,8 +19,8 @@ export interface Filter {
   readonly within?: readonly string[] | undefined;
 }
 
-/** How a message goes to the subscriber: what all the filters that match it grant together. */
-export interface Grant {
+/** How a message goes to the subscriber: what all the filters that match it ask for together. */
+export interface Match {
   /** The highest (MQTT-3.3.4-2). */
   readonly qos: 0 | 1 | 2;
   /** One of them asked for it. */
@@ -30,12 +30,12 @@ export interface Grant {
    * error and comes back for the same message again and again, and MQTT.js gives a list where programs compare a number.
    */
   readonly subscriptionIds: readonly number[];
-  /** Where there are several identifiers: a grant for each, and one for the filters that have none (MQTT-3.3.4-5). */
-  readonly copies?: readonly Grant[];
+  /** Where there are several identifiers: a match for each, and one for the filters that have none (MQTT-3.3.4-5). */
+  readonly copies?: readonly Match[];
 }
 
 /** Answers remembered by topic; forgotten all at once when there are too many. */
-const GRANTS_KEPT_MAX = 1_024;
+const MATCHES_KEPT_MAX = 1_024;
 
 /** Of 28 bits (MQTT 5.0, 3.8.2.1.2) to the base of 36. */
 const ID_DIGITS = 6;
@@ -51,11 +51,11 @@ export class FilterSet {
   readonly key: string;
   /** The only topic this set can match, or `null` when it has several filters, none, or a wildcard. */
   readonly exactTopic: string | null;
-  /** What every filter grants, when they all grant the same. */
-  readonly #uniform: Grant | null;
+  /** The match of every filter, when all have the same options. */
+  readonly #uniform: Match | null;
   readonly #isUniformlyNoLocal: boolean;
   /** By topic; of messages of `excluding` with a NUL in front. Made when it is needed: most sets answer without. */
-  #grants: Map<string, Grant | null> | null = null;
+  #byTopic: Map<string, Match | null> | null = null;
 
   /**
    * Takes valid filters; of a repeated filter the last counts (MQTT-3.8.4-3). An empty set matches nothing. `excluding` is the subscriber
@@ -75,7 +75,7 @@ export class FilterSet {
     const [only, second] = this.filters;
     const isExact = !isNarrowed && only !== undefined && second === undefined && !isWildcard(only.filter);
     this.exactTopic = isExact ? only.filter : null;
-    this.#uniform = uniformGrant(this.filters);
+    this.#uniform = uniformMatch(this.filters);
     this.#isUniformlyNoLocal = only?.noLocal === true;
   }
 
@@ -85,26 +85,26 @@ export class FilterSet {
   }
 
   /** How a message to `topic` of `publisher` (0 for none) goes to the subscriber; `null` when nothing matches. */
-  grantFor(topic: string, publisher = 0): Grant | null {
+  matchFor(topic: string, publisher = 0): Match | null {
     const isOwn = publisher !== 0 && publisher === this.excluding;
     const key = isOwn ? `\0${topic}` : topic;
-    this.#grants ??= new Map();
-    let grant = this.#grants.get(key);
-    if (grant === undefined) {
-      grant = combined(
+    this.#byTopic ??= new Map();
+    let match = this.#byTopic.get(key);
+    if (match === undefined) {
+      match = combined(
         this.filters.filter(
           ({ filter, noLocal }) => !(isOwn && noLocal === true) && filterMatches(filter, topic),
         ),
       );
-      if (this.#grants.size === GRANTS_KEPT_MAX) this.#grants.clear();
-      this.#grants.set(key, grant);
+      if (this.#byTopic.size === MATCHES_KEPT_MAX) this.#byTopic.clear();
+      this.#byTopic.set(key, match);
     }
-    return grant;
+    return match;
   }
 
   /** The same where it is known that a filter matches the topic: no filter is looked at when that makes no difference. */
-  grantOfMatch(topic: string, publisher: number): Grant | null {
-    if (this.#uniform === null) return this.grantFor(topic, publisher);
+  knownMatchOf(topic: string, publisher: number): Match | null {
+    if (this.#uniform === null) return this.matchFor(topic, publisher);
     if (this.#isUniformlyNoLocal && publisher !== 0 && publisher === this.excluding) return null;
     return this.#uniform;
   }
@@ -123,7 +123,7 @@ function optionsKey({ qos, noLocal, retainAsPublished, subscriptionId = 0 }: Fil
   return `${bits.toString(36)}${id}`;
 }
 
-function uniformGrant(filters: readonly Filter[]): Grant | null {
+function uniformMatch(filters: readonly Filter[]): Match | null {
   const [first, second] = filters;
   if (first === undefined) return null;
   const isUniform =
@@ -132,19 +132,19 @@ function uniformGrant(filters: readonly Filter[]): Grant | null {
   return isUniform ? combined([first]) : null;
 }
 
-function combined(filters: readonly Filter[]): Grant | null {
+function combined(filters: readonly Filter[]): Match | null {
   if (filters.length === 0) return null;
-  const grant = joined(filters);
-  const { length } = grant.subscriptionIds;
-  if (length < 2 || length > limits.copiesMax) return grant;
+  const match = joined(filters);
+  const { length } = match.subscriptionIds;
+  if (length < 2 || length > limits.copiesMax) return match;
   const ids = new Set(filters.map(({ subscriptionId = 0 }) => subscriptionId));
   const copies = [...ids].map((id) =>
     joined(filters.filter(({ subscriptionId = 0 }) => subscriptionId === id)),
   );
-  return { ...grant, copies };
+  return { ...match, copies };
 }
 
-function joined(filters: readonly Filter[]): Grant {
+function joined(filters: readonly Filter[]): Match {
   let qos: 0 | 1 | 2 = 0;
   let retainAsPublished = false;
   const subscriptionIds: number[] = [];

@@ -20,8 +20,8 @@ const BUGS = [
   [
     "only the first copy of a message is sent",
     "sender",
-    "const copy of grants",
-    "const copy of grants.slice(0, 1)",
+    "const copy of matches",
+    "const copy of matches.slice(0, 1)",
   ],
 ] as const;
 

@@ -61,14 +61,14 @@ describe("matching, and the highest QoS of what matches (MQTT 3.1.1, 3.3.5)", ()
     [set(["a", 2]), "b", -1],
     [set(), "a", -1],
   ])("%#", (filterSet, topic, qos) => {
-    expect(filterSet.grantFor(topic)?.qos ?? -1).toBe(qos);
+    expect(filterSet.matchFor(topic)?.qos ?? -1).toBe(qos);
     expect(filterSet.matches(topic)).toBe(qos >= 0);
   });
 });
 
 const PUBLISHER = 7;
 
-describe("what the filters that match grant together (MQTT 5.0, 3.3.4), to messages of others and to one's own", () => {
+describe("the combined options of matching filters (MQTT 5.0, 3.3.4), to messages of others and to one's own", () => {
   const several = new FilterSet(
     filters(
       ["a/+", 1, { subscriptionId: 5 }],
@@ -89,16 +89,16 @@ describe("what the filters that match grant together (MQTT 5.0, 3.3.4), to messa
     [new FilterSet(filters(["n", 1, NO_LOCAL]), PUBLISHER), "n", PUBLISHER, null],
     [new FilterSet(filters(["n", 1, NO_LOCAL]), PUBLISHER), "n", 0, { qos: 1 }],
     [new FilterSet(filters(["n", 1]), PUBLISHER), "n", PUBLISHER, { qos: 1 }],
-  ])("%#", (filterSet, topic, publisher, grant) => {
-    const expected = grant === null ? null : expect.objectContaining(grant);
-    expect(filterSet.grantFor(topic, publisher)).toEqual(expected);
+  ])("%#", (filterSet, topic, publisher, match) => {
+    const expected = match === null ? null : expect.objectContaining(match);
+    expect(filterSet.matchFor(topic, publisher)).toEqual(expected);
     // The second answer comes from memory.
-    expect(filterSet.grantFor(topic, publisher)).toEqual(expected);
-    if (topic !== "other") expect(filterSet.grantOfMatch(topic, publisher)).toEqual(expected);
+    expect(filterSet.matchFor(topic, publisher)).toEqual(expected);
+    if (topic !== "other") expect(filterSet.knownMatchOf(topic, publisher)).toEqual(expected);
   });
 
-  test("filters that all grant the same need not be looked at", () => {
+  test("filters with equal options need not be looked at", () => {
     const uniform = set(["a/+", 1], ["b/+", 1]);
-    expect(uniform.grantOfMatch("neither", 0)).toEqual(uniform.grantFor("a/x"));
+    expect(uniform.knownMatchOf("neither", 0)).toEqual(uniform.matchFor("a/x"));
   });
 });

@@ -147,15 +147,15 @@ export class Delivery implements Pump, LiveOwner {
   announce(messages: readonly StoredMessage[], filters: FilterSet, isRetained: boolean): void {
     if (!this.#isRunning) return;
     for (const message of messages) {
-      const grant = filters.grantFor(message.topic.name);
-      if (grant === null) continue;
+      const match = filters.matchFor(message.topic.name);
+      if (match === null) continue;
       const { position } = message;
       if (
         !this.#sender.offer({
           progress: null,
           position,
           message,
-          grant,
+          match,
           isRetained,
           again: false,
           order: "usual",

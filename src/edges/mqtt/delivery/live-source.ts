@@ -213,15 +213,15 @@ export class LiveSource implements SubscriberSink {
 
   #offer(message: StoredMessage, filters: FilterSet): boolean {
     const { position, topic, publisher } = message;
-    const grant = filters.grantOfMatch(topic.name, publisher);
-    if (grant === null) return true;
+    const match = filters.knownMatchOf(topic.name, publisher);
+    if (match === null) return true;
     const again = position <= this.resendsThrough;
     const order = this.#orderOf(position);
     return this.#sender.offer({
       progress: this.#progress,
       position,
       message,
-      grant,
+      match,
       isRetained: false,
       again,
       order,

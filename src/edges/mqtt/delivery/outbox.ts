@@ -4,7 +4,7 @@
  */
 import { limits } from "../../../limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
-import type { Grant } from "../../../topics/filter-set.js";
+import type { Match } from "../../../topics/filter-set.js";
 import { encodeAck } from "../packets/acknowledgement.js";
 import { PacketType } from "../packets/protocol.js";
 import { Reason } from "../packets/reason-codes.js";
@@ -88,17 +88,17 @@ export class Outbox {
   }
 
   /** The packet for this client, to be added next; `null`, and counted, when it is larger than the client takes (MQTT-3.1.2-24). */
-  encode(message: StoredMessage, grant: Grant, isRetained: boolean, packetId: number): Packet | null {
+  encode(message: StoredMessage, match: Match, isRetained: boolean, packetId: number): Packet | null {
     const { packetBytesMax, context } = this.#options;
-    const retain = isRetained || (message.retain && grant.retainAsPublished);
+    const retain = isRetained || (message.retain && match.retainAsPublished);
     const alias = this.#aliases?.use(message.topic.name) ?? null;
     const { payload, topic } = message;
     const headBytesMax = packetBytesMax - payload.length;
-    let head = this.encoder.head(message, grant, retain, alias, packetId);
+    let head = this.encoder.head(message, match, retain, alias, packetId);
     if (alias !== null) {
       if (head.length <= headBytesMax) this.#aliases?.sent(topic.name, alias);
       // An alias takes three bytes: more than it saves the first time, and always more than a name of one or two.
-      else head = this.encoder.head(message, grant, retain, null, packetId);
+      else head = this.encoder.head(message, match, retain, null, packetId);
     }
     if (head.length <= headBytesMax) return { head, payload, length: head.length + payload.length };
     context.metrics.dropped("packet_too_large", 1);

@@ -46,12 +46,12 @@ export class PassPlan {
   wasForTwo(index: number): boolean {
     if (this.#mayBeAtTwo[index] !== 1) return false;
     const topic = this.topicAt(index);
-    return topic === null || this.#filters.grantOfMatch(topic, 0)?.qos === 2;
+    return topic === null || this.#filters.knownMatchOf(topic, 0)?.qos === 2;
   }
 
   #mayGoAtTwo({ qos, topic, publisher }: StoredMessage): boolean {
     if (qos < 2 || publisher === 0 || publisher !== this.#filters.excluding) return qos === 2;
-    return this.#filters.grantOfMatch(topic.name, publisher)?.qos === 2;
+    return this.#filters.knownMatchOf(topic.name, publisher)?.qos === 2;
   }
 
   #add(topic: string | null, position: number, mayBeAtTwo: boolean): void {

@@ -3,7 +3,7 @@
  * bytes go to everybody; what a subscriber has to keep of each exchange stands in arrays beside them.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
-import type { FilterSet, Grant } from "../../../topics/filter-set.js";
+import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import type { BatchEncoder } from "../../../topics/subscriber.js";
 import { PACKET_IDS, packetIdOf } from "./packet-id.js";
 import { type AliasUse, PublishPacket, TextFields } from "./publish-packet.js";
@@ -51,7 +51,7 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   }
 
   /**
-   * Live messages, each as `filters` grant it (3.3.4): RETAIN only as published and if it was asked for (MQTT-3.3.1-12, 3.3.1-13; never in 3.1.1:
+   * Live messages, each with the options of its match (3.3.4): RETAIN only as published and if it was asked for (MQTT-3.3.1-12, 3.3.1-13; never in 3.1.1:
    * MQTT-3.3.1-9). Expired messages (MQTT-3.3.2-5) and those that do not match are left out.
    */
   encode(messages: readonly StoredMessage[], filters: FilterSet): EncodedPublishes {
@@ -59,19 +59,19 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
     const encoded = new Encoding(messages.length, this.#bytesMax(messages, filters));
     const packet = this.#packet;
     for (const [index, message] of messages.entries()) {
-      const grant = isExpired(message, nowMs) ? null : grantOf(filters, message);
-      if (grant === null) {
+      const match = isExpired(message, nowMs) ? null : matchOf(filters, message);
+      if (match === null) {
         encoded.leaveOut(index);
         continue;
       }
-      packet.plan(message, grant, message.retain && grant.retainAsPublished, nowMs);
+      packet.plan(message, match, message.retain && match.retainAsPublished, nowMs);
       encoded.add(
         index,
         message,
         packet,
         packet.qos === 0 ? 0 : packetIdOf(message.position, this.#packetIds),
       );
-      if (grant.copies !== undefined) encoded.hasCopies = true;
+      if (match.copies !== undefined) encoded.hasCopies = true;
       if (message.expiresAtMs !== 0) encoded.expires(this.#staleAtMs(message, nowMs));
     }
     return encoded.finish();
@@ -105,13 +105,13 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   /** The packet of a message that has not expired, for one client, up to its payload. */
   head(
     message: StoredMessage,
-    grant: Grant,
+    match: Match,
     retain: boolean,
     alias: AliasUse | null,
     packetId: number,
   ): Buffer {
     const bytes = Buffer.allocUnsafe(
-      this.#packet.plan(message, grant, retain, this.#nowMs(), alias) - message.payload.length,
+      this.#packet.plan(message, match, retain, this.#nowMs(), alias) - message.payload.length,
     );
     return bytes.subarray(0, this.#packet.writeHead(bytes, 0, packetId));
   }
@@ -119,8 +119,8 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   #bytesMax(messages: readonly StoredMessage[], filters: FilterSet): number {
     let bytes = 0;
     for (const message of messages) {
-      const grant = grantOf(filters, message);
-      if (grant !== null) bytes += this.#packet.plan(message, grant, false, 0);
+      const match = matchOf(filters, message);
+      if (match !== null) bytes += this.#packet.plan(message, match, false, 0);
     }
     return bytes;
   }
@@ -131,8 +131,8 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
 }
 
 /** The batch holds what some filter matches. */
-function grantOf(filters: FilterSet, { topic, publisher }: StoredMessage): Grant | null {
-  return filters.grantOfMatch(topic.name, publisher);
+function matchOf(filters: FilterSet, { topic, publisher }: StoredMessage): Match | null {
+  return filters.knownMatchOf(topic.name, publisher);
 }
 
 /** The arrays while they are filled. Those about exchanges are made for the first: most batches of QoS 0 have none. */

@@ -3,7 +3,7 @@
  * written, so that a whole batch goes into one buffer.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
-import type { Grant } from "../../../topics/filter-set.js";
+import type { Match } from "../../../topics/filter-set.js";
 
 const PUBLISH = 0x30;
 const DUP = 0x08;
@@ -76,19 +76,19 @@ export class PublishPacket {
   /** Of a message that has not expired. Gives a length that the packet does not exceed. */
   plan(
     message: StoredMessage,
-    grant: Grant,
+    match: Match,
     retain: boolean,
     nowMs: number,
     alias: AliasUse | null = null,
   ): number {
     this.#message = message;
-    this.#qos = qosOf(message, grant);
+    this.#qos = qosOf(message, match);
     this.#flags = PUBLISH | (this.#qos << 1) | (retain ? RETAIN : 0);
     this.#topic = alias?.isKnown === true ? EMPTY_TOPIC : this.#texts.of(message.topic.name);
     this.#alias = alias?.alias ?? 0;
     this.#remaining = this.#topic.length + (this.#qos > 0 ? PACKET_ID_BYTES : 0) + message.payload.length;
     if (this.#level === 5) {
-      this.#propertyBytes = this.#planProperties(message, grant, nowMs);
+      this.#propertyBytes = this.#planProperties(message, match, nowMs);
       this.#remaining += varintBytes(this.#propertyBytes) + this.#propertyBytes;
     }
     return FIXED_HEADER_BYTES_MAX + this.#remaining;
@@ -118,11 +118,11 @@ export class PublishPacket {
     return this.#level === 5 ? this.#writeProperties(message, bytes, at) : at;
   }
 
-  #planProperties(message: StoredMessage, grant: Grant, nowMs: number): number {
+  #planProperties(message: StoredMessage, match: Match, nowMs: number): number {
     this.#contentType = message.contentType === "" ? null : this.#texts.of(message.contentType);
     // What is left of a second counts as one: 0 would say that it has expired.
     this.#expirySeconds = message.expiresAtMs === 0 ? 0 : Math.ceil((message.expiresAtMs - nowMs) / 1000);
-    this.#subscriptionIds = grant.subscriptionIds;
+    this.#subscriptionIds = match.subscriptionIds;
     let bytes = message.properties.length;
     if (this.#contentType !== null) bytes += 1 + this.#contentType.length;
     if (this.#expirySeconds > 0) bytes += EXPIRY_BYTES;
@@ -159,8 +159,8 @@ export class PublishPacket {
 }
 
 /** At which QoS a message goes out: the lower of its own and the granted one (MQTT 5.0, 3.8.4). */
-export function qosOf(message: StoredMessage, grant: Grant): 0 | 1 | 2 {
-  return Math.min(message.qos, grant.qos) as 0 | 1 | 2;
+export function qosOf(message: StoredMessage, match: Match): 0 | 1 | 2 {
+  return Math.min(message.qos, match.qos) as 0 | 1 | 2;
 }
 
 /** Marks a packet as sent before (MQTT-3.3.1-1): the bytes must not be shared. */

@@ -4,7 +4,7 @@
  */
 import { clientNumberOf, type StoredMessage } from "../../../state-machine/effects.js";
 import type { RetainedPass } from "../../../state-machine/session-view.js";
-import { type Filter, FilterSet, type Grant } from "../../../topics/filter-set.js";
+import { type Filter, FilterSet, type Match } from "../../../topics/filter-set.js";
 import { isWildcard } from "../../../topics/topic-name.js";
 import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
 import type { LiveSource } from "./live-source.js";
@@ -109,27 +109,27 @@ export class RetainedSource {
   #offerNext(pass: Pass, plan: PassPlan, asOfMax: number): boolean {
     const { progress, asOf } = pass;
     const position = plan.positionAt(pass.next);
-    const { message, grant } = this.#next(pass, plan);
+    const { message, match } = this.#next(pass, plan);
     const again = position <= (progress?.resendsThrough ?? 0);
     const ownOrder = this.#live.hasPassed(asOf) ? "usual" : "unusual";
     const order = asOf > asOfMax ? "later" : ownOrder;
-    if (!this.#sender.offer({ progress, position, message, grant, isRetained: true, again, order }))
+    if (!this.#sender.offer({ progress, position, message, match, isRetained: true, again, order }))
       return false;
     pass.cursor = position;
     pass.next += 1;
     return true;
   }
 
-  #next({ next, filters }: Pass, plan: PassPlan): Pick<Offer, "message" | "grant"> {
+  #next({ next, filters }: Pass, plan: PassPlan): Pick<Offer, "message" | "match"> {
     const topic = plan.topicAt(next);
     const message = topic === null ? undefined : this.#lookUp(topic);
     // A newer message of the topic comes live. Of the old one only a PUBREL may be owed.
     if (message?.position !== plan.positionAt(next)) return nothingAt(plan.wasForTwo(next) ? 2 : 0);
-    const grant = filters.grantOfMatch(message.topic.name, message.publisher);
-    if (grant === null) return nothingAt(0);
+    const match = filters.knownMatchOf(message.topic.name, message.publisher);
+    if (match === null) return nothingAt(0);
     return this.#live.filters.matches(message.topic.name)
-      ? { message, grant }
-      : nothingAt(qosOf(message, grant));
+      ? { message, match }
+      : nothingAt(qosOf(message, match));
   }
 
   #finish(pass: Pass): void {
@@ -182,6 +182,6 @@ export class RetainedSource {
   }
 }
 
-function nothingAt(qos: Grant["qos"]): Pick<Offer, "message" | "grant"> {
-  return { message: null, grant: { qos, retainAsPublished: false, subscriptionIds: [] } };
+function nothingAt(qos: Match["qos"]): Pick<Offer, "message" | "match"> {
+  return { message: null, match: { qos, retainAsPublished: false, subscriptionIds: [] } };
 }

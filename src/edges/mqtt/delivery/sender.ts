@@ -2,7 +2,7 @@
 import type { Rights } from "../../../access/rights.js";
 import type { OpenExchange } from "../../../commands/command.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
-import type { FilterSet, Grant } from "../../../topics/filter-set.js";
+import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import type { DeliveryBatch } from "../../../topics/subscriber.js";
 import type { DeliveryOptions } from "./context.js";
 import type { Exchanges } from "./exchanges.js";
@@ -16,9 +16,9 @@ export interface Offer {
   /** `null` when the replicated state keeps nothing of the source. */
   readonly progress: Progress | null;
   readonly position: number;
-  /** `null` when it is gone or no longer wanted; the grant then has the QoS at which it would have gone. */
+  /** `null` when it is gone or no longer wanted; the match then has the QoS at which it would have gone. */
   readonly message: StoredMessage | null;
-  readonly grant: Grant;
+  readonly match: Match;
   /** It goes as a retained message (MQTT-3.3.1-9). */
   readonly isRetained: boolean;
   /** An earlier connection may have sent it. */
@@ -42,13 +42,13 @@ export class Sender {
 
   /** False when the message has to wait, and its source with it. Packets are written by the outbox's next `flush`. */
   offer(offer: Offer): boolean {
-    const { progress, position, message, grant } = offer;
+    const { progress, position, message, match } = offer;
     if (!this.outbox.isWritable) return false;
     const listed = progress?.listedAt(position);
     if (listed !== undefined) return this.#resend(offer, listed);
     if (progress?.isDone(position) === true) return true;
     if (offer.order === "later") return false;
-    const qos = message === null ? grant.qos : qosOf(message, grant);
+    const qos = message === null ? match.qos : qosOf(message, match);
     if (qos > 0 && !this.exchanges.hasPlace(progress, offer.again)) return false;
     if (!this.#canGo(message)) {
       this.#passOver(offer, qos);
@@ -80,31 +80,31 @@ export class Sender {
   }
 
   #send(offer: Offer, message: StoredMessage, qos: 0 | 1 | 2): boolean {
-    const { progress, position, grant } = offer;
+    const { progress, position, match } = offer;
     const { exchanges, outbox } = this;
     const { level, session } = this.#options;
-    const copies = !session.isKept || exchanges.canList ? grant.copies : undefined;
-    const grants = level === 5 && copies !== undefined ? copies : [grant];
-    if (qos > 0 && (outbox.room <= 0 || !exchanges.hasIdentifiers(grants.length))) return false;
+    const copies = !session.isKept || exchanges.canList ? match.copies : undefined;
+    const matches = level === 5 && copies !== undefined ? copies : [match];
+    if (qos > 0 && (outbox.room <= 0 || !exchanges.hasIdentifiers(matches.length))) return false;
     const isUnusual =
       offer.order === "unusual" || (qos > 0 && (copies !== undefined || exchanges.isTaken(position)));
     if (isUnusual && session.isKept && progress !== null && !exchanges.list(progress)) return false;
-    for (const copy of grants) this.#sendCopy(offer, message, copy);
+    for (const copy of matches) this.#sendCopy(offer, message, copy);
     return true;
   }
 
-  #sendCopy(offer: Offer, message: StoredMessage, grant: Grant): void {
+  #sendCopy(offer: Offer, message: StoredMessage, match: Match): void {
     const { progress, position, again } = offer;
-    const qos = qosOf(message, grant);
+    const qos = qosOf(message, match);
     if (qos === 0 && progress?.dropsQos0(position) === true) return;
     const packetId = qos === 0 ? 0 : this.exchanges.freeIdentifier(position);
-    const packet = this.outbox.encode(message, grant, offer.isRetained, packetId);
+    const packet = this.outbox.encode(message, match, offer.isRetained, packetId);
     if (packet === null) {
       this.#passOver(offer, qos);
       return;
     }
     if (qos !== 0) {
-      const [first = 0, second] = grant.subscriptionIds;
+      const [first = 0, second] = match.subscriptionIds;
       const subscriptionId = second === undefined ? first : null;
       this.exchanges.open({
         source: progress?.source ?? 0,
@@ -121,14 +121,14 @@ export class Sender {
 
   /** Listed exchanges go on as they were begun (MQTT-4.4.0-1). */
   #resend(
-    { progress, position, message, grant, isRetained }: Offer,
+    { progress, position, message, match, isRetained }: Offer,
     listed: readonly OpenExchange[],
   ): boolean {
     if (this.outbox.room <= 0) return false;
     for (const exchange of listed) {
       const { packetId } = exchange;
       const packet = this.#canGo(message)
-        ? this.outbox.encode(message, grantOf(exchange, grant), isRetained, packetId)
+        ? this.outbox.encode(message, matchOf(exchange, match), isRetained, packetId)
         : null;
       if (packet === null) this.exchanges.reporter.abandon(exchange);
       else this.outbox.add(packet, packetId, true);
@@ -160,9 +160,9 @@ export class Sender {
   }
 }
 
-/** The part of a grant that a listed exchange was begun for. */
-function grantOf({ qos, subscriptionId }: OpenExchange, grant: Grant): Grant {
-  if (subscriptionId === null) return { ...grant, qos };
-  const copy = grant.copies?.find(({ subscriptionIds: [id = 0] }) => id === subscriptionId) ?? grant;
+/** The part of a match that a listed exchange was begun for. */
+function matchOf({ qos, subscriptionId }: OpenExchange, match: Match): Match {
+  if (subscriptionId === null) return { ...match, qos };
+  const copy = match.copies?.find(({ subscriptionIds: [id = 0] }) => id === subscriptionId) ?? match;
   return { ...copy, qos, subscriptionIds: subscriptionId === 0 ? [] : [subscriptionId] };
 }

@@ -2,12 +2,12 @@
 import { limits } from "../../../limits.js";
 import { asGiven, itemsBeyond, type SharedItem, type StoredMessage } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/session-view.js";
-import type { Grant } from "../../../topics/filter-set.js";
+import type { Match } from "../../../topics/filter-set.js";
 import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
 import type { LiveSource } from "./live-source.js";
 import type { Offer, Sender } from "./sender.js";
 
-type Terms = Pick<Grant, "retainAsPublished" | "subscriptionIds">;
+type Terms = Pick<Match, "retainAsPublished" | "subscriptionIds">;
 
 const NO_TERMS: Terms = { retainAsPublished: false, subscriptionIds: [] };
 
@@ -80,9 +80,9 @@ export class SharedSource {
       if (message === undefined) return;
       const { source, position, qos, again } = item;
       const progress = qos === 0 ? null : this.#sender.exchanges.reporter.progressOf(source);
-      const grant = { qos, ...(this.#terms.get(source) ?? NO_TERMS) };
+      const match = { qos, ...(this.#terms.get(source) ?? NO_TERMS) };
       const order = this.#orderOf(item, asOfMax);
-      if (!this.#sender.offer({ progress, position, message, grant, isRetained: false, again, order }))
+      if (!this.#sender.offer({ progress, position, message, match, isRetained: false, again, order }))
         return;
       this.#waiting.shift();
       this.#fetched = null;

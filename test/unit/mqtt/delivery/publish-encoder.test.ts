@@ -61,7 +61,7 @@ describe("a batch of 3.1.1", () => {
     expect([...encoded.qos]).toEqual([1, 2]);
   });
 
-  it("with filters that grant differently, and one that matches nothing", () => {
+  it("with filters that differ in options, and one that matches nothing", () => {
     const parts = [{ topic: "a" }, { topic: "b" }, { topic: "c" }];
     const encoded = encoders[4].encode(messages(parts), filters(["a", 1], ["b", 0]));
     expect([...encoded.indexes]).toEqual([0]);
@@ -212,9 +212,9 @@ it("a slice is what encoding the part would have given", () => {
 
 it("one message by itself is its packet in a batch, but for an alias", () => {
   const [message] = messages([{ topic: "long/name", properties: Buffer.from("0101", "hex") }]);
-  const grant = { qos: 1, retainAsPublished: false, subscriptionIds: [] } as const;
+  const match = { qos: 1, retainAsPublished: false, subscriptionIds: [] } as const;
   const hex = (alias: { alias: number; isKnown: boolean } | null): string =>
-    Buffer.concat([encoders[5].head(message!, grant, false, alias, 1), message!.payload]).toString("hex");
+    Buffer.concat([encoders[5].head(message!, match, false, alias, 1), message!.payload]).toString("hex");
   expect(hex(null)).toBe(encoders[5].encode([message!], filters(["#", 1])).bytes.toString("hex"));
   const name = Buffer.from("long/name").toString("hex");
   expect(hex({ alias: 3, isKnown: false })).toBe(`32140009${name}000105230003010178`);
