@@ -1,6 +1,6 @@
 /** Which names and changes are valid. The state machine decides by this, so a rule may change only with a new behaviour. */
 import { limits } from "../limits.js";
-import { isPrintable, isTopicFilter, utf8Bytes } from "../topics/topic-name.js";
+import { isPrintable, isTopicFilter, utf8Bytes } from "../topic-names/topic-name.js";
 import { type AccessChange, ANONYMOUS, EVERYONE, LIMIT_NAMES, USERS, type User } from "./model.js";
 
 const NAME_RULE = `1 to ${limits.accessNameBytesMax} bytes without control characters`;

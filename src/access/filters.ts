@@ -1,5 +1,5 @@
 /** Arithmetic on topic filters: the topics that two have in common, and the filter that a grant stands for. */
-import { isTopicFilter } from "../topics/topic-name.js";
+import { isTopicFilter } from "../topic-names/topic-name.js";
 
 const PLACEHOLDER = /%[uc%]/g;
 const NOT_A_LEVEL = /^$|[+#/]/;

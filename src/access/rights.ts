@@ -1,5 +1,5 @@
 /** The rights of one login, compiled from its grants. They never change: a change of the rules makes new ones. */
-import { filterMatches, isWildcard, utf8Bytes } from "../topics/topic-name.js";
+import { filterMatches, isWildcard, utf8Bytes } from "../topic-names/topic-name.js";
 import { areSameParts, covers, overlap } from "./filters.js";
 import { NO_LIMITS, type UserLimits } from "./model.js";
 

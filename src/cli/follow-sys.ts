@@ -2,7 +2,7 @@
 
 import { once } from "node:events";
 import mqtt, { type IClientOptions } from "mqtt";
-import { isTopicFilter } from "../topics/topic-name.js";
+import { isTopicFilter } from "../topic-names/topic-name.js";
 import { ClientFailure } from "./failure.js";
 import type { FollowRequest } from "./follow.js";
 import { address, SILENCE_MS_MAX } from "./http.js";

@@ -1,6 +1,6 @@
 /** Messages as records, a JSON line each: as `jangada topics export` takes them out of a topic, and how they are published again. */
 import { limits } from "../limits.js";
-import { isPrintable } from "../topics/topic-name.js";
+import { isPrintable } from "../topic-names/topic-name.js";
 import { ClientFailure } from "./failure.js";
 import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./http.js";
 import { note, oneLine } from "./output.js";

@@ -3,7 +3,7 @@
  * Every schema takes text (flags, variables) as well as what YAML makes of it (numbers, booleans, lists).
  */
 import * as z from "zod";
-import { isPrintable, isTopicFilter } from "../topics/topic-name.js";
+import { isPrintable, isTopicFilter } from "../topic-names/topic-name.js";
 import { isNetwork } from "./networks.js";
 import { isHost } from "./peer-address.js";
 import { formatBytes, formatDurationMs, parseBytes, parseDurationMs } from "./units.js";

@@ -5,8 +5,8 @@
 import type { Broker } from "../broker.js";
 import { limits } from "../limits.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
+import { isWildcard } from "../topic-names/topic-name.js";
 import { type Filter, FilterSet } from "../topics/filter-set.js";
-import { isWildcard } from "../topics/topic-name.js";
 
 /** The topics that matched the filters of one chunk's SUBSCRIBEs. */
 interface Matched {

@@ -4,8 +4,8 @@
  */
 import type { Machine } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/session-view.js";
-import { isWildcard } from "../topics/topic-name.js";
-import { TopicTrie } from "../topics/topic-trie.js";
+import { isWildcard } from "../topic-names/topic-name.js";
+import { TopicTrie } from "../topic-names/topic-trie.js";
 
 type HoldSource = Pick<Machine, "sessions" | "sharedHolds" | "topicByName" | "topicById">;
 

@@ -2,7 +2,7 @@
 import { isUserName, problemOfChange } from "../access/check.js";
 import { type AccessChange, ANONYMOUS, EVERYONE, type Right, USERS } from "../access/model.js";
 import { JangadaError } from "../errors.js";
-import { isTopicFilter } from "../topics/topic-name.js";
+import { isTopicFilter } from "../topic-names/topic-name.js";
 import { isPasswordHash } from "./passwords.js";
 
 export interface MosquittoFiles {

@@ -3,7 +3,7 @@
  * a client may have it and wait for its PUBREL.
  */
 import { limits } from "../limits.js";
-import { filterMatches } from "../topics/topic-name.js";
+import { filterMatches } from "../topic-names/topic-name.js";
 import type { PassProgress } from "./delivery-progress.js";
 import { clientNumberOf, type StoredMessage } from "./effects.js";
 import { firstIndex } from "./first-index.js";

@@ -5,7 +5,7 @@
 import type { OutgoingMessage, PublishCommand } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import { limits } from "../limits.js";
-import { isTopicName } from "../topics/topic-name.js";
+import { isTopicName } from "../topic-names/topic-name.js";
 import type { EffectList } from "./effect-list.js";
 import { type CommandResult, clientNumberOf, type Published, type StoredMessage } from "./effects.js";
 import type { IdempotencyRecord } from "./records.js";

@@ -3,7 +3,7 @@
  * when the envelope is over, so that nobody is given what he leaves a moment later.
  */
 import type { SubscriptionOptions } from "../commands/command.js";
-import { TopicTrie } from "../topics/topic-trie.js";
+import { TopicTrie } from "../topic-names/topic-trie.js";
 import type { EffectList } from "./effect-list.js";
 import type { StoredMessage } from "./effects.js";
 import type { RecordBatch } from "./record-batch.js";

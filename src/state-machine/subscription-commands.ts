@@ -8,7 +8,7 @@ import { isUnreadable, narrowedBytes, type Rights } from "../access/rights.js";
 import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "../commands/command.js";
 import type { ErrorCode } from "../errors.js";
 import { limits } from "../limits.js";
-import { isShareName, isTopicFilter, isWildcard } from "../topics/topic-name.js";
+import { isShareName, isTopicFilter, isWildcard } from "../topic-names/topic-name.js";
 import { PassProgress } from "./delivery-progress.js";
 import type { CommandResult } from "./effects.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "./session-state.js";

@@ -8,7 +8,7 @@ import type {
   Retention,
   UpdateTopicCommand,
 } from "../commands/command.js";
-import { isTopicName } from "../topics/topic-name.js";
+import { isTopicName } from "../topic-names/topic-name.js";
 import type { EffectList } from "./effect-list.js";
 import type { CommandResult } from "./effects.js";
 import type { State } from "./state.js";

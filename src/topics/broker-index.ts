@@ -1,7 +1,7 @@
 /** The topic brokers there are: by filter set, and by the topics they are about. */
+import { isWildcard } from "../topic-names/topic-name.js";
+import { TopicTrie } from "../topic-names/topic-trie.js";
 import type { TopicBroker } from "./topic-broker.js";
-import { isWildcard } from "./topic-name.js";
-import { TopicTrie } from "./topic-trie.js";
 
 const NONE: readonly TopicBroker[] = [];
 

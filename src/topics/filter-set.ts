@@ -3,7 +3,7 @@
  * broker, and so every encoded byte.
  */
 import { limits } from "../limits.js";
-import { filterMatches, isWildcard } from "./topic-name.js";
+import { filterMatches, isWildcard } from "../topic-names/topic-name.js";
 
 /** One filter with its options. Edges that know no QoS use 0 and leave the rest out. */
 export interface Filter {

@@ -1,6 +1,6 @@
 /** A test for many names against one filter set. */
+import { TopicTrie } from "../topic-names/topic-trie.js";
 import type { FilterSet } from "./filter-set.js";
-import { TopicTrie } from "./topic-trie.js";
 
 /** For so many filters a tree pays when there are many names to ask about. */
 const FILTERS_FOR_A_TREE = 16;

@@ -3,6 +3,7 @@
  * hands it to everybody who is live and keeps it for those who are not; ranges of successive batches touch.
  */
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
+import { SmallSet } from "../topic-names/small-set.js";
 import type { FilterSet } from "./filter-set.js";
 import { KeptBatches } from "./kept-batches.js";
 import type { LiveSubscription } from "./live-subscription.js";
@@ -10,7 +11,6 @@ import type { PageReader } from "./page-reader.js";
 import type { PresentTopics } from "./present-topics.js";
 import type { Kept, RecentBatches } from "./recent-batches.js";
 import type { Slices } from "./slices.js";
-import { SmallSet } from "./small-set.js";
 import { DeliveryBatch } from "./subscriber.js";
 
 /** What topic brokers and their subscribers ask of the whole. */

@@ -3,7 +3,7 @@
  * stand together, and a wildcard in the middle leaps from one to the next that can match. Eight to sixteen bytes a topic: the names themselves
  * are shared.
  */
-import { filterMatches, isWildcard } from "./topic-name.js";
+import { filterMatches, isWildcard } from "../topic-names/topic-name.js";
 
 /** A name is put into an array of at most so many. */
 const RUN_MAX = 512;

@@ -1,9 +1,9 @@
 /** Which topics a read of the store is about: named by id unless they are very many, else a test on each. */
 import type { TopicRef } from "../state-machine/effects.js";
 import type { TopicSelection } from "../store/message-store.js";
+import { isWildcard } from "../topic-names/topic-name.js";
 import type { FilterSet } from "./filter-set.js";
 import type { PresentTopics } from "./present-topics.js";
-import { isWildcard } from "./topic-name.js";
 
 /** The topics that there are, as the state machine knows them. */
 export interface TopicDirectory {

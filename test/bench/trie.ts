@@ -2,7 +2,7 @@
  * What a million filters cost (`npm run bench:trie`): bytes for each in the trie, time to add, match and remove, and the longest single
  * addition, since that stops a node for as long. Then what subscribers with filters of their own cost in fan-out.
  */
-import { TopicTrie } from "../../src/topics/topic-trie.js";
+import { TopicTrie } from "../../src/topic-names/topic-trie.js";
 import { heapBytes, print, row } from "./report.js";
 import { subscribersReport } from "./subscribers.js";
 

@@ -9,7 +9,7 @@ export const TARGETS: readonly TargetPlace[] = [
       "src/edges/mqtt/framer",
       "src/edges/mqtt/packets/",
       "src/edges/message-properties",
-      "src/topics/topic-name",
+      "src/topic-names/topic-name",
     ],
   },
   {
@@ -85,10 +85,14 @@ export const TARGETS: readonly TargetPlace[] = [
       "src/edges/http/",
       "src/edges/message-properties",
       "src/replica/event-id",
-      "src/topics/topic-name",
+      "src/topic-names/topic-name",
     ],
   },
-  { name: "mqtt-connection", module: "mqtt-connection", covers: ["src/edges/mqtt/", "src/topics/"] },
+  {
+    name: "mqtt-connection",
+    module: "mqtt-connection",
+    covers: ["src/edges/mqtt/", "src/topic-names/", "src/topics/"],
+  },
   {
     name: "websocket",
     module: "websocket",

@@ -5,7 +5,7 @@
 import type { AccessChange } from "../../src/access/model.js";
 import type { Command } from "../../src/commands/command.js";
 import type { CommandResult } from "../../src/state-machine/effects.js";
-import { filterMatches } from "../../src/topics/topic-name.js";
+import { filterMatches } from "../../src/topic-names/topic-name.js";
 import { type Fact, identityOf } from "./ledger.js";
 import type { World } from "./world.js";
 

@@ -1,5 +1,5 @@
 /** The part of a session client that takes the messages of one subscription identifier, or all where it uses none. */
-import { filterMatches } from "../../src/topics/topic-name.js";
+import { filterMatches } from "../../src/topic-names/topic-name.js";
 import { InOrder } from "./in-order.js";
 import type { Fact } from "./ledger.js";
 import type { Setting } from "./setting.js";

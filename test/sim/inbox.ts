@@ -4,7 +4,7 @@
  */
 import type { IPublishPacket } from "mqtt-packet";
 import { PACKET_IDS } from "../../src/edges/mqtt/delivery/packet-id.js";
-import { filterMatches } from "../../src/topics/topic-name.js";
+import { filterMatches } from "../../src/topic-names/topic-name.js";
 import { Interest } from "./interest.js";
 import { type Fact, identityOf, payloadOf } from "./ledger.js";
 import type { Level } from "./mqtt-client.js";

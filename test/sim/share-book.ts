@@ -4,7 +4,7 @@
  */
 import type { SessionProgress, SubscribeCommand, UnsubscribeCommand } from "../../src/commands/command.js";
 import type { CommandResult, StoredMessage } from "../../src/state-machine/effects.js";
-import { filterMatches } from "../../src/topics/topic-name.js";
+import { filterMatches } from "../../src/topic-names/topic-name.js";
 import type { Ledger } from "./ledger.js";
 import type { Stay } from "./session-book.js";
 import type { World } from "./world.js";

@@ -9,6 +9,7 @@ export const DETERMINISTIC = [
   "cluster/",
   "src/state-machine/",
   "src/commands/",
+  "src/topic-names/",
   "src/topics/",
   "src/replica/",
 ];

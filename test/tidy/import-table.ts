@@ -55,7 +55,7 @@ const EDGE_VIEW = [
   "src/store/message-store.ts",
   "src/topics/subscriber.ts",
   "src/topics/filter-set.ts",
-  "src/topics/topic-name.ts",
+  "src/topic-names/topic-name.ts",
 ];
 
 export const IMPORT_TABLE: readonly Row[] = [
@@ -77,7 +77,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       ...COMMON,
       "src/runtime/logger.ts",
       // What a topic filter is.
-      "src/topics/topic-name.ts",
+      "src/topic-names/topic-name.ts",
       "node:net",
       "node:util",
       "npm:zod",
@@ -89,7 +89,7 @@ export const IMPORT_TABLE: readonly Row[] = [
   { files: "src/config.ts", may: ["src/config/", ...COMMON] },
 
   // Pure: no Node, no npm.
-  { files: "src/access/", may: [...COMMON, "src/topics/topic-name.ts"] },
+  { files: "src/access/", may: [...COMMON, "src/topic-names/topic-name.ts"] },
   {
     files: "src/state-machine/",
     // Which shares a message is for is decided here, by the same pure tree that the edges' side of the broker uses.
@@ -98,8 +98,8 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/commands/command.ts",
       "src/access/",
       ...BYTES,
-      "src/topics/topic-name.ts",
-      "src/topics/topic-trie.ts",
+      "src/topic-names/topic-name.ts",
+      "src/topic-names/topic-trie.ts",
     ],
   },
 
@@ -129,9 +129,9 @@ export const IMPORT_TABLE: readonly Row[] = [
   // Fan-out on this node: reads the store through its port.
   {
     files: "src/topics/",
-    may: [...COMMON, RUNTIME, "src/state-machine/effects.ts", "src/store/message-store.ts"],
+    may: [...COMMON, RUNTIME, "src/state-machine/effects.ts", "src/store/message-store.ts", "src/topic-names/"],
   },
-  { files: "src/topics/topic-name.ts", may: ["src/limits.ts"] },
+  { files: "src/topic-names/", may: ["src/limits.ts"] },
 
   // Joins replication, machine, store and topic brokers; its edges are ports.
   {
@@ -147,6 +147,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/edges/edge.ts",
       "src/state-machine/",
       "src/store/",
+      "src/topic-names/",
       "src/topics/",
       "node:",
     ],
@@ -186,7 +187,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/commands/command.ts",
       "src/edges/mqtt/bytes.ts",
       "src/edges/mqtt/refusal.ts",
-      "src/topics/topic-name.ts",
+      "src/topic-names/topic-name.ts",
       "node:buffer",
     ],
   },
@@ -201,7 +202,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/broker.ts",
       "src/config/",
       "src/limits/login.ts",
-      "src/topics/topic-name.ts",
+      "src/topic-names/topic-name.ts",
       "node:",
       "npm:hash-wasm",
       "npm:jose",
@@ -304,7 +305,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/node.ts",
       "src/access/",
       "src/security/",
-      "src/topics/topic-name.ts",
+      "src/topic-names/topic-name.ts",
       // `doctor` tries the disk with the node's own code.
       "cluster/log/node-disk.ts",
       "src/replica/data-directory.ts",

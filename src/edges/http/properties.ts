@@ -7,7 +7,7 @@ import { NO_PROPERTIES } from "../../commands/command.js";
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
-import { isPrintable } from "../../topics/topic-name.js";
+import { isPrintable } from "../../topic-names/topic-name.js";
 import { buildMessageProperties, readMessageProperties } from "../message-properties.js";
 
 /** As they are written; requests have them in lower case. */

@@ -11,7 +11,7 @@ import type { OutgoingMessage, PublishCommand } from "../../commands/command.js"
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { CommandResult, Published } from "../../state-machine/effects.js";
-import { isPrintable } from "../../topics/topic-name.js";
+import { isPrintable } from "../../topic-names/topic-name.js";
 import { type AskedPublish, PublishGuard } from "./access/publish-guard.js";
 import { announcedLength, giveLeave } from "./body.js";
 import { type HttpContext, refuse } from "./context.js";

@@ -4,7 +4,7 @@
  */
 import type { IncomingMessage } from "node:http";
 import { JangadaError } from "../../errors.js";
-import { isTopicFilter, isTopicName } from "../../topics/topic-name.js";
+import { isTopicFilter, isTopicName } from "../../topic-names/topic-name.js";
 
 export const TOPICS_PREFIX = "/topics/";
 /** What may follow the topic in a path. */

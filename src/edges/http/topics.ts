@@ -4,7 +4,7 @@ import * as z from "zod";
 import type { Broker, TopicView } from "../../broker.js";
 import type { Retention } from "../../commands/command.js";
 import { JangadaError } from "../../errors.js";
-import { isTopicName } from "../../topics/topic-name.js";
+import { isTopicName } from "../../topic-names/topic-name.js";
 import { readableTopics } from "./access/readable-topics.js";
 import { requires } from "./access/requirement.js";
 import { awaitConsistency } from "./consistency.js";

@@ -3,7 +3,7 @@
  * over, and neither the UTF-8 nor the string need to be made twice. One cache for all connections of an edge.
  */
 import { isUtf8 } from "node:buffer";
-import { isPrintable, isTopicName } from "../../topics/topic-name.js";
+import { isPrintable, isTopicName } from "../../topic-names/topic-name.js";
 import { byteAt } from "./bytes.js";
 import { PacketRefused } from "./refusal.js";
 

@@ -14,7 +14,7 @@ import { withTopicInPath } from "../../../src/edges/http/topic-spelling.js";
 import { readMessageProperties } from "../../../src/edges/message-properties.js";
 import { JangadaError } from "../../../src/errors.js";
 import { EventIds } from "../../../src/replica/event-id.js";
-import { isTopicFilter, isTopicName } from "../../../src/topics/topic-name.js";
+import { isTopicFilter, isTopicName } from "../../../src/topic-names/topic-name.js";
 import { must, type Target } from "../target.js";
 
 const HEAD = 1_000;

@@ -5,8 +5,8 @@ import { expand } from "../../../src/access/filters.js";
 import { type AccessChange, NO_LOGIN, OPEN_LOGIN } from "../../../src/access/model.js";
 import { Rights } from "../../../src/access/rights.js";
 import { AccessRules } from "../../../src/access/rules.js";
+import { filterMatches, isTopicFilter } from "../../../src/topic-names/topic-name.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
-import { filterMatches, isTopicFilter } from "../../../src/topics/topic-name.js";
 import { EVERY_KIND, grant, limit, loginOf, TOKEN, user } from "./changes.js";
 
 function rulesOf(...changes: AccessChange[]): AccessRules {

@@ -10,7 +10,7 @@ import {
   readMessageProperties,
 } from "../../../src/edges/message-properties.js";
 import { limits } from "../../../src/limits.js";
-import { isPrintable } from "../../../src/topics/topic-name.js";
+import { isPrintable } from "../../../src/topic-names/topic-name.js";
 
 const request = (headers: Record<string, string>) => ({ headers }) as Pick<IncomingMessage, "headers">;
 const taken = (headers: Record<string, string>) => readMessageProperties(propertiesOf(request(headers)));

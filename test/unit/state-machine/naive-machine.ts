@@ -3,7 +3,7 @@
  * the real one against it.
  */
 import type { Command, OutgoingMessage, PublishCommand, Will } from "../../../src/commands/command.js";
-import { isWildcard } from "../../../src/topics/topic-name.js";
+import { isWildcard } from "../../../src/topic-names/topic-name.js";
 import { NaiveSessions, SESSION_CEILINGS } from "./naive-sessions.js";
 
 interface NaiveTopic {

@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { TopicTree } from "../../../src/state-machine/topic-tree.js";
-import { filterMatches, isTopicFilter } from "../../../src/topics/topic-name.js";
+import { filterMatches, isTopicFilter } from "../../../src/topic-names/topic-name.js";
 
 const level = fc.constantFrom("a", "b", "", "$x");
 const name = fc

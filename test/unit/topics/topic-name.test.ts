@@ -7,7 +7,7 @@ import {
   isTopicFilter,
   isTopicName,
   isWildcard,
-} from "../../../src/topics/topic-name.js";
+} from "../../../src/topic-names/topic-name.js";
 
 const LONGEST = "x".repeat(limits.topicBytesMax);
 const DEEPEST = "/".repeat(limits.topicLevelsMax - 1);

@@ -3,7 +3,7 @@ import { expand, overlap } from "../../../access/filters.js";
 import { type AccessGrant, ADMINS, type Login, NO_LOGIN, type Right } from "../../../access/model.js";
 import type { AccessRules } from "../../../access/rules.js";
 import { JangadaError } from "../../../errors.js";
-import { isTopicFilter, isTopicName } from "../../../topics/topic-name.js";
+import { isTopicFilter, isTopicName } from "../../../topic-names/topic-name.js";
 import type { HttpContext } from "../context.js";
 import { grantRows } from "./document.js";
 

@@ -4,8 +4,8 @@
  */
 import { clientNumberOf, type StoredMessage } from "../../../state-machine/effects.js";
 import type { RetainedPass } from "../../../state-machine/session-view.js";
+import { isWildcard } from "../../../topic-names/topic-name.js";
 import { type Filter, FilterSet, type Match } from "../../../topics/filter-set.js";
-import { isWildcard } from "../../../topics/topic-name.js";
 import { type DeliveryOptions, type Pump, presentSession } from "./context.js";
 import type { LiveSource } from "./live-source.js";
 import { PassPlan } from "./pass-plan.js";

@@ -2,7 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import { SESSION_NEVER_EXPIRES, type Will } from "../../../commands/command.js";
 import { limits } from "../../../limits.js";
-import { isPrintable, isTopicName } from "../../../topics/topic-name.js";
+import { isPrintable, isTopicName } from "../../../topic-names/topic-name.js";
 import { byteAt, uint16At } from "../bytes.js";
 import { PacketRefused } from "../refusal.js";
 import { FieldReader, malformed, protocolError } from "./field-reader.js";

@@ -3,7 +3,7 @@
  * Whatever is not there, or not what it has to be, is a malformed packet.
  */
 import { isUtf8 } from "node:buffer";
-import { isPrintable } from "../../../topics/topic-name.js";
+import { isPrintable } from "../../../topic-names/topic-name.js";
 import { byteAt, uint16At } from "../bytes.js";
 import { PacketRefused } from "../refusal.js";
 

@@ -1,6 +1,6 @@
 /** What SUBSCRIBE and UNSUBSCRIBE have in common: a packet id, properties, topic filters (MQTT 5.0, 3.8 and 3.10). */
 import { limits } from "../../../limits.js";
-import { isShareName, isTopicFilter } from "../../../topics/topic-name.js";
+import { isShareName, isTopicFilter } from "../../../topic-names/topic-name.js";
 import { PacketRefused } from "../refusal.js";
 import { type FieldReader, malformed } from "./field-reader.js";
 import { NO_PACKET_PROPERTIES, type Properties, type PropertyRules, readProperties } from "./properties.js";

@@ -3,7 +3,7 @@
  * packets to it.
  */
 import { NO_PROPERTIES } from "../../../commands/command.js";
-import { isWildcard } from "../../../topics/topic-name.js";
+import { isWildcard } from "../../../topic-names/topic-name.js";
 import { PacketRefused } from "../refusal.js";
 import { type FieldReader, malformed, protocolError } from "./field-reader.js";
 

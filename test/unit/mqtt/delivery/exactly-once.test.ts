@@ -6,7 +6,7 @@
 import { expect, test, vi } from "vitest";
 import type { SubscriptionOptions } from "../../../../src/commands/command.js";
 import { limits } from "../../../../src/limits.js";
-import { filterMatches } from "../../../../src/topics/topic-name.js";
+import { filterMatches } from "../../../../src/topic-names/topic-name.js";
 import { type Client, identifierOf, OWN, REPLACED, type Seen, World } from "./support/lives.js";
 import { options } from "./support/session.js";
 

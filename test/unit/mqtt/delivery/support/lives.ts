@@ -8,7 +8,7 @@ import type { SubscriptionOptions } from "../../../../../src/commands/command.js
 import { PacketRefused } from "../../../../../src/edges/mqtt/refusal.js";
 import { seededRandom } from "../../../../../src/runtime/random.js";
 import type { StoredMessage } from "../../../../../src/state-machine/effects.js";
-import { filterMatches } from "../../../../../src/topics/topic-name.js";
+import { filterMatches } from "../../../../../src/topic-names/topic-name.js";
 import { Replicated, TestNode } from "./node.js";
 import { inWords, Peer, TestEdge } from "./peer.js";
 import { REAL, scale } from "./scale.js";
