@@ -1,10 +1,12 @@
 /** Who is measured: each started fresh for every measurement, pinned to the server's core. */
 import { writeFileSync } from "node:fs";
+import { userInfo } from "node:os";
 import { join } from "node:path";
 import { Child } from "../lib/children.js";
 import { builtFile, findProgram } from "../lib/paths.js";
 import { type Address, startServer } from "../lib/server.js";
 import { accepts, freePort, removeDirectory, temporaryDirectory, waitUntil } from "../lib/support.js";
+import { type Certificate, tlsFlags, trusting } from "../lib/tls.js";
 
 export const SERVER_CPU = 0;
 export const LOAD_CPU = 1;
@@ -24,21 +26,33 @@ export interface Contestant {
   start(): Promise<Running>;
 }
 
-/** The node under test with its default configuration: every commit is fsynced. `profileDir` gets a CPU profile of it; `program` is that of an older build. */
-export function jangada(profileDir?: string, program?: string): Contestant {
+/**
+ * The node under test with its default configuration: every commit is fsynced. `profileDir` gets a CPU profile of it; `program` is that of an older build.
+ * With a certificate, its addresses are those of the TLS ports.
+ */
+export function jangada(profileDir?: string, program?: string, certificate?: Certificate): Contestant {
   const nodeArgs = profileDir === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${profileDir}`];
+  const flags = certificate === undefined ? [] : tlsFlags(certificate);
+  const name = program === undefined ? "jangada" : "old build";
   return {
-    name: program === undefined ? "jangada" : "old build",
+    name: certificate === undefined ? name : `${name}, TLS`,
     missing: null,
     async start() {
       const dataDir = temporaryDirectory("bench");
-      const { child, http, mqtt } = await startServer({ dataDir, cpu: SERVER_CPU, nodeArgs, program });
+      const { child, http, mqtt, https, mqtts } = await startServer({
+        dataDir,
+        cpu: SERVER_CPU,
+        nodeArgs,
+        program,
+        flags,
+      });
       const stop = async (): Promise<void> => {
         // A profile is only written when the process ends by itself.
         await child.stop(profileDir === undefined ? "SIGKILL" : "SIGTERM", 20_000);
         removeDirectory(dataDir);
       };
-      return { child, http, mqtt, stop };
+      if (certificate === undefined) return { child, http, mqtt, stop };
+      return { child, http: trusting(https, certificate), mqtt: trusting(mqtts, certificate), stop };
     },
   };
 }
@@ -87,9 +101,15 @@ export function aedes(): Contestant {
 }
 
 /** No persistence, no limits on queues, no delay: mosquitto at its fastest. */
-function mosquittoConfig(port: number): string {
+function mosquittoConfig(port: number, certificate?: Certificate): string {
+  // Started by root, mosquitto would change to a user that cannot read the key.
+  const tls =
+    certificate === undefined
+      ? []
+      : [`certfile ${certificate.cert}`, `keyfile ${certificate.key}`, `user ${userInfo().username}`];
   return [
     `listener ${port} 127.0.0.1`,
+    ...tls,
     "allow_anonymous true",
     "persistence false",
     "max_queued_messages 0",
@@ -100,16 +120,22 @@ function mosquittoConfig(port: number): string {
 }
 
 /** `pinned`: to the server's core, as all are unless said otherwise. */
-export function mosquitto({ pinned = true } = {}): Contestant {
+export function mosquitto({
+  pinned = true,
+  certificate,
+}: {
+  pinned?: boolean;
+  certificate?: Certificate;
+} = {}): Contestant {
   const program = findProgram("mosquitto");
   return {
-    name: "mosquitto",
+    name: certificate === undefined ? "mosquitto" : "mosquitto, TLS",
     missing: program === null ? "not installed" : null,
     async start() {
       const directory = temporaryDirectory("mosquitto");
       const file = join(directory, "mosquitto.conf");
       const port = await freePort();
-      writeFileSync(file, mosquittoConfig(port));
+      writeFileSync(file, mosquittoConfig(port, certificate));
       const child = await Child.start(program ?? "mosquitto", ["-c", file], {
         cpu: pinned ? SERVER_CPU : undefined,
       });
@@ -118,7 +144,7 @@ export function mosquitto({ pinned = true } = {}): Contestant {
         await child.stop("SIGKILL");
         removeDirectory(directory);
       };
-      return { child, http: null, mqtt: { host: "127.0.0.1", port }, stop };
+      return { child, http: null, mqtt: { host: "127.0.0.1", port, caFile: certificate?.caFile }, stop };
     },
   };
 }

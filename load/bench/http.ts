@@ -98,7 +98,7 @@ export function judgeSamples(report: SseDrainReport, answered: number): string {
   return faults.length === 0 ? "ok" : faults.join(", ");
 }
 
-async function measureWithSubscribers(
+export async function measureWithSubscribers(
   running: Running,
   http: Address,
   subscribers: number,

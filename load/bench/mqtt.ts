@@ -64,7 +64,7 @@ export function judgeFanout(report: FanoutReport, subscribers: number): string {
   return faults.length === 0 ? "ok" : faults.join(", ");
 }
 
-async function measureFanout(
+export async function measureFanout(
   running: Running,
   subscribers: number,
   window: number,

@@ -23,3 +23,6 @@ export const LOGINS_TARGET = 0.7;
 
 /** A connected client's p99 while a crowd arrives, over its calm p99: at most. */
 export const HANDSHAKES_TARGET = 2;
+
+/** Deliveries/s over TLS at QoS 0, over mosquitto's with TLS, by number of subscribers. */
+export const TLS_FANOUT_TARGETS: ReadonlyMap<number, number> = new Map([[500, 5]]);

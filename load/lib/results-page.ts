@@ -6,7 +6,15 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { repositoryRoot } from "./paths.js";
 
-const PARTS = ["bench", "bench:cluster", "bench:qos2", "bench:connections", "bench:handshakes"] as const;
+const PARTS = [
+  "bench",
+  "bench -- --only tls-mqtt",
+  "bench -- --only tls-sse",
+  "bench:cluster",
+  "bench:qos2",
+  "bench:connections",
+  "bench:handshakes",
+] as const;
 export type ResultsPart = (typeof PARTS)[number];
 
 const FIRST: ResultsPart = "bench";

@@ -4,6 +4,7 @@ import { connect, type OnReadOpts, type Socket } from "node:net";
 import { join } from "node:path";
 import { connect as connectTls, createSecureContext, type SecureContext } from "node:tls";
 import { runCommand } from "./commands.js";
+import { builtFile } from "./paths.js";
 import type { Address } from "./server.js";
 import { temporaryDirectory } from "./support.js";
 
@@ -17,19 +18,10 @@ export interface Certificate {
 /** A certificate for 127.0.0.1, removed when the process ends. */
 export async function makeCertificate(): Promise<Certificate> {
   const directory = temporaryDirectory("certs");
-  const [cert, key] = [join(directory, "server.pem"), join(directory, "server.key")];
-  const request = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 90 -subj /CN=bench";
-  await runCommand(
-    "openssl",
-    ...request.split(" "),
-    "-addext",
-    "subjectAltName=IP:127.0.0.1",
-    "-out",
-    cert,
-    "-keyout",
-    key,
-  );
-  return { caFile: cert, cert, key };
+  const init = ["certs", "init", "--names", "127.0.0.1", "--dir", directory];
+  await runCommand(process.execPath, builtFile("jangada.js"), ...init);
+  const file = (name: string): string => join(directory, name);
+  return { caFile: file("ca.pem"), cert: file("server.pem"), key: file("server.key") };
 }
 
 /** The flags of a node that serves TLS on free ports. */

@@ -4,7 +4,7 @@
  *
  *   run {host, port, topic, subscribers, samples, window, payloadBytes, warmUpMs, measureMs} -> FanoutReport
  */
-import { connect, type Socket } from "node:net";
+import type { Socket } from "node:net";
 import type { Account } from "../lib/accounts.js";
 import { inParallel } from "../lib/drain-socket.js";
 import { serveCommands } from "../lib/loader.js";
@@ -21,6 +21,7 @@ import {
 } from "../lib/sequence.js";
 import type { Address } from "../lib/server.js";
 import { delay } from "../lib/support.js";
+import { dial } from "../lib/tls.js";
 
 export interface FanoutArgs extends Address {
   readonly account?: Account | undefined;
@@ -47,7 +48,8 @@ export interface FanoutReport {
 const PACKETS_PER_WRITE = 128;
 /** A broker that drops leaves messages outstanding for ever: after this long without progress they are written off. */
 const WRITE_OFF_MS = 250;
-const DRAIN_MS = 5_000;
+/** Long enough for a slow broker to encrypt a whole window, which would otherwise count as dropped. */
+const DRAIN_MS = 20_000;
 
 class Fanout {
   readonly #args: FanoutArgs;
@@ -99,7 +101,7 @@ class Fanout {
   }
 
   async #openSubscriber(at: number): Promise<void> {
-    const { host, port, topic, samples, account } = this.#args;
+    const { host, port, caFile, topic, samples, account } = this.#args;
     const sampled = at < samples;
     const tally = new SequenceTally();
     if (sampled) {
@@ -109,6 +111,7 @@ class Fanout {
     await openMqttDrain({
       host,
       port,
+      caFile,
       account,
       clientId: `fanout-${at}`,
       filter: topic,
@@ -125,8 +128,8 @@ class Fanout {
   }
 
   async #openPublisher(): Promise<void> {
-    const { host, port, account } = this.#args;
-    const socket = connect({ host, port, noDelay: true });
+    const { account } = this.#args;
+    const socket = dial(this.#args);
     await new Promise<void>((resolve, reject) => {
       socket.once("error", reject);
       socket.once("data", () => resolve());

@@ -12,6 +12,7 @@ import { drainSocket, inParallel } from "../lib/drain-socket.js";
 import { serveCommands } from "../lib/loader.js";
 import { type SequenceReport, SequenceTally, sequenceIn } from "../lib/sequence.js";
 import type { Address } from "../lib/server.js";
+import { dial } from "../lib/tls.js";
 
 export interface SseDrainReport {
   /** Bytes that the streams that are only drained have read, and how many streams those are. */
@@ -54,7 +55,13 @@ function readStream(response: IncomingMessage, tally: SequenceTally): void {
 function openSampled(args: ConnectArgs): Promise<void> {
   return new Promise((resolve, reject) => {
     const { host, port, path } = args;
-    const opened = request({ host, port, path, headers: { accept: "text/event-stream" }, agent: false });
+    const opened = request({
+      host,
+      port,
+      path,
+      headers: { accept: "text/event-stream" },
+      createConnection: () => dial(args),
+    });
     opened.once("error", reject);
     opened.once("response", (response) => {
       if (response.statusCode !== 200) return reject(new Error(`stream answered ${response.statusCode}`));
