@@ -12,16 +12,24 @@ import { PHASES, type Phase, phasesOf, type Verdict } from "./bench-handshakes/p
 import type { NeighbourReport } from "./bench-return/neighbour.js";
 import { Cluster } from "./lib/cluster.js";
 import { Loader } from "./lib/loader.js";
-import { describeCommit, describeMachine } from "./lib/machine.js";
+import { cpuSeconds, describeCommit, describeMachine } from "./lib/machine.js";
 import { Options } from "./lib/options.js";
 import { writePart } from "./lib/results-page.js";
 import { delay, runMain, setDeadline, temporaryDirectory } from "./lib/support.js";
-import { formatMs, formatNumber, renderMarkdown, renderText, type Table } from "./lib/table.js";
+import {
+  formatMs,
+  formatNumber,
+  formatPercent,
+  renderMarkdown,
+  renderText,
+  type Table,
+} from "./lib/table.js";
 import { LoopbackTerrain } from "./lib/terrain.js";
 import { type Certificate, makeCertificate, tlsFlags, trusting } from "./lib/tls.js";
 
 const OPTIONS = ["only", "silent", "devices", "calm"];
-const PROBE_PERIOD_MS = 2;
+/** Each publish is a commit on three nodes: a faster pace leaves the crowd no time on two cores. */
+const PROBE_PERIOD_MS = 5;
 /** Time for the nodes to end the sessions of a crowd that left. */
 const SETTLE_MS = 2_000;
 const PHASE_MS_MAX = 120_000;
@@ -32,6 +40,7 @@ interface Sample extends Verdict {
   readonly busy: NeighbourReport;
   readonly after: NeighbourReport;
   readonly elections: number;
+  readonly crowdCpuShare: number;
 }
 
 function startCluster(certificate: Certificate): Promise<Cluster> {
@@ -67,19 +76,30 @@ async function measure(
   for (const { title, run } of phases) {
     const term = await termOf(cluster);
     await probe.ask("report");
+    const [startedAt, cpuBefore] = [performance.now(), cpuSeconds(crowd.child.pid)];
     const verdict = await run();
+    const crowdCpuShare =
+      ((cpuSeconds(crowd.child.pid) - cpuBefore) * 1000) / (performance.now() - startedAt);
     const busy = await probe.ask<NeighbourReport>("report");
     await crowd.ask("drop");
     await delay(SETTLE_MS);
     const after = await calm();
-    samples.push({ ...verdict, title, before, busy, after, elections: (await termOf(cluster)) - term });
+    samples.push({
+      ...verdict,
+      title,
+      before,
+      busy,
+      after,
+      crowdCpuShare,
+      elections: (await termOf(cluster)) - term,
+    });
     console.log(`  ${title}: ${verdict.text}, p99 ${formatMs(busy.acknowledged.p99Ms)}`);
     before = after;
   }
   return samples;
 }
 
-function rowOf({ title, text, ok, before, busy, after, elections }: Sample): string[] {
+function rowOf({ title, text, ok, before, busy, after, elections, crowdCpuShare }: Sample): string[] {
   const p99 = ({ acknowledged }: NeighbourReport): number => acknowledged.p99Ms;
   const ratio = p99(busy) / ((p99(before) + p99(after)) / 2);
   return [
@@ -90,6 +110,7 @@ function rowOf({ title, text, ok, before, busy, after, elections }: Sample): str
     formatMs(busy.acknowledged.p50Ms),
     formatNumber(busy.publishes),
     String(elections),
+    formatPercent(crowdCpuShare),
     ok ? text : `FAILED: ${text}`,
   ];
 }
@@ -107,12 +128,13 @@ function tableOf(samples: readonly Sample[], calmMs: number): Table {
       "p50 meanwhile",
       "samples",
       "elections",
+      "crowd CPU",
       "outcome",
     ],
     rows: samples.map(rowOf),
     notes: [
       `The client publishes at QoS 1 over TLS every ${PROBE_PERIOD_MS} ms without waiting for answers. The ratio is to the mean p99 of the ${calmMs / 1000} calm seconds before and after; their difference shows the noise.`,
-      "The client and the whole crowd connect to the leader of three nodes with encrypted peers. The crowd is one process at the lowest priority, and its time includes its own half of each handshake. Devices have clean sessions and no login, and retry after a second.",
+      "The client and the whole crowd connect to the leader of three nodes with encrypted peers. The crowd is one process at the lowest priority, and its time includes its own half of each handshake; on a busy machine it starves and misses the handshake deadline. Devices have clean sessions and no login, and retry after a second.",
     ],
   };
 }

@@ -43,7 +43,7 @@ async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
   const sockets: Socket[] = [];
   let [sequence, answered, refused, running] = [args.base, 0, 0, true];
 
-  const openConnection = async (): Promise<void> => {
+  const openConnection = async (): Promise<() => void> => {
     const reader = new AnswerReader();
     let sentAtMs = 0;
     const send = (): void => {
@@ -64,11 +64,13 @@ async function run(args: HttpLoadArgs): Promise<HttpLoadReport> {
     };
     const socket = await drainSocket(args, { onBytes, onClose: () => undefined });
     sockets.push(socket);
-    send();
+    return send;
   };
 
-  await Promise.all(Array.from({ length: args.connections }, openConnection));
+  // Publishes that began during the handshakes of other connections would count without their time.
+  const senders = await Promise.all(Array.from({ length: args.connections }, openConnection));
   const startedAt = performance.now();
+  for (const send of senders) send();
   await delay(args.measureMs);
   running = false;
   const seconds = (performance.now() - startedAt) / 1000;
