@@ -1,5 +1,5 @@
 /**
- * `npm run bench:handshakes -- [--only silent,no-connect,full,resumed,plain] [--silent 1000] [--devices 5000] [--calm SECONDS] [--write]`:
+ * `npm run bench:handshakes -- [--only silent,no-connect,full,resumed,plain] [--silent 1000] [--devices 5000] [--burst 50] [--calm SECONDS] [--write]`:
  * the latency of a connected client while a crowd arrives at the leader of three nodes. Exits with 1 after an election or a wrong outcome
  * for the crowd; the latency is only reported. A run without options (or --write) regenerates its part of load/RESULTS.md.
  */
@@ -27,7 +27,7 @@ import {
 import { LoopbackTerrain } from "./lib/terrain.js";
 import { type Certificate, makeCertificate, tlsFlags, trusting } from "./lib/tls.js";
 
-const OPTIONS = ["only", "silent", "devices", "calm"];
+const OPTIONS = ["only", "silent", "devices", "burst", "calm"];
 /** Each publish is a commit on three nodes: a faster pace leaves the crowd no time on two cores. */
 const PROBE_PERIOD_MS = 5;
 /** Time for the nodes to end the sessions of a crowd that left. */
@@ -106,7 +106,7 @@ function rowOf({ title, text, ok, before, busy, after, elections, crowdCpuShare 
     title,
     ...[before, busy, after].map(p99).map(formatMs),
     `${ratio.toFixed(2)}x`,
-    ratio <= HANDSHAKES_TARGET ? "met" : "missed",
+    ok && ratio <= HANDSHAKES_TARGET ? "met" : "missed",
     formatMs(busy.acknowledged.p50Ms),
     formatNumber(busy.publishes),
     String(elections),
@@ -134,7 +134,7 @@ function tableOf(samples: readonly Sample[], calmMs: number): Table {
     rows: samples.map(rowOf),
     notes: [
       `The client publishes at QoS 1 over TLS every ${PROBE_PERIOD_MS} ms without waiting for answers. The ratio is to the mean p99 of the ${calmMs / 1000} calm seconds before and after; their difference shows the noise.`,
-      "The client and the whole crowd connect to the leader of three nodes with encrypted peers. The crowd is one process at the lowest priority, and its time includes its own half of each handshake; on a busy machine it starves and misses the handshake deadline. Devices have clean sessions and no login, and retry after a second.",
+      "The client and the whole crowd connect to the leader of three nodes with encrypted peers. The crowd is one process at the lowest priority that dials as fast as it can. Its time includes its own half of each handshake; on a busy machine it starves and misses the handshake deadline. Devices have clean sessions and no login, and retry after a second.",
     ],
   };
 }
@@ -156,8 +156,12 @@ function writeResults(table: Table, busyBefore: number): string {
 async function main(): Promise<number> {
   const given = new Options(OPTIONS, ["write"]);
   const only = given.words("only", PHASES);
-  const sizes = { silent: given.number("silent", 1_000), devices: given.number("devices", 5_000) };
-  const calmMs = given.number("calm", 6) * 1000;
+  const sizes = {
+    silent: given.number("silent", 1_000),
+    devices: given.number("devices", 5_000),
+    burst: given.number("burst", 50),
+  };
+  const calmMs = given.number("calm", 5) * 1000;
   setDeadline((PHASES.length + 2) * (PHASE_MS_MAX + calmMs), "bench:handshakes");
   const busyBefore = loadavg()[0] ?? 0;
   const certificate = await makeCertificate();

@@ -27,10 +27,11 @@ interface Stage {
   readonly mqtts: Address;
   readonly silent: number;
   readonly devices: number;
+  readonly burst: number;
 }
 
-function silentPhase({ crowd, silent: count }: Stage, title: string, address: Address): Phase {
-  const args: SilentArgs = { ...address, count, waitMs: SILENT_MS };
+function silentPhase({ crowd, burst, silent: count }: Stage, title: string, address: Address): Phase {
+  const args: SilentArgs = { ...address, count, burst, waitMs: SILENT_MS };
   return {
     title: `${formatNumber(count)} silent ${title}`,
     async run() {
@@ -50,22 +51,22 @@ function silentPhase({ crowd, silent: count }: Stage, title: string, address: Ad
 }
 
 function devicesPhase(
-  { crowd, devices: count }: Stage,
+  { crowd, burst, devices: count }: Stage,
   title: string,
   address: Address,
   resume = false,
 ): Phase {
-  const args: CrowdArgs = { ...address, count, resume };
+  const args: CrowdArgs = { ...address, count, burst, resume };
   return {
     title: `${formatNumber(count)} devices, ${title}`,
     async run() {
-      const { connected, resumed, retries, seconds } = await crowd.ask<CrowdReport>(
+      const { connected, resumed, retries, waitingMax, seconds } = await crowd.ask<CrowdReport>(
         "connect",
         args,
         TIMEOUT_MS,
       );
       return {
-        text: `${formatNumber(connected)} in after ${formatNumber(seconds)} s, ${formatNumber(resumed)} resumed, ${formatNumber(retries)} retries`,
+        text: `${formatNumber(connected)} in after ${formatNumber(seconds)} s, up to ${formatNumber(waitingMax)} waiting, ${formatNumber(resumed)} resumed, ${formatNumber(retries)} retries`,
         ok: connected === count && resumed === (resume ? count : 0),
       };
     },

@@ -1,11 +1,13 @@
 /**
- * Many connections that are all opened at once.
+ * Many connections that are opened as fast as this process can, without waiting for answers. It dials `burst` of them in a turn of its
+ * event loop: in a turn of thousands it would itself miss the deadline of their handshakes, unlike devices with a processor each.
  *
- *   silent {host, port, caFile, count, waitMs} -> SilentReport    send nothing; with `caFile`, nothing after the handshake
- *   connect {host, port, caFile, count, resume} -> CrowdReport    until every device has its CONNACK
+ *   silent {host, port, caFile, count, burst, waitMs} -> SilentReport    send nothing; with `caFile`, nothing after the handshake
+ *   connect {host, port, caFile, count, burst, resume} -> CrowdReport    until every device has its CONNACK
  *   drop                                                      closes all; the devices keep their TLS sessions
  */
 import type { Socket } from "node:net";
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { TLSSocket } from "node:tls";
 import { serveCommands } from "../lib/loader.js";
 import { CONNACK, connectPacket, PacketReader } from "../lib/mqtt-packets.js";
@@ -13,8 +15,12 @@ import type { Address } from "../lib/server.js";
 import { delay } from "../lib/support.js";
 import { dial, openEvent } from "../lib/tls.js";
 
-export interface SilentArgs extends Address {
+interface Crowd extends Address {
   readonly count: number;
+  readonly burst: number;
+}
+
+export interface SilentArgs extends Crowd {
   /** Counted for each connection from the moment it is open. */
   readonly waitMs: number;
 }
@@ -26,8 +32,7 @@ export interface SilentReport {
   readonly longestMs: number;
 }
 
-export interface CrowdArgs extends Address {
-  readonly count: number;
+export interface CrowdArgs extends Crowd {
   readonly resume: boolean;
 }
 
@@ -35,12 +40,14 @@ export interface CrowdReport {
   readonly connected: number;
   readonly resumed: number;
   readonly retries: number;
+  /** The most devices that had dialled and had no CONNACK yet. */
+  readonly waitingMax: number;
   readonly seconds: number;
 }
 
 /** The default of MQTT.js, and the first pause of Paho. */
 const RETRY_MS = 1_000;
-const GIVE_UP_MS = 40_000;
+const GIVE_UP_MS = 60_000;
 
 const sockets = new Set<Socket>();
 /** The latest TLS session, by device. */
@@ -51,6 +58,18 @@ function open(address: Address, session?: Buffer): Socket {
   sockets.add(socket);
   // Every error is followed by "close", which the callers count.
   return socket.on("error", () => undefined).once("close", () => sockets.delete(socket));
+}
+
+async function inBursts<Result>(
+  { count, burst }: Crowd,
+  begin: (at: number) => Promise<Result>,
+): Promise<Result[]> {
+  const begun: Promise<Result>[] = [];
+  while (begun.length < count) {
+    begun.push(begin(begun.length));
+    if (begun.length % burst === 0) await nextTurn();
+  }
+  return Promise.all(begun);
 }
 
 /** Milliseconds until the node closed the connection: Infinity when it did not, null when the connection never opened. */
@@ -70,7 +89,7 @@ function lifetime(args: SilentArgs): Promise<number | null> {
 }
 
 async function silent(args: SilentArgs): Promise<SilentReport> {
-  const all = await Promise.all(Array.from({ length: args.count }, () => lifetime(args)));
+  const all = await inBursts(args, () => lifetime(args));
   const opened = all.filter((ms) => ms !== null);
   const left = opened.filter((ms) => !Number.isFinite(ms)).length;
   return { opened: opened.length, left, longestMs: Math.max(0, ...opened.filter(Number.isFinite)) };
@@ -95,8 +114,9 @@ function attempt(args: CrowdArgs, device: number): Promise<Socket | null> {
 
 async function connect(args: CrowdArgs): Promise<CrowdReport> {
   const startedAt = performance.now();
-  let [connected, resumed, retries, over] = [0, 0, 0, false];
-  const devices = Array.from({ length: args.count }, async (_, device) => {
+  let [connected, resumed, retries, waitingMax, over] = [0, 0, 0, 0, false];
+  const devices = inBursts(args, async (device) => {
+    waitingMax = Math.max(waitingMax, device + 1 - connected);
     while (!over) {
       const socket = await attempt(args, device);
       if (socket !== null) {
@@ -108,9 +128,9 @@ async function connect(args: CrowdArgs): Promise<CrowdReport> {
       await delay(RETRY_MS);
     }
   });
-  await Promise.race([Promise.all(devices), delay(GIVE_UP_MS)]);
+  await Promise.race([devices, delay(GIVE_UP_MS)]);
   over = true;
-  return { connected, resumed, retries, seconds: (performance.now() - startedAt) / 1000 };
+  return { connected, resumed, retries, waitingMax, seconds: (performance.now() - startedAt) / 1000 };
 }
 
 function drop(): void {
