@@ -91,3 +91,10 @@ groups:
         labels: { severity: ticket }
         annotations:
           summary: "the clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} off"
+
+      - alert: JangadaCertificateExpiry
+        expr: jangada_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the TLS certificate of {{ $labels.instance }} has {{ $value | humanizeDuration }} left"

@@ -3,6 +3,7 @@ import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
+import { FAILURES } from "../src/edges/listen/failures.js";
 import { ERROR_CODES } from "../src/errors.js";
 import { DETERMINISTIC, type Exemption, outsideWorld } from "./tidy/determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./tidy/error-docs.js";
@@ -157,6 +158,7 @@ describe("docs/errors.md", () => {
   it("lists every code once, and no other", () => {
     const codes = new Set([
       ...Object.keys(ERROR_CODES),
+      ...Object.keys(FAILURES),
       ...wordsOfUnion(find("cluster/errors.ts"), "ClusterErrorCode"),
       ...wordsOfUnion(find("src/edges/mqtt/refusal.ts"), "RefusalCode"),
       ...thrownCodes(core),

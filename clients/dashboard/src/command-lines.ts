@@ -9,7 +9,14 @@ export interface CommandLine {
 /** Where the node takes MQTT clients, from GET /node. */
 export interface MqttPlace {
   readonly mqttPort: number;
+  /** With a certificate. `mqttPort` is then on loopback only, and `mqttAdvertise` is a TLS address. */
+  readonly mqttsPort?: number;
   readonly mqttAdvertise: string | null;
+}
+
+function isOverTls({ protocol, hostname }: URL, { mqttsPort }: MqttPlace): boolean {
+  const isLocal = ["127.0.0.1", "localhost", "[::1]"].includes(hostname);
+  return mqttsPort !== undefined && (protocol === "https:" || !isLocal);
 }
 
 /** No line while the port is unknown: a guess could reach another broker. mosquitto's defaults are left out. */
@@ -21,12 +28,16 @@ function mosquitto(
   flags: string,
 ): readonly CommandLine[] {
   if (place === null) return [];
-  const address = place.mqttAdvertise ?? `${home.hostname}:${place.mqttPort}`;
+  const isTls = isOverTls(home, place);
+  const advertised = isTls || place.mqttsPort === undefined ? place.mqttAdvertise : null;
+  const address = advertised ?? `${home.hostname}:${isTls ? place.mqttsPort : place.mqttPort}`;
   const [, host = "", port = ""] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? [];
-  const hostFlag = host === "127.0.0.1" || host === "localhost" ? "" : ` -h ${quoted(host)}`;
+  // Over TLS the name is compared with the certificate.
+  const hostFlag = (host === "127.0.0.1" && !isTls) || host === "localhost" ? "" : ` -h ${quoted(host)}`;
   const portFlag = port === "1883" ? "" : ` -p ${port}`;
   const login = user === null ? "" : ` -u ${quoted(user)} -P "$JANGADA_PASSWORD"`;
-  return [{ what: "MQTT", line: `${program}${hostFlag}${portFlag}${login} ${flags}` }];
+  const trust = isTls ? " --tls-use-os-certs" : "";
+  return [{ what: "MQTT", line: `${program}${hostFlag}${portFlag}${login} ${flags}${trust}` }];
 }
 
 /** curl asks for the password. */

@@ -23,6 +23,9 @@ export function Commands({ lines }: { readonly lines: readonly CommandLine[] }):
           </li>
         ))}
       </ul>
+      {location.protocol === "https:" && (
+        <p>With a private CA, add --cacert ca.pem for curl and --cafile ca.pem for mosquitto.</p>
+      )}
     </details>
   );
 }

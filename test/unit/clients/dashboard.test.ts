@@ -29,6 +29,15 @@ describe("a command", () => {
   const usual = { mqttPort: 1883, mqttAdvertise: null };
 
   it.each([
+    ["https://127.0.0.1:8443/", null, "-h 127.0.0.1 -p 8883 -t a -v --tls-use-os-certs"],
+    ["https://b.example/", "m.example:443", "-h m.example -p 443 -t a -v --tls-use-os-certs"],
+    ["http://127.0.0.1:8080/", "m.example:443", "-t a -v"],
+  ])("reaches a node with a certificate from the page at %s", (home, mqttAdvertise, flags) => {
+    const lines = followLines(new URL(home), "a", "", { ...usual, mqttsPort: 8883, mqttAdvertise });
+    expect(lines.at(-1)?.line).toBe(`mosquitto_sub ${flags}`);
+  });
+
+  it.each([
     [{ ...usual, mqttPort: 1884 }, ["mosquitto_sub -p 1884 -t '$SYS/#' -v"]],
     [
       { ...usual, mqttAdvertise: "mqtt.example:31883" },

@@ -2,6 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 import { loadConfig } from "../../../src/config.js";
+import { TlsService } from "../../../src/edges/listen/tls-service.js";
 import { type GaugeSources, registerGauges } from "../../../src/replica/gauges.js";
 import { createMetrics } from "../../../src/runtime/metrics.js";
 import { readText } from "../../tidy/source.js";
@@ -135,6 +136,7 @@ describe("monitoring", () => {
     }
     const add = (name: string): unknown => known.add(`jangada_${name}`);
     registerGauges({ ...metrics, gauge: add, gauges: add }, {} as GaugeSources);
+    TlsService.prototype.register({ ...metrics, gauge: add });
     return known;
   }
 
