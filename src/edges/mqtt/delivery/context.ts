@@ -46,6 +46,7 @@ export interface Outlet {
   readonly isOpen: boolean;
   /** Bytes written and not yet taken by the operating system. */
   readonly backlogBytes: number;
+  readonly channel?: { readonly isEncrypted: boolean };
   send(bytes: Buffer): void;
 }
 

@@ -63,7 +63,7 @@ export class Outbox {
     this.#delivery = delivery;
     this.encoder = context.encoders[level];
     this.table = new ExchangeTable(Math.min(receiveMax, limits.inflightMax));
-    this.#stream = new StreamWindow(context.clock);
+    this.#stream = new StreamWindow(context.clock, options.outlet.channel?.isEncrypted);
     this.#aliases = topicAliasMax > 0 ? new TopicAliases(topicAliasMax) : null;
   }
 
