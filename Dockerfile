@@ -15,6 +15,7 @@ RUN npm ci --ignore-scripts
 COPY tsconfig.json tsconfig.build.json LICENSE ./
 COPY build ./build
 COPY cluster ./cluster
+COPY common ./common
 COPY src ./src
 COPY clients ./clients
 # The image gets the bundled program, the licences and lmdb's binary.

@@ -9,7 +9,7 @@ import { licencesOf } from "./licences.js";
 import { lockUntilExit } from "./lock.js";
 import { isBuilt, publish, removeExpired } from "./publish.js";
 
-const SOURCES = ["build", "clients", "cluster", "load", "src", "stubs", "test"];
+const SOURCES = ["build", "clients", "cluster", "common", "load", "src", "stubs", "test"];
 const SETTINGS = [
   "package.json",
   "tsconfig.json",

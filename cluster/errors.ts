@@ -1,6 +1,7 @@
 /**
  * Every error that replication can give, by stable code. Callers match on `code`, never on the text.
  */
+import { asError, isDiskFull } from "../common/errors.js";
 
 /** The codes: each says what happened; the message says what to do about it. */
 export type ClusterErrorCode =
@@ -54,4 +55,20 @@ export function isSnapshotDamage(error: unknown): error is ClusterError {
  */
 export function assertInvariant(condition: boolean, message: string): asserts condition {
   if (!condition) throw new ClusterError("invariant", message);
+}
+
+/** Turns a system error into `disk_full` or `disk_failed`. A `ClusterError` passes unchanged. */
+export function toDiskError(error: unknown, doing: string): ClusterError {
+  if (error instanceof ClusterError) return error;
+  const detail = asError(error).message;
+  if (isDiskFull(error)) {
+    return new ClusterError(
+      "disk_full",
+      `the disk is full (${doing}): make room and start again: ${detail}`,
+      {
+        cause: error,
+      },
+    );
+  }
+  return new ClusterError("disk_failed", `the disk failed (${doing}): ${detail}`, { cause: error });
 }

@@ -2,9 +2,9 @@
  * What a node finds when it starts, put together: log, newest snapshot and state machine are brought to agree, or the node does not
  * start. Nothing is guessed: what is missing is told.
  */
+import { DAMAGE_REMEDY } from "../common/errors.js";
 import { assertInvariant, ClusterError } from "./errors.js";
 import type { LogStore, RecoveredLog } from "./log/log-store.js";
-import { DAMAGE_REMEDY } from "./log/remedy.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { Membership } from "./membership.js";
 import type { StateMachine } from "./state-machine.js";

@@ -21,10 +21,10 @@ import {
   uncheckedTypes,
 } from "./tidy/style-rules.js";
 
-const product = readSources("src", "cluster", "clients", "load");
+const product = readSources("src", "cluster", "common", "clients", "load");
 const tests = readSources("test");
 const everything = [...product, ...tests];
-const core = product.filter(({ path }) => path.startsWith("src/") || path.startsWith("cluster/"));
+const core = product.filter(({ path }) => /^(src|cluster|common)\//.test(path));
 
 const under =
   (...directories: readonly string[]) =>
@@ -37,7 +37,7 @@ const EXEMPT: readonly Exemption[] = [
     path: "cluster/log/directory-lock.ts",
     reason: "holds a directory between processes, before anything runs",
   },
-  { path: "cluster/log/node-disk.ts", reason: "the real disk behind the Disk port" },
+  { path: "common/node-disk.ts", reason: "the real disk behind the Disk port" },
   {
     path: "cluster/transport/handshake.ts",
     reason: "proves who is who: hashes, and random numbers that nobody can foresee",

@@ -21,9 +21,9 @@ import { mkdtemp, open, readdir, rename, rm, symlink, unlink } from "node:fs/pro
 import { createConnection, createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { systemCode } from "../../common/errors.js";
+import { isUnsupported, LOCAL_DISK_REMEDY } from "../../common/node-disk.js";
 import { ClusterError } from "../errors.js";
-import { systemCode } from "./disk.js";
-import { isUnsupported, LOCAL_DISK_REMEDY } from "./node-disk.js";
 
 /** A lock that is held. Dies with the process. */
 export interface DirectoryLock {

@@ -8,8 +8,8 @@
  */
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
+import { type Disk, type DiskFile, readFully, writeFully } from "../../common/disk.js";
 import { ClusterError } from "../errors.js";
-import { type Disk, type DiskFile, readFully, writeFully } from "./disk.js";
 
 export const END_MARK_NAME = "end.mark";
 

@@ -2,12 +2,12 @@
  * Old entries, read back from the segments at once: the engine asks for them in the middle of a step. Whole frames are read and both
  * checksums compared, so that damage that came after the start is found and not sent to a follower.
  */
+import { DAMAGE_REMEDY } from "../../common/errors.js";
 import { assertInvariant, ClusterError } from "../errors.js";
 import type { Entry, LogIndex } from "../types.js";
 import type { EntryIndex } from "./entry-index.js";
 import { FrameReader } from "./frame-reader.js";
 import { type RecordView, readRecord } from "./record.js";
-import { DAMAGE_REMEDY } from "./remedy.js";
 import type { SegmentFile } from "./segment-file.js";
 
 const WINDOW_BYTES_MIN = 64 * 1024;

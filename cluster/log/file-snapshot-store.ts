@@ -3,10 +3,11 @@
  * and the parent synced. Numbers count up; the highest is the newest, and the others go once it is durable.
  */
 import { basename, join } from "node:path";
-import { assertInvariant, ClusterError } from "../errors.js";
+import { type Disk, readFully, writeFully } from "../../common/disk.js";
+import { systemCode } from "../../common/errors.js";
+import { nodeDisk } from "../../common/node-disk.js";
+import { assertInvariant, ClusterError, toDiskError } from "../errors.js";
 import type { GroupId, SnapshotMeta } from "../types.js";
-import { type Disk, readFully, systemCode, toDiskError, writeFully } from "./disk.js";
-import { nodeDisk } from "./node-disk.js";
 import { decodeManifest, encodeManifest, MANIFEST_NAME, type SnapshotManifest } from "./snapshot-manifest.js";
 import type {
   HeldSnapshot,

@@ -2,7 +2,7 @@
  * Reads frames out of a segment file through a window, checking both checksums of each. Used by recovery, which walks whole
  * segments and reuses one window, and by reads of old entries, which keep views of the windows they read.
  */
-import { type DiskFile, readFullySync } from "./disk.js";
+import { type DiskFile, readFullySync } from "../../common/disk.js";
 import { bodyChecks, FRAME_HEADER_BYTES, FRAME_MAGIC, readFrameHeader } from "./frame.js";
 import { ALIGNMENT } from "./record.js";
 

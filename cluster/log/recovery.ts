@@ -8,14 +8,14 @@
  * first. So holes in the numbers, bad headers and sequences that do not go on are damage, at whatever moment a crash came.
  */
 import { join } from "node:path";
-import { ClusterError } from "../errors.js";
+import type { Disk } from "../../common/disk.js";
+import { DAMAGE_REMEDY } from "../../common/errors.js";
+import { ClusterError, toDiskError } from "../errors.js";
 import type { GroupId } from "../types.js";
-import { type Disk, toDiskError } from "./disk.js";
 import { END_MARK_NAME, provenSequence } from "./end-mark.js";
 import { FrameReader } from "./frame-reader.js";
 import { LogState } from "./log-state.js";
 import { type RecordView, readRecord } from "./record.js";
-import { DAMAGE_REMEDY } from "./remedy.js";
 import { type Durability, readHeader, type SegmentFile, segmentName, segmentNumber } from "./segment-file.js";
 import type { ReadHeader } from "./segment-header.js";
 import { isSpareName } from "./segment-pool.js";

@@ -3,7 +3,7 @@
  * A segment gets its name only when its header is durable, so a named file without a good header is damage, never a crash.
  */
 import { dirname } from "node:path";
-import { type Disk, type DiskFile, readFullySync, writeFully } from "./disk.js";
+import { type Disk, type DiskFile, readFullySync, writeFully } from "../../common/disk.js";
 import { decodeHeader, encodeHeader, headerBytesFor, type SegmentHeader, seedOf } from "./segment-header.js";
 
 /** Name of segment `number` in the log's directory. */

@@ -7,10 +7,10 @@
  *     u32 length, {"hardState", "snapshot"} as JSON
  */
 import { crc32 } from "node:zlib";
+import { DAMAGE_REMEDY } from "../../common/errors.js";
 import { ClusterError } from "../errors.js";
 import type { GroupId, HardState, LogIndex, SnapshotMeta } from "../types.js";
 import { ALIGNMENT, roundUp } from "./record.js";
-import { DAMAGE_REMEDY } from "./remedy.js";
 import { fieldsOf, isCount, parseHardState, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 
 const MAGIC = Buffer.from("JNGLOG\r\n", "latin1");

@@ -4,15 +4,15 @@
  * ever be unfinished. The newest entries stay in memory; of all others only term and place.
  */
 import { join } from "node:path";
-import { assertInvariant, type ClusterError } from "../errors.js";
+import { type Disk, writeFully } from "../../common/disk.js";
+import { nodeDisk } from "../../common/node-disk.js";
+import { assertInvariant, type ClusterError, toDiskError } from "../errors.js";
 import type { Entry, GroupId, LogIndex, SnapshotMeta, Term } from "../types.js";
-import { type Disk, toDiskError, writeFully } from "./disk.js";
 import { EndMark } from "./end-mark.js";
 import { ByteBudget, readEntries } from "./entry-reader.js";
 import { FRAME_HEADER_BYTES, FrameEncoder } from "./frame.js";
 import { checkAppend, checkCompact, checkRange, LogState } from "./log-state.js";
 import type { LogAppend, LogStore, RecoveredLog } from "./log-store.js";
-import { nodeDisk } from "./node-disk.js";
 import { RecentEntries } from "./recent-entries.js";
 import { type LogRecord, measureRecord } from "./record.js";
 import { recoverLog } from "./recovery.js";

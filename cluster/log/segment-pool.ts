@@ -6,7 +6,7 @@
  * Spares have names of their own and mean nothing to recovery: a crash at any point costs at most the work.
  */
 import { join } from "node:path";
-import { type Disk, zeroFill } from "./disk.js";
+import { type Disk, zeroFill } from "../../common/disk.js";
 import { roundUp } from "./record.js";
 import type { SpareFile } from "./segment-file.js";
 

@@ -4,8 +4,9 @@
  */
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
-import { assertInvariant, ClusterError } from "../errors.js";
-import { type Disk, type DiskFile, readFully, systemCode, toDiskError, writeFully } from "./disk.js";
+import { type Disk, type DiskFile, readFully, writeFully } from "../../common/disk.js";
+import { systemCode } from "../../common/errors.js";
+import { assertInvariant, ClusterError, toDiskError } from "../errors.js";
 import { isFileName } from "./snapshot-manifest.js";
 import type { SnapshotFile, SnapshotSink } from "./snapshot-store.js";
 

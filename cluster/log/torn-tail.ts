@@ -3,7 +3,7 @@
  * The last good frame is written once more: a process that died between a write and its sync, or that was told that the sync
  * failed, may have left a frame that is in the page cache and not on the disk (the cache then calls it clean, and a sync does nothing).
  */
-import { type Disk, readFully, writeFully, zeroFill } from "./disk.js";
+import { type Disk, readFully, writeFully, zeroFill } from "../../common/disk.js";
 import type { FrameReader } from "./frame-reader.js";
 import type { Durability, SegmentFile } from "./segment-file.js";
 

@@ -1,6 +1,6 @@
 /** What `jangada pub` reads, standard input or a file: as one payload, or as lines in batches. */
 import { createReadStream, fstatSync, openSync } from "node:fs";
-import { asError } from "../errors.js";
+import { asError } from "../../common/errors.js";
 import { ClientFailure } from "./failure.js";
 
 /** Where payloads come from. */

@@ -1,5 +1,5 @@
 /** What a replica does by the clock: checkpoints, and retention by age and bytes. One round at a time of each. */
-import { asError } from "../errors.js";
+import { asError } from "../../common/errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { HoldAbove, MessageStore } from "../store/message-store.js";
 import type { Replica } from "./replica.js";

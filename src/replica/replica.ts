@@ -7,8 +7,9 @@
 import { ClusterError } from "../../cluster/errors.js";
 import type { SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
+import { asError } from "../../common/errors.js";
 import { decodeEnvelope } from "../commands/codec.js";
-import { asError, assertInvariant, FatalError } from "../errors.js";
+import { assertInvariant, FatalError } from "../errors.js";
 import type { Applied, Effect } from "../state-machine/effects.js";
 import { Machine } from "../state-machine/machine.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";

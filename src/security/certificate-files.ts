@@ -3,8 +3,9 @@ import { createPrivateKey, type KeyObject, X509Certificate } from "node:crypto";
 import { readFile, stat } from "node:fs/promises";
 import { isIP } from "node:net";
 import { createSecureContext } from "node:tls";
+import { asError } from "../../common/errors.js";
 import { yamlText } from "../config/encoding.js";
-import { asError, ConfigError } from "../errors.js";
+import { ConfigError } from "../errors.js";
 
 export interface TlsFile {
   /** The flag and the path, for messages. */

@@ -2,7 +2,8 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { Worker } from "node:worker_threads";
-import { asError, JangadaError } from "../errors.js";
+import { asError } from "../../common/errors.js";
+import { JangadaError } from "../errors.js";
 import { loginLimits } from "../limits/login.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";

@@ -1,10 +1,11 @@
 /** The settings of an issuer of tokens, checked as an administrator gives them. */
 import { isUtf8 } from "node:buffer";
 import { createPublicKey } from "node:crypto";
+import { asError } from "../../common/errors.js";
 import { isUserName } from "../access/check.js";
 import { isLoopback } from "../config/doors.js";
 import { markedEncoding } from "../config/encoding.js";
-import { asError, JangadaError } from "../errors.js";
+import { JangadaError } from "../errors.js";
 import { loginLimits } from "../limits/login.js";
 import { ALGORITHMS, isHmac, isRecord, type JWK, usableKeys } from "./token-keys.js";
 

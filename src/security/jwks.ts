@@ -1,5 +1,5 @@
 /** The keys behind a JWKS address, fetched when tokens need them. Unlike jose's own key set, it outlasts an outage and bounds the answer. */
-import { asError } from "../errors.js";
+import { asError } from "../../common/errors.js";
 import { loginLimits } from "../limits/login.js";
 import type { Clock } from "../runtime/clock.js";
 import { isRecord, type TokenKey, usableKeys } from "./token-keys.js";

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { asError } from "../errors.js";
+import { asError } from "../../common/errors.js";
 import type { Logger } from "../runtime/logger.js";
 
 export interface LocalSecret {

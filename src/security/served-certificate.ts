@@ -1,6 +1,6 @@
 /** The node's certificate and client authorities, taken anew when their files change. */
 import type { SecureContextOptions } from "node:tls";
-import { asError } from "../errors.js";
+import { asError } from "../../common/errors.js";
 import { limits } from "../limits.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";

@@ -1,6 +1,6 @@
 /** How far a session is with one source, as the machine keeps it: what comes out of order is put into its place. */
+import { firstIndex } from "../../common/search.js";
 import type { SubscriptionOptions } from "../commands/command.js";
-import { firstIndex } from "./first-index.js";
 import type { DeliveryState, RetainedPass } from "./session-view.js";
 
 const NONE: readonly number[] = Object.freeze([]);

@@ -2,11 +2,11 @@
  * The passes over retained messages that are not finished, of all sessions, oldest first: whoever takes a retained message away tells them, since
  * a client may have it and wait for its PUBREL.
  */
+import { firstIndex } from "../../common/search.js";
 import { limits } from "../limits.js";
 import { filterMatches } from "../topic-names/topic-name.js";
 import type { PassProgress } from "./delivery-progress.js";
 import { clientNumberOf, type StoredMessage } from "./effects.js";
-import { firstIndex } from "./first-index.js";
 import { CHANGED_PROGRESS, type SessionState } from "./session-state.js";
 import type { Sessions } from "./sessions.js";
 

@@ -13,6 +13,7 @@
  * Sessions and nodes have theirs in session-records.ts, shares in shared-records.ts. Version 1 had no sessions, no properties and no publishers; it is still read.
  * What can be said in an older version is written in it, so that the same state is always the same bytes.
  */
+import { DAMAGE_REMEDY } from "../../common/errors.js";
 import { ByteReader } from "../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../commands/codec/byte-writer.js";
 import { NO_PROPERTIES, type Retention } from "../commands/command.js";
@@ -25,10 +26,6 @@ export interface StateRecord {
   readonly key: string;
   readonly value: Uint8Array;
 }
-
-/** What to do about a damaged store. The same words as those of cluster/log/remedy.ts, which says why. */
-export const DAMAGE_REMEDY =
-  "in a cluster remove the member and join with a new --node-id and an empty --data-dir, alone restore the directory from a backup";
 
 /** Version that this code writes. */
 export const RECORD_VERSION = 2;

@@ -3,9 +3,9 @@
  * what speaks for a session that is over can reach no other.
  */
 
+import { firstIndex } from "../../common/search.js";
 import type { Will } from "../commands/command.js";
 import { DueTimes } from "./due-times.js";
-import { firstIndex } from "./first-index.js";
 import type { RecordBatch } from "./record-batch.js";
 import { corrupt, recordKey } from "./records.js";
 import { encodeProgress, encodeSession } from "./session-records.js";

@@ -2,7 +2,7 @@
  * Whose turn it is: the members that may be given a message, in the order of their sessions' numbers, one after the other. All that counts is
  * who is in it and who was last, so that a node that restarts goes on with the same one.
  */
-import { firstIndex } from "./first-index.js";
+import { firstIndex } from "../../common/search.js";
 import type { SharedMember } from "./shared-member.js";
 
 export class SharedRing {

@@ -2,7 +2,7 @@
  * Topics in name order, for listing by prefix page by page. Sorting waits until somebody asks: what came since is sorted
  * and merged in, what went is left out, so that a page costs a search and a burst of new topics one merge.
  */
-import { firstIndex } from "./first-index.js";
+import { firstIndex } from "../../common/search.js";
 import type { Topic } from "./topics.js";
 
 export class TopicList {

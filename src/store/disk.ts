@@ -3,8 +3,9 @@
  * All asynchronous; errors are Node's own and are given a code by `diskError`.
  */
 import fs from "node:fs";
-import { syncDirectory } from "../../cluster/log/node-disk.js";
-import { asError, FatalError } from "../errors.js";
+import { asError } from "../../common/errors.js";
+import { syncDirectory } from "../../common/node-disk.js";
+import { FatalError } from "../errors.js";
 
 /** An open file. Reads and writes are positional and complete: no short write is ever reported as a success. */
 export interface DiskFile {

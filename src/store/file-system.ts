@@ -5,7 +5,7 @@ import { link, mkdtemp, open, rm, statfs } from "node:fs/promises";
 import Module from "node:module";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { isUnsupported, LOCAL_DISK_REMEDY, trySyncDirectory } from "../../cluster/log/node-disk.js";
+import { isUnsupported, LOCAL_DISK_REMEDY, trySyncDirectory } from "../../common/node-disk.js";
 import { FatalError } from "../errors.js";
 
 const run = promisify(execFile);

@@ -8,8 +8,8 @@
  * Numbers are little-endian; positions are doubles that hold safe integers.
  */
 import { crc32 } from "node:zlib";
+import { DAMAGE_REMEDY } from "../../common/errors.js";
 import { FatalError } from "../errors.js";
-import { DAMAGE_REMEDY } from "../state-machine/records.js";
 
 export const SEGMENT_HEADER_BYTES = 40;
 const MAGIC = 0x4753_474a; // "JGSG"

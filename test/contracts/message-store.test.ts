@@ -3,9 +3,9 @@ import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach } from "vitest";
-import { type MemoryMessageImage, MemoryMessageStore } from "../../src/store/memory-store.js";
 import type { MessageStore } from "../../src/store/message-store.js";
 import { SegmentStore } from "../../src/store/segment-store.js";
+import { type MemoryMessageImage, MemoryMessageStore } from "../support/memory-store.js";
 import { describeMessageStore, type MessageStoreUnderTest } from "./message-store.contract.js";
 import { describeHolds } from "./message-store.holds.contract.js";
 

@@ -9,11 +9,11 @@ import type { StateMachine } from "../../cluster/state-machine.js";
 import { EnvelopeEncoder } from "../../src/commands/codec.js";
 import { Replica } from "../../src/replica/replica.js";
 import { LmdbStateStore } from "../../src/store/lmdb-state-store.js";
-import { MemoryStateStore } from "../../src/store/memory-state-store.js";
-import { MemoryMessageStore } from "../../src/store/memory-store.js";
 import type { MessageStore } from "../../src/store/message-store.js";
 import { SegmentStore } from "../../src/store/segment-store.js";
 import type { StateStore } from "../../src/store/state-store.js";
+import { MemoryStateStore } from "../support/memory-state-store.js";
+import { MemoryMessageStore } from "../support/memory-store.js";
 import { describeStateMachine, type StateMachineUnderTest } from "./state-machine.contract.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach } from "vitest";
 import { LmdbStateStore } from "../../src/store/lmdb-state-store.js";
-import { type MemoryStateImage, MemoryStateStore } from "../../src/store/memory-state-store.js";
 import type { StateStore } from "../../src/store/state-store.js";
+import { type MemoryStateImage, MemoryStateStore } from "../support/memory-state-store.js";
 import { describeStateStore } from "./state-store.contract.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];

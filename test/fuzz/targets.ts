@@ -69,7 +69,7 @@ export const TARGETS: readonly TargetPlace[] = [
   {
     name: "snapshot-files",
     module: "snapshot-files",
-    covers: ["cluster/log/file-snapshot-store", "cluster/log/snapshot-", "cluster/log/disk"],
+    covers: ["cluster/log/file-snapshot-store", "cluster/log/snapshot-", "common/disk"],
   },
   { name: "message-segments", module: "message-segments", covers: ["src/store/"] },
   {

@@ -5,8 +5,8 @@
 import { emptyLogImage, type MemoryLogImage } from "../../cluster/log/memory-log.js";
 import type { MemorySnapshotImage } from "../../cluster/log/memory-snapshot-store.js";
 import type { StoredMessage } from "../../src/state-machine/effects.js";
-import type { MemoryStateImage } from "../../src/store/memory-state-store.js";
-import type { MemoryMessageImage } from "../../src/store/memory-store.js";
+import type { MemoryStateImage } from "../support/memory-state-store.js";
+import type { MemoryMessageImage } from "../support/memory-store.js";
 import type { Chance } from "./chance.js";
 import { type FileBase, GROUP_DIRECTORY } from "./file-stores.js";
 import { SimFiles } from "./sim-files.js";

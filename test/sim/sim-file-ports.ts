@@ -2,7 +2,7 @@
  * The two ports that the production stores are written over, on the file system of a simulated node. What is in the cache takes no time,
  * what goes to the disk takes as long as the disk takes. A dead life's calls never come back.
  */
-import type * as log from "../../cluster/log/disk.js";
+import type * as log from "../../common/disk.js";
 import type * as store from "../../src/store/disk.js";
 import type { DiskCall, DiskFaults, Outcome } from "./disk-faults.js";
 import type { Scope } from "./event-queue.js";

@@ -6,10 +6,10 @@ import { MemorySnapshotStore } from "../../cluster/log/memory-snapshot-store.js"
 import type { SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { SnapshotMeta } from "../../cluster/types.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
-import { MemoryStateStore } from "../../src/store/memory-state-store.js";
-import { type MemoryMessageImage, MemoryMessageStore } from "../../src/store/memory-store.js";
 import type { RetentionOutcome, RetentionPolicy, StoreMark } from "../../src/store/message-store.js";
 import type { StateChange } from "../../src/store/state-store.js";
+import { MemoryStateStore } from "../support/memory-state-store.js";
+import { type MemoryMessageImage, MemoryMessageStore } from "../support/memory-store.js";
 import type { SimDisk } from "./sim-disk.js";
 
 export class SimLog extends MemoryLog {

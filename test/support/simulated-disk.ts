@@ -3,7 +3,7 @@
  * call. It keeps apart what was written and what was synced, so that `afterPowerLoss` gives what a restart could find.
  */
 import { dirname } from "node:path";
-import type { Disk, DiskFile, DiskMode } from "../../cluster/log/disk.js";
+import type { Disk, DiskFile, DiskMode } from "../../common/disk.js";
 
 /**
  * `EIO`, `ENOSPC`: the call fails. `torn`: a write reaches the disk in part and fails, other calls fail. `short`: a write takes half

@@ -7,6 +7,7 @@ import { at, nameOf, type SourceFile, type SyntaxNode, walk } from "./source.js"
 /** Directories under the rule. */
 export const DETERMINISTIC = [
   "cluster/",
+  "common/",
   "src/state-machine/",
   "src/commands/",
   "src/topic-names/",

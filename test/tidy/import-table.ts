@@ -11,7 +11,7 @@ export interface Row {
 }
 
 /** Pure and of no area: anybody may know them. */
-const COMMON = ["src/errors.ts", "src/limits.ts"];
+const COMMON = ["common/errors.ts", "common/search.ts", "src/errors.ts", "src/limits.ts"];
 
 /** Ports of time, chance, counting and logging, with their real versions beside them. */
 const RUNTIME = "src/runtime/";
@@ -60,10 +60,12 @@ const EDGE_VIEW = [
 
 export const IMPORT_TABLE: readonly Row[] = [
   // Replication knows no topic and imports nothing of src/; only one file of it knows the engine.
-  { files: "cluster/", may: ["node:"] },
+  { files: "cluster/", may: ["common/", "node:"] },
   { files: "cluster/raft-core.ts", may: ["cluster/", "npm:@coaty/consensus.raft"] },
 
   // Leaves.
+  { files: "common/", may: [] },
+  { files: "common/node-disk.ts", may: ["common/", "node:"] },
   { files: "src/errors.ts", may: [] },
   { files: "src/limits.ts", may: ["src/errors.ts", "src/limits/"] },
   { files: "src/limits/", may: [] },
@@ -116,14 +118,14 @@ export const IMPORT_TABLE: readonly Row[] = [
     ],
   },
 
-  // What is kept. One file knows lmdb. Directories are synced as the log syncs them.
+  // What is kept. One file knows lmdb.
   {
     files: "src/store/",
-    may: [...COMMON, "src/commands/command.ts", "src/state-machine/", "cluster/log/node-disk.ts", "node:"],
+    may: [...COMMON, "src/commands/command.ts", "src/state-machine/", "common/", "node:"],
   },
   {
     files: "src/store/lmdb-state-store.ts",
-    may: ["src/store/", ...COMMON, "src/state-machine/", "node:", "npm:lmdb"],
+    may: ["src/store/", ...COMMON, "common/", "src/state-machine/", "node:", "npm:lmdb"],
   },
 
   // Fan-out on this node: reads the store through its port.
@@ -140,6 +142,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       ...COMMON,
       RUNTIME,
       "cluster/",
+      "common/",
       "src/access/",
       "src/broker.ts",
       "src/cluster-control.ts",
@@ -307,7 +310,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/security/",
       "src/topic-names/topic-name.ts",
       // `doctor` tries the disk with the node's own code.
-      "cluster/log/node-disk.ts",
+      "common/node-disk.ts",
       "src/replica/data-directory.ts",
       "src/store/file-system.ts",
       // Loaded by itself first: a node's modules are many files to open at once.

@@ -1,7 +1,7 @@
 /** The document of GET and PUT /access as a YAML file. The node checks its content. */
 import { Document, isMap, isNode, isPair, LineCounter, parseDocument, visit } from "yaml";
+import { asError } from "../../../common/errors.js";
 import { LIMIT_NAMES } from "../../access/model.js";
-import { asError } from "../../errors.js";
 import { ClientFailure } from "../failure.js";
 import type { Fields } from "../http.js";
 import { oneLine } from "../output.js";

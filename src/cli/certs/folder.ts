@@ -2,8 +2,8 @@
 import { createPrivateKey, type KeyObject, randomUUID, X509Certificate } from "node:crypto";
 import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { asError } from "../../../common/errors.js";
 import { yamlText } from "../../config/encoding.js";
-import { asError } from "../../errors.js";
 import { ClientFailure } from "../failure.js";
 import { oneLine } from "../output.js";
 import type { Authority } from "./issue.js";

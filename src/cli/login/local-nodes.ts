@@ -1,9 +1,10 @@
 /** The nodes whose data directories this program can read, and the addresses to which their secrets may go. */
 import { readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
+import { asError } from "../../../common/errors.js";
 import { yamlText } from "../../config/encoding.js";
 import { SETTINGS } from "../../config/settings.js";
-import { asError, ConfigError } from "../../errors.js";
+import { ConfigError } from "../../errors.js";
 import { LOCAL_SECRET_FILE, type LocalSecret, readLocalSecret } from "../../security/local-secret.js";
 
 export const DEFAULT_DIRECTORY: string = SETTINGS.dataDir.defaultValue;

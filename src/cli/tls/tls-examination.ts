@@ -2,8 +2,9 @@
 import { X509Certificate } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { checkServerIdentity } from "node:tls";
+import { asError } from "../../../common/errors.js";
 import type { ServeConfig } from "../../config.js";
-import { asError, ConfigError } from "../../errors.js";
+import { ConfigError } from "../../errors.js";
 import {
   authoritiesOf,
   type CertificatePair,

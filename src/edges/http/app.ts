@@ -9,7 +9,8 @@ import Fastify, {
   type FastifyReply,
   type FastifyRequest,
 } from "fastify";
-import { asError, ERROR_CODES, JangadaError } from "../../errors.js";
+import { asError } from "../../../common/errors.js";
+import { ERROR_CODES, JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import { guardRoutes } from "./access/guarded-routes.js";
 import { addLoginRoutes } from "./access/login-routes.js";

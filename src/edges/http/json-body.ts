@@ -1,7 +1,8 @@
 /** The JSON body of a management request. */
 import type { FastifyRequest } from "fastify";
 import type * as z from "zod";
-import { asError, JangadaError } from "../../errors.js";
+import { asError } from "../../../common/errors.js";
+import { JangadaError } from "../../errors.js";
 
 const CHARSET = /;\s*charset="?([\w-]+)/i;
 

@@ -9,9 +9,9 @@ import { EMPTY_CONF_STATE } from "../../../cluster/types.js";
 import { isOutgrown } from "../../../src/replica/outgrown.js";
 import { Replica } from "../../../src/replica/replica.js";
 import { STATE_FILE } from "../../../src/replica/state-file.js";
-import { MemoryStateStore } from "../../../src/store/memory-state-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { FOREVER, policy } from "../../contracts/message-store.stream.js";
+import { MemoryStateStore } from "../../support/memory-state-store.js";
 import { encodeEnvelope, envelopeOf, publishOf } from "../commands/arbitrary-command.js";
 
 const MIB = 1024 * 1024;

@@ -3,8 +3,8 @@ import { beforeEach, expect, it } from "vitest";
 import { EnvelopeEncoder } from "../../../src/commands/codec.js";
 import type { Command } from "../../../src/commands/command.js";
 import { Replica } from "../../../src/replica/replica.js";
-import { MemoryStateStore } from "../../../src/store/memory-state-store.js";
-import { MemoryMessageStore } from "../../../src/store/memory-store.js";
+import { MemoryStateStore } from "../../support/memory-state-store.js";
+import { MemoryMessageStore } from "../../support/memory-store.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { open } from "../state-machine/session-script.js";
 

@@ -3,7 +3,7 @@ import fs from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { nodeDisk } from "../../../cluster/log/node-disk.js";
+import { nodeDisk } from "../../../common/node-disk.js";
 import { LmdbStateStore } from "../../../src/store/lmdb-state-store.js";
 
 const { platform } = process;

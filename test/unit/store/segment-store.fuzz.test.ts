@@ -4,10 +4,10 @@
  */
 import { describe, expect, it } from "vitest";
 import { type Random, seededRandom } from "../../../src/runtime/random.js";
-import { MemoryMessageStore } from "../../../src/store/memory-store.js";
 import type { StoreMark, TopicSelection } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, query, readAll, Stream, show, topicOf } from "../../contracts/message-store.stream.js";
+import { MemoryMessageStore } from "../../support/memory-store.js";
 import { CrashingDisk } from "./crashing-disk.js";
 
 const TOPICS = 200;

@@ -2,7 +2,7 @@
  * One enhanced authentication (MQTT 5.0, 4.12): asks the method, step by step, and says what came of it. While the method thinks the
  * connection is not read.
  */
-import { asError } from "../../../errors.js";
+import { asError } from "../../../../common/errors.js";
 import type { AuthConversation, AuthStep } from "../../../security/enhanced-auth.js";
 import type { Connection } from "../connection.js";
 import { Hold } from "../hold.js";

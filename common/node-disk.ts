@@ -4,7 +4,8 @@
 import { randomBytes } from "node:crypto";
 import fs from "node:fs";
 import { dirname, resolve } from "node:path";
-import { type Disk, type DiskFile, type DiskMode, systemCode } from "./disk.js";
+import type { Disk, DiskFile, DiskMode } from "./disk.js";
+import { systemCode } from "./errors.js";
 
 /** Only the node's own user reads its data. */
 const FILE_MODE = 0o600;

@@ -2,9 +2,9 @@
  * Memory twin of the state store. What a crash would leave lives in an image that a new store can be opened on: the result of
  * the last commit that resolved.
  */
-import { assertInvariant } from "../errors.js";
-import { checkChanges, firstChunk } from "./state-entries.js";
-import type { StateChange, StateStore, StateView } from "./state-store.js";
+import { assertInvariant } from "../../src/errors.js";
+import { checkChanges, firstChunk } from "../../src/store/state-entries.js";
+import type { StateChange, StateStore, StateView } from "../../src/store/state-store.js";
 
 /** More than a chunk has. */
 const SLICE = 1_000;

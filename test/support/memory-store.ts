@@ -2,8 +2,8 @@
  * Memory twin of the message store: one array, the same answers. What a crash would leave lives in an image that a new store can
  * be opened on. Retention is by message here, where the disk goes by block and segment.
  */
-import { assertInvariant } from "../errors.js";
-import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
+import { assertInvariant } from "../../src/errors.js";
+import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import type {
   HoldAbove,
   MessageStore,
@@ -14,9 +14,9 @@ import type {
   StoreMark,
   TopicSelection,
   TopicStats,
-} from "./message-store.js";
-import { PageBuilder } from "./page.js";
-import { corrupt } from "./segment-format.js";
+} from "../../src/store/message-store.js";
+import { PageBuilder } from "../../src/store/page.js";
+import { corrupt } from "../../src/store/segment-format.js";
 
 /** What is there after a crash: the messages up to what was synced, and the floors of topics. */
 export interface MemoryMessageImage {

@@ -2,7 +2,6 @@
  * Port: the few file operations that the log and the snapshots are made of. Everything durable goes through it, so that
  * a test can fail, tear or freeze any one of them. The real one is node-disk.ts.
  */
-import { ClusterError } from "../errors.js";
 
 /** An open file. Positions and lengths are bytes. Errors are the system's own (`code` "EIO", "ENOSPC", ...). */
 export interface DiskFile {
@@ -45,29 +44,6 @@ export interface Disk {
   idle(ms: number): Promise<void>;
   /** Two random 32-bit numbers that no file of this disk was salted with before. */
   salt(): readonly [number, number];
-}
-
-/** The system's error code ("EIO", "ENOSPC", ...) or "" when there is none. */
-export function systemCode(error: unknown): string {
-  if (!(error instanceof Error) || !("code" in error)) return "";
-  return typeof error.code === "string" ? error.code : "";
-}
-
-/** Says in our own codes what the disk refused: `disk_full` or `disk_failed`. Our own errors pass unchanged. */
-export function toDiskError(error: unknown, doing: string): ClusterError {
-  if (error instanceof ClusterError) return error;
-  const code = systemCode(error);
-  const detail = error instanceof Error ? error.message : String(error);
-  if (code === "ENOSPC" || code === "EDQUOT") {
-    return new ClusterError(
-      "disk_full",
-      `the disk is full (${doing}): make room and start again: ${detail}`,
-      {
-        cause: error,
-      },
-    );
-  }
-  return new ClusterError("disk_failed", `the disk failed (${doing}): ${detail}`, { cause: error });
 }
 
 /** Writes all of `parts`, however many calls it takes. A call that writes nothing is an error. */
