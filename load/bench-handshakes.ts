@@ -134,7 +134,7 @@ function tableOf(samples: readonly Sample[], calmMs: number): Table {
     rows: samples.map(rowOf),
     notes: [
       `The client publishes at QoS 1 over TLS every ${PROBE_PERIOD_MS} ms without waiting for answers. The ratio is to the mean p99 of the ${calmMs / 1000} calm seconds before and after; their difference shows the noise.`,
-      "The client and the whole crowd connect to the leader of three nodes with encrypted peers. The crowd is one process at the lowest priority that dials as fast as it can. Its time includes its own half of each handshake; on a busy machine it starves and misses the handshake deadline. Devices have clean sessions and no login, and retry after a second.",
+      "The client and the whole crowd connect to the leader of three nodes with encrypted peers. The crowd is one process at the lowest priority that dials as fast as it can. Its time includes its own half of each handshake; on a busy machine it starves and misses the handshake deadline. Devices offer X25519, have clean sessions and no login, and retry after a second.",
     ],
   };
 }

@@ -40,11 +40,9 @@ function silentPhase({ crowd, burst, silent: count }: Stage, title: string, addr
         left === 0
           ? `all closed within ${formatNumber(longestMs / 1000)} s`
           : `${formatNumber(left)} left after ${SILENT_MS / 1000} s`;
-      // After its handshake a client has the longer time for CONNECT that it has on the plain port.
-      const mayStay = address.caFile !== undefined;
       return {
         text: `${formatNumber(opened)} opened, ${end}`,
-        ok: opened === count && (left === 0 || mayStay),
+        ok: opened === count && left === 0,
       };
     },
   };

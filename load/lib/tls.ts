@@ -38,6 +38,9 @@ export function trusting(address: Address | null, { caFile }: Certificate): Addr
 /** By CA file. A context for each connection would slow the load down. */
 const contexts = new Map<string, SecureContext>();
 
+/** The first choice of OpenSSL, Go and browsers. A system's openssl.cnf may prefer P-384, which costs several times as much. */
+const GROUP = "X25519";
+
 interface DialOptions {
   readonly onread?: OnReadOpts;
   /** The TLS session to resume. */
@@ -47,7 +50,8 @@ interface DialOptions {
 /** Connects, with TLS where the address has a CA. */
 export function dial({ host, port, caFile }: Address, options: DialOptions = {}): Socket {
   if (caFile === undefined) return connect({ host, port, noDelay: true, ...options });
-  const secureContext = contexts.get(caFile) ?? createSecureContext({ ca: readFileSync(caFile) });
+  const secureContext =
+    contexts.get(caFile) ?? createSecureContext({ ca: readFileSync(caFile), ecdhCurve: GROUP });
   contexts.set(caFile, secureContext);
   return connectTls({ host, port, secureContext, ...options }).setNoDelay();
 }

@@ -24,6 +24,8 @@ export const connectLimits = {
   closeLingerMs: 1_000,
   /** For a PROXY header and a TLS handshake together, without the wait in the node's own queue. */
   tlsHandshakeMs: 5_000,
+  /** When more connections than this are silent after their handshake, they have `tlsHandshakeMs` for their first byte. */
+  tlsSilentMax: 32,
   /** The largest plain TLS record with its header (RFC 8446, 5.1). */
   tlsHelloBytesMax: 16 * KIB + 5,
   /** The part of the time that goes to answering ClientHellos. The rest of each handshake and the login cost about as much again. */

@@ -50,6 +50,14 @@ export class Arrival implements HandshakeListener {
   }
 
   secured(socket: Socket): void {
+    this.#tls?.silent.watch(socket, () => {
+      this.#to.report(
+        "tls_timeout",
+        socket.remoteAddress,
+        "one of many that were silent after the handshake",
+      );
+      socket.destroy();
+    });
     this.#handOver(socket);
   }
 

@@ -1,4 +1,5 @@
 /** TLS for both edges: one certificate, one set of session tickets and one queue of handshakes. */
+
 import { constants } from "node:crypto";
 import type { Socket } from "node:net";
 import { createServer, type SecureContextOptions, type Server, type TLSSocket } from "node:tls";
@@ -8,6 +9,7 @@ import type { Metrics } from "../../runtime/metrics.js";
 import { noteCertificate } from "../../security/client-certificate.js";
 import type { ServedCertificate, ServedCertificateOptions } from "../../security/served-certificate.js";
 import { HandshakeQueue } from "./handshake-queue.js";
+import { SilentCrowd } from "./silent-crowd.js";
 
 export interface HandshakeListener {
   secured(socket: TLSSocket): void;
@@ -18,6 +20,7 @@ export interface HandshakeListener {
 export class TlsService {
   readonly certificate: ServedCertificate;
   readonly queue: HandshakeQueue;
+  readonly silent: SilentCrowd;
   /** Never listens. It selects no ALPN protocol: each port speaks only one, and with a list Node turns away clients that offer other names. */
   readonly #server: Server;
   readonly #listeners = new WeakMap<Socket, HandshakeListener>();
@@ -27,6 +30,7 @@ export class TlsService {
   constructor(certificate: ServedCertificate, { clock, tlsClientCa }: ServedCertificateOptions) {
     this.certificate = certificate;
     this.queue = new HandshakeQueue(clock);
+    this.silent = new SilentCrowd(clock);
     const requestCert = tlsClientCa !== null;
     // The login judges a client's certificate, because it can tell the cause and take a password instead.
     this.#server = createServer({ ...this.#context(), requestCert, rejectUnauthorized: false });
