@@ -1,7 +1,4 @@
-/**
- * What the edges see of the node: commands in, queries, subscriptions out. They hold sockets and decide nothing durable;
- * everything behind this interface is the same whichever edge asks.
- */
+/** The edges' interface to the node: commands, queries and subscriptions. Edges hold sockets and decide nothing durable. */
 import type { Login } from "./access/model.js";
 import type { AccessRules } from "./access/rules.js";
 import type { Command, Retention } from "./commands/command.js";
@@ -47,15 +44,12 @@ export interface NodeStatus {
   readonly members: readonly MembershipView[];
 }
 
-/**
- * Whether the node takes everything; the reason is for people. Without a leader it takes no writes and still serves what it has:
- * `canRead`.
- */
+/** Whether the node takes reads and writes; `reason` is for people. `canRead`: a node without a leader still serves reads. */
 export type Readiness =
   | { readonly ready: true }
   | { readonly ready: false; readonly reason: string; readonly canRead: boolean };
 
-/** What there is of everything, for `$SYS`. Sessions are the group's, the rest is this node's. */
+/** Counts for `$SYS`. Stored messages and bytes are this node's, the rest is replicated. */
 export interface NodeFigures {
   /** Sessions whose clients are not connected. */
   readonly sessionsOffline: number;
@@ -67,9 +61,9 @@ export interface NodeFigures {
   readonly storedBytes: number;
 }
 
-/** What happens to sessions by the log; the edge looks whether the connection is its own. */
+/** Receives the effects of committed entries on sessions that are connected to this process. */
 export interface SessionListener {
-  /** The connection of this epoch counts no longer. */
+  /** The connection of this epoch has lost its session. */
   displaced(effect: Extract<Effect, { kind: "session-displaced" }>): void;
   /** Messages of shares were given to a member that is connected here. */
   assigned(effect: Extract<Effect, { kind: "shared-assigned" }>): void;
@@ -121,13 +115,13 @@ export interface Broker {
   sessionOf(clientId: string): Session | undefined;
   /** Sessions in the order of their numbers, after the number `after`, `limit` at most. */
   sessions(after: number, limit: number): readonly Session[];
-  /** Who is told of what happens to sessions whose owner is this process; called once, before anything connects. */
+  /** Sets the only listener; called before any client connects. */
   listenToSessions(listener: SessionListener): void;
   /** One kept message; `null` when it is gone. Without a promise when memory has it. */
   messageAt(topicId: number, position: number): StoredMessage | null | Promise<StoredMessage | null>;
   /**
-   * The highest position above `after` that retention took out of what these filters match, as far as this node knows; 0 for none: a session
-   * that stands at `after` has lost something else.
+   * The highest position above `after` that this node's retention removed from the matching topics; 0 if a session at
+   * `after` has lost nothing.
    */
   trimmedThrough(filters: FilterSet, after: number): number;
   /** `host:port` of the MQTT edge of another node that is up, for Server Reference; `null` when none is known. */

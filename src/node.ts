@@ -32,11 +32,11 @@ import { LocalSecretFile } from "./security/local-secret.js";
 import { loadCertificate } from "./security/served-certificate.js";
 import { registerUsage } from "./security/usage.js";
 
-/** How often the stop looks whether what it waits for is there. */
+/** Interval at which a stopping node checks for pending commands. */
 const STOP_POLL_MS = 2;
-/** How long what was sent before the stop may take to be committed and delivered, while more may be coming. */
+/** How long a stopping node waits for pending commands before it closes its edges. */
 const STOP_PATIENCE_MS = 1_000;
-/** Of the time that a node has for stopping, what files and links may need at the end. */
+/** The part of `limits.shutdownMs` that is reserved for closing files and peer links. */
 const CLOSING_MS = 4_000;
 
 const OPEN_TO_ALL = "everybody who reaches this address may publish, subscribe and delete topics";
@@ -53,9 +53,9 @@ export interface RunningNode {
   readonly tls: { readonly mqtts: string; readonly https: string; readonly names: readonly string[] } | null;
   /** Where it listens for its peers; `null` when it does not. */
   readonly peer: string | null;
-  /** Resolves when the node has to stop by itself: its disk failed, or it found its own rules broken. */
+  /** Resolves when the node must stop: its disk failed, or an invariant was violated. */
   readonly failed: Promise<Error>;
-  /** Stops accepting, answers what is being committed, closes connections and stores. */
+  /** Stops accepting, answers pending commands, closes connections and stores. */
   stop(): Promise<void>;
 }
 
@@ -237,7 +237,7 @@ function factsOf(
   };
 }
 
-/** The core may wait for other nodes: whoever asks over HTTP meanwhile is told that the node lives. */
+/** Opens the HTTP port before the core, which may wait for other nodes, so that health checks are answered meanwhile. */
 async function coreBehind(listener: HttpListener, parts: CoreParts, local: LocalSecretFile): Promise<Core> {
   const { joinUrl, mqttPort } = parts.config;
   if (joinUrl !== null && parts.directory.ticket === null) {
@@ -262,7 +262,7 @@ function reachable({ mqttAdvertise, host }: ServeConfig, listening: string, tls:
   return host === "0.0.0.0" || host === "::" ? "" : mark + listening;
 }
 
-/** Says so when the system allows fewer sockets than the configuration: a warning only where somebody asked for that many. */
+/** Logs when the system allows fewer sockets than configured; as a warning only if the operator set the number. */
 function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
   const filesMax = openFilesMax();
   const socketsMax = socketsWithin(filesMax, config);
@@ -276,7 +276,7 @@ function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
   return new SocketBudget(socketsMax);
 }
 
-/** In reverse order of starting. Rejects with the first error of what could not be closed. */
+/** Closes in reverse order of starting. Rejects with the first error. */
 async function stopNode(
   core: Core,
   edges: readonly Edge[],
@@ -288,11 +288,11 @@ async function stopNode(
   if (!hasFailed) lifecycle.phase = "leaving";
   for (const edge of edges) edge.stopAccepting();
   if (!hasFailed) await core.raft.handOver();
-  // Without a leader nothing is committed, however long one waits.
+  // Without a leader nothing commits, so waiting is pointless.
   const patienceMs = (atMostMs: number): number => (lifecycle.refusal() === "no_leader" ? 0 : atMostMs);
   if (!hasFailed) await committed(core, patienceMs(STOP_PATIENCE_MS));
   core.brokers.flushNow();
-  // While commands are still taken: what clients have begun, and that they are gone.
+  // Commands are still accepted here, so the edges can commit their clients' progress and disconnects.
   for (const edge of edges) await edge.stop();
   const lastPatienceMs = patienceMs(closingAtMs - systemClock.monotonicMs());
   lifecycle.phase = "stopping";
@@ -301,7 +301,7 @@ async function stopNode(
   if (errors.length > 0) throw errors[0];
 }
 
-/** Until nothing waits for commit; a busy node always has something, so not for ever. */
+/** Waits until no command is pending, with a deadline because a busy node always has some. */
 async function committed({ submitter }: Core, patienceMs: number): Promise<void> {
   const deadlineMs = systemClock.monotonicMs() + patienceMs;
   while (submitter.pendingCommands > 0 && systemClock.monotonicMs() < deadlineMs) await wait(STOP_POLL_MS);

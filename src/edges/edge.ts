@@ -14,7 +14,7 @@ export interface ClientView {
   readonly behind: boolean;
 }
 
-/** A connected client, cheap to list: what GET /clients shows of it is looked at when it is asked for. */
+/** A connected client, cheap to list: its details are computed on demand. */
 export interface ConnectedClient extends Pick<ClientView, "id" | "edge"> {
   view(): ClientView;
 }
@@ -22,7 +22,7 @@ export interface ConnectedClient extends Pick<ClientView, "id" | "edge"> {
 export interface Edge {
   /** Listens; resolves with `host:port`. Rejects with `FatalError` `port_taken` or `listen_failed`. */
   start(): Promise<string>;
-  /** Takes no new connections; what is being answered goes on. */
+  /** Accepts no new connections; running requests continue. */
   stopAccepting(): void;
   /** Closes every connection in the protocol's way, then the listener. */
   stop(): Promise<void>;

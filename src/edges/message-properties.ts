@@ -1,6 +1,6 @@
 /**
- * The MQTT 5 properties that travel with a message (`OutgoingMessage.properties`), as values: for edges that show them, or take them
- * in another form. MQTT clients' own go through unread.
+ * Converts a message's MQTT 5 properties (`OutgoingMessage.properties`) between wire form and values. Between MQTT
+ * clients they pass unparsed.
  */
 import { NO_PROPERTIES } from "../commands/command.js";
 import { JangadaError } from "../errors.js";
@@ -16,7 +16,6 @@ export interface MessageProperties {
   readonly userProperties: readonly (readonly [name: string, value: string])[];
 }
 
-/** What a message without any has. */
 export const EMPTY_PROPERTIES: MessageProperties = {
   payloadFormat: 0,
   responseTopic: "",
@@ -35,7 +34,7 @@ const FIELD_BYTES_MAX = 0xffff;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** Takes the wire form apart. Throws `JangadaError` `internal` for what no edge of ours made. */
+/** Parses the wire form. Throws `JangadaError` `internal` for bytes that no edge could have produced. */
 export function readMessageProperties(bytes: Uint8Array): MessageProperties {
   if (bytes.length === 0) return EMPTY_PROPERTIES;
   let at = 0;
@@ -65,8 +64,8 @@ export function readMessageProperties(bytes: Uint8Array): MessageProperties {
 }
 
 /**
- * The wire form. Text has to be well-formed, without NUL, and each field 65,535 bytes at most: throws `JangadaError` `invalid_request`
- * otherwise. How long the whole may be is `limits.messagePropertiesBytesMax`, the caller's to hold.
+ * Builds the wire form. Throws `invalid_request` for ill-formed text, NUL, or a field above 65,535 bytes. The caller
+ * enforces `limits.messagePropertiesBytesMax`.
  */
 export function buildMessageProperties(properties: MessageProperties): Uint8Array {
   const { payloadFormat, responseTopic, correlationData, userProperties } = properties;

@@ -11,14 +11,14 @@ import { type Filter, FilterSet } from "../topics/filter-set.js";
 /** The topics that matched the filters of one chunk's SUBSCRIBEs. */
 interface Matched {
   readonly topics: readonly string[];
-  /** Newest position then: what was retained later comes live. */
+  /** The head at that time; messages retained later are delivered live. */
   readonly asOf: number;
 }
 
 export class RetainedQueue {
   readonly #broker: Broker;
   #waiting: Matched[] = [];
-  /** Place in the first of them. */
+  /** Index of the next topic in `#waiting[0]`. */
   #at = 0;
 
   constructor(broker: Broker) {
@@ -35,13 +35,13 @@ export class RetainedQueue {
     if (topics.length === 0) return;
     this.#waiting.push({ topics, asOf });
     const total = this.#waiting.reduce((sum, matched) => sum + matched.topics.length, 0);
-    // Somebody who subscribes again and again and reads nothing: one entry a topic.
+    // Bounds the queue of a client that keeps subscribing without reading: one entry a topic.
     if (total > limits.retainedMessagesMax) this.#merge(asOf);
   }
 
   /**
-   * Looks up the next ones that `filters` still match: `messagesMax` topics at most, and no more once a page of bytes is gathered.
-   * May give none and still not be empty.
+   * The next retained messages that `filters` still match, up to `messagesMax` topics or one page of bytes. The result
+   * may be empty although the queue is not.
    */
   next(messagesMax: number, filters: FilterSet): readonly StoredMessage[] {
     const messages: StoredMessage[] = [];
@@ -64,7 +64,7 @@ export class RetainedQueue {
     this.#at = 0;
   }
 
-  /** Exact filters are looked up, and only wildcards are worth looking through all there is. */
+  /** Only wildcards need a scan of the retained messages. */
   #matching(filters: readonly Filter[]): readonly string[] {
     const set = new FilterSet(filters);
     if (!set.filters.some(({ filter }) => isWildcard(filter))) {

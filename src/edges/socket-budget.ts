@@ -1,24 +1,23 @@
 /**
- * The sockets of all edges together. Every socket is a file descriptor, and a node that has none left for its log has to stop: so clients
- * may have what the process may open, less what the node needs for its own files.
+ * Limits the sockets of all edges together. A node that has no file descriptor left for its log must stop, so clients
+ * get the process's limit minus a reserve for the node's own files.
  */
 export class SocketBudget {
   readonly #socketsMax: number;
   #open = 0;
 
-  /** At most so many at once; `Infinity` for no ceiling but those of the edges. */
+  /** `Infinity` leaves only the edges' own limits. */
   constructor(socketsMax: number) {
     this.#socketsMax = socketsMax;
   }
 
-  /** Takes a place; false when there is none. */
+  /** Reserves a socket; false at the limit. */
   take(): boolean {
     if (this.#open >= this.#socketsMax) return false;
     this.#open += 1;
     return true;
   }
 
-  /** Gives a place back that was taken. */
   release(): void {
     this.#open -= 1;
   }

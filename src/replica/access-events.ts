@@ -10,7 +10,7 @@ export class AccessEvents {
     this.#listeners.push(listener);
   }
 
-  /** To be called as soon as the state may be another, before anything of it is delivered. */
+  /** Must be called after every change of state, before any of its messages is delivered. */
   notice(rules: AccessRules): void {
     const before = this.#revision;
     if (rules.revision === before) return;

@@ -1,6 +1,6 @@
 /**
- * Lets the group adopt the next behaviour (state-machine/behaviour.ts) as soon as every member knows it: while this node leads it asks them. A member
- * that is away may come back in the release that it left with, so all have to answer.
+ * Makes the group adopt the next behaviour (state-machine/behaviour.ts) once every member supports it. The leader asks
+ * them, and all have to answer: an absent member may return with its old release.
  */
 import type { Command } from "../commands/command.js";
 import type { Done } from "../commands/submit.js";
@@ -11,11 +11,11 @@ export interface BehaviourKeeperOptions {
   readonly clock: Clock;
   readonly submit: (command: Command, done: Done) => void;
   readonly isLeader: () => boolean;
-  /** The group's, as applied here. */
+  /** The group's behaviour, as applied here. */
   readonly behaviour: () => number;
-  /** The newest that this node knows. */
+  /** The newest behaviour that this node supports. */
   readonly newest: number;
-  /** The newest that all members know; `null` when one does not say. */
+  /** The newest behaviour that all members support; `null` when one does not answer. */
   readonly common: () => Promise<number | null>;
   readonly periodMs: number;
   readonly logger: Logger;

@@ -1,6 +1,7 @@
 /**
- * A node whose directory is a copy may have forgotten what it did after the copy was made. One that runs alone gives positions out again: under a
- * new tag of the stream they are other event ids. A member cannot mend it by itself: whoever runs it is told.
+ * A node that starts from a copied directory may have lost its writes since the copy. A single node would reuse
+ * positions, so it renews the stream's tag to keep event ids unique. A cluster member cannot repair this and warns the
+ * operator.
  */
 import type { RaftNode } from "../../cluster/node.js";
 import type { Logger } from "../runtime/logger.js";
@@ -12,12 +13,12 @@ export interface CopiedDirectoryParts {
   readonly raft: Pick<RaftNode, "status">;
   readonly replica: Pick<Replica, "machine">;
   readonly logger: Logger;
-  /** Proposes another tag in the place of this one; resolves when that was applied, or is worth another try. */
+  /** Proposes a replacement for the tag; resolves when it is applied or should be retried. */
   readonly renew: (streamTag: string) => Promise<void>;
   readonly isStarting: () => boolean;
 }
 
-/** Once the node has all that its directory holds, and before anybody is served. */
+/** Runs after the log is applied and before any client is served. */
 export async function settleCopy(parts: CopiedDirectoryParts): Promise<void> {
   const { directory, raft, replica, logger, renew, isStarting } = parts;
   if (!directory.isCopy) return;

@@ -1,7 +1,6 @@
 /**
- * The data directory: who may use it and where things are in it. One process at a time (a lock), one node id for ever
- * (node.json), a directory per Raft group. Beside the id stands what must never be forgotten or come again: a tag that tells this
- * directory from any other, and how often it was opened.
+ * Layout and ownership of the data directory: a lock admits one process, node.json binds it to one node id for ever,
+ * and each Raft group has a subdirectory. node.json also holds the directory's unique tag and its incarnation.
  */
 import { randomBytes } from "node:crypto";
 import { type FileHandle, open, readdir, readFile, rename, stat } from "node:fs/promises";
@@ -29,12 +28,12 @@ export interface DataDirectory {
   readonly storeDir: string;
   /** Drawn when the directory was made: peers know this node by it. */
   readonly tag: string;
-  /** Above that of every earlier start on this directory, whatever the clock says. */
+  /** Higher than at every earlier start on this directory, even if the clock went back. */
   readonly incarnation: number;
   /** A Raft log was begun here. */
   readonly hasLog: boolean;
   readonly ticket: JoinTicket | null;
-  /** It was copied here from elsewhere, and may be older than what this node has promised since; until `keepSettled`. */
+  /** The directory is a copy and may lack writes that this node acknowledged. Stays set across starts until `keepSettled`. */
   readonly isCopy: boolean;
   /** A sentence for each feature that its file system lacks. */
   readonly warnings: readonly string[];
@@ -42,7 +41,7 @@ export interface DataDirectory {
   keepTicket(ticket: JoinTicket): Promise<void>;
   /** Raft has begun its log here. Durable when it resolves. */
   keepHasRun(): Promise<void>;
-  /** What follows from its being a copy is done. Durable when it resolves. */
+  /** Records that the copy was dealt with. Durable when it resolves. */
   keepSettled(): Promise<void>;
   unlock(): Promise<void>;
 }
@@ -60,7 +59,7 @@ export async function openDataDirectory(
   const root = resolve(dataDir);
   const groupDir = join(root, "groups", String(group));
   try {
-    // Each new name durably: what is synced below it would go with it.
+    // Each new directory entry is synced, or a power cut could lose the synced files below it.
     await nodeDisk.makeDirectory(groupDir);
     await nodeDisk.syncDirectory(dirname(groupDir));
   } catch (error) {
@@ -142,7 +141,7 @@ function newTag(): string {
 async function keep(path: string, identity: Identity): Promise<void> {
   try {
     const place = await writeDurably(path, (there) => encodeIdentity({ ...identity, place: there }));
-    // A file system that gives a renamed file another place cannot tell a copy.
+    // Copies cannot be detected on a file system where a rename changes the file's place.
     if (place !== (await placeOf(path)))
       await writeDurably(path, () => encodeIdentity({ ...identity, place: "" }));
   } catch (error) {
@@ -150,7 +149,7 @@ async function keep(path: string, identity: Identity): Promise<void> {
   }
 }
 
-/** What no copy has in common with its original: number and birth of the file. "" where the file system keeps no birth. */
+/** Inode number and birth time, which no copy shares with its original; "" if the file system has no birth times. */
 async function placeOf(file: string | FileHandle): Promise<string> {
   const options = { bigint: true } as const;
   const { ino, birthtimeNs } = await (typeof file === "string" ? stat(file, options) : file.stat(options));
@@ -163,7 +162,7 @@ function unwritable(path: string, error: NodeJS.ErrnoException): FatalError {
   return new FatalError(code, `cannot write ${path}: ${reasonOf(error)}`, { cause: error });
 }
 
-/** `textAt` is told the place of the file, which is also given. */
+/** Passes the new file's place (see `placeOf`) to `textAt`, and returns it. */
 async function writeDurably(path: string, textAt: (place: string) => string): Promise<string> {
   const aside = `${path}.tmp`;
   const file = await open(aside, "w", 0o600);

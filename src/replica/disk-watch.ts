@@ -1,6 +1,6 @@
 /**
- * Refuses writes before the disk is full: a log that cannot append has to stop the node, a publisher that is refused only
- * waits. Writes are taken again when there is clearly room. What makes room is taken meanwhile.
+ * Refuses writes before the disk is full: a failed log append stops the node, while a refused publisher only has to
+ * wait. Commands that free space are still accepted.
  */
 import type { Command } from "../commands/command.js";
 import { needsRoom } from "../commands/room.js";
@@ -10,9 +10,9 @@ import { type DiskSpace, diskSpace } from "../store/file-system.js";
 
 /** Free bytes below which writes are refused: a prepared log segment, a checkpoint and a snapshot's state still fit. */
 const FREE_BYTES_MIN = 192 * 1024 * 1024;
-/** Free bytes above which they are taken again. */
+/** Free bytes above which writes are accepted again. */
 const FREE_BYTES_ENOUGH = 256 * 1024 * 1024;
-/** Free bytes below which nothing at all is taken: the log may need one more segment for what it has. */
+/** Free bytes below which every command is refused: the log may need one more segment for accepted entries. */
 const FREE_BYTES_LAST = 64 * 1024 * 1024;
 const PERIOD_MS = 500;
 
@@ -31,17 +31,16 @@ export class DiskWatch {
     this.#measure = measure;
   }
 
-  /** Whether what needs room is to be refused. */
+  /** Whether commands that need space are refused. */
   get full(): boolean {
     return this.#full;
   }
 
-  /** What is left while the disk is full, `null` when it is not. */
+  /** Free bytes while the disk counts as full, otherwise `null`. */
   get leftBytes(): number | null {
     return this.#full ? this.#freeBytes : null;
   }
 
-  /** Whether a command is to be refused now. */
   refuses(command: Command): boolean {
     return this.#full && (this.#isReserveSpent || needsRoom(command));
   }

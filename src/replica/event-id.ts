@@ -1,6 +1,6 @@
 /**
- * Event ids: what users see of a position. `<position>-<group>-<stream tag>`: the tag is drawn once in the life of a stream, so
- * that an id of another one is recognised as foreign; and anew when the stream goes on from an older copy of itself, where positions come again.
+ * Event ids, the public form of a position: `<position>-<group>-<stream tag>`. The random tag exposes ids of another
+ * stream. It is renewed when a stream continues from an older copy, because positions are then reused.
  */
 import { JangadaError } from "../errors.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -25,8 +25,8 @@ export class EventIds {
   }
 
   /**
-   * Throws `invalid_cursor` for what is malformed, of another stream, or above `head`. Whoever had read further than the copy reaches from which
-   * the stream went on has seen all of it: an id of before leads to its end at most.
+   * Throws `invalid_cursor` for an id that is malformed, of another stream or above `head`. An id with a former tag is
+   * clamped to the end of the copy from which the stream continued.
    */
   parse(eventId: string, head: number): number {
     const [, digits = "", group = "", tag = ""] = PATTERN.exec(eventId) ?? [];

@@ -1,4 +1,4 @@
-/** The gauges of a node: read from the parts when somebody asks for GET /metrics. */
+/** The gauges of a node, computed at each GET /metrics. */
 import type { RaftNode } from "../../cluster/node.js";
 import type { LogClock } from "../commands/log-clock.js";
 import type { Submitter } from "../commands/submit.js";
@@ -20,7 +20,6 @@ export interface GaugeSources {
   readonly clock: Pick<LogClock, "wallOffsetMs">;
 }
 
-/** Adds every gauge to `metrics`. */
 export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   const { raft, replica, store, brokers, submitter, logBytes, clock } = sources;
   metrics.gauge("raft_term", "Current term", () => raft.status().term);

@@ -1,4 +1,4 @@
-/** The group as operators see it (src/cluster-control.ts), over this node's member of it. */
+/** Implements `ClusterControl` on this node's Raft member. */
 import { ClusterError } from "../../cluster/errors.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { MembershipView, NodeStatus } from "../broker.js";
@@ -26,7 +26,7 @@ export class GroupControl implements ClusterControl {
     return { ...status, members: status.members.map((member) => ({ ...member, ...members.get(member.id) })) };
   }
 
-  /** What this node knows by itself. */
+  /** The status as this node knows it, without asking the leader. */
   localStatus(): NodeStatus {
     const { leaderId, term, commit, applied, voters, learners, roster, progress } = this.#raft.status();
     const alive = new Set(this.#raft.peers().flatMap((peer) => (peer.isAlive ? [peer.id] : [])));
@@ -72,7 +72,7 @@ export class GroupControl implements ClusterControl {
   }
 }
 
-/** Replication's errors in the words of the edges. */
+/** Turns a `ClusterError` into a `JangadaError` for the edges. */
 async function translated<Result>(work: Promise<Result>): Promise<Result> {
   try {
     return await work;

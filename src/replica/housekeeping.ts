@@ -1,34 +1,34 @@
-/** What a replica does by the clock: checkpoints, and retention by age and bytes. One round at a time of each. */
+/** A replica's periodic work: checkpoints, and retention by age and size. Rounds of the same kind never overlap. */
 import { asError } from "../../common/errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { HoldAbove, MessageStore } from "../store/message-store.js";
 import type { Replica } from "./replica.js";
 import { SessionHolds } from "./session-holds.js";
 
-/** What retention took from sessions that still needed it, in one round. */
+/** Messages that one round of retention removed although sessions still needed them. */
 export interface SessionLoss {
-  /** So many messages at most. */
+  /** An upper bound. */
   readonly messages: number;
   readonly topics: number;
-  /** Sessions of which one or more of those topics were; shares are not counted. */
+  /** Affected sessions; shares are not counted. */
   readonly sessions: number;
 }
 
 export interface HousekeepingOptions {
   readonly replica: Pick<Replica, "machine" | "checkpoint">;
   readonly store: Pick<MessageStore, "retain">;
-  /** Its wall is the log's time: what is too old is so on every node alike. */
+  /** `nowMs` is the log's time, so all nodes agree on a message's age. */
   readonly clock: Clock;
   readonly checkpointPeriodMs: number;
   readonly retentionPeriodMs: number;
-  /** The node's defaults, and its limit over all topics; what sessions that are behind may hold back beyond that. */
+  /** Defaults for each topic. `bytes` also limits all topics together; lagging sessions may hold `heldBytes` more. */
   readonly retention: { readonly ageMs: number; readonly bytes: number; readonly heldBytes: number };
   readonly onSessionLoss: (loss: SessionLoss) => void;
   /** A disk error: the node must stop. */
   readonly onFailed: (error: Error) => void;
 }
 
-/** After a round of retention that took `t` the next waits this many times `t`: very many sessions may be looked through in one. */
+/** A round of retention is followed by a rest this many times as long, because it may scan very many sessions. */
 const REST_FACTOR = 10;
 
 export class Housekeeping {
@@ -51,7 +51,7 @@ export class Housekeeping {
     ];
   }
 
-  /** No round begins after; waits for the one that is under way. */
+  /** Cancels the timers and waits for running rounds. */
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
     await this.#running;

@@ -100,7 +100,7 @@ export class LocalBroker implements Broker {
     const now = nowMs();
     const isKept = (message: StoredMessage): boolean =>
       message.expiresAtMs === 0 || message.expiresAtMs > now;
-    // Before the topic ended and came back.
+    // Includes messages from before the topic ended and was created again.
     const trimmedThrough = Math.max(page.trimmedThrough, this.#endedThrough([topic.name], after));
     return { ...page, trimmedThrough, messages: page.messages.filter(isKept) };
   }
@@ -189,8 +189,8 @@ export class LocalBroker implements Broker {
   }
 
   /**
-   * The node's ceiling is checked here and not by the machine: an operator may lower it, and what was acknowledged before must
-   * give the same when the log is applied again.
+   * The limit is checked here, not in the machine: an operator may lower it, and a replay of the log must give the
+   * acknowledged results.
    */
   #wouldExceedTopics(command: Command): boolean {
     const { machine } = this.#options.replica;

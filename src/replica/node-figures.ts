@@ -3,7 +3,6 @@ import type { NodeFigures } from "../broker.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { TopicStats } from "../store/message-store.js";
 
-/** As it is now; `statsOf` gives what is kept of a topic. */
 export function figuresOf(
   machine: Machine,
   statsOf: (topicId: number) => Pick<TopicStats, "messages" | "bytes">,

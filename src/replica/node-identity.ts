@@ -1,7 +1,4 @@
-/**
- * What node.json says (pure): whose directory it is, the tag that tells it from any other, how often it was opened. Reading gives an
- * identity that is whole or one error; nothing in it is guessed.
- */
+/** The format of node.json: node id, directory tag and incarnation. Parsing gives a complete identity or throws. */
 import { crc32 } from "node:zlib";
 import { fieldsOf, isCount } from "../../cluster/log/snapshot-meta.js";
 import type { JoinTicket } from "../cluster-control.js";
@@ -13,20 +10,20 @@ export const IDENTITY_VERSION = 2;
 export interface Identity {
   readonly version: number;
   readonly nodeId: string;
-  /** "" in format 1, which knew neither tag nor incarnation: whoever opens it draws one. */
+  /** "" in format 1, which had no tag; `openDataDirectory` then draws one. */
   readonly tag: string;
   readonly incarnation: number;
-  /** What the node was told when it joined; its log says more as soon as it has one. */
+  /** The answer to this node's join request; the log supersedes it. */
   readonly ticket: JoinTicket | null;
-  /** Raft ran here: it may have voted, and must never run here without what it wrote. */
+  /** Raft ran here and may have voted, so it must never start without its log. */
   readonly hasRun: boolean;
-  /** What the file system calls the file itself; another one there says that this is a copy. "" where it does not tell, or was not asked. */
+  /** Inode number and birth time of node.json; a mismatch reveals a copy. "" if unknown. */
   readonly place: string;
-  /** The directory is a copy, and what follows from that is not done yet. */
+  /** The directory is a copy, and `settleCopy` has not finished yet. */
   readonly isCopy: boolean;
 }
 
-/** Of a directory that nobody has opened. */
+/** The identity of a new directory. */
 export function newIdentity(nodeId: string): Identity {
   return {
     version: IDENTITY_VERSION,
@@ -40,7 +37,7 @@ export function newIdentity(nodeId: string): Identity {
   };
 }
 
-/** With a checksum of all else at its end. */
+/** Appends a checksum of all other fields. */
 export function encodeIdentity(identity: Identity): string {
   return `${JSON.stringify({ ...identity, check: crc32(JSON.stringify(identity)) })}\n`;
 }
@@ -48,7 +45,8 @@ export function encodeIdentity(identity: Identity): string {
 /** Throws `FatalError` `store_corrupt`, or `data_version` for a file of a newer format. */
 export function parseIdentity(path: string, text: string): Identity {
   const { check, ...fields } = fieldsOf(jsonOf(path, text));
-  // Before anything is believed: a flipped bit would pass for a newer format, another node or another directory. Earlier releases wrote none.
+  // Checked first: a flipped bit could pass for a newer format, another node or another directory. Earlier releases
+  // wrote no checksum.
   if (check !== undefined && check !== crc32(JSON.stringify(fields))) throw damaged(path);
   const { version, nodeId, tag, incarnation, ticket = null, hasRun = false } = fields;
   const { place = "", isCopy = false } = fields;
@@ -60,7 +58,7 @@ export function parseIdentity(path: string, text: string): Identity {
     );
   }
   if (version === 1) return { ...newIdentity(nodeId), version };
-  // There is one above it for the next start.
+  // The next start needs a higher one.
   const canGrow = isCount(incarnation) && isCount(incarnation + 1);
   if (typeof tag !== "string" || tag === "" || !canGrow || typeof hasRun !== "boolean") throw damaged(path);
   if (typeof place !== "string" || typeof isCopy !== "boolean") throw damaged(path);

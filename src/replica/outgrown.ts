@@ -6,12 +6,13 @@ import type { SnapshotFile } from "../../cluster/log/snapshot-store.js";
 import { limits } from "../limits.js";
 import { STATE_FILE } from "./state-file.js";
 
-/** Another snapshot has to free this part of the one before, or it would be taken too often. */
+/** A new snapshot must free this fraction of the old one, or snapshots would be taken too often. */
 const SHARE_MIN = 1 / 4;
 
 /**
- * Whether another snapshot would free much: more than a message segment and a good part of the whole. With a full disk, which has `leftBytes`
- * (else `null`): more than the state that it writes anew, if that fits. `kept` are the names of the files that the message store still has.
+ * Whether a snapshot is worth replacing to free space: its hard links keep segments on disk that retention has removed.
+ * A new one must free more than a segment and `SHARE_MIN`; on a full disk (`leftBytes` is not `null`), more than the
+ * state file that it writes, which must fit. `kept` names the files that the message store still has.
  */
 export function isOutgrown(
   files: readonly Pick<SnapshotFile, "name" | "bytes">[],

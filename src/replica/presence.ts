@@ -1,6 +1,6 @@
 /**
- * Which nodes of the group are there, as the log has it: this node says that it has started; the leader says that another is
- * gone, and brings the time when a will or an expiry is due and nobody else does.
+ * Records in the log which nodes are up. Each node announces its own start. The leader declares silent nodes down, and
+ * submits a tick when a will or a session expiry is due.
  */
 import type { Command } from "../commands/command.js";
 import type { Done } from "../commands/submit.js";
@@ -8,11 +8,10 @@ import type { ErrorCode } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
 
-/** A node that counts as being there. */
 export interface NodeUp {
   readonly node: string;
   readonly incarnation: number;
-  /** Where its MQTT clients go, "" when it did not say. */
+  /** Its address for MQTT clients; "" if it announced none. */
   readonly mqtt: string;
 }
 
@@ -25,9 +24,9 @@ export interface PresenceOptions {
   readonly isLeader: () => boolean;
   /** Something was heard from the peer within the last second. */
   readonly isAlive: (node: string) => boolean;
-  /** A node that is not alive for so long is gone: longer than a pause of its garbage collector or its disk. */
+  /** A node that is silent this long is declared down. Must exceed a pause of its garbage collector or disk. */
   readonly goneAfterMs: number;
-  /** Its wall is the log's time. */
+  /** `nowMs` is the log's time. */
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -38,9 +37,9 @@ const RETRY_MS = 250;
 
 export class Presence {
   readonly #options: PresenceOptions;
-  /** Since when nothing is heard of a node. */
+  /** By node, on the monotonic clock. */
   #silentSinceMs: ReadonlyMap<string, number> = new Map();
-  /** Nodes whose end is on its way into the log. */
+  /** Nodes with a pending `node-down` command. */
   readonly #ending = new Set<string>();
   #isTicking = false;
   #cancel: Cancel = () => undefined;
@@ -51,8 +50,8 @@ export class Presence {
   }
 
   /**
-   * Tells the group that this process serves clients, at `mqtt` ("" for not known). Resolves when it is applied, or with the
-   * refusal that time alone may not mend (`disk_full`); it is then still tried, behind.
+   * Tells the group that this process serves clients at `mqtt` ("" if unknown), retrying until that is applied. With
+   * `disk_full`, which may last, it resolves early and retries in the background.
    */
   announce(mqtt: string): Promise<ErrorCode | null> {
     return new Promise((resolve) => {
@@ -83,7 +82,7 @@ export class Presence {
     this.#cancel();
   }
 
-  /** Where clients may go instead of here: another node that is there; `null` when none said where. */
+  /** The MQTT address of another live node, for redirecting clients; `null` if none is known. */
   otherNode(): string | null {
     const { nodeId, nodesUp, isAlive } = this.#options;
     for (const { node, mqtt } of nodesUp()) if (node !== nodeId && mqtt !== "" && isAlive(node)) return mqtt;

@@ -1,7 +1,7 @@
 /**
- * The state machine as replication sees it: decodes a committed entry, applies it to the pure machine, appends its messages to
- * the store and passes its effects on. Every half second what is applied becomes durable by itself (a checkpoint), so that
- * a restart replays little and the log can be compacted.
+ * The state machine as replication sees it: decodes a committed entry, applies it to the pure machine, appends its
+ * messages to the store and passes its effects on. Checkpoints make the applied state durable, so that a restart
+ * replays little and the log can be compacted.
  */
 
 import { ClusterError } from "../../cluster/errors.js";
@@ -24,9 +24,9 @@ export interface ReplicaOptions {
   /** Called in log order, synchronously, before `onApplied` of the same entry. */
   readonly onEffect: (effect: Effect) => void;
   readonly onApplied: (applied: Applied) => void;
-  /** A snapshot replaced the whole state, which was `before`: what lies between the two came by no effect. */
+  /** A snapshot replaced the state `before`. The entries in between produced no effects on this node. */
   readonly onRestored?: (before: Machine) => void;
-  /** What is left on a disk that is almost full, else `null`: snapshots then let go sooner of what retention removed. */
+  /** Free bytes of an almost full disk, otherwise `null`. Snapshots are then replaced sooner. */
   readonly diskLeftBytes?: () => number | null;
   /** A checkpoint could not be written: the node must stop. Called once. */
   readonly onBroken: (error: Error) => void;
@@ -47,8 +47,8 @@ export class Replica implements StateMachine {
   /** Applied since the last checkpoint began. */
   #dirty = false;
   /**
-   * A checkpoint failed: its changes are not on disk, so no later one may pretend they are. Or an entry was applied half: the state may be ahead
-   * of the messages, and a start from there would not open.
+   * Set when a checkpoint failed or an entry was only half applied. No checkpoint may follow: it would lack changes, or
+   * store a state that is ahead of the messages.
    */
   #broken: Error | null = null;
   /** Checkpoints and pins come one after the other. */
@@ -59,7 +59,7 @@ export class Replica implements StateMachine {
     this.#machine = Machine.load([]);
   }
 
-  /** Loads what the last checkpoint left. Throws `directory_locked`, `store_corrupt`, `store_version`. */
+  /** Loads the last checkpoint. Throws `directory_locked`, `store_corrupt`, `store_version`. */
   async open(): Promise<void> {
     await this.#options.stateStore.open();
     this.#load();
@@ -79,7 +79,7 @@ export class Replica implements StateMachine {
     return this.#machine.appliedIndex;
   }
 
-  /** Throws what an entry or whoever hears of it threw; from then on nothing is made durable. */
+  /** Rethrows errors of the machine and of listeners; no checkpoint is written after one. */
   apply(entries: readonly CommittedEntry[]): void {
     try {
       this.#apply(entries);
@@ -90,7 +90,7 @@ export class Replica implements StateMachine {
   }
 
   canRead(data: Uint8Array): boolean {
-    // No command at all is the leader's own entry, and never a proposal.
+    // Only the leader's own entries are empty, never a proposal.
     if (data.byteLength === 0) return false;
     try {
       decodeEnvelope(data);
@@ -101,7 +101,7 @@ export class Replica implements StateMachine {
     }
   }
 
-  /** Makes what is applied now durable; does nothing when nothing was applied since the last time. */
+  /** Makes the applied state durable, if it has changed. */
   checkpoint(): Promise<void> {
     return this.#inTurn(() => this.#checkpoint());
   }
@@ -119,7 +119,7 @@ export class Replica implements StateMachine {
           await writeStateFile(view, sink);
           for (const { name, path, bytes } of files) {
             const from = await sink.link(name, path, bytes);
-            // After the checksum of the snapshot was made: no damage comes between the two.
+            // Checked after the snapshot's checksum was computed, so that no damage can slip in between.
             await messageStore.check({ name, path, from, bytes });
           }
         },
@@ -161,7 +161,7 @@ export class Replica implements StateMachine {
     });
   }
 
-  /** A last checkpoint, then the stores are closed, also when there can be none. */
+  /** Writes a last checkpoint and closes the stores, even if the checkpoint fails. */
   async close(): Promise<void> {
     try {
       await this.checkpoint();
@@ -228,8 +228,8 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * The changes and the mark are taken in the same breath, so that both stand at the same entry; the messages are on disk
-   * before the transaction that says so.
+   * The changes and the mark are taken synchronously, so both belong to the same entry. The messages are on disk before
+   * the transaction that refers to them.
    */
   async #checkpoint(): Promise<void> {
     if (this.#broken !== null) throw this.#broken;

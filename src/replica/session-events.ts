@@ -27,10 +27,7 @@ export class SessionEvents {
     this.#listener = listener;
   }
 
-  /**
-   * A snapshot took the place of the state `before`: what the entries that it stands for did to the connections of this process came by no
-   * effect, and is told now.
-   */
+  /** A snapshot replaced the state `before`: reports the effects that the skipped entries had on this process's connections. */
   restored(before: Machine, now: Machine): void {
     const owner = { node: this.#nodeId, incarnation: this.#incarnation() };
     for (const effect of skippedEffects(before, now, owner)) this.#tell(effect);
@@ -47,10 +44,7 @@ export class SessionEvents {
   }
 }
 
-/**
- * The effects on the connections of one process that lie between two states. What went to a member with QoS 0 meanwhile is in no
- * state: nobody is told of it.
- */
+/** Derives the effects on one process's connections from two states. Shared messages of QoS 0 leave no state and are lost. */
 function skippedEffects(before: Machine, now: Machine, owner: SessionOwner): readonly SessionEffect[] {
   return before.sessionsAt(owner).flatMap((session): SessionEffect[] => {
     const { number, epoch, clientId } = session;
@@ -59,13 +53,13 @@ function skippedEffects(before: Machine, now: Machine, owner: SessionOwner): rea
       const reason = reasonOf(session, now);
       return [{ kind: "session-displaced", session: number, epoch, clientId, owner, reason }];
     }
-    // No connection is given the same one twice.
+    // A connection must not get the same shared message twice.
     const items = asGiven(itemsBeyond(present.shared, session.shared));
     return items.length === 0 ? [] : [{ kind: "shared-assigned", session: number, epoch, owner, items }];
   });
 }
 
-/** No state says why a connection ended that nobody took over: to the others a node that fell so far behind was gone, mostly. */
+/** The state does not record why a connection ended. Without a takeover, a node this far behind was most likely declared down. */
 function reasonOf({ number, clientId, epoch }: Session, now: Machine): DisplacedReason {
   const present = now.sessionOf(clientId);
   if (present === undefined) return "node_down";

@@ -2,7 +2,7 @@
 import type { Metrics } from "../runtime/metrics.js";
 import type { Machine } from "../state-machine/machine.js";
 
-/** `machine`: the present one, asked for each time. */
+/** Replicated counts, nearly equal on all nodes. `machine` is a getter because a snapshot replaces the machine. */
 export function registerSessionGauges(metrics: Metrics, machine: () => Machine): void {
   metrics.gauges("sessions", "Sessions of the whole group, by state", "state", () => {
     const { sessions, connected } = machine().sessionCounts();

@@ -1,6 +1,6 @@
 /**
- * What kept sessions and shares still need of the messages that retention would take: gone through once a round, a few sessions a turn, and
- * only for what would go. Whoever is further on than that, or asked for QoS 0, holds nothing.
+ * Finds the messages that retention would remove but kept sessions or shares still need. Sessions are scanned once a
+ * round, a few each turn. Subscriptions with QoS 0 hold nothing.
  */
 import type { Machine } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/session-view.js";
@@ -12,16 +12,16 @@ type HoldSource = Pick<Machine, "sessions" | "sharedHolds" | "topicByName" | "to
 /** Subscriptions, sessions and shares looked at before other work gets a turn: about a millisecond. */
 const LOOKED_AT_PER_TURN = 2_000;
 
-/** Stands for a share, which is no session. */
+/** The session number that stands for a share. */
 const NOBODY = 0;
 
-/** What is needed of one topic, or of all that one filter matches. Mostly there is one who needs it. */
+/** The sessions that need messages of one topic or filter. Optimised for a single session. */
 class Hold {
-  /** The lowest position above which somebody needs it. */
+  /** The lowest cursor of these sessions. */
   above: number;
   readonly #first: number;
   readonly #firstAbove: number;
-  /** The others, each followed by the position above which he needs it. */
+  /** Further sessions, as flat pairs of number and cursor. */
   #others: number[] | null = null;
 
   constructor(session: number, above: number) {
@@ -52,21 +52,21 @@ export class SessionHolds {
   readonly #machine: () => HoldSource;
   readonly #yieldTurn: () => Promise<void>;
   #wouldGo: ReadonlyMap<number, number> = new Map();
-  /** The highest position that would go. */
+  /** The highest position that retention would remove. */
   #through = 0;
   readonly #byTopic = new Map<number, Hold>();
   readonly #byWildcard = new Map<string, Hold>();
   readonly #trie = new TopicTrie<Hold>();
-  /** Answers given, by topic. */
+  /** Caches `above` by topic. */
   readonly #aboves = new Map<number, number>();
 
-  /** `machine`: the present one, asked for each time. */
+  /** `machine` is a getter because a snapshot replaces the machine. */
   constructor(machine: () => HoldSource, yieldTurn: () => Promise<void>) {
     this.#machine = machine;
     this.#yieldTurn = yieldTurn;
   }
 
-  /** To be called once, before anything is asked, with the topics and the positions up to which retention would take their messages. */
+  /** Must be called once, first. `wouldGo` maps topics to the position up to which retention would remove messages. */
   async gather(wouldGo: ReadonlyMap<number, number>): Promise<void> {
     this.#wouldGo = wouldGo;
     for (const position of wouldGo.values()) this.#through = Math.max(this.#through, position);
@@ -84,7 +84,7 @@ export class SessionHolds {
     }
   }
 
-  /** The position above which somebody needs the topic's messages, as far as they would go; Infinity when nobody does. */
+  /** The position above which the topic's messages are needed; Infinity if retention would remove no needed message. */
   above(topicId: number): number {
     let above = this.#aboves.get(topicId);
     if (above === undefined) {

@@ -31,7 +31,6 @@ function encodeRecords(records: readonly StateRecord[]): Uint8Array {
   return Buffer.concat(parts);
 }
 
-/** Writes every record of the view. */
 export async function writeStateFile(view: StateView, sink: SnapshotSink): Promise<void> {
   await sink.write(STATE_FILE, new Uint8Array(0));
   for await (const records of view.entries()) await sink.write(STATE_FILE, encodeRecords(records));

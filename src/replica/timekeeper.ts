@@ -1,6 +1,6 @@
 /**
- * Keeps the log's time: while this node leads it asks what the voters' clocks say, lets its log clock follow a majority of them, and brings
- * the time into the log when nobody else has for long, so that a node that starts finds it there.
+ * Keeps the log's time. The leader polls the voters' clocks, makes its log clock follow their majority, and submits a
+ * tick when the log has been idle, so that a starting node finds a recent time there.
  */
 
 import type { Command } from "../commands/command.js";
@@ -15,7 +15,7 @@ export interface TimekeeperOptions {
   /** The log's time, as applied here; 0 before the first envelope. */
   readonly appliedMs: () => number;
   readonly isLeader: () => boolean;
-  /** What a majority of the voters' clocks say; `null` when it does not answer. */
+  /** The time that a majority of the voters agree on; `null` without enough answers. */
   readonly agreedMs: () => Promise<number | null>;
   readonly logger: Logger;
 }
@@ -23,9 +23,9 @@ export interface TimekeeperOptions {
 const PERIOD_MS = 1_000;
 /** How often a leader asks for the voters' clocks. */
 const ASK_MS = 10_000;
-/** In a group where nothing happens the log's time is at most so far behind. */
+/** The longest that the log's time may lag in an idle group. */
 const BRING_AFTER_MS = 60_000;
-/** Who says something of so long ago has the time from a log where nothing happened, as a node has that has just started. */
+/** An envelope this old comes from a node that took its time from an idle log, typically just after a start. */
 const LATE_MS = 1_000;
 
 export class Timekeeper {
@@ -49,7 +49,7 @@ export class Timekeeper {
     this.#cancel();
   }
 
-  /** An envelope was applied. If it leaves the log's time behind, its node is told what time it is: messages would expire too early by it. */
+  /** Called after each envelope. If it was stamped late, a tick corrects its node's clock, or messages would expire early. */
   applied(): void {
     const { clock, appliedMs, isLeader } = this.#options;
     if (clock.nowMs() - appliedMs() > LATE_MS && isLeader()) this.#bring();

@@ -3,7 +3,7 @@ import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { TopicDirectory } from "../topics/topic-selection.js";
 
-/** `machine` gives the present one: a snapshot puts another in its place. */
+/** `machine` is a getter because a snapshot replaces the machine. */
 export function topicsOf(machine: () => Machine): TopicDirectory {
   return {
     byName: (name) => machine().topicByName(name)?.ref,

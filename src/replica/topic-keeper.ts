@@ -1,6 +1,6 @@
 /**
- * Ends topics that a publish made and that have been empty for a while: the node that leads says of which no message is kept any more, the machine
- * looks whether anything else of them is left (state-machine/ending-topics.ts).
+ * Ends auto-created topics that have been empty for a while. The leader proposes the topics without stored messages;
+ * the machine checks that nothing else of them is left (state-machine/ending-topics.ts).
  */
 import type { Command, EmptyTopic } from "../commands/command.js";
 import type { Done } from "../commands/submit.js";
@@ -12,7 +12,7 @@ export interface TopicKeeperOptions {
   readonly clock: Clock;
   readonly submit: (command: Command, done: Done) => void;
   readonly isLeader: () => boolean;
-  /** The present one, asked for each time. */
+  /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Pick<Machine, "allTopics" | "mayEnd">;
   readonly store: Pick<MessageStore, "stats">;
   /** How long a topic has to be empty. */
@@ -20,19 +20,19 @@ export interface TopicKeeperOptions {
   readonly periodMs: number;
 }
 
-/** A topic without messages, and since when it is so. */
+/** An empty topic and the time when it was first seen empty. */
 interface Waiting extends EmptyTopic {
   readonly sinceMs: number;
 }
 
 /** Topics looked at before other work gets a turn: about a millisecond. */
 const LOOKED_AT_PER_TURN = 2_000;
-/** Topics in one command: what they cost when they are applied stays small beside a batch of publishes. */
+/** Topics in one command, few enough that applying it does not delay publishes. */
 const ENDED_AT_ONCE_MAX = 1_000;
 
 export class TopicKeeper {
   readonly #options: TopicKeeperOptions;
-  /** By id; as this node saw them while it led. */
+  /** By topic id; filled only on the leader. */
   #waiting: ReadonlyMap<number, Waiting> = new Map();
   #isBusy = false;
   #isStopped = false;

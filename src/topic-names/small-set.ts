@@ -1,6 +1,6 @@
 /**
- * Sets that mostly have one element, which then stands for itself: a `Set` of one is several times the size of all else that a filter or a
- * topic broker holds. As a field of somebody else (`Held`), or as an object with the methods of a set (`SmallSet`).
+ * Sets that mostly have one element and then store it directly: a `Set` of one is several times larger than the rest of
+ * a filter or a topic broker. `Held` is the form for a field, `SmallSet` wraps it in the methods of a set.
  */
 
 /** Two elements or more. */
@@ -29,9 +29,9 @@ export function valuesOf<Value>(held: Held<Value>): Iterable<Value> {
   return held === undefined ? [] : [held];
 }
 
-/** May change while it is gone through: what was taken away does not come any more. */
+/** May be changed during iteration; a deleted element is not visited. */
 export class SmallSet<Value extends NonNullable<unknown>> implements Iterable<Value> {
-  /** Once there are several it stays so until there is none, for the sake of those who go through them. */
+  /** Stays a `Several` until it is empty, so that running iterators remain valid. */
   #held: Held<Value>;
 
   get size(): number {

@@ -1,7 +1,4 @@
-/**
- * Topic names and topic filters (MQTT 3.1.1, section 4.7): what is allowed, and which filter matches which name.
- * Pure; the length and depth ceilings are ours.
- */
+/** Validation and matching of topic names and filters (MQTT 3.1.1, 4.7). The limits on length and depth are our own. */
 import { limits } from "../limits.js";
 
 const SLASH = 0x2f;
@@ -30,12 +27,12 @@ function levels(text: string): number {
   return count;
 }
 
-/** Control characters, NUL among them, and what Unicode keeps for itself. */
+/** Control characters, including NUL, and Unicode noncharacters. */
 const UNPRINTABLE = /[\p{Cc}\p{Noncharacter_Code_Point}]/u;
 
 /**
- * Whether a name has nothing in it that a receiver may treat as malformed (MQTT 5.0, 1.5.4): such a topic, made over HTTP, would cost the
- * subscribers that do their connection. Nor is there a place for it in log lines, event streams and access lists.
+ * Whether a name is free of characters that a receiver may treat as malformed (MQTT 5.0, 1.5.4). Such a topic, created
+ * over HTTP, would disconnect strict subscribers and corrupt log lines, event streams and access lists.
  */
 export function isPrintable(name: string): boolean {
   return !UNPRINTABLE.test(name);
@@ -75,8 +72,8 @@ export function isWildcard(filter: string): boolean {
 }
 
 /**
- * Whether a valid filter matches a valid name. Wildcards do not match a first level that begins with `$` (MQTT-4.7.2-1).
- * Runs once a message and filter when a batch is encoded: it walks both texts and makes no others.
+ * Whether a valid filter matches a valid name. Wildcards do not match a first level that begins with `$`
+ * (MQTT-4.7.2-1). Allocates nothing, because it runs for each message and filter when a batch is encoded.
  */
 export function filterMatches(filter: string, name: string): boolean {
   let f = 0;

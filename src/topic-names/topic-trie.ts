@@ -1,12 +1,11 @@
 /**
- * Filters of which all that match a name are found at the cost of the name's depth and not of their number. A filter without a
- * wildcard is one entry of a map; the others are a tree by level that is taken apart no further than two filters need it.
- * Says the same as asking `filterMatches` for each of them (a test compares).
+ * Finds all filters that match a name, in time proportional to the name's depth. Exact filters are in a map; wildcard
+ * filters form a tree by level, which branches only where two filters differ. A test compares it with `filterMatches`.
  */
 import { type Held, valuesOf, withoutValue, withValue } from "./small-set.js";
 import { filterMatches, isWildcard } from "./topic-name.js";
 
-/** A filter that nobody shares its further levels with. */
+/** A filter that shares its remaining levels with no other. */
 class Leaf<Value> {
   readonly filter: string;
   held: Held<Value>;
@@ -23,9 +22,9 @@ class Branch<Value> {
   /** By level. */
   #named: Map<string, Slot<Value>> | null = null;
   #any: Slot<Value> | undefined;
-  /** Of filters that end here. */
+  /** Values of the filters that end here. */
   here: Held<Value>;
-  /** Of filters that go on with `#`: they match this level (MQTT 3.1.1, 4.7.1.2) and everything below. */
+  /** Values of the filters that end with `#`, which matches this level too (MQTT 3.1.1, 4.7.1.2). */
   below: Held<Value>;
 
   get isEmpty(): boolean {
@@ -33,12 +32,12 @@ class Branch<Value> {
     return this.#named === null && this.#any === undefined && here === undefined && below === undefined;
   }
 
-  /** What filters go on with `+`. */
+  /** The child for `+`. */
   get any(): Slot<Value> | undefined {
     return this.#any;
   }
 
-  /** What filters go on with just this level of a name. */
+  /** The child for a literal level. */
   named(level: string): Slot<Value> | undefined {
     return this.#named?.get(level);
   }
@@ -77,7 +76,7 @@ export class TopicTrie<Value extends NonNullable<unknown>> {
     }
   }
 
-  /** Takes the value away from the filter, and the levels that nothing needs any more. */
+  /** Removes the value from the filter and prunes empty branches. */
   remove(filter: string, value: Value): void {
     if (isWildcard(filter)) {
       uproot(this.#root, filter, 0, value);
@@ -97,7 +96,6 @@ export class TopicTrie<Value extends NonNullable<unknown>> {
     return found;
   }
 
-  /** Whether it holds nothing. */
   get isEmpty(): boolean {
     return this.#exact.size === 0 && this.#root.isEmpty;
   }
@@ -107,7 +105,7 @@ function collect<Value>(held: Held<Value>, found: Set<Value>): void {
   if (held !== undefined) for (const value of valuesOf(held)) found.add(value);
 }
 
-/** The end of the level that starts at `at`. A text of which no level is left has `at` behind its end by one. */
+/** The end of the level that starts at `at`. After the last level, `at` is `text.length + 1`. */
 function levelEnd(text: string, at: number): number {
   const end = text.indexOf("/", at);
   return end === -1 ? text.length : end;

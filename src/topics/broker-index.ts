@@ -5,7 +5,7 @@ import type { TopicBroker } from "./topic-broker.js";
 
 const NONE: readonly TopicBroker[] = [];
 
-/** Answers remembered by topic; forgotten all at once when there are too many, since the trie itself is quick. */
+/** The cache of brokers by topic is cleared at this size; a miss costs only a look-up in the trie. */
 const ANSWERS_KEPT_MAX = 65_536;
 
 export class BrokerIndex {
@@ -22,7 +22,6 @@ export class BrokerIndex {
     return this.#byKey.values();
   }
 
-  /** The broker of the filter set with this key. */
   get(key: string): TopicBroker | undefined {
     return this.#byKey.get(key);
   }

@@ -3,15 +3,14 @@
  * replays must not hold up the node.
  */
 
-/** Someone behind. */
 export interface Straggler {
-  /** A few steps: "more" wants another turn, "full" waits for a read to end, "done" will wake up by itself. */
+  /** Takes a few steps. "more": needs another turn; "full": waits for a free read; "done": will call `wake` itself. */
   pump(): "more" | "full" | "done";
 }
 
 export class CatchUpQueue {
   readonly #runnable = new Set<Straggler>();
-  /** Could go on if fewer reads were in flight. */
+  /** Subscribers that could go on if fewer reads were in flight. */
   readonly #blocked = new Set<Straggler>();
 
   wake(straggler: Straggler): void {

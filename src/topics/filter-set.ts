@@ -11,7 +11,7 @@ export interface Filter {
   readonly qos: 0 | 1 | 2;
   /** Messages of the subscriber itself do not match (MQTT 5.0, 3.8.3.1). */
   readonly noLocal?: boolean;
-  /** RETAIN goes on as it was published (3.8.3.1). */
+  /** The RETAIN flag is forwarded as it was published (3.8.3.1). */
   readonly retainAsPublished?: boolean;
   /** 0 or missing for none (3.8.2.1.2). */
   readonly subscriptionId?: number;
@@ -23,21 +23,22 @@ export interface Filter {
 export interface Match {
   /** The highest (MQTT-3.3.4-2). */
   readonly qos: 0 | 1 | 2;
-  /** One of them asked for it. */
+  /** True if any matching filter asks for it. */
   readonly retainAsPublished: boolean;
   /**
-   * Of all that have one (MQTT-3.3.4-4). A number that several have is there once: libmosquitto takes a second property of that kind for an
-   * error and comes back for the same message again and again, and MQTT.js gives a list where programs compare a number.
+   * The identifiers of all matching filters (MQTT-3.3.4-4), without duplicates: libmosquitto treats a second such
+   * property as an error and reconnects for the same message endlessly, and MQTT.js gives a list where programs expect
+   * a number.
    */
   readonly subscriptionIds: readonly number[];
   /** Where there are several identifiers: a match for each, and one for the filters that have none (MQTT-3.3.4-5). */
   readonly copies?: readonly Match[];
 }
 
-/** Answers remembered by topic; forgotten all at once when there are too many. */
+/** The cache of grants by topic is cleared at this size. */
 const MATCHES_KEPT_MAX = 1_024;
 
-/** Of 28 bits (MQTT 5.0, 3.8.2.1.2) to the base of 36. */
+/** Digits of a 28-bit subscription identifier (MQTT 5.0, 3.8.2.1.2) in base 36. */
 const ID_DIGITS = 6;
 
 export class FilterSet {
@@ -45,7 +46,7 @@ export class FilterSet {
   readonly asked: readonly Filter[];
   /** As matched: a narrowed filter is replaced by its parts, which two of them may have in common. */
   readonly filters: readonly Filter[];
-  /** Whose messages do not match filters with No Local, as these have it in `publisher`; 0 when no filter has it. */
+  /** The `publisher` that No Local filters exclude; 0 when no filter has that option. */
   readonly excluding: number;
   /** Equal for equal sets, and only for them (a filter has no NUL). */
   readonly key: string;
@@ -54,12 +55,12 @@ export class FilterSet {
   /** The match of every filter, when all have the same options. */
   readonly #uniform: Match | null;
   readonly #isUniformlyNoLocal: boolean;
-  /** By topic; of messages of `excluding` with a NUL in front. Made when it is needed: most sets answer without. */
+  /** Cache by topic, with a leading NUL for the subscriber's own messages. Created lazily: most sets never need it. */
   #byTopic: Map<string, Match | null> | null = null;
 
   /**
-   * Takes valid filters; of a repeated filter the last counts (MQTT-3.8.4-3). An empty set matches nothing. `excluding` is the subscriber
-   * itself, as messages have it in `publisher`, which counts only if a filter is No Local.
+   * Takes valid filters; of a repeated filter the last counts (MQTT-3.8.4-3). An empty set matches nothing. `excluding`
+   * is the subscriber's own `publisher` number, used for No Local.
    */
   constructor(filters: Iterable<Filter>, excluding = 0) {
     const byName = new Map<string, Filter>();
@@ -79,7 +80,7 @@ export class FilterSet {
     this.#isUniformlyNoLocal = only?.noLocal === true;
   }
 
-  /** Whether messages of others to this topic match. */
+  /** Whether any filter matches the topic, ignoring No Local. */
   matches(topic: string): boolean {
     return this.filters.some(({ filter }) => filterMatches(filter, topic));
   }
@@ -102,7 +103,7 @@ export class FilterSet {
     return match;
   }
 
-  /** The same where it is known that a filter matches the topic: no filter is looked at when that makes no difference. */
+  /** `grantFor` for a topic that is known to match. Skips the matching when all filters have the same options. */
   knownMatchOf(topic: string, publisher: number): Match | null {
     if (this.#uniform === null) return this.matchFor(topic, publisher);
     if (this.#isUniformlyNoLocal && publisher !== 0 && publisher === this.excluding) return null;

@@ -4,18 +4,16 @@
  */
 import type { Cancel, Clock } from "../runtime/clock.js";
 
-/** A wait shorter than this is not worth a timer, whose grain is a millisecond. */
+/** Shorter waits get no timer, because timers have a resolution of one millisecond. */
 const SOON_BELOW_MS = 0.25;
 
 export interface FlushSchedulerOptions {
   readonly clock: Clock;
-  /** The longest wait, in milliseconds. */
   readonly delayMsMax: number;
   /** After a turn of `t` ms the next waits this many times `t`: with 7 the turns take an eighth of the time. */
   readonly restFactor: number;
-  /** Does everything. */
   readonly turn: () => void;
-  /** Does only what must not wait. */
+  /** Runs for `requestUrgent`; defaults to `turn`. */
   readonly urgentTurn?: () => void;
 }
 
@@ -23,9 +21,8 @@ export class FlushScheduler {
   readonly #options: FlushSchedulerOptions;
   #cancelTurn: Cancel | null = null;
   #cancelUrgent: Cancel | null = null;
-  /** Not earlier than this is the next turn. */
   #notBeforeMs = 0;
-  /** Something was published since the last turn began: there are publishers to leave time for. */
+  /** A message was published since the last turn began, so publishers need processor time. */
   #publishersBusy = false;
 
   constructor(options: FlushSchedulerOptions) {
@@ -36,7 +33,7 @@ export class FlushScheduler {
     this.#publishersBusy = true;
   }
 
-  /** Something waits for a flush, or a subscriber behind can go on. Asking again changes nothing. */
+  /** Schedules a turn, unless one is scheduled already. */
   request(): void {
     if (this.#cancelTurn !== null) return;
     const { clock } = this.#options;
@@ -50,7 +47,7 @@ export class FlushScheduler {
     this.#cancelTurn = waitMs < SOON_BELOW_MS ? clock.soon(run) : clock.after(Math.ceil(waitMs), run);
   }
 
-  /** A queue is as long as it may be: the urgent turn runs at the end of the present one, whatever the load. */
+  /** Schedules the urgent turn without a rest, regardless of the load. */
   requestUrgent(): void {
     this.#cancelUrgent ??= this.#options.clock.soon(() => {
       this.#cancelUrgent = null;

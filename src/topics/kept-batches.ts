@@ -5,14 +5,14 @@
 import type { Kept, RecentBatches } from "./recent-batches.js";
 import type { DeliveryBatch } from "./subscriber.js";
 
-/** Most brokers keep nothing at a time: no array of their own for that. */
+/** Shared by all brokers that keep no batch, which saves an array each. */
 const NONE: Kept[] = [];
 
 export class KeptBatches {
   #ranges = NONE;
   #isClosed = false;
 
-  /** The batch that holds what comes next after the cursor; `null` when it is not in memory. */
+  /** The batch that continues after the cursor; `null` when it is not in memory. */
   find(cursor: number): Kept | null {
     const kept = this.#ranges[this.#indexAfter(cursor) - 1];
     return kept !== undefined && cursor < kept.batch.through ? kept : null;
@@ -43,14 +43,13 @@ export class KeptBatches {
     if (kept?.batch === batch) kept.budget.reweigh(kept);
   }
 
-  /** Lets go of one batch. */
   remove(kept: Kept): void {
     if (this.#ranges.length === 1) this.#ranges = NONE;
     else this.#ranges.splice(this.#indexAfter(kept.batch.after) - 1, 1);
     kept.budget.remove(kept);
   }
 
-  /** Lets go of everything and takes nothing more. */
+  /** Drops all batches and accepts no more. */
   close(): void {
     this.#isClosed = true;
     const ranges = this.#ranges;

@@ -8,10 +8,10 @@ import type { Page, PageReader, PageWaiter } from "./page-reader.js";
 import type { DeliveryBatch, FilterChange, FilterWay, SubscriberSink, Subscription } from "./subscriber.js";
 import type { Fanout, TopicBroker } from "./topic-broker.js";
 
-/** Batches or pages handed to one subscriber before the next has his turn. */
+/** Batches or pages handed to one subscriber before the next gets a turn. */
 const STEPS_PER_TURN = 4;
 
-/** Filter changes that a subscriber behind is given one by one and that are kept apart: each holds a whole filter set. */
+/** Pending filter changes of a subscriber that is behind; more are merged, because each holds a whole filter set. */
 const CHANGES_MAX = 64;
 
 export class LiveSubscription implements Subscription, Straggler, PageWaiter {
@@ -19,18 +19,18 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
   readonly #sink: SubscriberSink;
   #broker: TopicBroker;
   #cursor: number;
-  /** The sink knows of what was trimmed up to here. */
+  /** Gaps up to this position were reported to the sink. */
   #gapToldThrough = 0;
   #state: "live" | "behind" | "closed" = "behind";
   /** Behind: nothing can be done before the sink calls `resume`. */
   #isStalled = false;
-  /** How often it did, to notice a call from within `deliver`. */
+  /** Counts the calls of `resume`, to detect one from within `deliver`. */
   #resumes = 0;
   /** Behind: nothing can be done before this reader has a page. */
   #waitingFor: PageReader | null = null;
   /** The page that was waited for, until the next step. */
   #landed: Page | null = null;
-  /** In order. Whoever has any is behind. */
+  /** Pending filter changes, ascending. A subscription that has any is behind. */
   #changes: FilterChange[];
   #changesAsked = 0;
 
@@ -71,7 +71,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     const asked = this.#changesAsked;
     const head = this.#fanout.presentHead();
     if (this.#state === "live" && !this.#fanout.isActive) this.#fanout.now(() => this.#broker.flush());
-    // Both called sinks: this one may have closed, be behind, or want something else by now.
+    // Both steps may have called the sink, which may have closed, stalled or changed its filters again.
     if (asked !== this.#changesAsked) return;
     if (this.#state === "live" && !this.#fanout.isActive) this.#switchTo(filters, head);
     else if (this.#isOpen()) this.#switchLater({ at: head, filters });
@@ -97,13 +97,13 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
   /** A batch of the broker, for a live subscriber. */
   take(batch: DeliveryBatch): void {
     if (this.#cursor >= batch.through) return;
-    // A part when it joined between a publish and its flush.
+    // A subscriber that joined between a publish and its flush gets only the tail.
     const part = this.#fanout.slices.of(batch, this.#cursor, batch.through);
     if (part.messages.length > 0 && !this.#handOver(part)) this.fallBehind();
     if (this.#isOpen()) this.#sink.moved?.(this.behind ? this.#cursor : batch.through);
   }
 
-  /** Leaves the live ones, to go on from its cursor as soon as the sink lets it. */
+  /** Stops being live; catches up from the cursor as soon as the sink is writable. */
   fallBehind(): void {
     if (this.#state !== "live") return;
     this.#cursor = this.cursor;
@@ -123,7 +123,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     this.#guard(() => this.#sink.topicDeleted());
   }
 
-  /** Behind: a few steps towards the present. */
+  /** Takes a few steps of catching up. */
   pump(): "more" | "full" | "done" {
     const outcome = this.#step();
     if (this.#isOpen()) this.#sink.moved?.(this.cursor);
@@ -172,7 +172,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     return isWritable && this.#state === "behind";
   }
 
-  /** Live again where the cursor meets the broker's; a change of filters is made where it was asked for. */
+  /** Applies the filter changes that the cursor has reached, and goes live once it meets the broker's last flush. */
   #join(): boolean {
     for (let change = this.#changes[0]; change !== undefined; change = this.#changes[0]) {
       if (!this.#isAt(change.at)) return !this.#isOpen();
@@ -185,18 +185,18 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     return true;
   }
 
-  /** Whether everything up to a position not above the head was handed over, with what waits in the broker's queue. */
+  /** Whether all matches up to `position` (at most the head) were delivered. May flush the broker to find out. */
   #isAt(position: number): boolean {
     const broker = this.#broker;
     if (this.#cursor < position && this.#cursor >= broker.flushedThrough) {
       broker.flush();
-      // Nothing waited: nothing that matches lies between.
+      // The queue was empty, so no match lies in between.
       if (this.#isOpen() && this.#cursor >= broker.flushedThrough) this.#cursor = position;
     }
     return this.#isOpen() && this.#cursor >= position;
   }
 
-  /** What comes next: from memory, or from the store; `null` when it has to be waited for or failed. */
+  /** The next page, from memory or the store; `null` when a read is in flight or has failed. */
   #nextPage(): Page | "full" | null {
     const broker = this.#broker;
     const limit = this.#changes[0]?.at ?? Number.POSITIVE_INFINITY;
@@ -234,7 +234,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     this.#broker.kept.reweigh(batch);
   }
 
-  /** True when the sink took all of it and would take more. */
+  /** True when the sink took the whole batch and is still writable. */
   #handOver(part: DeliveryBatch): boolean {
     const resumes = this.#resumes;
     const taken = this.#guard(() => this.#sink.deliver(part));
@@ -254,8 +254,8 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
   }
 
   /**
-   * Of the two changes that are nearest to each other the later is made where the earlier was asked for: nothing after a change is missed, and as
-   * little as can be comes too early.
+   * Merges the two closest changes: the later filters apply from the earlier position. No message after a change is
+   * missed, and as few as possible come too early.
    */
   #joinNearest(): void {
     const changes = this.#changes;
@@ -268,7 +268,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
       changes.splice(nearest, 2, { at: earlier.at, filters: later.filters });
   }
 
-  /** Everything up to `at` was handed over by the present filters; what follows comes by others. */
+  /** Moves to the broker of `filters`, which serves the positions above `at`. */
   #switchTo(filters: FilterSet, at: number): void {
     const broker = this.#fanout.brokerFor(filters);
     broker.members.add(this);
@@ -281,7 +281,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
   #enter(): void {
     this.#state = "behind";
     this.#broker.members.add(this);
-    // What waits in the queue is for those who were here: a topic of it may be gone by now.
+    // Queued messages are only for earlier subscribers: their topic may have been deleted since.
     const isUpToDate = this.#cursor >= this.#broker.queuedThrough;
     if (isUpToDate && !this.#isStalled && this.#changes.length === 0) this.#goLive();
     else if (!this.#isStalled) this.#fanout.wake(this);
@@ -309,7 +309,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     this.#guard(() => this.#sink.failed(error));
   }
 
-  /** A sink or a store that throws ends this subscription and harms no other. `undefined` after that. */
+  /** An exception from the sink or the store ends only this subscription; the result is then `undefined`. */
   #guard<Result>(call: () => Result): Result | undefined {
     try {
       return call();

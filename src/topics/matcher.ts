@@ -2,10 +2,10 @@
 import { TopicTrie } from "../topic-names/topic-trie.js";
 import type { FilterSet } from "./filter-set.js";
 
-/** For so many filters a tree pays when there are many names to ask about. */
+/** From this many filters on, a trie is faster than testing each. */
 const FILTERS_FOR_A_TREE = 16;
 
-/** Says the same as `filters.matches`, quickly for many filters and many names. */
+/** Equivalent to `filters.matches`, but fast for many filters and many names. */
 export function matcherOf(filters: FilterSet): (name: string) => boolean {
   if (filters.filters.length < FILTERS_FOR_A_TREE) return (name) => filters.matches(name);
   const tree = new TopicTrie<true>();

@@ -12,22 +12,19 @@ import type { RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
 import { selectTopics } from "./topic-selection.js";
 
-/** A batch to catch up with, and what was trimmed before its messages (0: nothing), as in `ReadPage`. */
+/** A batch to catch up with. `trimmedThrough` is as in `ReadPage`: 0 when retention removed nothing. */
 export interface Page {
   readonly batch: DeliveryBatch;
   readonly trimmedThrough: number;
 }
 
-/** Who is told when a read ends. */
+/** A subscriber that waits for a read of the store. */
 export interface PageWaiter {
   landed(reader: PageReader, page: Page): void;
   readFailed(reader: PageReader, error: unknown): void;
 }
 
-/**
- * Reads in flight at a time, all brokers together: as many as may hold so many full pages in memory. Those of a few messages are many more, which the
- * store fetches together.
- */
+/** Limits on the concurrent reads of all brokers, by memory and by number. The store combines small reads. */
 const FULL_PAGES_IN_FLIGHT_MAX = 16;
 const READS_IN_FLIGHT_MAX = 128;
 
@@ -55,14 +52,14 @@ export class PageReader {
   readonly #source: PageSource;
   readonly #filters: FilterSet;
   readonly #kept: KeptBatches;
-  /** Made when it is needed: mostly the topics can be named. */
+  /** Created lazily: most selections list their topics by id. */
   #matcher: ((name: string) => boolean) | null = null;
   /** Reads in flight by the cursor they start from. */
   readonly #reads = new Map<number, Set<PageWaiter>>();
   #selection: TopicSelection | null = null;
-  /** The selection is of the topics that had come by then. */
+  /** `PresentTopics.arrivals` when the selection was made. */
   #selectedAt = 0;
-  /** What retention took of topics that had ended by then. */
+  /** Caches `TopicDirectory.endedThrough` while `PresentTopics.departures` equals `#endedAt`. */
   #endedThrough = 0;
   #endedAt = -1;
 
@@ -73,8 +70,9 @@ export class PageReader {
   }
 
   /**
-   * What comes after the cursor, up to `through` at most: a page when memory has it; "reading" when the waiter will be told;
-   * "full" when too many reads are in flight, or something else is to be done first. Throws what the store throws.
+   * The page after the cursor, up to `through`, if it is in memory. Otherwise "reading" (the waiter will be called) or
+   * "full" (try again: too many reads are in flight, or the topic names are still being sorted). Errors of the store
+   * are passed on.
    */
   read(cursor: number, through: number, waiter: PageWaiter): Page | "reading" | "full" {
     const waiters = this.#reads.get(cursor);
@@ -103,11 +101,11 @@ export class PageReader {
     return "reading";
   }
 
-  /** `null`: in another turn. */
+  /** `null` while the topic names are still being sorted. */
   #select(): TopicSelection | null {
     const { topics } = this.#source;
     const known = this.#selection;
-    // A test on each topic holds for new ones too.
+    // A predicate also covers topics that were created since.
     if (known !== null && ("accepts" in known || this.#selectedAt === topics.arrivals)) return known;
     this.#selection = selectTopics(this.#filters, topics, (name) => {
       this.#matcher ??= matcherOf(this.#filters);
@@ -117,7 +115,7 @@ export class PageReader {
     return this.#selection;
   }
 
-  /** What retention took of topics that are there, and of those that ended since. */
+  /** The highest trimmed position in the range, over present and ended topics. */
   #trimmedThrough({ after, through }: ReadQuery, ofPresent: number): number {
     const { directory, departures } = this.#source.topics;
     if (this.#endedAt !== departures) {
@@ -138,7 +136,7 @@ export class PageReader {
     let end: (waiter: PageWaiter) => void;
     try {
       const read = await store.read(query);
-      // A topic may have gone after its messages were found, and somebody have joined the waiters since.
+      // A topic may have been deleted during the read, and a waiter that joined since must not get its messages.
       const page = this.#keep(query, { ...read, messages: topics.remaining(read.messages) });
       end = (waiter) => waiter.landed(this, page);
     } catch (error) {

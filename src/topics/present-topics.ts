@@ -14,7 +14,7 @@ export class PresentTopics {
   readonly directory: TopicDirectory;
   #arrivals = 0;
   #departures = 0;
-  /** Made for the first subscriber that needs it, a part at a time; `#unordered` has the topics that are still to come. */
+  /** Built in steps when a subscriber first needs it; `#unordered` yields the remaining topics. */
   #order: TopicOrder | null = null;
   #unordered: Iterator<TopicRef> | null = null;
 
@@ -22,12 +22,12 @@ export class PresentTopics {
     this.directory = directory;
   }
 
-  /** Another number whenever topics have come. */
+  /** Grows when topics are created. */
   get arrivals(): number {
     return this.#arrivals;
   }
 
-  /** Another number whenever topics have gone. */
+  /** Grows when topics are deleted or end. */
   get departures(): number {
     return this.#departures;
   }
@@ -42,7 +42,7 @@ export class PresentTopics {
     this.#order?.remove(name);
   }
 
-  /** Any may have come or gone. Costs nothing here: whoever remembers something looks again when it is needed. */
+  /** Invalidates all caches that depend on the topics; they are rebuilt when needed. */
   replaced(): void {
     this.#arrivals += 1;
     this.#departures += 1;
@@ -50,7 +50,7 @@ export class PresentTopics {
     this.#unordered = null;
   }
 
-  /** All names in their order; `null` while there are more to put in than one turn has time for. */
+  /** The sorted names; `null` while sorting needs further turns. */
   inOrder(): TopicOrder | null {
     if (this.#order === null) {
       this.#order = new TopicOrder();
@@ -60,7 +60,7 @@ export class PresentTopics {
       if (added === NAMES_PER_TURN) return null;
       const { done, value } = this.#unordered.next();
       if (done === true) this.#unordered = null;
-      // One that came or went meanwhile may be met all the same.
+      // The iterator may yield a topic that was deleted in the meantime.
       else if (this.directory.byId(value.id) !== undefined) this.#order.add(value.name);
     }
     return this.#order;
@@ -71,7 +71,7 @@ export class PresentTopics {
     return messages.filter((message) => this.#isThere(message));
   }
 
-  /** Whether no topic of a kept batch was deleted: its messages are looked at once a version, however many ask. */
+  /** Whether all topics of a kept batch still exist. The answer is cached until the next topic goes. */
   holdAllOf(kept: Kept): boolean {
     if (kept.topicsVersion === this.#departures) return true;
     if (!kept.batch.messages.every((message) => this.#isThere(message))) return false;

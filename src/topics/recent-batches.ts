@@ -6,26 +6,26 @@ import { bodyBytes } from "../state-machine/effects.js";
 import type { KeptBatches } from "./kept-batches.js";
 import type { DeliveryBatch } from "./subscriber.js";
 
-/** What a message costs beside its payload and properties: the object, its place in arrays, its header in an encoding. */
+/** Memory of a message beside payload and properties: the object, array slots, its header in an encoding. */
 export const MESSAGE_OVERHEAD_BYTES = 160;
 
-/** What a batch costs beside its messages: objects, maps, buffer heads. It bounds how many there can be, too. */
+/** Memory of a batch beside its messages. Also bounds the number of batches. */
 const BATCH_OVERHEAD_BYTES = 1_024;
 
-/** One batch that is kept, a link of the chain from the oldest to the newest. */
+/** A kept batch, in a list that is linked from oldest to newest. */
 export interface Kept {
   readonly batch: DeliveryBatch;
-  /** 0, or what retention trimmed before the batch's messages, as in `ReadPage`. */
+  /** As in `ReadPage`. */
   readonly trimmedThrough: number;
   readonly home: KeptBatches;
   readonly budget: RecentBatches;
   /** Memory that its payloads are views of. */
   readonly buffers: readonly ArrayBufferLike[];
-  /** One encoding. */
+  /** Estimated size of one encoding. */
   readonly encodingBytes: number;
-  /** What it counts for, without `buffers`. */
+  /** Its share of the budget, without `buffers`. */
   bytes: number;
-  /** As of when all topics of its messages were there, as `PresentTopics` counts; -1 while nobody has looked. */
+  /** `PresentTopics.departures` when its topics were last found to exist; -1 before the first check. */
   topicsVersion: number;
   older: Kept | null;
   newer: Kept | null;
@@ -51,7 +51,7 @@ export class RecentBatches {
     return this.#bytes;
   }
 
-  /** Takes a batch as the newest; its home calls `reweigh` once it can find it. */
+  /** Adds the newest batch. `home` calls `reweigh` once it has stored the result. */
   add(home: KeptBatches, batch: DeliveryBatch, trimmedThrough: number): Kept {
     const kept: Kept = {
       batch,
@@ -72,7 +72,7 @@ export class RecentBatches {
     return kept;
   }
 
-  /** Counts a batch anew with the encodings it has by now; lets go of the oldest when all together are too much. */
+  /** Recounts a batch with its current encodings, and evicts the oldest batches while over the limit. */
   reweigh(kept: Kept): void {
     const bytes =
       BATCH_OVERHEAD_BYTES +
@@ -83,7 +83,7 @@ export class RecentBatches {
     while (this.#bytes > this.#bytesMax && this.#oldest !== null) this.#oldest.home.remove(this.#oldest);
   }
 
-  /** Called by the home that gives it up. */
+  /** Only for `KeptBatches`, which has to drop the batch too. */
   remove(kept: Kept): void {
     if (kept.older === null) this.#oldest = kept.newer;
     else kept.older.newer = kept.newer;
@@ -110,7 +110,7 @@ export class RecentBatches {
   }
 }
 
-/** Neighbours mostly share theirs, so comparing with the one before finds nearly all repeats; the count is right in any case. */
+/** Adjacent messages mostly share a buffer, so this removes nearly all duplicates; the rest do no harm. */
 function buffersOf(batch: DeliveryBatch): ArrayBufferLike[] {
   const buffers: ArrayBufferLike[] = [];
   let last: ArrayBufferLike | null = null;

@@ -35,20 +35,20 @@ export type FanoutLimits = Readonly<
 >;
 
 export interface TopicBrokersOptions {
-  /** Has a message before it is published here. */
+  /** Must hold a message before it is published here. */
   readonly store: Pick<MessageStore, "read" | "readRecent" | "pageBytes">;
   readonly topics: TopicDirectory;
   readonly clock: Clock;
   /** Position of the newest message in the store. */
   readonly head: () => number;
   readonly metrics: { readonly deliverySeconds: Timing };
-  /** A subscriber failed (it is closed and was told), or fan-out broke a rule of its own. */
+  /** A subscription failed and was closed, or an invariant of fan-out was violated. */
   readonly onError: (error: unknown) => void;
-  /** The node's own when left out. */
+  /** Defaults to the node's limits. */
   readonly limits?: FanoutLimits;
 }
 
-/** What is going on, for metrics. */
+/** For metrics. */
 export interface TopicBrokersStats {
   readonly brokers: number;
   readonly subscriptions: number;
@@ -58,14 +58,14 @@ export interface TopicBrokersStats {
   readonly queuedBytes: number;
 }
 
-/** The most of a turn that goes to subscribers behind: publishers wait that long at worst. */
+/** Length of one turn of catching up, and so the longest that it delays publishers. */
 const CATCH_UP_MS_PER_TURN = 1;
 
 /** While messages are published an eighth of the time goes to handing them over, and a quarter to subscribers behind. */
 const FLUSH_REST_FACTOR = 7;
 const CATCH_UP_REST_FACTOR = 3;
 
-/** Pages of replays may take this part of the recent batches' ceiling beside them, so that they do not drive those out. */
+/** Pages from the store have their own budget, this fraction of `recentBatchBytesMax`, so that they evict no live batches. */
 const PAGES_SHARE = 1 / 4;
 
 export class TopicBrokers {
@@ -117,9 +117,8 @@ export class TopicBrokers {
   }
 
   /**
-   * New messages, in position order, once the store has them. Costs next to nothing for topics without subscribers; calls no
-   * sink before the end of the turn
-   * (unless positions are missing: a snapshot was installed and nobody called `restored`).
+   * Queues new messages, in position order, once the store has them. Calls no sink, unless positions were skipped (a
+   * snapshot was installed without a call of `restored`).
    */
   publish(messages: readonly StoredMessage[]): void {
     const first = messages[0];
@@ -149,8 +148,8 @@ export class TopicBrokers {
   }
 
   /**
-   * Subscribers of exactly this topic get its last messages and the end of their subscription, at once. Others who are live get its last
-   * messages in their turn; whoever comes from now on gets none.
+   * Subscribers of exactly this topic get its queued messages and are ended at once. Other live subscribers get them at
+   * the next flush; later subscribers get none.
    */
   topicDeleted(topic: TopicRef): void {
     this.#source.topics.deleted(topic);
@@ -162,15 +161,15 @@ export class TopicBrokers {
     });
   }
 
-  /** Nothing of the topic is left, and its name may come back: subscribers wait for that. */
+  /** The topic ended by itself. Its subscribers stay, because the name may come back. */
   topicEnded(topic: TopicRef): void {
     this.#source.topics.deleted(topic);
     this.#index.forgetTopic(topic.name);
   }
 
   /**
-   * The store was replaced (a snapshot was installed): everybody goes on from his cursor, by reading what is there now. Of the topics that
-   * were there `before` some may be gone, and others have come.
+   * A snapshot replaced the store: every subscriber catches up from its cursor. Subscriptions to a single topic end if
+   * it existed `before` and is gone now.
    */
   restored(before: Pick<TopicDirectory, "byName">): void {
     this.#forgetTopics();
@@ -186,14 +185,14 @@ export class TopicBrokers {
     return new LiveSubscription(this.#fanout, sink, filters, after ?? this.#head, changes);
   }
 
-  /** The topics that the filters match now, for a question to the store. */
+  /** The topics that the filters match now, for a query of the store. */
   selection(filters: FilterSet): TopicSelection {
     const { topics } = this.#source;
     const matches = matcherOf(filters);
     return selectTopics(filters, topics, matches) ?? testedTopics(topics.directory, matches);
   }
 
-  /** Hands over at once what waits. */
+  /** Flushes all queues and runs one turn of catching up, without waiting for the scheduler. */
   flushNow(): void {
     if (this.#isActive) this.#request(this.#flushes);
     else {
@@ -221,7 +220,7 @@ export class TopicBrokers {
     return stats;
   }
 
-  /** Ends every subscription without a word to its sink. */
+  /** Ends every subscription without calling its sink. */
   stop(): void {
     this.#isStopped = true;
     this.#flushes.stop();

@@ -7,7 +7,7 @@ import type { DeliveryBatch } from "./subscriber.js";
 export class Slices {
   readonly #parts = new Map<DeliveryBatch, Map<number, DeliveryBatch>>();
 
-  /** What of the batch lies above `after` and up to `through`: the batch itself when that is all of it. */
+  /** The part of the batch above `after` and up to `through`; the batch itself if that is all of it. */
   of(batch: DeliveryBatch, after: number, through: number): DeliveryBatch {
     if (through < batch.through) return batch.part(after, through);
     const first = batch.messages[0];

@@ -1,6 +1,6 @@
 /**
- * What a topic broker and a subscriber are to each other. A subscriber is a set of filters plus a cursor over the
- * committed stream; the edge behind it is a sink that takes batches while it is writable and says when it is again.
+ * The contract between fan-out and the edges. A subscriber is a filter set plus a cursor over the committed stream; its
+ * edge provides a sink, which takes batches while it is writable and resumes the subscription once it has drained.
  */
 import type { StoredMessage } from "../state-machine/effects.js";
 import type { FilterSet } from "./filter-set.js";
@@ -13,7 +13,7 @@ export interface BatchEncoder<Encoded> {
    * that took a part of a batch (a full window, a full socket) an encoding of their own.
    */
   slice?(encoded: Encoded, from: number, to: number): Encoded;
-  /** Whether the bytes are not right any more (a message in them has expired): the next who needs them has them made anew, for all. */
+  /** Whether the bytes are outdated because a message has expired. The batch is then encoded again, once for all. */
   isStale?(encoded: Encoded): boolean;
 }
 
@@ -42,7 +42,7 @@ export class DeliveryBatch {
     this.#cutFrom = cutFrom;
   }
 
-  /** In how many formats its bytes are held. */
+  /** The number of cached encodings. */
   get encodings(): number {
     return this.#encodings.size;
   }
@@ -56,7 +56,7 @@ export class DeliveryBatch {
     return encoded;
   }
 
-  /** What of it lies above `after` and up to `through`, both within its range. Holds the whole batch alive. */
+  /** The part above `after` and up to `through`, both within the batch's range. Keeps the whole batch alive. */
   part(after: number, through: number): DeliveryBatch {
     const from = indexAbove(this.messages, after);
     const to = indexAbove(this.messages, through);
@@ -64,7 +64,7 @@ export class DeliveryBatch {
     return new DeliveryBatch(this.filters, this.messages.slice(from, to), after, through, cutFrom);
   }
 
-  /** From the bytes of the whole, when they are there and the format can be cut. */
+  /** Slices the encoding of the whole batch, if that is cached and the format allows it. */
   #cut<Encoded>(encoder: BatchEncoder<Encoded>): Encoded | undefined {
     if (this.#cutFrom === null || encoder.slice === undefined) return undefined;
     const { whole, from } = this.#cutFrom;
@@ -73,7 +73,7 @@ export class DeliveryBatch {
     return encoder.slice(encoded, from, from + this.messages.length);
   }
 
-  /** What was encoded before and is still right. */
+  /** The cached encoding, unless it is stale. */
   #known<Encoded>(encoder: BatchEncoder<Encoded>): Encoded | undefined {
     const known = this.#encodings.get(encoder) as Encoded | undefined;
     return known === undefined || encoder.isStale?.(known) === true ? undefined : known;
@@ -95,15 +95,15 @@ function indexAbove(messages: readonly StoredMessage[], position: number): numbe
 /** The edge's end of a subscription. All calls come on the event loop, none while another is running or `subscribe` has not returned. */
 export interface SubscriberSink {
   /**
-   * Takes a batch, all of it or a head: returns the position through which it was taken (`batch.through` for all of it,
-   * `batch.after` for nothing). What was not taken comes again after `Subscription.resume()`.
+   * Takes all or the beginning of a batch and returns the last position taken (`batch.through` for all, `batch.after`
+   * for nothing). The rest is offered again after `Subscription.resume()`.
    */
   deliver(batch: DeliveryBatch): number;
   /** Whether `deliver` would take something. Once false, the sink calls `Subscription.resume()` when it is true again. */
   isWritable(): boolean;
   /**
-   * Matching messages above `after` and up to `resumedAt` were trimmed by retention. What other topics of the filters still keep
-   * between the two comes all the same. Told once for a trim, before the first batch that lacks something.
+   * Retention trimmed matching messages above `after` and up to `resumedAt`; messages that other topics still keep in
+   * that range follow. Called once per trim, before the first affected batch.
    */
   gap(after: number, resumedAt: number): void;
   /** The cursor is here now, with or without a batch. */
@@ -123,42 +123,35 @@ export interface Subscription {
   /** The sink became writable again. */
   resume(): void;
   /**
-   * From the present head on, another filter set; what is before it still comes by the old one. For a subscriber behind that changes very often,
-   * a change may count from a little before.
+   * Uses other filters for positions above the present head. If a subscriber that is behind changes very often, a
+   * change may apply slightly earlier.
    */
   change(filters: FilterSet): void;
-  /**
-   * Goes on after `way.after`, wherever that is, in place of the filters in force and of all changes that were still to come: exactly so, however
-   * many changes there are. Not from within `deliver`.
-   */
+  /** Replaces the cursor, the filters and all pending changes, none of which is merged. Must not be called from `deliver`. */
   follow(way: FilterWay): void;
-  /** Ends it; no call to the sink follows. Allowed from within any of the sink's own methods, like the others here. */
+  /** No call to the sink follows. May be called from any method of the sink. */
   close(): void;
 }
 
 /** From a position on, other filters. */
 export interface FilterChange {
   readonly at: number;
-  /** Asked for when the subscriber comes there, and may be made then: a change costs next to nothing before. */
+  /** Read only when the subscriber reaches `at`, so it may be a lazy getter. */
   readonly filters: FilterSet;
 }
 
-/** What is in force above `after`, and from where on something else is: ascending, above `after`, not above the head. */
+/** The filters above `after` and their later changes, which are ascending, above `after` and not above the head. */
 export interface FilterWay {
   readonly after: number;
   readonly filters: FilterSet;
   readonly changes: readonly FilterChange[];
 }
 
-/** What an edge asks for. */
 export interface SubscribeRequest {
   readonly filters: FilterSet;
   readonly sink: SubscriberSink;
   /** Starts after this position (0: from the earliest that is kept); `null` starts live, after the present head. */
   readonly after: number | null;
-  /**
-   * Other filters for what is above each of these positions: ascending, above `after`, not above the head. For a session that stands before
-   * its last changes.
-   */
+  /** As in `FilterWay`. For a session whose cursor lies before its latest subscription changes. */
   readonly changes?: readonly FilterChange[];
 }

@@ -49,22 +49,22 @@ export interface Fanout {
   onError(error: unknown): void;
 }
 
-/** An empty queue, the same for all: most queues are empty, and grow by one message before they are flushed. */
+/** Shared by all empty queues: most are empty, and hold a single message when they are flushed. */
 const NOTHING: StoredMessage[] = [];
 
 export class TopicBroker {
   readonly filters: FilterSet;
   readonly kept = new KeptBatches();
-  /** Everybody, and of them those who are served live. */
+  /** All subscriptions; `live` has the ones that are not behind. */
   readonly members = new SmallSet<LiveSubscription>();
   readonly live = new SmallSet<LiveSubscription>();
   readonly #fanout: Fanout;
-  /** Whatever matches up to here was flushed; the queue is above it. */
+  /** Every match up to this position was flushed. */
   #flushedThrough: number;
   #queue = NOTHING;
   #queueBytes = 0;
   #queuedSinceMs = 0;
-  /** While flushing: the last position before what is being flushed. */
+  /** During a flush, the position before its first message. */
   #flushingAbove: number | null = null;
   #pages: PageReader | null = null;
 
@@ -74,13 +74,12 @@ export class TopicBroker {
     this.#flushedThrough = fanout.publishedThrough;
   }
 
-  /** For those who are behind: made for the first of them, let go of with the last. */
+  /** Exists only while a subscriber is behind. */
   get pages(): PageReader {
     this.#pages ??= this.#fanout.reader(this);
     return this.#pages;
   }
 
-  /** A subscriber has caught up. */
   goesLive(subscription: LiveSubscription): void {
     this.live.add(subscription);
     if (this.live.size === this.members.size) this.#pages = null;
@@ -90,7 +89,7 @@ export class TopicBroker {
     return this.#flushedThrough;
   }
 
-  /** The same with what waits, or is being flushed now: whoever was here before will have every match up to here. */
+  /** Every match up to this position is queued, being flushed or flushed. */
   get queuedThrough(): number {
     const isEmpty = this.#queue.length === 0 && this.#flushingAbove === null;
     return isEmpty ? this.#flushedThrough : this.#fanout.publishedThrough;
@@ -104,14 +103,14 @@ export class TopicBroker {
     return this.#queueBytes;
   }
 
-  /** Whoever is live was handed every match up to here: the head, unless something waits. */
+  /** Live subscribers have every match up to this position: the head, if the queue is empty. */
   get servedThrough(): number {
     if (this.#flushingAbove !== null) return this.#flushingAbove;
     const first = this.#queue[0];
     return first === undefined ? this.#fanout.publishedThrough : first.position - 1;
   }
 
-  /** The kept batch that goes on after a cursor; `null` when there is none. One with messages of a deleted topic is let go of. */
+  /** The kept batch that continues after a cursor, or `null`. Drops a batch with messages of a deleted topic. */
   keptAfter(cursor: number): Kept | null {
     const kept = this.kept.find(cursor);
     if (kept === null || this.#fanout.topics.holdAllOf(kept)) return kept;
@@ -132,7 +131,7 @@ export class TopicBroker {
     if (!wasFull && this.#isFull) fanout.mustFlush(this);
   }
 
-  /** Hands over what waits. Does nothing from within itself. */
+  /** Delivers the queue to the live subscribers. A reentrant call does nothing. */
   flush(): void {
     const first = this.#queue[0];
     if (first === undefined || this.#flushingAbove !== null) return;
@@ -149,14 +148,14 @@ export class TopicBroker {
     if (wasLive) this.#fanout.delivered((this.#fanout.monotonicMs() - this.#queuedSinceMs) / 1000);
   }
 
-  /** Messages up to `position` came by another way than the queue (a snapshot): everybody reads them from the store. */
+  /** Messages up to `position` came with a snapshot, past the queue: subscribers read them from the store. */
   skip(position: number): void {
     this.flush();
     for (const subscription of [...this.live]) subscription.fallBehind();
     this.#flushedThrough = position;
   }
 
-  /** The one topic of this broker was deleted: its last messages, then the end. */
+  /** The broker's only topic was deleted: delivers its queued messages and ends the subscriptions. */
   topicDeleted(topic: TopicRef): void {
     this.#queue = this.#queue.filter((message) => message.topic.id === topic.id);
     this.flush();

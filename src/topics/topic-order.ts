@@ -1,11 +1,11 @@
 /**
- * Names of topics in their order, so that a filter finds those that it matches without a look at the others: all that begin with the same levels
- * stand together, and a wildcard in the middle leaps from one to the next that can match. Eight to sixteen bytes a topic: the names themselves
- * are shared.
+ * Sorted topic names, so that a filter finds its matches without a full scan: names with a common prefix are adjacent,
+ * and after a mismatch the search jumps to the next candidate. Costs 8 to 16 bytes a topic, since the strings are
+ * shared.
  */
 import { filterMatches, isWildcard } from "../topic-names/topic-name.js";
 
-/** A name is put into an array of at most so many. */
+/** Names in one array; bounds the cost of an insertion. */
 const RUN_MAX = 512;
 
 /** The first text after all that begin with `${prefix}/`: `0` follows the separator. */
@@ -15,7 +15,7 @@ export class TopicOrder {
   /** By UTF-16 code units, as texts are compared; no run is empty unless it is the only one. */
   readonly #runs: string[][] = [[]];
 
-  /** One that is there already is not put in again. */
+  /** Ignores a duplicate. */
   add(name: string): void {
     const at = this.#runOf(name);
     const run = this.#runs[at] ?? [];
@@ -103,7 +103,7 @@ function nextCandidate(levels: readonly string[], name: string): string | null {
       const base = name.slice(0, start);
       if (name < base + level) return base + level;
       if (name < `${base}${level}/`) return `${base}${level}/`;
-      // Whatever else begins like this name cannot match either.
+      // No other name with this prefix can match.
       return isWild ? base.slice(0, -1) + AFTER_SEPARATOR : null;
     }
     // Fewer levels than the filter has: the next name may have more.

@@ -5,21 +5,21 @@ import { isWildcard } from "../topic-names/topic-name.js";
 import type { FilterSet } from "./filter-set.js";
 import type { PresentTopics } from "./present-topics.js";
 
-/** The topics that there are, as the state machine knows them. */
+/** The state machine's topics. */
 export interface TopicDirectory {
   byName(name: string): TopicRef | undefined;
   byId(id: number): TopicRef | undefined;
   all(): Iterable<TopicRef>;
-  /** Highest position of what the filters matched in topics that ended: retention took it. May be too high where very many ended; 0 for none. */
+  /** The highest position in ended topics that the filters match; 0 for none. May be too high when very many have ended. */
   endedThrough(filters: FilterSet): number;
 }
 
-/** Names that the wildcards of one filter set may look at: about a millisecond. With more topics the store is read through. */
+/** Names that one filter set may examine, about a millisecond's worth. Beyond that the store is scanned. */
 const LOOKS_MAX = 4_096;
 
 /**
- * The topics that the filters match now; to be asked again when topics have come. Where they are too many to list, `matches` is asked about each that
- * the store meets. `null` when the names are not in order yet: there is more to do, in another turn.
+ * The topics that the filters match: a list of ids, valid until a topic is created, or a predicate if they are too
+ * many. `null` while the names are still being sorted.
  */
 export function selectTopics(
   filters: FilterSet,
@@ -45,7 +45,7 @@ export function selectTopics(
   return { ids: [...ids] };
 }
 
-/** The same by a test on each topic. */
+/** A selection that tests each topic that the store meets. */
 export function testedTopics(
   directory: Pick<TopicDirectory, "byId">,
   matches: (name: string) => boolean,

@@ -1,4 +1,4 @@
-/** What a client wants to get (RFC 9110, 12.5.1): picks the best of the types that a route can give. Pure. */
+/** Content negotiation by the `Accept` header (RFC 9110, 12.5.1). */
 
 interface MediaRange {
   readonly type: string;

@@ -1,17 +1,17 @@
 /**
- * Large answers that are being made or that their readers have not taken yet, all connections together: whoever asks for pages and reads
- * none must not fill the memory. When there is no room a request waits for its turn, and an answer that has stood for long gives its place up.
+ * Limits the memory of large responses that are being built or are still unread, over all connections. Without room a
+ * request waits, and a response that has been unread for long is dropped.
  */
 import type { ServerResponse } from "node:http";
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
 
-/** Smaller answers are not counted: connections are. */
+/** Smaller responses are bounded by the connection limit alone. */
 const SMALL_ANSWER_BYTES = 64 * 1024;
 /**
- * An answer may stand this long before another takes its place, and a request waits this long for room: so it is those that came later who
- * get the place of one that nobody reads, and not the crowd that came with it.
+ * How long a response may stay unread before it can be dropped, and how long a request waits for room. With equal times
+ * the freed room goes to later requests, not to the burst that the unread response came with.
  */
 const PATIENCE_MS = 10_000;
 
@@ -32,11 +32,11 @@ function noRoom(): JangadaError {
 export class AnswerBudget {
   readonly #clock: Clock;
   readonly #bytesMax: number;
-  /** In the order in which they came, as are those that wait. */
+  /** In order of arrival, like `#waiting`. */
   readonly #standing = new Map<ServerResponse, Standing>();
   readonly #waiting = new Set<Waiting>();
   #bytes = 0;
-  /** Stops the timer for the moment when the oldest answer has stood for long; it runs while anyone waits. */
+  /** Cancels the timer for the oldest response, which runs while requests wait. */
   #cancelLook: Cancel = () => undefined;
 
   constructor(clock: Clock, bytesMax: number = limits.httpAnswerBytesMax) {
@@ -44,14 +44,14 @@ export class AnswerBudget {
     this.#bytesMax = bytesMax;
   }
 
-  /** Bytes that are not taken, and those set aside for answers that are being made. */
+  /** Unread bytes plus the reservations of responses that are being built. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Calls `make` once there is room for an answer of `bytes`, and sets them aside until it is made, whether its client is still there or not;
-   * from then on `count` says how large it is. Rejects with `overloaded` when there was no room in time.
+   * Reserves `bytes` while `make` runs, even if the client leaves; `count` then accounts for the real size. Rejects
+   * with `overloaded` if there is no room in time.
    */
   async make<T>(response: ServerResponse, bytes: number, make: () => Promise<T>): Promise<T> {
     if (bytes <= SMALL_ANSWER_BYTES) return make();
@@ -63,16 +63,16 @@ export class AnswerBudget {
     }
   }
 
-  /** Counts an answer that is made until its response closes. Throws `overloaded` when there is no room; one by itself always has. */
+  /** Counts a response until it closes. Throws `overloaded` without room; a single response always fits. */
   count(response: ServerResponse, bytes: number): void {
-    // What is closed already does not close again.
+    // A destroyed response emits no further `close`.
     if (bytes <= SMALL_ANSWER_BYTES || response.destroyed) return;
     if (!this.#take(bytes)) throw noRoom();
     this.#standing.set(response, { bytes, sinceMs: this.#clock.monotonicMs() });
     response.once("close", () => this.#forget(response));
   }
 
-  /** Waits until the room is taken. */
+  /** Resolves once the bytes are reserved. */
   #turn(response: ServerResponse, bytes: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const leave = (): void => {
@@ -105,17 +105,17 @@ export class AnswerBudget {
     this.#lookAgain();
   }
 
-  /** Lets in whoever waits as soon as the oldest answer may give its place up. */
+  /** Retries the waiting requests as soon as the oldest response may be dropped. */
   #lookAgain(): void {
     this.#cancelLook();
     const [oldest] = this.#standing.values();
     if (this.#waiting.size === 0 || oldest === undefined) return;
     const stoodMs = this.#clock.monotonicMs() - oldest.sinceMs;
-    // One more, as it has to be longer than that.
+    // The age must exceed the patience, hence the extra millisecond.
     this.#cancelLook = this.#clock.after(PATIENCE_MS + 1 - stoodMs, () => this.#admit());
   }
 
-  /** Takes the room if there is enough, also that of answers that have stood for long. */
+  /** Reserves the bytes if they fit, dropping long-unread responses as needed. */
   #take(bytes: number): boolean {
     while (this.#bytes > 0 && this.#bytes + bytes > this.#bytesMax) {
       const [oldest] = this.#standing;
@@ -138,7 +138,7 @@ export class AnswerBudget {
 
   #free(bytes: number): void {
     this.#bytes -= bytes;
-    // Not at once: an answer that was just made is counted before others come in.
+    // Deferred, so that the response just built is counted before others are admitted.
     if (this.#waiting.size > 0) this.#clock.soon(() => this.#admit());
   }
 }

@@ -1,6 +1,6 @@
 /**
- * fastify with our manners: no schema runs at a request, every error is a problem, a known path with the wrong method is 405, and
- * the document at /openapi.json is made of the routes themselves.
+ * Sets fastify up and adds all routes. Schemas only feed /openapi.json and validate nothing; every error is sent as a
+ * problem; a known path with the wrong method gets 405.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import Fastify, {
@@ -40,7 +40,7 @@ import { addWebSocketRoute } from "./websocket.js";
 
 export type RequestHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
-/** fastify's own refusals in our words. */
+/** Converts a thrown error, including fastify's own, into a problem. */
 function problemOfFastify(error: unknown): Problem {
   if (error instanceof JangadaError) return problemOfError(error);
   const { code, statusCode = 500 } = error as Partial<FastifyError>;
@@ -54,7 +54,7 @@ function problemOfFastify(error: unknown): Problem {
   return problemOf("internal");
 }
 
-/** Headers that say what would have been right, put on a reply before it is refused. */
+/** Headers that a route sets before it throws, and that the problem response keeps. */
 const TELLING = ["Allow", "Upgrade", "Connection"];
 
 function replyWith(
@@ -102,7 +102,6 @@ function bodyBytesMax({ routeOptions }: FastifyRequest): number {
   return routeOptions.config.bodyBytesMax ?? limits.managementBodyBytesMax;
 }
 
-/** Reads the body of a route of fastify's. */
 function readBody(
   { bodies }: HttpContext,
   request: FastifyRequest,
@@ -115,7 +114,7 @@ function readBody(
     done(isTooLarge ? new JangadaError("payload_too_large", detail) : asError(reason));
   };
   try {
-    // The handler runs later than the bytes are good for.
+    // Copied, because the handler runs after the callback has returned.
     bodies.read(request.raw, bytesMax, (body) => done(null, Buffer.from(body)), refused);
   } catch (error) {
     refused(error);
@@ -129,9 +128,9 @@ function addManners(app: FastifyInstance, context: HttpContext): RouteTable {
   app.removeAllContentTypeParsers();
   app.addContentTypeParser("*", (request, _payload, done) => readBody(context, request, done));
   app.addHook("onRoute", ({ method, url }) => routes.add(method, url));
-  // At sending, not at receiving: publishes and streams, which send by themselves, do not pay for it.
+  // An onSend hook costs publishes and streams nothing, since they bypass fastify's reply.
   app.addHook("onSend", (request, reply, payload, done) => {
-    // A preflight's answer has them, and says more.
+    // A preflight response already has its own CORS headers.
     if (!reply.hasHeader("Access-Control-Allow-Origin"))
       reply.headers(context.cors.headersFor(request.headers.origin));
     reply.header("X-Content-Type-Options", "nosniff");
@@ -143,7 +142,7 @@ function addManners(app: FastifyInstance, context: HttpContext): RouteTable {
     giveLeave(request.raw, reply.raw, bodyBytesMax(request));
     done();
   });
-  // What is wrong with the body of a request that goes nowhere is not its first trouble.
+  // An unknown route takes precedence over an error in the body.
   app.setErrorHandler((error, request, reply) =>
     request.is404
       ? answerUnrouted(context, routes, request, reply)
@@ -173,7 +172,7 @@ function answerUnrouted(
   const methods = routes.methodsOf(url);
   if (methods === null) return replyWith(context, notFound(url), request, reply);
   reply.header("Allow", methods);
-  // Said before a body is packed in vain (RFC 7694, 3).
+  // Tells the client the supported codings before it compresses a body (RFC 7694, 3).
   if (/POST|PUT|PATCH/.test(methods)) reply.header("Accept-Encoding", ACCEPTED_CODINGS);
   if (request.method !== "OPTIONS")
     return replyWith(
@@ -196,7 +195,7 @@ function addPublishRoute(app: FastifyInstance, context: HttpContext): void {
   app.post("/topics/:topic/messages", { schema: schemas.publish, config, onRequest: takeOver }, takeOver);
 }
 
-/** Puts a request's address into the one spelling that routes know; gives the problem that it has. */
+/** Normalises `request.url` to the spelling that routes know; returns a problem if that fails. */
 function addressProblem(routes: RouteTable, request: IncomingMessage): Problem | null {
   try {
     request.url = withTopicInPath(routes.withoutSlashes(request.url ?? ""));
@@ -206,7 +205,6 @@ function addressProblem(routes: RouteTable, request: IncomingMessage): Problem |
   }
 }
 
-/** Builds all routes and gives what serves a request. */
 export async function buildApp(context: HttpContext, streams: EventStreams): Promise<RequestHandler> {
   const app = createApp(context);
   await describeRoutes(app);

@@ -1,7 +1,6 @@
 /**
- * Collects bodies. Most come whole with their headers: they are handed on as the view that Node read them into, without a copy. What is announced or
- * turns out to be too large is refused before more of it is read, and all bodies that are under way share one budget: where it is used up the
- * slowest sender gives its place up, so that slow ones cannot fill the memory, nor keep others out.
+ * Reads request bodies. Most arrive in one chunk and are passed on without a copy. An oversized body is refused as
+ * early as possible. All incomplete bodies share one memory budget; when it runs out the slowest upload is dropped.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { JangadaError } from "../../errors.js";
@@ -11,7 +10,6 @@ import { type Coding, codingOf, Unpacker } from "./content-coding.js";
 
 /** Takes the whole body. The bytes may only be used during the call, or copied. */
 export type BodyTaken = (body: Buffer) => void;
-/** Takes the reason why the body is not read any further, or cannot be. */
 export type BodyRefused = (reason: unknown) => void;
 
 /** A body may take this long before it counts as slow. */
@@ -25,12 +23,12 @@ export function announcedLength(request: IncomingMessage): number | undefined {
   return header === undefined ? undefined : Number(header);
 }
 
-/** Whether the client sends its body only once it is told to (RFC 9110, 10.1.1: not in HTTP/1.0). */
+/** Whether the client waits for 100 Continue before it sends its body (RFC 9110, 10.1.1: not in HTTP/1.0). */
 export function waitsForLeave(request: IncomingMessage): boolean {
   return request.headers.expect !== undefined && request.httpVersionMinor > 0;
 }
 
-/** Tells a client that waits for leave to send a body of at most `bytesMax` to go on; one that has more to send is better refused before it does. */
+/** Sends 100 Continue to a client that expects it, unless the announced body exceeds `bytesMax`. */
 export function giveLeave(request: IncomingMessage, response: ServerResponse, bytesMax: number): void {
   if (waitsForLeave(request) && (announcedLength(request) ?? 0) <= bytesMax) response.writeContinue();
 }
@@ -94,7 +92,7 @@ class Pieces {
 interface Upload {
   readonly pieces: Pieces;
   readonly sinceMs: number;
-  /** Ends it, for want of room. */
+  /** Refuses the upload to free its memory. */
   readonly giveUp: () => void;
 }
 
@@ -114,8 +112,8 @@ export class BodyReader {
   }
 
   /**
-   * Reads the body, unpacks it where it comes packed, and calls `taken` once it is complete; or `refused` with `payload_too_large`, `overloaded`, or
-   * what is wrong with its packing; neither when the client goes away. Throws `UnknownCoding`.
+   * Reads and decompresses the body, then calls `taken`. Calls `refused` with `payload_too_large`, `overloaded` or a
+   * decompression error, and neither if the client disconnects. Throws `UnknownCoding`.
    */
   read(request: IncomingMessage, bytesMax: number, taken: BodyTaken, refused: BodyRefused): void {
     // The client left while its login was checked: no event would end the upload.
@@ -134,7 +132,7 @@ export class BodyReader {
     const whole =
       coding === null ? taken : (body: Buffer) => this.#unpack(body, { coding, bytesMax, taken, refused });
     if (length === undefined) {
-      // An empty one ends without any `data`.
+      // An empty chunked body emits no `data` event.
       this.#readOn(request, EMPTY, bytesMax, whole, refused);
       return;
     }
@@ -195,7 +193,7 @@ export class BodyReader {
     take(first);
   }
 
-  /** Who gives a place up: of those that have taken long the one with the least to show for it, else the one that asks for more. */
+  /** The upload to drop: the slowest one older than `PATIENCE_MS`, or else `newest`. */
   #slowest(newest: Upload): Upload {
     const nowMs = this.#clock.monotonicMs();
     let slowest = newest;

@@ -4,7 +4,7 @@
  */
 
 const INITIAL_BYTES = 64 * 1024;
-/** A buffer that one huge batch made larger than this is let go of afterwards. */
+/** A buffer that grew beyond this size is released at the next `reset`. */
 const KEPT_BYTES_MAX = 1024 * 1024;
 
 export class ByteWriter {
@@ -16,13 +16,11 @@ export class ByteWriter {
     return this.#length;
   }
 
-  /** Begins again with nothing. */
   reset(): void {
     this.#length = 0;
     if (this.#bytes.length > KEPT_BYTES_MAX) this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   }
 
-  /** One byte. */
   byte(value: number): void {
     this.#ensure(1);
     this.#bytes[this.#length] = value;
@@ -53,12 +51,10 @@ export class ByteWriter {
     this.#length += source.length;
   }
 
-  /** Copies what was gathered into `target` at `at`. */
   copyTo(target: Buffer, at: number): void {
     this.#bytes.copy(target, at, 0, this.#length);
   }
 
-  /** A copy of what was gathered. */
   toBuffer(): Buffer {
     return Buffer.from(this.#bytes.subarray(0, this.#length));
   }

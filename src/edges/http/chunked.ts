@@ -12,7 +12,7 @@ export interface SharedBytes {
   readonly bare: Buffer;
 }
 
-/** Nothing: a chunk of no bytes would end the response, so there is no framing either. */
+/** Has no framing either, because an empty chunk would end the response. */
 export const NO_BYTES: SharedBytes = Object.freeze({ framed: Buffer.alloc(0), bare: Buffer.alloc(0) });
 
 function frame(length: number, copyInto: (target: Buffer, at: number) => void): SharedBytes {
@@ -25,7 +25,7 @@ function frame(length: number, copyInto: (target: Buffer, at: number) => void): 
   return { framed, bare: framed.subarray(sizeLine.length, sizeLine.length + length) };
 }
 
-/** What the writer gathered, as one chunk. */
+/** The writer's bytes as one chunk. */
 export function chunkOfWritten(writer: ByteWriter): SharedBytes {
   return frame(writer.length, (target, at) => writer.copyTo(target, at));
 }

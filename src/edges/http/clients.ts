@@ -11,7 +11,7 @@ import { decodeSegment, pathBelow } from "./topic-path.js";
 
 const PREFIX = "/clients/";
 
-/** The order of the list. Client ids hold no control character, so that one is not the beginning of another's key. */
+/** The sort key. Client ids have no control characters, so the separator is unambiguous. */
 function keyOf({ id, edge }: Pick<ConnectedClient, "id" | "edge">): string {
   return `${id}\n${edge}`;
 }
@@ -36,7 +36,6 @@ async function disconnect(context: HttpContext, clientId: string): Promise<boole
   return true;
 }
 
-/** Adds the routes of clients. */
 export function addClientRoutes(app: FastifyInstance, context: HttpContext): void {
   app.get("/clients", requires("monitor", schemas.clients), async (request) => {
     const { after, limit } = askedPage(new Query(request.raw.url ?? ""), (key) => key.includes("\n"));

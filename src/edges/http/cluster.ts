@@ -1,4 +1,4 @@
-/** The group over HTTP: how it is doing, who belongs to it, who leads. Any node answers; what only the leader can do is sent to it. */
+/** /cluster: status, membership and leadership. Any node answers, and forwards changes to the leader. */
 import type { FastifyInstance, FastifyRequest } from "fastify";
 import * as z from "zod";
 import { splitPeer } from "../../config/peer-address.js";
@@ -11,7 +11,7 @@ import { schemas } from "./schemas-cluster.js";
 import { decodeSegment, pathBelow } from "./topic-path.js";
 
 const MEMBERS_PREFIX = "/cluster/members/";
-/** A tag is a few random hexadecimal digits; the ceiling only keeps a stranger's text out of the log. */
+/** A tag is a few hexadecimal digits; the limit keeps long client input out of the log. */
 const TAG_LENGTH_MAX = 64;
 
 const memberId = z.string().regex(/^[1-9]\d{0,14}$/, "a positive whole number as text");
@@ -27,7 +27,7 @@ const memberBody = z.strictObject({
 });
 const leaderBody = z.strictObject({ id: memberId.optional() });
 
-/** The member that a request names. Throws `invalid_request` for what can be no id. */
+/** The member id in the path. Throws `invalid_request` if it is malformed. */
 function memberOf(request: FastifyRequest): string {
   const [segment = ""] = pathBelow(MEMBERS_PREFIX, request.raw.url ?? "").split("/");
   const id = decodeSegment(segment);
@@ -38,7 +38,6 @@ function memberOf(request: FastifyRequest): string {
   );
 }
 
-/** Adds the routes of the group. */
 export function addClusterRoutes(app: FastifyInstance, { audit, cluster }: HttpContext): void {
   app.get("/cluster", requires("monitor", schemas.cluster), (request) =>
     cluster.status(isLocalRead(request.raw.url ?? "")),

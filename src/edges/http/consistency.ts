@@ -1,7 +1,6 @@
 /**
- * How new an answer has to be. A node that follows may be a moment behind what another has acknowledged; management reads therefore wait
- * until this node has caught up with the group, unless `?consistency=local` says that a moment does not matter. Streams and history do
- * not wait: they say which position they are at.
+ * Read consistency. A follower may lag behind writes that another node has acknowledged, so management reads wait until
+ * it has caught up, unless `?consistency=local` is given. Streams and history do not wait; they report their position.
  */
 import { JangadaError } from "../../errors.js";
 import type { HttpContext } from "./context.js";
@@ -10,7 +9,7 @@ import { Query } from "./query.js";
 /** The event id of the newest message that this node has applied. */
 export const POSITION_HEADER = "Jangada-Position";
 
-/** Whether `?consistency=local` asks for what this node knows now. Throws `invalid_request` for another word than the two. */
+/** Whether the request has `?consistency=local`. Throws `invalid_request` for an unknown value. */
 export function isLocalRead(url: string): boolean {
   const asked = new Query(url).one("consistency");
   if (asked === undefined || asked === "linearizable") return false;
@@ -27,8 +26,8 @@ export async function awaitConsistency(
 }
 
 /**
- * What `attempt` gives. When it refuses an event id or a topic that another node may have shown before it came here, it is tried once
- * more after catching up: a reader that changes nodes must not be told that its own cursor is wrong.
+ * Runs `attempt`, and once more after catching up if it finds an unknown event id or topic: a client that switches
+ * nodes may be ahead of this one.
  */
 export async function caughtUp<Result>(
   { cluster }: Pick<HttpContext, "cluster">,

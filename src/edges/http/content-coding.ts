@@ -1,15 +1,15 @@
 /**
- * Bodies that come packed (Content-Encoding; RFC 9110, 8.4). They are unpacked up to a bound, a few at a time, so that small ones that become huge cost
- * neither memory nor the threads that the log is written on.
+ * Compressed request bodies (RFC 9110, 8.4). Output size and concurrency are bounded, so that a decompression bomb
+ * exhausts neither memory nor the thread pool that writes the log.
  */
 import type { IncomingHttpHeaders } from "node:http";
 import { brotliDecompress, gunzip, inflate, inflateRaw } from "node:zlib";
 import { JangadaError } from "../../errors.js";
 
-/** What is taken, as `Accept-Encoding` says it. */
+/** The value of `Accept-Encoding` in responses. */
 export const ACCEPTED_CODINGS = "gzip, deflate, br";
 
-/** What does the work, as `node:zlib` has it; with `info` it tells how far it has read. */
+/** A `node:zlib` function; with `info` it also reports how much input it consumed. */
 type Unpack = (
   packed: Buffer,
   options: { readonly info: true; readonly maxOutputLength: number; readonly chunkSize: number },
@@ -29,7 +29,7 @@ const UNPACK: Readonly<Record<Coding, Unpack>> = {
   br: brotliDecompress as Unpack,
 };
 
-/** A coding that is not known here: the answer tells which are (RFC 7694, 3). */
+/** An unsupported coding; the response lists the supported ones (RFC 7694, 3). */
 export class UnknownCoding extends JangadaError {
   constructor() {
     super("unsupported_media_type", `Content-Encoding is one of ${ACCEPTED_CODINGS}, or left out`);
@@ -57,14 +57,14 @@ export class Unpacker {
   #underWay = 0;
   readonly #waiting: (() => void)[] = [];
 
-  /** The body itself. Rejects with `payload_too_large` past `bytesMax`, with `invalid_request` for what is not packed so, or not whole. */
+  /** Rejects with `payload_too_large` beyond `bytesMax`, and with `invalid_request` for corrupt or truncated data. */
   async unpack(packed: Buffer, coding: Coding, bytesMax: number): Promise<Buffer> {
     if (this.#underWay < AT_ONCE_MAX) this.#underWay += 1;
     else await new Promise<void>((resolve) => this.#waiting.push(resolve));
     try {
       return await unpacked(packed, coding, bytesMax);
     } finally {
-      // The place goes straight to the next one.
+      // The slot passes directly to the next waiting body.
       const next = this.#waiting.shift();
       if (next === undefined) this.#underWay -= 1;
       else next();

@@ -1,4 +1,4 @@
-/** What the routes share. */
+/** The dependencies and helpers that all routes share. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Broker } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
@@ -47,16 +47,16 @@ export interface HttpContext {
   readonly hostNames: HostNames;
   readonly guard: Guard;
   readonly audit: Audit;
-  /** A node that proves it may join without a login. */
+  /** A node that proves knowledge of this secret may join without a login. */
   readonly clusterSecret: Uint8Array | null;
   /** Bodies of all routes. */
   readonly bodies: BodyReader;
-  /** Large answers that nobody has read yet. */
+  /** Large responses that clients have not read yet. */
   readonly answers: AnswerBudget;
   /** Clients of all edges. */
   readonly clients: () => readonly ConnectedClient[];
   readonly kick: (id: string) => boolean;
-  /** True once no new connection is taken: answers close theirs. */
+  /** True once the edge is stopping; responses then close their connections. */
   readonly isStopping: () => boolean;
 }
 
@@ -73,8 +73,8 @@ export function isReading(method: string | undefined): boolean {
 }
 
 /**
- * Why a request is not looked at any further: a browser sends it for a page of strangers. `null` when it is welcome. `isChange` says whether
- * it may change something, where the method does not tell.
+ * The problem of a request with an unknown `Host`, or of a change from a foreign web page; otherwise `null`. `isChange`
+ * overrides the method, as for a WebSocket.
  */
 export function strangersProblem(
   { cors, hostNames }: Pick<HttpContext, "cors" | "hostNames">,

@@ -12,7 +12,7 @@ const EXPOSED = [
   ...["Link", "Location", "Retry-After"],
   ...Object.values(PropertyHeader),
 ].join(", ");
-/** Request headers that mean something here: named where a preflight asks for none. */
+/** The request headers that this API uses; sent when a preflight has no valid list. */
 const KNOWN = [
   ...["Accept", "Authorization", "Content-Encoding", "Content-Type", "Idempotency-Key", "Last-Event-ID"],
   ...Object.values(PropertyHeader),
@@ -26,7 +26,7 @@ export type CorsHeaders = Readonly<Record<string, string>>;
 export class Cors {
   readonly #origins: Patterns;
   readonly #any: boolean;
-  /** Shared by every answer to a page that is not named: caches must not hand it to one that is. */
+  /** Headers for origins that are not listed. `Vary` keeps caches from serving them to a listed one. */
   readonly #unnamed: CorsHeaders;
 
   /** Takes the allowed origins (`https://a.example`, `https://*.example.org`); `*` allows any. */
@@ -41,11 +41,10 @@ export class Cors {
   }
 
   /**
-   * Whether a browser sends this for a page that may not change anything here. A page can send a simple POST to any address, and open a
-   * WebSocket, without asking first; CORS would only hide the answer from it. Programs send no `Origin`, a node's own pages send its host.
-   * An <img> sends none either, but browsers say whether it is another site's, or another port's of the same one (Fetch Metadata). What they
-   * call the same origin is so, also where a proxy has put another name into `Host`: they say it over TLS and on this machine alone, where no
-   * name can be pointed elsewhere.
+   * Whether the request comes from a web page that may not change anything. A page can send a simple POST or open a
+   * WebSocket without a preflight; CORS only hides the response. Programs send no `Origin`. An <img> sends none either,
+   * but `Sec-Fetch-Site` reveals it (Fetch Metadata). "same-origin" is trusted even if a proxy rewrote `Host`: browsers
+   * send it only over TLS and to loopback, where DNS rebinding is impossible.
    */
   isForeignPage(headers: IncomingHttpHeaders): boolean {
     return !this.#any && this.#isUnnamedPage(headers);
@@ -69,7 +68,7 @@ export class Cors {
     if (origin === undefined || !this.#origins.has(origin)) return this.#unnamed;
     return {
       "Access-Control-Allow-Origin": origin,
-      // Sandboxes of every site call themselves null.
+      // Sandboxed pages of any site have the origin "null".
       ...(origin === "null" ? {} : { "Access-Control-Allow-Credentials": "true" }),
       "Access-Control-Expose-Headers": EXPOSED,
       Vary: "Origin",
@@ -77,8 +76,8 @@ export class Cors {
   }
 
   /**
-   * Headers for the answer to a preflight; the browser refuses by itself when the origin's are missing. A page that may call may send any header:
-   * libraries add theirs, and what means nothing here is not looked at.
+   * Headers for a preflight response. An allowed page may send any header, because libraries add their own and unknown
+   * ones are ignored.
    */
   preflightHeaders(request: IncomingHttpHeaders, methods: string): CorsHeaders {
     const headers = this.headersFor(request.origin);

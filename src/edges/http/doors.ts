@@ -10,7 +10,7 @@ import { Pace } from "./pace.js";
 import { type Problem, problemBytes, problemOf } from "./problem.js";
 import type { HttpEdgeOptions } from "./server.js";
 
-/** Connections beyond the ceiling that are still told so; more are dropped without a word. */
+/** Connections beyond the limit that still get an error response; further ones are dropped. */
 export const REFUSED_AT_ONCE_MAX = 256;
 const BODY_STANDS_STILL = problemOf(
   "invalid_request",
@@ -19,19 +19,18 @@ const BODY_STANDS_STILL = problemOf(
 );
 
 export interface Doors {
-  /** Connections that are open now. */
   readonly connectionsOpen: number;
   /** Whether this connection came when the ceiling was reached: its first request is refused. */
   isRefused(socket: Socket): boolean;
-  /** Notes the newest request of its connection (what follows must not be taken for its answer) and gives the one before it. */
+  /** Records the newest response of a connection and returns the previous one. */
   begun(response: ServerResponse): ServerResponse | undefined;
-  /** The connection leaves HTTP with this request; false when one before it is not answered yet, which it then never will be. */
+  /** Releases a connection for an upgrade; false if an earlier response is unfinished and could never be sent. */
   leave(socket: Socket): boolean;
-  /** Closes connections on which nothing is asked: no request has come, or the last answer is out, which may be in a moment. */
+  /** Closes idle connections, and others as soon as their complete last response is sent. */
   closeIdle(): void;
 }
 
-/** What a failure of the parser or of its patience means to the client. */
+/** The problem for an error or a timeout of Node's HTTP parser. */
 function problemOfClientError(code: string | undefined): Problem {
   if (code === "HPE_HEADER_OVERFLOW") {
     const detail = `the request's line and headers are more than ${limits.headerBytesMax} bytes`;
@@ -54,14 +53,14 @@ function problemOfClientError(code: string | undefined): Problem {
  */
 function isBusy(response: ServerResponse | undefined): boolean {
   if (response === undefined || response.writableFinished) return false;
-  // It waits for its turn: what went out now would be taken for the answer to the request before it.
+  // The response is queued, so bytes written now would be taken for the answer to an earlier request.
   if (response.socket === null) return true;
   return response.headersSent || response.req.complete;
 }
 
 type DoorOptions = Pick<HttpEdgeOptions, "clock" | "connectionsMax" | "metrics" | "requestTimeoutMs">;
 
-/** Ends connections that speak no HTTP, or whose requests do not go on. */
+/** Ends connections that speak no HTTP or whose request has stalled. */
 function turnAwaySlowAndWrong(
   server: Server,
   { clock, metrics, requestTimeoutMs }: DoorOptions,
@@ -76,7 +75,7 @@ function turnAwaySlowAndWrong(
     if (error.code === "ECONNRESET" || !socket.writable || isBusy(newest.get(socket))) socket.destroy();
     else turnAway(socket, problemOfClientError(error.code));
   });
-  // Node's own counts the whole time of a request, however well it goes on.
+  // Node's timeout covers the whole request, even one that makes progress.
   server.requestTimeout = 0;
   server.keepAliveTimeout = limits.httpKeepAliveMs;
   const pace = new Pace(clock, requestTimeoutMs);
@@ -87,7 +86,6 @@ function turnAwaySlowAndWrong(
   server.once("close", cancelWatch);
 }
 
-/** Puts the doors on a server. */
 export function addDoors(server: Server, options: DoorOptions): Doors {
   const { connectionsMax, metrics } = options;
   const newest = new WeakMap<Duplex, ServerResponse>();
@@ -106,7 +104,7 @@ export function addDoors(server: Server, options: DoorOptions): Doors {
   });
   turnAwaySlowAndWrong(server, options, inside, newest);
   const last = new WeakSet<ServerResponse>();
-  /** Closes a connection once its answer, which is made, is out. */
+  /** Closes the connection once the response is sent. */
   const closeBehind = (socket: Socket, response: ServerResponse): void => {
     if (last.has(response)) return;
     last.add(response);

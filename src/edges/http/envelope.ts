@@ -1,6 +1,6 @@
 /**
- * The record that says all about a message: what history gives, what a filter's stream carries, a line of NDJSON.
- * `payload` is the payload's own text, JSON or not; bytes that are not UTF-8 come as `payloadBase64`.
+ * The envelope: a message as a JSON record, for history, filter streams and NDJSON. `payload` is the payload as a
+ * string; bytes that are not UTF-8 come as `payloadBase64`.
  */
 import { isUtf8 } from "node:buffer";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
@@ -24,8 +24,8 @@ function topicJson(topic: TopicRef): string {
 }
 
 /**
- * `{"id","topic","offset","timestamp","payload"|"payloadBase64","contentType","userProperties","responseTopic","correlationData"}` on one
- * line. `timestamp` is milliseconds since 1970; from `contentType` on what the publisher did not give is left out. `id` is printable ASCII that needs no escape.
+ * The envelope on one line. `timestamp` is milliseconds since 1970; content type and properties appear only if the
+ * publisher gave them. `id` must need no escaping.
  */
 export function envelopeJson(message: StoredMessage, id: string): string {
   const payload = asBuffer(message.payload);

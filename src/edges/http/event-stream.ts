@@ -19,26 +19,20 @@ export function retryField(retryMs: number): string {
   return `retry: ${retryMs}\n`;
 }
 
-/**
- * Sets the reader's last event id without giving it an event (9.2.6: at the blank line the id is taken over even when there is no
- * data), so that one who loses the connection before its first event still resumes where it began.
- */
+/** Sets the client's last event id without an event (9.2.6), so that it can resume even before its first message. */
 export function idOnly(id: string): string {
   return `id: ${id}\n\n`;
 }
 
-/**
- * The same for an `EventSource`: those of Firefox and WebKit drop an id that comes without data. As an event of a name of its own it is taken over by
- * all, and no `onmessage` sees it.
- */
+/** `idOnly` for an `EventSource`: Firefox and WebKit drop an id without data. A named event sets it and bypasses `onmessage`. */
 export function positionEvent(id: string): string {
   return `event: position\nid: ${id}\ndata:\n\n`;
 }
 
 /**
- * Whether an `EventSource` asks, which looks at the names of events. Programs that take every event for a message must not get one more. It asks for this
- * type alone, past all caches (WHATWG HTML, 9.2.2), which Fetch says by both headers (4.6, HTTP-network-or-cache fetch); proxies have to pass them on
- * (RFC 9111, 5.2), unlike `User-Agent`.
+ * Whether the client is an `EventSource`; other clients may mistake any event for a message. It accepts only this type
+ * and bypasses caches (WHATWG HTML, 9.2.2) with both headers (Fetch, 4.6), which proxies must forward (RFC 9111, 5.2),
+ * unlike `User-Agent`.
  */
 export function isEventSource(headers: IncomingHttpHeaders): boolean {
   const { accept, pragma, "cache-control": cacheControl } = headers;
@@ -48,16 +42,16 @@ export function isEventSource(headers: IncomingHttpHeaders): boolean {
 }
 
 /**
- * Nothing came for a while, up to `id`: a comment, and the reader's id moves along, so that one of quiet topics resumes at the present and not
- * at its last event. The comment says the same to readers whose parser tells of comments and not of ids without data.
+ * Advances the client's last event id on a quiet stream, so that it resumes at the present. The comment repeats the id
+ * for parsers that report comments but not ids without data.
  */
 export function heartbeat(id: string, place = idOnly): string {
   return `:${id}\n${place(id)}`;
 }
 
 /**
- * History was trimmed: messages between the two ids are missing. With `movesOn` none of them is left and the reader's last id becomes
- * `resumedAt`; without, what other topics still keep between the two follows, and the id stays where it is.
+ * Reports trimmed messages between two ids. With `movesOn` none is left, and the client's last id becomes `resumedAt`.
+ * Without it, messages of other topics in that range follow.
  */
 export function gapEvent(after: string, resumedAt: string, movesOn: boolean): string {
   const id = movesOn ? `id: ${resumedAt}\n` : "";
@@ -82,7 +76,10 @@ function writeLines(writer: ByteWriter, text: Uint8Array): void {
   }
 }
 
-/** One payload as an event; `id` null leaves the reader's last id as it is. Bytes that are not UTF-8 come as `event: binary`. */
+/**
+ * One payload as an event; a null `id` keeps the client's last id. Bytes that are not UTF-8 come as `event: binary`.
+ * Each CRLF, LF or CR begins a new `data:` field, which clients join with LF; only the envelope preserves CR.
+ */
 export function writePayload(writer: ByteWriter, id: string | null, payload: Uint8Array): void {
   if (id !== null) {
     writer.ascii("id: ");

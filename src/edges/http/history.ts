@@ -1,4 +1,4 @@
-/** What a topic has kept: pages of history, oldest first, and the retained message. */
+/** Routes that read stored messages: pages of history, oldest first, and the retained message. */
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import type { TopicView } from "../../broker.js";
 import { JangadaError } from "../../errors.js";
@@ -39,7 +39,7 @@ function asLines({ records, gap }: HistoryPage): string {
   return records.length === 0 ? notice : `${notice}${records.join("\n")}\n`;
 }
 
-/** Of a topic that stands in the query it is the query alone, which is good behind every proxy (RFC 3986, 5.2.2). */
+/** With the topic in the query, the link is only a query, which resolves correctly behind any proxy (RFC 3986, 5.2.2). */
 function nextLink({ raw }: FastifyRequest, next: string, limit: number): string {
   const url = raw.url ?? "";
   const topic = new Query(url).one("topic");
@@ -51,7 +51,7 @@ function nextLink({ raw }: FastifyRequest, next: string, limit: number): string 
 /** How much larger than its payloads a page may be: JSON has quotes escaped, and bytes that are no text as base64. */
 const JSON_GROWTH = 1.5;
 
-/** How large a page of so many messages may become. An estimate: what it has come to is counted when it is sent. */
+/** Estimated size of a page; the real size is counted when it is sent. */
 function pageBytes({ payloadBytesMax }: HttpContext, topic: TopicView, limit: number): number {
   return JSON_GROWTH * Math.min(topic.bytes, limits.historyBytesMax, limit * payloadBytesMax);
 }
@@ -68,7 +68,7 @@ async function history(context: HttpContext, request: FastifyRequest, reply: Fas
     topic: requestedTopic(broker, request),
     after: afterId === undefined ? 0 : broker.positionOf(afterId),
   }));
-  // Before it is read: the page holds at least everything up to there.
+  // Taken before the read, so that the read covers at least this position.
   reply.headers(positionHeader(context));
   // Pages that are read at the same time are all in memory.
   return context.answers.make(reply.raw, pageBytes(context, topic, limit), async () => {
@@ -88,7 +88,6 @@ function gapOf({ broker }: HttpContext, after: string, page: ReadPage): HistoryP
   return page.trimmedThrough === 0 ? null : { after, resumedAt: broker.eventId(page.trimmedThrough) };
 }
 
-/** Adds the routes that read what is kept. */
 export function addHistoryRoutes(app: FastifyInstance, context: HttpContext): void {
   const { broker } = context;
 

@@ -9,10 +9,10 @@ import { type CertificatePair, isCertified } from "../../security/certificate-fi
 import type { ServedCertificate } from "../../security/served-certificate.js";
 import { Patterns } from "./patterns.js";
 
-/** What hosts files call a loopback address. */
+/** Names of the loopback address in common hosts files. */
 const LOOPBACK_NAMES = ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"];
 
-/** Pages of the web are where their names are; those of apps have none (`capacitor://localhost`). */
+/** Only web origins name a host; the origins of apps (`capacitor://localhost`) do not. */
 const WEB_ORIGIN = /^https?:\/\/(.*)$/;
 
 /** `[::1]:8080` is `::1`, `Broker.example.:8080` is `broker.example`. */
@@ -29,12 +29,12 @@ export class HostNames {
   readonly #any: boolean;
   readonly #certificate: ServedCertificate | undefined;
   #pair: CertificatePair | undefined;
-  /** Headers that were right: nearly every request brings one of them, and needs no second look. */
+  /** Caches accepted `Host` values. */
   readonly #right = new Set<string>();
 
   /**
-   * Takes the names that the operator has given, and the origins of pages that may call, whose names count too; `*` in either is any.
-   * `machineName` is what the machine calls itself. The names in the certificate count while it is served.
+   * Accepts the configured names, the hosts of allowed origins, the machine's name and the names in the current
+   * certificate. A `*` in either list accepts every name.
    */
   constructor(
     names: readonly string[],

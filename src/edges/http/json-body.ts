@@ -6,7 +6,7 @@ import { JangadaError } from "../../errors.js";
 
 const CHARSET = /;\s*charset="?([\w-]+)/i;
 
-/** The text of a body: UTF-8 (RFC 8259, 8.1), or what the client says. Replaced bytes would name something that the client did not. */
+/** Decodes UTF-8 (RFC 8259, 8.1) or the declared charset, strictly: replacement characters would change a name. */
 function textOf(body: unknown, type: string): string {
   if (!Buffer.isBuffer(body)) return "";
   try {
@@ -17,8 +17,8 @@ function textOf(body: unknown, type: string): string {
 }
 
 /**
- * Parses and checks a JSON body. What is JSON is taken for it, since `curl -d` calls everything a form. Throws `unsupported_media_type`, or
- * `invalid_request` naming the first wrong field.
+ * Parses and validates a JSON body. Valid JSON is accepted under any content type, since `curl -d` declares a form.
+ * Throws `unsupported_media_type`, or `invalid_request` naming the first wrong field.
  */
 export function bodyOf<Shape>(request: FastifyRequest, shape: z.ZodType<Shape>): Shape {
   const type = request.headers["content-type"] ?? "";

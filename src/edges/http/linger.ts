@@ -1,7 +1,7 @@
 /**
- * Refuses a request while more is still on its way: its body, or requests behind it. A socket closed with unread bytes is reset, and
- * a reset can take the answer with it, and those before it; so the answer goes out whole, what still comes is thrown away for a
- * moment, and then the connection is closed.
+ * Refuses a request while its body or later requests are still arriving. Closing a socket with unread bytes sends a
+ * reset, which can discard responses. So the response is sent, input is discarded for a moment, and then the connection
+ * closes.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { limits } from "../../limits.js";
@@ -14,15 +14,15 @@ import { EVENT_STREAM_TYPE } from "./stream-formats.js";
 
 const LINGER_MS = 1_000;
 
-/** Whether a reader that takes nothing but event streams may be served soon: a problem would tell it nothing. */
+/** Whether the refusal is temporary and the client accepts only event streams, so that it could not read a problem. */
 function isEarlyReader({ headers }: IncomingMessage, { status }: Problem): boolean {
   if (status === 429) return isEventSource(headers);
   return (status === 503 || status === 504) && headers.accept === EVENT_STREAM_TYPE;
 }
 
 /**
- * A browser's EventSource gives up for good at any status but 200 (WHATWG HTML, 9.2.3) and comes back after a stream that ends. A broken
- * connection would do for it as well, but proxies make a 502 of that. Other readers see a broken connection as such.
+ * Makes a stream client reconnect. An `EventSource` gives up at any status but 200 (WHATWG HTML, 9.2.3), and proxies
+ * turn a broken connection into 502, so it gets an empty stream. Other clients are disconnected.
  */
 function sendAway(
   request: IncomingMessage,
@@ -37,7 +37,7 @@ function sendAway(
   response.writeHead(200, { ...extra, ...headers }).end(`${retryField(limits.sseRetryMs)}\n`);
 }
 
-/** Whether the rest of a body is worth reading: then the connection, and what may already wait behind the request, stays good. */
+/** Whether the body is small enough to drain, which keeps the connection and its pipelined requests usable. */
 function isSmall(request: IncomingMessage): boolean {
   if (request.headers["transfer-encoding"] !== undefined || waitsForLeave(request)) return false;
   return (announcedLength(request) ?? 0) <= limits.managementBodyBytesMax;
@@ -80,10 +80,7 @@ export function refuseUnread(
   request.resume();
 }
 
-/**
- * Answers a request that waits behind others with a problem, and closes the connection a second after it was its turn: there may be
- * any number of requests behind it.
- */
+/** Refuses a pipelined request. The connection closes a second after the response, since any number of requests may follow. */
 export function refuseWaiting(
   clock: Clock,
   response: ServerResponse,

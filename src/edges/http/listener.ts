@@ -1,6 +1,6 @@
 /**
- * The HTTP and HTTPS ports of a node, open from its first moment: probes hear that the process lives, everybody else that the node is starting, which may take
- * until a majority of its group is there. The edge takes them over once there is something to serve.
+ * The HTTP and HTTPS ports, open from the node's first moment. Until the edge takes over, which may need a majority of
+ * the group, /healthz succeeds and all other requests get `not_ready`.
  */
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -37,9 +37,9 @@ export type HttpListenerOptions = Pick<
     readonly waiting?: () => string;
   };
 
-/** Whoever serves what the listener hears. */
+/** Handles the listener's requests. */
 export interface Service {
-  /** `before` is the answer to the request before it on its connection. */
+  /** `before` is the previous response on the same connection. */
   answer(request: IncomingMessage, response: ServerResponse, before: ServerResponse | undefined): void;
   /** Takes a request that asks for an upgrade, and its connection; `head` are the bytes behind it. */
   upgrade(request: IncomingMessage, head: Buffer): void;
@@ -86,7 +86,7 @@ export class HttpListener {
     const answer = (request: IncomingMessage, response: ServerResponse): void =>
       this.#service.answer(request, response, this.doors.begun(response));
     this.server.on("request", answer);
-    // Who asks before sending a body is told to go on by what reads it, once that has looked at the rest of the head.
+    // The route sends 100 Continue itself, after it has checked the headers.
     this.server.on("checkContinue", answer);
     this.server.on("upgrade", (request, _socket, head) => {
       if (this.doors.leave(request.socket)) this.#service.upgrade(request, head);
@@ -94,7 +94,7 @@ export class HttpListener {
     });
   }
 
-  /** Listens, unless it does; gives `host:port`. Throws `FatalError` `port_taken` or `listen_failed`. */
+  /** Listens and returns `host:port`; idempotent. Throws `FatalError` `port_taken` or `listen_failed`. */
   open(): Promise<string> {
     this.#address ??= this.#listen();
     return this.#address;
@@ -117,12 +117,12 @@ export class HttpListener {
     return secure && joinPeer(secure);
   }
 
-  /** From now on this one answers. */
+  /** Replaces the service that answers during the start. */
   handOver(service: Service): void {
     this.#service = service;
   }
 
-  /** Takes no more connections. Node's own `close` of an HTTP server would cut off answers too whose end has not left yet. */
+  /** Accepts no more connections. `server.close()` would also cut off responses that are not fully sent. */
   stopListening(): void {
     void this.#ports.close();
   }
@@ -130,11 +130,11 @@ export class HttpListener {
   /** Resolves when the last connection is gone. */
   async ended(): Promise<void> {
     await this.#ports.close();
-    // Now for what only an HTTP server has to end: its search for slow requests.
+    // Stops Node's timer that looks for slow requests.
     this.server.close();
   }
 
-  /** For a node that never came to serve. */
+  /** Closes everything after a failed start. */
   abandon(): void {
     this.server.close();
     this.stopListening();
@@ -142,18 +142,18 @@ export class HttpListener {
   }
 }
 
-/** Says that the node lives, and that everything else has to wait. */
+/** Answers /healthz and refuses all other requests. */
 function whileStarting(context: HttpListenerOptions & Pick<HttpContext, "cors">): Service {
   const { waiting, httpHosts = [], corsOrigins } = context;
   const hostNames = new HostNames(httpHosts, corsOrigins, hostname(), context.tls?.service.certificate);
-  // The members' addresses are not for a page that has pointed its own name at this machine.
+  // A page that uses DNS rebinding must not learn the members' addresses.
   const problemFor = ({ headers }: IncomingMessage): Problem =>
     waiting !== undefined && hostNames.has(headers.host)
       ? problemOf("not_ready", `the node is starting: ${waiting()}`)
       : STARTING;
   return {
     answer(request, response) {
-      // The next request may find more.
+      // The client's next request starts on a new connection.
       response.shouldKeepAlive = false;
       if (!/^\/healthz(\?|$)/.test(request.url ?? ""))
         refuseUnread(context, request, response, problemFor(request));

@@ -3,7 +3,7 @@
 const CR = 13;
 const LF = 10;
 
-/** What a heartbeat is in a stream of lines: an empty one. */
+/** The heartbeat of an NDJSON stream. */
 export const BLANK_LINE = "\n";
 
 function isBlank(bytes: Uint8Array, start: number, end: number): boolean {
@@ -14,10 +14,10 @@ function isBlank(bytes: Uint8Array, start: number, end: number): boolean {
   return true;
 }
 
-/** Programs on Windows begin a text with a mark of its encoding; it is no part of the first line. */
+/** The byte order mark that Windows programs write; not part of the first line. */
 const UTF8_MARK = Buffer.from([0xef, 0xbb, 0xbf]);
 
-/** Whether a body is UTF-16, as PowerShell's `>` writes it: marked so, with a letter of ASCII behind the mark. */
+/** Whether a body is UTF-16, as PowerShell's `>` writes it: a byte order mark followed by an ASCII character. */
 export function isUtf16(body: Buffer): boolean {
   const [first, second, third, fourth] = body;
   return (
@@ -45,7 +45,7 @@ export function splitLines(body: Buffer, linesMax: number): Buffer[] | null {
   return lines;
 }
 
-/** History was trimmed: messages between the two ids are missing; what other topics of a stream still keep there follows. */
+/** Reports trimmed messages between two ids; messages of other topics in that range follow. */
 export function gapLine(after: string, resumedAt: string): string {
   return `{"gap":{"after":"${after}","resumedAt":"${resumedAt}"}}\n`;
 }

@@ -1,4 +1,4 @@
-/** The document at /openapi.json, made of the routes themselves and of what holds for all of them. */
+/** Builds /openapi.json from the routes' schemas and the refusals common to all routes. */
 import swagger, { type SwaggerTransform, type SwaggerTransformObject } from "@fastify/swagger";
 import type { FastifyInstance } from "fastify";
 import type { ErrorCode } from "../../errors.js";
@@ -40,7 +40,7 @@ const TOPIC_IN_QUERY = {
   description: "An MQTT topic name, such as `sensors/a`.",
 };
 
-/** As much of an operation as is looked at here. */
+/** The fields of an OpenAPI operation that are used here. */
 interface Operation {
   readonly operationId: string;
   readonly summary: string;
@@ -94,7 +94,7 @@ export async function describeRoutes(app: FastifyInstance): Promise<void> {
     },
     transform: withRefusals,
     transformObject: withBothSpellings,
-    // Servers are no base of the routes here, and a relative one it cannot read.
+    // The plugin cannot derive a base path from a relative server URL.
     stripBasePath: false,
     refResolver: { buildLocalReference: (schema) => String(schema["$id"]) },
   });

@@ -1,11 +1,10 @@
-/** For operators and probes: alive, serving, metrics, the description of it all. */
+/** Routes for operators and probes: health, readiness, node facts, metrics and OpenAPI. */
 import type { FastifyInstance } from "fastify";
 import { JangadaError } from "../../errors.js";
 import { requires } from "./access/requirement.js";
 import type { HttpContext } from "./context.js";
 import { schemas } from "./schemas.js";
 
-/** Adds the operators' routes. */
 export function addOperatorRoutes(app: FastifyInstance, context: HttpContext): void {
   const { broker } = context;
 

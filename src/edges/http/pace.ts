@@ -7,10 +7,10 @@ import type { Socket } from "node:net";
 import { limits } from "../../limits.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
 
-/** How often within the patience it is looked at what has come. */
+/** Progress checks within one period of patience. */
 const LOOKS_PER_PATIENCE = 6;
 
-/** Where a request was when it last had brought enough. */
+/** The last point at which a request had made enough progress. */
 interface Mark {
   readonly response: ServerResponse;
   readonly bytes: number;
@@ -29,7 +29,7 @@ export class Pace {
     this.#bytesMin = (limits.httpBodyBytesPerSecondMin * patienceMs) / 1_000;
   }
 
-  /** Calls `lost` for each connection whose newest request has brought next to nothing for too long. */
+  /** Calls `lost` for each connection whose newest request has stalled. */
   watch(
     sockets: Iterable<Socket>,
     newest: Pick<WeakMap<Socket, ServerResponse>, "get">,
@@ -44,7 +44,7 @@ export class Pace {
   }
 
   #isLost(socket: Socket, response: ServerResponse): boolean {
-    // One that waits for its turn may not be read yet.
+    // Node may not be reading a pipelined request yet.
     const isWaiting = response.socket === null && !response.writableFinished;
     if (response.req.complete || isWaiting) return false;
     const nowMs = this.#clock.monotonicMs();

@@ -9,7 +9,7 @@ import type { FastifyInstance } from "fastify";
 import { packageRoot } from "../../runtime/package-root.js";
 import { requires } from "./access/requirement.js";
 
-/** Where the build puts them. */
+/** The build's output directory for pages. */
 const PLACE = join("dist", "pages");
 
 const TYPES: Readonly<Record<string, string>> = {
@@ -28,10 +28,7 @@ interface Page {
 
 const hashOf = (content: string | Buffer): string => createHash("sha256").update(content).digest("base64");
 
-/**
- * What a page may do: load its own files and talk to this node (Content Security Policy 3). Of scripts that stand in it only those are run that were
- * there at the start.
- */
+/** A Content Security Policy that allows only the node's own files and API, and the page's inline import maps. */
 function policyOf(html: string): string {
   const inline = [...html.matchAll(/<script type="importmap">([\s\S]*?)<\/script>/g)];
   const scripts = inline.map(([, text = ""]) => `'sha256-${hashOf(text)}'`);
@@ -51,12 +48,12 @@ function pageOf(directory: string, file: string): Page {
   const bytes = readFileSync(join(directory, file));
   const isHtml = extname(file) === ".html";
   return {
-    // Pages have the names that people type.
+    // HTML pages are served without their extension.
     path: `/${file.replace(/^index\.html$|\.html$/, "")}`,
     bytes,
     headers: {
       "Content-Type": TYPES[extname(file)] ?? "application/octet-stream",
-      // Asked for again each time, and sent again only after an upgrade.
+      // Revalidated each time; the ETag changes only with an upgrade.
       "Cache-Control": "no-cache",
       ETag: `"${hashOf(bytes)}"`,
       ...(isHtml
@@ -80,15 +77,15 @@ function pages(): readonly Page[] {
 /** Adds the routes of the pages; none where they were not built. */
 export function addPageRoutes(app: FastifyInstance): void {
   for (const { path, bytes, headers } of pages()) {
-    // Files are no part of the contract that /openapi.json is.
+    // Static files are left out of /openapi.json.
     app.get(path, requires("nothing", { hide: true }), async (request, reply) => {
-      // Only OPTIONS may ask for that (RFC 9112, 3.2.4); the router takes it for the root.
+      // The target `*` is only for OPTIONS (RFC 9112, 3.2.4), but the router treats it as the root.
       if (request.url === "*") return reply.callNotFound();
       reply.headers(headers);
       if (request.headers["if-none-match"] === headers["ETag"]) return reply.code(304).send();
       return reply.send(bytes);
     });
-    // What a page is made of lies beside it, wherever a proxy has put that: with a slash too many it would be looked for below.
+    // Pages load their files by relative URLs, which a trailing slash would break.
     if (!path.includes(".") && path !== "/") {
       app.get(`${path}/`, requires("nothing", { hide: true }), (_request, reply) =>
         reply.redirect(`..${path}`, 308),

@@ -6,7 +6,7 @@ import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { Query } from "./query.js";
 
-/** Which page is asked for. */
+/** `?limit=` and `?cursor=` of a list. The cursor encodes the last row's key, so pages neither repeat nor skip a lasting row. */
 export interface AskedPage {
   /** The last key of the page before; `null` for the first page. */
   readonly after: string | null;
@@ -19,7 +19,7 @@ const invalidCursor = (): JangadaError =>
     "?cursor= is not one that this route gave; leave it out for the first page",
   );
 
-/** Reads the options of a page; `isKey` tells what can be a key. Throws `invalid_request`. */
+/** Reads the paging options; `isKey` validates the decoded cursor. Throws `invalid_request`. */
 export function askedPage(query: Query, isKey: (key: string) => boolean): AskedPage {
   const limit = query.integer("limit", 1, limits.listLimitMax) ?? limits.listLimitDefault;
   const cursor = query.one("cursor");
@@ -29,7 +29,7 @@ export function askedPage(query: Query, isKey: (key: string) => boolean): AskedP
   return { after, limit };
 }
 
-/** A page of what was found, and the cursor of the next; one row more than asked for tells whether there is one. */
+/** A page and the cursor of the next. `found` must have one row more than `limit` if a next page exists. */
 export function pageOf<Row>(
   found: readonly Row[],
   limit: number,

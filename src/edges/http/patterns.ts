@@ -1,8 +1,8 @@
 /** Hosts and origins as operators write them where there are many: a `*` stands for any names within a host, `:*` for any port. Pure. */
 
-/** It cannot reach beyond the host that it is in. */
+/** A `*` matches only within the host. */
 const ANY_NAMES = "[^/:]*";
-/** The one that goes without saying is not written. */
+/** Optional, because origins omit the default port. */
 const ANY_PORT = "(?::\\d+)?";
 
 function patternOf(written: string): RegExp {

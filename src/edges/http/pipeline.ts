@@ -1,7 +1,7 @@
 /**
- * Requests that come on one connection without waiting for answers (RFC 9112, 9.3.2). Node's parser hands on all that lie in one
- * chunk at once, a thousand and more, and keeps every answer in memory until those before it are out. So a request begins when it is
- * its turn to be answered; only publishes behind publishes begin at once: their answers are small, and one commit takes them all.
+ * Pipelined requests (RFC 9112, 9.3.2). Node's parser emits all requests of a chunk at once and buffers each response
+ * until the earlier ones are sent. So a request starts only in its turn. Consecutive publishes start at once: their
+ * responses are small, and they can share a commit.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -10,9 +10,9 @@ import { limits } from "../../limits.js";
 /** The requests of a connection behind the one that is being answered. */
 interface Line {
   waiting: number;
-  /** Of those, how many have not begun. */
+  /** Waiting requests that have not started. */
   held: number;
-  /** All that wait, and the one in front of them, are publishes. */
+  /** The current request and all waiting ones are publishes. */
   isStraight: boolean;
 }
 
@@ -28,8 +28,8 @@ export class Pipeline {
   #held = 0;
 
   /**
-   * Takes a request behind others: `response` has no socket yet, `front` is the newest before it. Calls `begin` now or in its turn, or
-   * never when the connection ends first. False when too many wait; then nothing was done.
+   * Queues a response that has no socket yet; `front` is the previous one. Calls `begin` now or in its turn, unless the
+   * connection ends first. Returns false, without queueing, when too many wait.
    */
   enter(response: ServerResponse, front: ServerResponse | undefined, begin: () => void): boolean {
     const { req } = response;
@@ -44,7 +44,7 @@ export class Pipeline {
       line.held += 1;
       this.#held += 1;
     }
-    // Node gives a response its socket when those before it are out.
+    // Node assigns the socket once the earlier responses are sent.
     response.once("socket", () => {
       line.waiting -= 1;
       if (!isHeld) return;

@@ -1,7 +1,4 @@
-/**
- * Errors as `application/problem+json` (RFC 9457): every stable code has one status, and what a client may not know (a stack, a
- * path, a cause) stays in the log.
- */
+/** Errors as `application/problem+json` (RFC 9457). Each code has one status; stacks, paths and causes go only to the log. */
 import { type ServerResponse, STATUS_CODES } from "node:http";
 import { ERROR_CODES, type ErrorCode, JangadaError } from "../../errors.js";
 import { ACCEPTED_CODINGS, UnknownCoding } from "./content-coding.js";
@@ -69,7 +66,7 @@ export interface Problem {
   readonly body: string;
 }
 
-/** The problem that tells of an error; `status` is given where HTTP has a finer one than the code's (408, 431). */
+/** `status` overrides the code's status where HTTP has a more precise one (408, 431). */
 export function problemOf(
   code: ErrorCode,
   detail: string = ERROR_CODES[code],
@@ -88,7 +85,7 @@ export function problemOf(
   return { code, status, headers, body };
 }
 
-/** The problem that tells of what was thrown: expected errors as they are, everything else as `internal`. */
+/** A `JangadaError` keeps its code and message; any other error becomes `internal`. */
 export function problemOfError(error: unknown): Problem {
   if (!(error instanceof JangadaError)) return problemOf("internal");
   const problem = problemOf(error.code, error.message, { retryAfterSeconds: error.retryAfterSeconds });

@@ -10,7 +10,7 @@ import type { StoredMessage } from "../../state-machine/effects.js";
 import { isPrintable } from "../../topic-names/topic-name.js";
 import { buildMessageProperties, readMessageProperties } from "../message-properties.js";
 
-/** As they are written; requests have them in lower case. */
+/** The spelling for responses; Node lower-cases request headers. */
 export const PropertyHeader = {
   User: "Jangada-User-Property",
   ResponseTopic: "Jangada-Response-Topic",
@@ -70,7 +70,7 @@ function responseTopicOf(request: Request): string {
   const value = single(request, RESPONSE_TOPIC, header);
   if (value === undefined) return "";
   const topic = decoded(value, header);
-  // MQTT-3.3.2-14; whether anybody may publish there is asked of whoever responds.
+  // MQTT-3.3.2-14. The right to publish there is checked when the responder publishes.
   if (topic === "" || /[+#]/.test(topic)) throw invalid(`${header} is a topic name, percent-encoded`);
   return topic;
 }
@@ -86,7 +86,7 @@ function correlationDataOf(request: Request): Uint8Array | null {
   return bytes;
 }
 
-/** What a publish's headers say, in the wire form (`OutgoingMessage.properties`). Throws `invalid_request`. */
+/** The properties in a publish's headers, in wire form (`OutgoingMessage.properties`). Throws `invalid_request`. */
 export function propertiesOf(request: Request): Uint8Array {
   const { headers } = request;
   const isBare =

@@ -9,7 +9,7 @@ import { topicNameOf } from "./topic-path.js";
 /** The longest time to live, seconds: what MQTT 5 can say (Message Expiry Interval, 3.3.2.3.3). */
 const EXPIRES_SECONDS_MAX = 4_294_967_295;
 const TARGETS_MAX = 4_096;
-/** Longer targets are worked out each time, so that the memory of targets stays small. */
+/** Longer URLs are not cached, which bounds the cache's memory. */
 const TARGET_LENGTH_MAX = 512;
 
 export interface PublishTarget {

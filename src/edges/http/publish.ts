@@ -22,11 +22,11 @@ import { propertiesOf } from "./properties.js";
 import { type PublishTarget, PublishTargets } from "./publish-target.js";
 
 const NDJSON = /^application\/x-ndjson\s*(?:;|$)/i;
-/** A line may be anything, and to find out whether it is JSON would cost half as much again as publishing it. */
+/** Lines get no content type: checking for JSON would add half to the cost of publishing them. */
 const LINE_TYPE = "";
 const ANSWER_TYPE = "application/json";
 
-/** What the headers say of a publish, checked. */
+/** The validated URL and headers of a publish. */
 interface Head {
   readonly target: PublishTarget;
   readonly contentType: string;
@@ -36,7 +36,7 @@ interface Head {
   readonly isBatch: boolean;
 }
 
-/** One request on its way: what the answer needs besides the result. */
+/** A publish in progress. */
 interface Exchange extends AskedPublish {
   readonly response: ServerResponse;
   readonly head: Head;
@@ -44,7 +44,7 @@ interface Exchange extends AskedPublish {
 
 const BEYOND_ASCII = /[^\0-\x7f]/;
 
-/** Node takes a header's bytes for Latin-1. Whoever goes beyond ASCII mostly means UTF-8, which other text hardly ever is by chance. */
+/** Node decodes headers as Latin-1. Clients mostly mean UTF-8, and other text is rarely valid UTF-8 by chance. */
 function decodedHeader(value: string): string {
   if (!BEYOND_ASCII.test(value)) return value;
   const bytes = Buffer.from(value, "latin1");
@@ -73,7 +73,7 @@ function checkedKey(request: IncomingMessage): string | undefined {
     const bounds = `1 to ${limits.idempotencyKeyBytesMax} bytes`;
     throw new JangadaError("invalid_request", `Idempotency-Key has ${bounds}`);
   }
-  // Node joins several with a comma, which a single one may have as well.
+  // Node joins repeated headers with a comma, but a single key may contain one too.
   if (key.includes(",") && request.headersDistinct["idempotency-key"]?.length !== 1) {
     throw new JangadaError("invalid_request", "Idempotency-Key is given once");
   }
@@ -85,11 +85,11 @@ function keyOf({ user }: Login, key: string): string {
   return user === "" ? key : `\n${createHash("sha256").update(`${user}\n${key}`).digest("base64url")}`;
 }
 
-/** What makes two requests with one key the same: where to, how, and every byte. */
+/** Two requests with one idempotency key are equal if topic, options and body are. */
 function digestOf({ target, contentType, properties }: Head, body: Buffer): string {
   const { name, retain, expiresSeconds, qos } = target;
   const parts: unknown[] = [name, contentType, retain, expiresSeconds, qos];
-  // Without any it is what it was before there were some: keys are remembered for a day.
+  // Omitted when empty, so that digests stored by older releases still match.
   if (properties.length > 0) parts.push(Buffer.from(properties).toString("base64"));
   const head = JSON.stringify(parts);
   return createHash("sha256").update(head).update("\n").update(body).digest("hex");
@@ -187,7 +187,7 @@ export class PublishRoute {
       const { head, response } = exchange;
       const { target, isBatch, contentType, key } = head;
       const messages = isBatch ? this.#lines(head, body) : [this.#message(head, body, contentType)];
-      // A batch's line ends are no payload; a single body is all payload, and not worth a walk.
+      // The line ends of a batch do not count as payload.
       const payloadBytes = isBatch
         ? messages.reduce((bytes, { payload }) => bytes + payload.length, 0)
         : body.length;

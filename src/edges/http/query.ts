@@ -17,7 +17,7 @@ function decodePiece(piece: string): string {
   }
 }
 
-/** A plus that is a whole level of a topic filter, as it is written by hand: nobody means a space by it. */
+/** A plus that fills a whole filter level is the wildcard, not an encoded space. */
 const WILDCARD = /(^|\/|%2F)\+(?=$|\/|%2F)/gi;
 
 export class Query {

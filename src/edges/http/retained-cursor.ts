@@ -3,15 +3,17 @@
  * loses the connection among them asks with nothing but this id. Pure.
  */
 
-/** No character that a URL or a header would have to escape (RFC 3986, 2.3). */
+/**
+ * Marks the event id of a client that lacks retained messages, so that they are sent again after a reconnect. Needs no
+ * escaping in URLs or headers (RFC 3986, 2.3).
+ */
 const STILL_TO_COME = "~retained";
 
-/** The id of a place in the stream, for one who is there and lacks retained messages. */
 export function withRetainedToCome(id: string): string {
   return `${id}${STILL_TO_COME}`;
 }
 
-/** The id of the place alone, and whether retained messages were still to come there. */
+/** Splits an event id from the mark of `withRetainedToCome`. */
 export function readCursor(id: string): { readonly id: string; readonly isRetainedToCome: boolean } {
   const isRetainedToCome = id.endsWith(STILL_TO_COME);
   return { id: isRetainedToCome ? id.slice(0, -STILL_TO_COME.length) : id, isRetainedToCome };

@@ -18,8 +18,8 @@ export class RouteTable {
   }
 
   /**
-   * A request target without the slashes that come of joining an address and a path: before it, and behind the path of a route. Not below /topics/,
-   * where a slash may be the end of a name.
+   * Removes the extra leading and trailing slashes that come from joining URLs. Below /topics/ a trailing slash stays,
+   * because it may end a topic name.
    */
   withoutSlashes(url: string): string {
     const tidy = url.startsWith("//") ? url.replace(/^\/+/, "/") : url;

@@ -4,10 +4,9 @@ import { POSITION_HEADER } from "./consistency.js";
 import { PROBLEM_TYPE, STATUS_BY_CODE } from "./problem.js";
 import { PropertyHeader } from "./properties.js";
 
-/** A JSON Schema, as a value. */
 export type JsonSchema = Readonly<Record<string, unknown>>;
 
-/** What a route says of itself to OpenAPI. */
+/** A route's OpenAPI description. */
 export interface RouteSchema {
   readonly operationId: string;
   readonly tags: readonly string[];
@@ -41,7 +40,7 @@ const LEARNER = { type: "boolean", default: false, description: "Never votes." }
 const CURSOR = { type: ["string", "null"], description: "`cursor` of the next page; null on the last." };
 const NULLABLE_TIMESTAMP = { type: ["integer", "null"], description: TIMESTAMP.description };
 const USER = { type: "string", description: "Empty without a login." };
-/** What a list shows of a session. */
+/** A session's fields in a list. */
 const SESSION = {
   clientId: TEXT,
   user: USER,
@@ -74,12 +73,11 @@ export function object(properties: JsonSchema, optional: readonly string[] = [])
   return { type: "object", properties, required };
 }
 
-/** An object that a client sends: the routes refuse what they do not know. */
+/** A request body; routes refuse unknown fields. */
 function strictObject(properties: JsonSchema, optional: readonly string[] = []): JsonSchema {
   return { ...object(properties, optional), additionalProperties: false };
 }
 
-/** An array of one kind. */
 export function list(items: JsonSchema): JsonSchema {
   return { type: "array", items };
 }
@@ -94,7 +92,6 @@ export function json(name: keyof typeof components, description: string): JsonSc
   return { description, content: { "application/json": { schema: ref(name) } } };
 }
 
-/** Any bytes. */
 export function binary(description: string): JsonSchema {
   return { type: "string", format: "binary", description };
 }
@@ -140,10 +137,9 @@ export const propertyHeaderSchemas = {
   },
 };
 
-/** The answer of what was done and has nothing to say. */
 export const NO_CONTENT = { description: "Done; no body.", type: "null" };
 
-/** What everything can be refused with that goes through the log. */
+/** The errors of any request that goes through the log. */
 export const WRITES = [
   "not_ready",
   "no_leader",
@@ -157,7 +153,7 @@ export const WRITES = [
 export function problems(...codes: readonly ErrorCode[]): Record<number, JsonSchema> {
   const answers: Record<number, JsonSchema> = {};
   for (const status of new Set(codes.map((code) => STATUS_BY_CODE[code]))) {
-    // Every code of the status: calls for one route may be several, and the last one would win.
+    // Lists all codes of the status: a route may merge several results, and the last one wins.
     const known = Object.entries(STATUS_BY_CODE).filter(([, its]) => its === status);
     answers[status] = {
       description: known.map(([code]) => `\`${code}\``).join(", "),

@@ -1,6 +1,6 @@
 /**
- * What GET /openapi.json says of each route (OpenAPI 3.1, JSON Schema 2020-12). Description only: the routes check by hand, and a
- * test holds the two together.
+ * The routes' descriptions for /openapi.json (OpenAPI 3.1, JSON Schema 2020-12). The routes validate by hand; a test
+ * checks that both agree.
  */
 import { limits } from "../../limits.js";
 import {

@@ -1,6 +1,6 @@
 /**
- * The HTTP edge: one Node server behind its doors, fastify to find the route, and the routes. Publishes and streams take over from
- * fastify as soon as it has found them and work on Node's own request and response.
+ * The HTTP edge: a listener, fastify as the router, and the routes. Publishes and streams leave fastify once they are
+ * routed, and work on Node's own request and response.
  */
 import { hostname } from "node:os";
 import type { Edge } from "../edge.js";
@@ -23,7 +23,6 @@ import { type ServeMqtt, WebSockets } from "./websocket.js";
 
 export type { ServeMqtt } from "./websocket.js";
 
-/** What the edge is given; times are milliseconds. */
 export interface HttpEdgeOptions
   extends TransportOptions,
     Pick<HttpContext, "node" | "broker" | "gate" | "cluster" | "metrics" | "expose" | "logger" | "clock"> {
@@ -37,21 +36,21 @@ export interface HttpEdgeOptions
   readonly sockets: SocketBudget;
   /** Origins that browsers may call from; "*" for any. */
   readonly corsOrigins: readonly string[];
-  /** Names that it answers to besides addresses, `localhost`, the machine's own and those in `corsOrigins`; "*" for any. */
+  /** Accepted `Host` names besides addresses, `localhost`, the machine's name and the hosts of `corsOrigins`; "*" for any. */
   readonly httpHosts: readonly string[];
   /** Clients of all edges, and how to disconnect one. */
   readonly clients: HttpContext["clients"];
   readonly kick: HttpContext["kick"];
   readonly clusterSecret?: HttpContext["clusterSecret"];
-  /** What is done with a WebSocket at GET /mqtt. */
+  /** Receives each opened WebSocket. */
   readonly serveMqtt: ServeMqtt;
   /** How long a request's headers may take; `limits.connectTimeoutMs` when left out. */
   readonly headersTimeoutMs?: number;
-  /** How long a body may bring next to nothing; `limits.httpBodyPatienceMs` when left out. */
+  /** How long a body may stall; defaults to `limits.httpBodyPatienceMs`. */
   readonly requestTimeoutMs?: number;
 }
 
-/** The HTTP edge also tells how many connections it has: publishers are no clients in `clients()`. */
+/** `connectionsOpen` also counts publishers, which `clients()` does not list. */
 export interface HttpEdge extends Edge {
   readonly connectionsOpen: number;
 }

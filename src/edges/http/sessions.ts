@@ -21,21 +21,21 @@ interface SessionJson {
   /** "" without a login. */
   readonly user: string;
   readonly connected: boolean;
-  /** Where it is connected. */
+  /** The node that the client is connected to. */
   readonly node: string | null;
   /** Its subscriptions and progress are replicated: any node can go on with it. */
   readonly kept: boolean;
   /** How long it outlives its connection; `null` for ever. */
   readonly expirySeconds: number | null;
-  /** When it ends if nobody comes back; `null` while connected, and when it never does. */
+  /** When the session expires unless its client returns; `null` while connected or without expiry. */
   readonly endsAt: number | null;
   readonly createdAt: number;
   /** When the present connection began, or the last one ended. */
   readonly since: number;
   readonly subscriptions: number;
-  /** Positions between what is dealt with and the newest message, of a session that is kept; 0 without a subscription. */
+  /** Positions between a kept session's cursor and the head; 0 without a subscription. */
   readonly lag: number;
-  /** Messages that the group knows to be between server and client: of shares, and those of QoS 2 between PUBREC and PUBCOMP. */
+  /** Replicated open exchanges: shared messages, and QoS 2 between PUBREC and PUBCOMP. */
   readonly inFlight: number;
   readonly will: boolean;
 }
@@ -81,7 +81,6 @@ function clientIdOf(url: string): string {
   return decodeSegment(pathBelow(PREFIX, url));
 }
 
-/** Adds the routes of sessions. */
 export function addSessionRoutes(app: FastifyInstance, context: HttpContext): void {
   const { broker } = context;
 

@@ -28,7 +28,7 @@ export const NDJSON_TYPE = "application/x-ndjson";
 /** A batch as bytes, with how many messages are in them (expired ones are left out). */
 export interface EncodedBatch extends SharedBytes {
   readonly messages: number;
-  /** When the next of them expires; `undefined` when none does. */
+  /** The earliest expiry among the messages, if any has one. */
   readonly staleAtMs: number | undefined;
 }
 
@@ -57,7 +57,7 @@ export interface EventFormats {
 }
 
 export interface StreamFormats extends EventFormats {
-  /** The same messages for an `EventSource`, which is told its place in another way. */
+  /** The same encoders, with `positionEvent` in place of `idOnly`. */
   readonly forEventSource: EventFormats;
   /** The envelope as a line. */
   readonly lines: StreamFormat;
@@ -74,7 +74,7 @@ const sseFrame = {
   deleted: deletedEvent,
 };
 
-/** Beside the events of messages, whose bytes are shared with all others. */
+/** Only these frames differ; the bytes of messages stay shared with other clients. */
 const eventSourceFrame = {
   place: positionEvent,
   heartbeat: (id: string) => heartbeat(id, positionEvent),

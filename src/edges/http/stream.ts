@@ -1,7 +1,7 @@
 /**
- * One open stream: a subscriber whose sink is a socket. The head goes through Node's response, everything after it straight to the
- * socket as bytes that all streams of the format share. What a reader does not read waits in its socket up to a ceiling (and
- * one batch beyond it); then the stream says that it is not writable and goes on from its cursor when the socket has drained.
+ * One open stream: a subscriber whose sink is a socket. The head goes through Node's response; batches go straight to
+ * the socket, as bytes that all streams of the format share. Once the socket buffers its limit (plus one batch) the
+ * stream is not writable, and it resumes from its cursor after the socket has drained.
  */
 import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -16,11 +16,11 @@ import { chunkOf, type SharedBytes } from "./chunked.js";
 import { withRetainedToCome } from "./retained-cursor.js";
 import type { StreamFormat } from "./stream-formats.js";
 
-/** Retained messages looked up at a time, and how often before others get their turn. */
+/** Retained messages in one page, and pages in one turn of the event loop. */
 const RETAINED_PAGE_MESSAGES = 256;
 const RETAINED_PAGES_PER_TURN = 16;
 
-/** Calls of `heartbeat` in one `limits.sseCommentPeriodMs`: the first comment of a silence comes early by the time between two at most. */
+/** Calls of `heartbeat` per `limits.sseCommentPeriodMs`. A comment comes early by at most one such interval. */
 export const HEARTBEATS_PER_PERIOD = 5;
 
 export interface StreamOptions {
@@ -35,16 +35,16 @@ export interface StreamOptions {
   readonly retained: RetainedQueue;
   /** Whether the reader understands chunks (HTTP/1.1). */
   readonly chunked: boolean;
-  /** Where it begins; `null` for the earliest message that is kept: what was trimmed before the first one is no gap. */
+  /** `null` starts at the earliest kept message, and reports no gap before it. */
   readonly startId: string | null;
   readonly connectedAtMs: number;
   readonly metrics: EdgeMetrics;
-  /** Runs a task after the others have had their turn. */
+  /** Runs a task in a later turn of the event loop. */
   readonly soon: (task: () => void) => void;
   readonly eventId: (position: number) => string;
   /** Position of the newest message. */
   readonly head: () => number;
-  /** The stream is over, whoever ended it. Called once. */
+  /** Called when either side has ended the stream, possibly more than once. */
   readonly closed: (stream: EventStream) => void;
   readonly failed: (error: unknown) => void;
 }
@@ -59,7 +59,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   /** Calls of `heartbeat` since something was written. */
   #silentFor = 0;
   #hasBegun = false;
-  /** The reader has the retained messages: its id stands for its place in the stream alone. */
+  /** All retained messages are sent, so ids no longer need `withRetainedToCome`. */
   #isPlaced = false;
   #over = false;
 
@@ -136,10 +136,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.destroy();
   }
 
-  /**
-   * Sends a comment, with how far the reader has come, if the period would be over before the next call, with nothing written in it, and the
-   * reader keeps up.
-   */
+  /** Sends a comment with the cursor after a period of silence, unless the socket still has unsent bytes. */
   heartbeat(): void {
     const { eventId, format } = this.#options;
     this.#silentFor += 1;
@@ -149,7 +146,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
       this.#write(chunkOf(format.heartbeat(eventId(this.#subscription.cursor))));
   }
 
-  /** Ends the response in order, after some last bytes. */
+  /** Ends the response cleanly, after an optional last event. */
   end(lastWords = ""): void {
     if (this.#over) return;
     this.#over = true;
@@ -213,7 +210,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return this.#socket.writableLength < limits.subscriberBufferBytesMax;
   }
 
-  /** Page by page as the reader takes them, then where the stream begins; live ones wait behind the cursor. */
+  /** Sends retained messages as fast as the client reads, then the start id. Live messages wait behind the cursor. */
   #sendRetained(): void {
     const { filters, format, metrics, retained, soon, startId } = this.#options;
     for (let page = 0; !retained.isEmpty && !this.#over && this.#hasRoom(); page += 1) {

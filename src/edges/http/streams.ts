@@ -11,15 +11,15 @@ import type { HttpContext } from "./context.js";
 import { EventStream, HEARTBEATS_PER_PERIOD } from "./stream.js";
 import type { StreamFormat } from "./stream-formats.js";
 
-/** What a stream is about, checked. */
+/** A validated request for a stream. */
 export interface StreamPlan {
   readonly filters: FilterSet;
   readonly format: StreamFormat;
   /** Where it begins: after a position, live, or with the earliest message that is kept. */
   readonly start: number | "live" | "earliest";
   /**
-   * Which of the retained messages that match come first: none for one who reconnects and has had them; those from before the start for one who
-   * lost the connection among them, since later ones come in the stream.
+   * The retained messages to send first: "none" after a normal reconnect; "older" (than the start) if the connection
+   * broke while they were being sent, since newer ones come in the stream.
    */
   readonly retained: "none" | "older" | "all";
 }
@@ -51,7 +51,7 @@ export class EventStreams {
     context.gate.onChange((isTouched) => this.#review(isTouched));
   }
 
-  /** Opens a stream on a response of which nothing was sent. Throws a refusal, or what subscribing throws. */
+  /** Opens a stream on an unsent response. Throws a refusal, or an error of `Broker.subscribe`. */
   open(
     request: IncomingMessage,
     response: ServerResponse,

@@ -77,7 +77,7 @@ function queryCursor(query: Query): string | undefined {
   return id === "" ? undefined : id;
 }
 
-/** Works out a stream from a request. Throws the problem that it has. */
+/** Throws `JangadaError` for an invalid request. */
 export function streamPlanOf(
   context: Pick<HttpContext, "broker">,
   formats: StreamFormats,
@@ -117,7 +117,7 @@ function startOf(
   return broker.positionOf(cursor);
 }
 
-/** Where a publish makes no topic a stream of a missing one would wait for ever: its reader is told. */
+/** Without auto-creation a stream of a missing topic could wait for ever, so it is refused. */
 async function assertTopicsExist(context: HttpContext, filters: FilterSet): Promise<void> {
   if (context.autoCreate) return;
   for (const { filter } of filters.filters) {
@@ -131,7 +131,6 @@ function assertReadable({ broker }: HttpContext): void {
   if (!readiness.ready && !readiness.canRead) throw new JangadaError("not_ready", readiness.reason);
 }
 
-/** Adds the stream routes. */
 export function addStreamRoutes(app: FastifyInstance, context: HttpContext, streams: EventStreams): void {
   const { gate, guard } = context;
   const formats = createStreamFormats(context.broker);
@@ -149,7 +148,7 @@ export function addStreamRoutes(app: FastifyInstance, context: HttpContext, stre
     });
     if (request.method === "HEAD") return reply.headers({ ...positionHeader(context), ...head }).send();
     await assertTopicsExist(context, plan.filters);
-    // Nothing of the reply has been sent: a failure up to here is a problem, and one from here on as well.
+    // The reply is still unsent, so a failure here can be answered with a problem.
     await guard.admit(request.raw, (login) => {
       const headers = { ...context.cors.headersFor(request.headers.origin), ...positionHeader(context) };
       streams.open(request.raw, reply.raw, plan, login, headers);

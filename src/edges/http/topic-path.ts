@@ -7,9 +7,9 @@ import { JangadaError } from "../../errors.js";
 import { isTopicFilter, isTopicName } from "../../topic-names/topic-name.js";
 
 export const TOPICS_PREFIX = "/topics/";
-/** What may follow the topic in a path. */
+/** The segments that may follow the topic in a path. */
 const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set(["messages", "retained", "stream"]);
-/** A path that is told back to whoever sent it: not longer than people read, and nothing but printable ASCII. */
+/** Only short paths of printable ASCII are echoed in an error. */
 const REPEATABLE = /^[\x21-\x7e]{1,200}$/;
 const EXAMPLE = { inPath: "/topics/room%2F1/messages", inQuery: "/topic/messages?topic=room/1" };
 
@@ -20,7 +20,7 @@ export function pathOf(url: string): string {
   return end === -1 ? path : path.slice(0, end);
 }
 
-/** Where a path is for the client. A proxy that takes a prefix off paths may say which; what a header could not have stays out of ours. */
+/** The path as the client sees it, with a proxy's `X-Forwarded-Prefix` if that has only safe characters. */
 export function publicPath({ headers }: Pick<IncomingMessage, "headers">, path: string): string {
   const prefix = headers["x-forwarded-prefix"];
   return typeof prefix === "string" && /^(?:\/[\w.~-]+)+\/?$/.test(prefix)
@@ -29,8 +29,8 @@ export function publicPath({ headers }: Pick<IncomingMessage, "headers">, path: 
 }
 
 /**
- * What follows `prefix` in the path of a request target, still escaped. Throws `not_found` where a letter of the prefix is escaped: routes are
- * found all the same, and cutting as much off would leave another name.
+ * The still escaped path after `prefix`. Throws `not_found` if the prefix itself has an escape: the router accepts
+ * that, but cutting by length would give a wrong name.
  */
 export function pathBelow(prefix: string, url: string): string {
   const path = pathOf(url);

@@ -7,12 +7,12 @@ import { JangadaError } from "../../errors.js";
 import { Query } from "./query.js";
 import { decodeSegment, pathOf, TOPICS_PREFIX } from "./topic-path.js";
 
-/** What a topic has, as it ends a path. */
+/** The endings of a topic's paths. */
 const PARTS = ["", "/messages", "/retained", "/stream"] as const;
 /** Before `PARTS` when the topic is in the query. */
 const IN_QUERY = "/topic";
 
-/** A request target with its topic in the path. Throws `invalid_request` when it has none, or none that can be read. */
+/** Rewrites a request target to have its topic in the path. Throws `invalid_request` for a missing or malformed topic. */
 export function withTopicInPath(url: string): string {
   const path = pathOf(url);
   if (path === IN_QUERY || path.startsWith(`${IN_QUERY}/`)) {
@@ -25,8 +25,8 @@ export function withTopicInPath(url: string): string {
 }
 
 /**
- * Clients that have to get on with nodes that know the path alone name the topic in both places. Then it is the query's, if a proxy may have made
- * the path of that one; else the query's is an option like others that no route has.
+ * Clients that also support older nodes name the topic in both places. The query wins if the path could be a proxy's
+ * rewriting of the same topic; otherwise it is ignored.
  */
 function mended(url: string, path: string): string {
   const [topic, another] = new Query(url).all("topic");
@@ -41,7 +41,7 @@ function respelled(url: string, topic: string, isPart: (part: string) => boolean
   return `${TOPICS_PREFIX}${encodeURIComponent(topic)}${part}${url.slice(url.indexOf("?"))}`;
 }
 
-/** What proxies may leave of a path that they have decoded: slashes merged, dots followed (RFC 3986, 5.2.4). */
+/** Normalises a decoded path as proxies do: slashes merged, dot segments resolved (RFC 3986, 5.2.4). */
 function flattened(path: string): string {
   const levels: string[] = [];
   for (const level of path.split("/")) {

@@ -53,7 +53,6 @@ export function topicNamed(broker: Broker, name: string): TopicView {
   return topic;
 }
 
-/** Adds the topic routes. */
 export function addTopicRoutes(app: FastifyInstance, context: HttpContext): void {
   const { broker } = context;
 

@@ -1,23 +1,23 @@
 /**
- * A WebSocket as a stream of bytes: binary messages in, one binary message a write out. Where messages begin and end says nothing
- * (MQTT-6.0.0-2); what is not binary ends the connection (MQTT-6.0.0-1). Knows nothing else of MQTT.
+ * A WebSocket as a byte stream, with one binary message for each write. Message boundaries mean nothing (MQTT-6.0.0-2);
+ * a text message ends the connection (MQTT-6.0.0-1).
  */
 import { Duplex } from "node:stream";
 import { type RawData, WebSocket } from "ws";
 import type { ErrorCode } from "../../errors.js";
 import { limits } from "../../limits.js";
 
-/** Why our side ends it (RFC 6455, 7.4.1). */
+/** RFC 6455, 7.4.1. */
 export const CloseCode = { Normal: 1000, GoingAway: 1001, UnsupportedData: 1003 } as const;
 
-/** What a stranger may have sent of a message that is not complete: a CONNECT, and what its frames cost. */
+/** Limit on an incomplete message before the server's first answer: a CONNECT plus framing. */
 const STRANGER_BYTES_MAX = 2 * limits.connectPacketBytesMax;
 
 export interface WebSocketStreamOptions {
   readonly webSocket: WebSocket;
-  /** What it came on: its bytes are counted as long as the client is a stranger. */
+  /** The underlying socket, whose bytes are counted until the server's first answer. */
   readonly socket: Duplex;
-  /** The close code when our side ends it in peace. */
+  /** The code for a clean close by the server. */
   readonly closeCode: () => number;
   /** The client broke the protocol: the connection is closed. */
   readonly onRefused: (code: ErrorCode) => void;
@@ -25,14 +25,14 @@ export interface WebSocketStreamOptions {
 
 type Done = (error?: Error | null) => void;
 
-/** Messages above the ceiling, lengths that are no numbers any more, and more fragments than anybody needs. */
+/** Errors of `ws` for an oversized message, an unrepresentable length and too many fragments. */
 const TOO_LARGE: ReadonlySet<string> = new Set([
   "WS_ERR_UNSUPPORTED_MESSAGE_LENGTH",
   "WS_ERR_UNSUPPORTED_DATA_PAYLOAD_LENGTH",
   "WS_ERR_TOO_MANY_BUFFERED_PARTS",
 ]);
 
-/** What an error of the receiver means. Errors of the socket have other codes: an ordinary end. */
+/** `null` for socket errors, which are an ordinary end of the connection. */
 function refusalOf({ code }: NodeJS.ErrnoException): ErrorCode | null {
   if (code?.startsWith("WS_ERR_") !== true) return null;
   return TOO_LARGE.has(code) ? "payload_too_large" : "invalid_request";
@@ -40,7 +40,7 @@ function refusalOf({ code }: NodeJS.ErrnoException): ErrorCode | null {
 
 export class WebSocketStream extends Duplex {
   readonly #options: WebSocketStreamOptions;
-  /** Bytes since the last complete message, while the client is a stranger: one that was not answered anything. */
+  /** Bytes since the last complete message; counted until the server's first answer. */
   #strangerBytes = 0;
   #isStranger = true;
   #isWanted = true;
@@ -53,7 +53,7 @@ export class WebSocketStream extends Duplex {
     webSocket.on("message", (data, isBinary) => this.#received(data, isBinary));
     webSocket.on("error", (error) => this.#failed(error));
     webSocket.on("close", () => this.#end());
-    // Before the receiver's own: what completes a message in this chunk is taken off again.
+    // Runs before the listener of `ws`, so that a message completed by this chunk resets the count.
     socket.prependListener("data", this.#count);
   }
 
@@ -76,7 +76,7 @@ export class WebSocketStream extends Duplex {
     socket.uncork();
   }
 
-  /** The rest of what the client sends is read, so that it comes to our close frame. */
+  /** Lifts the limit on reading, so that the closing handshake can finish. */
   override _final(done: Done): void {
     const { webSocket, closeCode } = this.#options;
     this.#meet();
@@ -93,7 +93,7 @@ export class WebSocketStream extends Duplex {
   #send(chunk: Buffer, done: Done | undefined): void {
     const { webSocket } = this.#options;
     if (webSocket.readyState === WebSocket.OPEN) webSocket.send(chunk, { binary: true }, done);
-    // Nobody will read it, and that the connection is ending has been told.
+    // The connection is closing, which the reader learns separately; the bytes are dropped.
     else done?.();
   }
 
@@ -110,13 +110,12 @@ export class WebSocketStream extends Duplex {
     this.#steer();
   }
 
-  /** Nobody is known before it was answered: until then it is not read further when a message grows too long. */
+  /** Pauses a client whose message grows too long before it is accepted. */
   readonly #count = (chunk: Buffer): void => {
     this.#strangerBytes += chunk.length;
     if (this.#strangerBytes > STRANGER_BYTES_MAX) this.#steer();
   };
 
-  /** The client is answered. */
   #meet(): void {
     if (!this.#isStranger) return;
     this.#isStranger = false;
@@ -125,7 +124,6 @@ export class WebSocketStream extends Duplex {
     this.#steer();
   }
 
-  /** Reads on or stops reading. */
   #steer(): void {
     const { webSocket } = this.#options;
     const isReading = this.#isWanted && this.#strangerBytes <= STRANGER_BYTES_MAX;
@@ -140,7 +138,7 @@ export class WebSocketStream extends Duplex {
     this.#end();
   }
 
-  /** Nothing more comes. Whoever reads ends its side. */
+  /** Ends the readable side; the MQTT edge then ends the writable side. */
   #end(): void {
     if (this.#hasEnded) return;
     this.#hasEnded = true;

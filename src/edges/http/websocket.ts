@@ -1,7 +1,6 @@
 /**
- * The opening handshake of a WebSocket (RFC 6455, 4.2), at GET /mqtt and under any other path, since clients have defaults of their own and proxies
- * prefixes. It is checked as strictly as a request that changes something: browsers ask nobody before they open one. What then travels on it is for
- * the edge that serves MQTT.
+ * The WebSocket handshake (RFC 6455, 4.2), at /mqtt or any other path, since clients and proxies differ. Its origin is
+ * checked like that of a write, because browsers send no preflight. The MQTT edge gets the resulting stream.
  */
 import { IncomingMessage } from "node:http";
 import type { Duplex } from "node:stream";
@@ -19,12 +18,12 @@ import { schemas } from "./schemas.js";
 import { pathOf } from "./topic-path.js";
 import { CloseCode, WebSocketStream } from "./websocket-stream.js";
 
-/** Serves MQTT on a stream of bytes; `address` is whom it connects. It listens to the stream's errors and ends it. */
+/** Serves MQTT on a byte stream from the client at `address`. Must handle the stream's errors and end it. */
 export type ServeMqtt = (stream: Duplex, address: string, channel: Channel) => void;
 
 const PATH = "/mqtt";
 const VERSION = "13";
-/** In the order in which we like them: MQTT 3.1.1 and 5.0 (MQTT-6.0.0-3), then what older clients call themselves. */
+/** By preference: MQTT 3.1.1 and 5.0 (MQTT-6.0.0-3), then the name that older clients use. */
 const SUBPROTOCOLS = ["mqtt", "mqttv3.1"] as const;
 /** RFC 9110, 15.5.22 and 7.8; RFC 6455, 4.4. */
 const UPGRADE_HEADERS = {
@@ -32,13 +31,13 @@ const UPGRADE_HEADERS = {
   Connection: "Upgrade",
   "Sec-WebSocket-Version": VERSION,
 } as const;
-/** Finds clients that vanished without a word and asked for no keep-alive. */
+/** Detects vanished clients that use no MQTT keep-alive. */
 const TCP_KEEP_ALIVE_MS = 60_000;
 
 function isAskedFor({ method, url = "", headers, httpVersionMinor }: IncomingMessage): boolean {
   if (method !== "GET" || httpVersionMinor < 1 || headers.upgrade?.toLowerCase() !== "websocket")
     return false;
-  // Some proxies put `Upgrade` on everything; only a client that means it has a key.
+  // Some proxies add `Upgrade` to every request; only a real handshake has a key.
   return headers["sec-websocket-key"] !== undefined || pathOf(url) === PATH;
 }
 
@@ -54,13 +53,13 @@ export class ServerRequest extends IncomingMessage {
     return asking.has(this) && (this.method === "CONNECT" || isAskedFor(this));
   }
 
-  /** Node's parser says whether the request asks for it. */
+  /** Set by Node's parser. */
   set upgrade(isAsking: boolean | null) {
     if (isAsking === true) asking.add(this);
   }
 }
 
-/** What is wrong with the request, apart from what `ws` looks at: the key, and how headers are written. */
+/** Checks version and subprotocol; `ws` checks the key and the header syntax. */
 function refusalOf({ headers }: IncomingMessage): Problem | null {
   if (headers["sec-websocket-version"] !== VERSION) {
     return problemOf("upgrade_required", `Sec-WebSocket-Version is ${VERSION}`);
@@ -72,7 +71,7 @@ function refusalOf({ headers }: IncomingMessage): Problem | null {
   return problemOf("invalid_request", detail);
 }
 
-/** Answers a request that asked for an upgrade, and whose connection Node has therefore taken away from HTTP, with a problem; counts it. */
+/** Counts and refuses an upgrade request on its bare socket, which Node has detached from HTTP. */
 export function refuseUpgrade(
   { cors, metrics }: Pick<HttpContext, "cors" | "metrics">,
   { socket, headers: { origin } }: IncomingMessage,
@@ -100,12 +99,13 @@ export class WebSockets {
     this.#serve = serve;
     this.#server = new WebSocketServer({
       noServer: true,
-      // A payload may be most of a message, but a packet has to fit.
+      // A message must fit a whole packet with the largest payload.
       maxPayload: Math.max(
         limits.webSocketMessageBytesMax,
         context.payloadBytesMax + 2 * limits.messagePropertiesBytesMax,
       ),
-      // Deflating costs each connection hundreds of KiB, and what MQTT carries is small or compressed already. Without it there is no bomb.
+      // Deflate costs each connection hundreds of KiB and allows decompression bombs, while payloads are mostly small
+      // or compressed.
       perMessageDeflate: false,
       handleProtocols: (offered) => SUBPROTOCOLS.find((name) => offered.has(name)) ?? false,
     });
@@ -132,7 +132,6 @@ export class WebSockets {
     for (const webSocket of this.#server.clients) webSocket.close(CloseCode.GoingAway);
   }
 
-  /** Takes the sockets away. */
   terminate(): void {
     for (const webSocket of this.#server.clients) webSocket.terminate();
   }

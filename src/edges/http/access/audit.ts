@@ -1,4 +1,7 @@
-/** Audit lines: the user, the address and the act. They take nothing from the query or the body but what a route notes, so no secret. */
+/**
+ * Audit lines: the user, the address and the act. Query and body are left out, except for a route's notes, so no secret
+ * is logged.
+ */
 import type { IncomingMessage } from "node:http";
 import type { Login } from "../../../access/model.js";
 import type { ErrorCode } from "../../../errors.js";

@@ -47,7 +47,7 @@ export function wordsOf(change: AccessChange): string {
   }
 }
 
-/** As the state keeps them. */
+/** The form in which the state stores groups. */
 export function sortedGroups(groups: readonly string[]): string[] {
   return [...new Set(groups)].sort();
 }

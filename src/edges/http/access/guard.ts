@@ -38,7 +38,7 @@ export class Guard {
     return proved?.header === header ? proved.login : undefined;
   }
 
-  /** Logs the request in and gives what `judge` makes of the login. `judge` throws a refusal, and may be called again after one. */
+  /** Logs the request in and returns `judge(login)`. `judge` throws to refuse, and may then be called again with newer rules. */
   admit<Result>(request: IncomingMessage, judge: (login: Login) => Result): Promise<Result> {
     return this.#withFreshRules(async () => judge(await this.#logIn(request)));
   }
@@ -92,7 +92,7 @@ export class Guard {
     const { headers, socket } = request;
     const header = this.#headerOf(request);
     const address = socket.remoteAddress ?? "";
-    // Otherwise guesses through a proxy could be compared with it, past the throttle.
+    // Otherwise guesses through a proxy would be compared with the cached header and bypass the throttle.
     this.#proved.delete(socket);
     const login = await (header === headers.authorization
       ? this.verify(credentialsOf(header), address)

@@ -51,7 +51,7 @@ export function addLoginRoutes(app: FastifyInstance, context: HttpContext): void
     reply.header("Cache-Control", "no-store");
     const login = await logIn(context, request);
     if (gate.isOpen) return loginJson(context, login);
-    // A cookie buys no new one, or it would never end.
+    // A cookie cannot be traded for a new one, or a login would never expire.
     if (login.user === "" || !(hasBody(request) || request.headers.authorization))
       throw new JangadaError("login_required", "send {user, password} as JSON, or an Authorization header");
     const { value, expiresAtMs } = gate.authenticator.cookieOf(login);

@@ -40,7 +40,10 @@ export class PublishGuard {
     return login;
   }
 
-  /** Calls `goOn`, which resolves when it has submitted the publish or given it up, or else `refused`. */
+  /**
+   * Calls `goOn` once the publish is admitted, otherwise `refused`. `goOn` resolves when it has submitted or dropped
+   * the publish.
+   */
   admitLater(
     asked: AskedPublish,
     goOn: (login: Login) => Promise<void>,

@@ -3,7 +3,7 @@ import type { Login } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
 import type { Gate } from "../../../security/gate.js";
 
-/** With the words that /openapi.json has for them. */
+/** Each requirement with its description in /openapi.json. */
 export const REQUIREMENTS = {
   nothing: "no login",
   admission: "a login, or a grant to @everyone; topics that the client may not read are left out",

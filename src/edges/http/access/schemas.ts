@@ -1,4 +1,4 @@
-/** What GET /openapi.json says of logging in and of /access. Description only, like ../schemas.ts. */
+/** OpenAPI schemas of /login and /access. Description only, like schemas.ts. */
 import * as z from "zod";
 import type { ErrorCode } from "../../../errors.js";
 import { limits } from "../../../limits.js";

@@ -8,7 +8,7 @@ import type { Account } from "../../../security/usage.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { assertMet, refusal } from "./requirement.js";
 
-/** The same object when its readable parts are as it says. */
+/** Returns `set` itself if its readable parts are unchanged. */
 function narrowed(rights: Rights, set: FilterSet): FilterSet {
   const filters = set.asked.map((filter) => rights.narrow(filter));
   return filters.every((filter, at) => filter === set.asked[at]) ? set : new FilterSet(filters);
