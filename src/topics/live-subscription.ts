@@ -2,17 +2,28 @@
  * A running subscription: live (handed every batch of its broker at the flush) or behind (goes through recent batches and pages
  * of the store, as fast as its sink takes them, until its cursor meets the broker's). A slow sink costs a cursor, not memory.
  */
-import type { Straggler } from "./catch-up.js";
+import type { CatchUp, Straggler, Page, PageReader, PageWaiter } from "./catch-up.js";
 import type { FilterSet } from "./filter-set.js";
-import type { Page, PageReader, PageWaiter } from "./page-reader.js";
 import type { DeliveryBatch, FilterChange, FilterWay, SubscriberSink, Subscription } from "./subscriber.js";
-import type { Fanout, TopicBroker } from "./topic-broker.js";
+import type { Flusher, TopicBroker } from "./topic-broker.js";
 
 /** Batches or pages handed to one subscriber before the next gets a turn. */
 const STEPS_PER_TURN = 4;
 
 /** Pending filter changes of a subscriber that is behind; more are merged, because each holds a whole filter set. */
 const CHANGES_MAX = 64;
+
+/** The parts that all subscriptions of a node share. */
+export interface Fanout {
+  readonly flusher: Flusher;
+  readonly catchUp: CatchUp;
+  readonly slices: Slices;
+  /** Creates the broker if there is none. */
+  brokerFor(filters: FilterSet): TopicBroker;
+  /** The broker's last subscriber has left. */
+  emptied(broker: TopicBroker): void;
+  onError(error: unknown): void;
+}
 
 export class LiveSubscription implements Subscription, Straggler, PageWaiter {
   readonly #fanout: Fanout;
@@ -61,7 +72,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
   resume(): void {
     this.#resumes += 1;
     this.#isStalled = false;
-    if (this.#state === "behind" && this.#waitingFor === null) this.#fanout.wake(this);
+    if (this.#state === "behind" && this.#waitingFor === null) this.#fanout.catchUp.wake(this);
   }
 
   change(filters: FilterSet): void {
@@ -69,11 +80,12 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     this.#changesAsked += 1;
     if (this.#lastFilters.key === filters.key) return;
     const asked = this.#changesAsked;
-    const head = this.#fanout.presentHead();
-    if (this.#state === "live" && !this.#fanout.isActive) this.#fanout.now(() => this.#broker.flush());
+    const { flusher } = this.#fanout;
+    const head = flusher.presentHead();
+    if (this.#state === "live" && !flusher.isActive) flusher.now(() => this.#broker.flush());
     // Both steps may have called the sink, which may have closed, stalled or changed its filters again.
     if (asked !== this.#changesAsked) return;
-    if (this.#state === "live" && !this.#fanout.isActive) this.#switchTo(filters, head);
+    if (this.#state === "live" && !flusher.isActive) this.#switchTo(filters, head);
     else if (this.#isOpen()) this.#switchLater({ at: head, filters });
   }
 
@@ -109,7 +121,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     this.#cursor = this.cursor;
     this.#state = "behind";
     this.#broker.live.delete(this);
-    if (!this.#isStalled) this.#fanout.wake(this);
+    if (!this.#isStalled) this.#fanout.catchUp.wake(this);
   }
 
   topicDeleted(): void {
@@ -145,7 +157,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     if (this.#waitingFor !== reader) return;
     this.#waitingFor = null;
     this.#landed = page;
-    this.#fanout.wake(this);
+    this.#fanout.catchUp.wake(this);
   }
 
   readFailed(reader: PageReader, error: unknown): void {
@@ -208,12 +220,14 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     const landed = this.#landed;
     this.#landed = null;
     if (fits(landed)) return landed;
-    const kept = broker.keptAfter(this.#cursor);
+    const { catchUp } = this.#fanout;
+const kept = catchUp.keptAfter(broker, this.#cursor);
     if (fits(kept)) return kept;
+    const reader = catchUp.readerOf(broker);
     const page = this.#guard(() =>
-      broker.pages.read(this.#cursor, Math.min(broker.flushedThrough, limit), this),
+      reader.read(this.#cursor, Math.min(broker.flushedThrough, limit), this),
     );
-    if (page === "reading") this.#waitingFor = broker.pages;
+    if (page === "reading") this.#waitingFor = reader;
     return page === "reading" || page === undefined ? null : page;
   }
 
@@ -284,19 +298,19 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     // Queued messages are only for earlier subscribers: their topic may have been deleted since.
     const isUpToDate = this.#cursor >= this.#broker.queuedThrough;
     if (isUpToDate && !this.#isStalled && this.#changes.length === 0) this.#goLive();
-    else if (!this.#isStalled) this.#fanout.wake(this);
+    else if (!this.#isStalled) this.#fanout.catchUp.wake(this);
   }
 
   #goLive(): void {
     this.#state = "live";
     this.#broker.goesLive(this);
-    this.#fanout.forget(this);
+    this.#fanout.catchUp.remove(this);
   }
 
   #leave(): void {
     this.#waitingFor = null;
     this.#landed = null;
-    this.#fanout.forget(this);
+    this.#fanout.catchUp.remove(this);
     this.#broker.live.delete(this);
     this.#broker.members.delete(this);
     if (this.#broker.members.size === 0) this.#fanout.emptied(this.#broker);
@@ -318,5 +332,32 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
       else this.#fail(error);
       return undefined;
     }
+  }
+}
+
+/** Lets subscribers with the same cursor inside a batch share its tail and the encoded bytes. Cleared after each turn. */
+export class Slices {
+  readonly #parts = new Map<DeliveryBatch, Map<number, DeliveryBatch>>();
+
+  /** The part of the batch above `after` and up to `through`; the batch itself if that is all of it. */
+  of(batch: DeliveryBatch, after: number, through: number): DeliveryBatch {
+    if (through < batch.through) return batch.part(after, through);
+    const first = batch.messages[0];
+    if (first === undefined || first.position > after) return batch;
+    let parts = this.#parts.get(batch);
+    if (parts === undefined) {
+      parts = new Map();
+      this.#parts.set(batch, parts);
+    }
+    let part = parts.get(after);
+    if (part === undefined) {
+      part = batch.part(after, batch.through);
+      parts.set(after, part);
+    }
+    return part;
+  }
+
+  clear(): void {
+    if (this.#parts.size > 0) this.#parts.clear();
   }
 }

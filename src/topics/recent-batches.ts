@@ -1,10 +1,72 @@
-/**
- * Batches kept in memory for subscribers that are a little behind, of all topic brokers together: a ceiling on bytes, the
- * oldest out first. Whoever finds his batch here costs neither a read of the store nor an encoding.
- */
-import { bodyBytes } from "../state-machine/effects.js";
-import type { KeptBatches } from "./kept-batches.js";
+/** Batches kept in memory, so that a subscriber that is slightly behind costs neither a read of the store nor an encoding. */
 import type { DeliveryBatch } from "./subscriber.js";
+import { bodyBytes } from "../state-machine/effects.js";
+
+/** Shared by all brokers that keep no batch, which saves an array each. */
+const NONE: Kept[] = [];
+
+/** One topic broker's batches, flushed or read from the store: disjoint ranges of positions in order. */
+export class KeptBatches {
+  #ranges = NONE;
+  #isClosed = false;
+
+  /** The batch that continues after the cursor; `null` when it is not in memory. */
+  find(cursor: number): Kept | null {
+    const kept = this.#ranges[this.#indexAfter(cursor) - 1];
+    return kept !== undefined && cursor < kept.batch.through ? kept : null;
+  }
+
+  /** Where the next kept batch above the cursor starts: a read need not go further. */
+  nextStart(cursor: number): number {
+    return this.#ranges[this.#indexAfter(cursor)]?.batch.after ?? Number.POSITIVE_INFINITY;
+  }
+
+  /** Keeps a batch, unless a part of its range is kept already. */
+  add(batch: DeliveryBatch, trimmedThrough: number, budget: RecentBatches): void {
+    if (this.#isClosed) return;
+    const index = this.#indexAfter(batch.after);
+    const before = this.#ranges[index - 1]?.batch;
+    const next = this.#ranges[index]?.batch;
+    if (before !== undefined && before.through > batch.after) return;
+    if (next !== undefined && next.after < batch.through) return;
+    const kept = budget.add(this, batch, trimmedThrough);
+    if (this.#ranges.length === 0) this.#ranges = [kept];
+    else this.#ranges.splice(index, 0, kept);
+    budget.reweigh(kept);
+  }
+
+  /** A batch may have been encoded in another format since it was kept. */
+  reweigh(batch: DeliveryBatch): void {
+    const kept = this.#ranges[this.#indexAfter(batch.after) - 1];
+    if (kept?.batch === batch) kept.budget.reweigh(kept);
+  }
+
+  remove(kept: Kept): void {
+    if (this.#ranges.length === 1) this.#ranges = NONE;
+    else this.#ranges.splice(this.#indexAfter(kept.batch.after) - 1, 1);
+    kept.budget.remove(kept);
+  }
+
+  /** Drops all batches and accepts no more. */
+  close(): void {
+    this.#isClosed = true;
+    const ranges = this.#ranges;
+    this.#ranges = NONE;
+    for (const kept of ranges) kept.budget.remove(kept);
+  }
+
+  /** How many batches start at or below the position. */
+  #indexAfter(position: number): number {
+    let low = 0;
+    let high = this.#ranges.length;
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if ((this.#ranges[middle]?.batch.after ?? 0) > position) high = middle;
+      else low = middle + 1;
+    }
+    return low;
+  }
+}
 
 /** Memory of a message beside payload and properties: the object, array slots, its header in an encoding. */
 export const MESSAGE_OVERHEAD_BYTES = 160;
@@ -31,6 +93,7 @@ export interface Kept {
   newer: Kept | null;
 }
 
+/** The memory budget of all brokers' batches. Evicts the oldest first. */
 export class RecentBatches {
   readonly #bytesMax: number;
   #bytes = 0;

@@ -1,53 +1,17 @@
 /**
- * The subscribers of one filter set and the queue of what they have not been given yet. A flush makes one batch of the queue,
- * hands it to everybody who is live and keeps it for those who are not; ranges of successive batches touch.
+ * From queue to batch. A `TopicBroker` queues the messages of one filter set; the `Flusher` has it flush at the pace of
+ * a `FlushScheduler`. A flush turns the queue into one batch, hands it to every live subscription and keeps it for
+ * subscribers that are behind. The ranges of successive batches touch.
  */
+import type { Timing } from "../runtime/metrics.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import { SmallSet } from "../topic-names/small-set.js";
 import type { FilterSet } from "./filter-set.js";
-import { KeptBatches } from "./kept-batches.js";
+import { KeptBatches, RecentBatches } from "./recent-batches.js";
 import type { LiveSubscription } from "./live-subscription.js";
-import type { PageReader } from "./page-reader.js";
-import type { PresentTopics } from "./present-topics.js";
-import type { Kept, RecentBatches } from "./recent-batches.js";
-import type { Slices } from "./slices.js";
+import type { PageReader } from "./catch-up.js";
 import { DeliveryBatch } from "./subscriber.js";
-
-/** What topic brokers and their subscribers ask of the whole. */
-export interface Fanout {
-  /** Position of the newest message. */
-  readonly head: number;
-  /** Every match up to here is in the brokers' queues or was in them. */
-  readonly publishedThrough: number;
-  /** The same, after a look at the store; may call sinks unless fan-out is under way. */
-  presentHead(): number;
-  /** Fan-out is under way, so that a call may come from within a sink. */
-  readonly isActive: boolean;
-  readonly flushBytesMax: number;
-  readonly flushMessagesMax: number;
-  readonly recent: RecentBatches;
-  readonly topics: PresentTopics;
-  readonly slices: Slices;
-  monotonicMs(): number;
-  /** A queue is not empty any more. */
-  queued(broker: TopicBroker): void;
-  /** A queue is as long as it may be. */
-  mustFlush(broker: TopicBroker): void;
-  /** A flush handed over what had waited for this long. */
-  delivered(seconds: number): void;
-  /** Runs fan-out at once. */
-  now(task: () => void): void;
-  reader(broker: TopicBroker): PageReader;
-  /** The broker of a filter set; made when there is none. */
-  brokerFor(filters: FilterSet): TopicBroker;
-  /** The last subscriber has left. */
-  emptied(broker: TopicBroker): void;
-  /** A subscriber behind can go on. */
-  wake(subscription: LiveSubscription): void;
-  /** A subscriber needs no turn any more. */
-  forget(subscription: LiveSubscription): void;
-  onError(error: unknown): void;
-}
+import type { Cancel, Clock } from "../runtime/clock.js";
 
 /** Shared by all empty queues: most are empty, and hold a single message when they are flushed. */
 const NOTHING: StoredMessage[] = [];
@@ -58,7 +22,9 @@ export class TopicBroker {
   /** All subscriptions; `live` has the ones that are not behind. */
   readonly members = new SmallSet<LiveSubscription>();
   readonly live = new SmallSet<LiveSubscription>();
-  readonly #fanout: Fanout;
+  /** Set by `CatchUp` while a subscriber is behind. */
+  pages: PageReader | null = null;
+  readonly #flusher: Flusher;
   /** Every match up to this position was flushed. */
   #flushedThrough: number;
   #queue = NOTHING;
@@ -66,23 +32,16 @@ export class TopicBroker {
   #queuedSinceMs = 0;
   /** During a flush, the position before its first message. */
   #flushingAbove: number | null = null;
-  #pages: PageReader | null = null;
 
-  constructor(filters: FilterSet, fanout: Fanout) {
+  constructor(filters: FilterSet, flusher: Flusher) {
     this.filters = filters;
-    this.#fanout = fanout;
-    this.#flushedThrough = fanout.publishedThrough;
-  }
-
-  /** Exists only while a subscriber is behind. */
-  get pages(): PageReader {
-    this.#pages ??= this.#fanout.reader(this);
-    return this.#pages;
+    this.#flusher = flusher;
+    this.#flushedThrough = flusher.publishedThrough;
   }
 
   goesLive(subscription: LiveSubscription): void {
     this.live.add(subscription);
-    if (this.live.size === this.members.size) this.#pages = null;
+    if (this.live.size === this.members.size) this.pages = null;
   }
 
   get flushedThrough(): number {
@@ -92,7 +51,7 @@ export class TopicBroker {
   /** Every match up to this position is queued, being flushed or flushed. */
   get queuedThrough(): number {
     const isEmpty = this.#queue.length === 0 && this.#flushingAbove === null;
-    return isEmpty ? this.#flushedThrough : this.#fanout.publishedThrough;
+    return isEmpty ? this.#flushedThrough : this.#flusher.publishedThrough;
   }
 
   get queuedMessages(): number {
@@ -107,28 +66,20 @@ export class TopicBroker {
   get servedThrough(): number {
     if (this.#flushingAbove !== null) return this.#flushingAbove;
     const first = this.#queue[0];
-    return first === undefined ? this.#fanout.publishedThrough : first.position - 1;
-  }
-
-  /** The kept batch that continues after a cursor, or `null`. Drops a batch with messages of a deleted topic. */
-  keptAfter(cursor: number): Kept | null {
-    const kept = this.kept.find(cursor);
-    if (kept === null || this.#fanout.topics.holdAllOf(kept)) return kept;
-    this.kept.remove(kept);
-    return null;
+    return first === undefined ? this.#flusher.publishedThrough : first.position - 1;
   }
 
   enqueue(message: StoredMessage): void {
-    const fanout = this.#fanout;
+    const flusher = this.#flusher;
     if (this.#queue.length === 0) {
-      this.#queuedSinceMs = fanout.monotonicMs();
-      fanout.queued(this);
+      this.#queuedSinceMs = flusher.options.clock.monotonicMs();
+      flusher.queued(this);
     }
     const wasFull = this.#isFull;
     if (this.#queue.length === 0) this.#queue = [message];
     else this.#queue.push(message);
     this.#queueBytes += bodyBytes(message);
-    if (!wasFull && this.#isFull) fanout.mustFlush(this);
+    if (!wasFull && this.#isFull) flusher.mustFlush(this);
   }
 
   /** Delivers the queue to the live subscribers. A reentrant call does nothing. */
@@ -136,16 +87,17 @@ export class TopicBroker {
     const first = this.#queue[0];
     if (first === undefined || this.#flushingAbove !== null) return;
     const queue = this.#queue;
+    const { clock, limits, metrics } = this.#flusher.options;
     const isLarge =
-      this.#queueBytes > 2 * this.#fanout.flushBytesMax || queue.length > 2 * this.#fanout.flushMessagesMax;
+      this.#queueBytes > 2 * limits.flushBytesMax || queue.length > 2 * limits.flushMessagesMax;
     const wasLive = this.live.size > 0;
     this.#queue = NOTHING;
     this.#queueBytes = 0;
     this.#flushingAbove = first.position - 1;
     if (isLarge) this.#handOverInParts(queue);
-    else this.#handOver(queue, this.#fanout.publishedThrough);
+    else this.#handOver(queue, this.#flusher.publishedThrough);
     this.#flushingAbove = null;
-    if (wasLive) this.#fanout.delivered((this.#fanout.monotonicMs() - this.#queuedSinceMs) / 1000);
+    if (wasLive) metrics.deliverySeconds.observe((clock.monotonicMs() - this.#queuedSinceMs) / 1000);
   }
 
   /** Messages up to `position` came with a snapshot, past the queue: subscribers read them from the store. */
@@ -169,14 +121,16 @@ export class TopicBroker {
   }
 
   get #isFull(): boolean {
+const { limits } = this.#flusher.options;
     return (
-      this.#queueBytes > this.#fanout.flushBytesMax || this.#queue.length > this.#fanout.flushMessagesMax
+      this.#queueBytes > limits.flushBytesMax || this.#queue.length > limits.flushMessagesMax
     );
   }
 
   /** One log entry may hold more than a batch should. */
   #handOverInParts(queue: readonly StoredMessage[]): void {
-    const { flushBytesMax, flushMessagesMax, publishedThrough } = this.#fanout;
+    const { options, publishedThrough } = this.#flusher;
+const { flushBytesMax, flushMessagesMax } = options.limits;
     let from = 0;
     let bytes = 0;
     for (const [index, message] of queue.entries()) {
@@ -193,6 +147,187 @@ export class TopicBroker {
     const batch = new DeliveryBatch(this.filters, messages, this.#flushedThrough, through);
     this.#flushedThrough = through;
     for (const subscription of this.live) subscription.take(batch);
-    this.kept.add(batch, 0, this.#fanout.recent);
+    this.kept.add(batch, 0, this.#flusher.recent);
+  }
+}
+
+/** While messages are published, flushes take an eighth of the time at most. */
+const REST_FACTOR = 7;
+
+export interface FlusherOptions {
+  readonly clock: Clock;
+  readonly limits: Readonly<Record<"flushBytesMax" | "flushMessagesMax" | "flushDelayMsMax" | "recentBatchBytesMax", number>>;
+  readonly metrics: { readonly deliverySeconds: Timing };
+  /** Position of the newest message in the store. */
+  readonly head: () => number;
+  /** Positions up to this one came with a snapshot: every broker has to `skip` them. */
+  readonly onSkipped: (position: number) => void;
+  readonly onTurnEnded: () => void;
+  readonly onError: (error: unknown) => void;
+}
+
+/** Flushes the brokers that have messages queued, and tracks how far the stream has passed through the queues. */
+export class Flusher {
+  readonly options: FlusherOptions;
+  readonly recent: RecentBatches;
+  readonly scheduler: FlushScheduler;
+  /** Every match up to here was queued or skipped. Equals the head, except during `onSkipped`. */
+  publishedThrough = 0;
+  /** A turn is running, so a call may come from within a sink. */
+  isActive = false;
+  #head = 0;
+  #queued = new Set<TopicBroker>();
+  #full = new Set<TopicBroker>();
+
+  constructor(options: FlusherOptions) {
+    const { clock, limits } = options;
+    this.options = options;
+    this.recent = new RecentBatches(limits.recentBatchBytesMax);
+    this.scheduler = new FlushScheduler({
+      clock,
+      delayMsMax: limits.flushDelayMsMax,
+      restFactor: REST_FACTOR,
+      turn: () => this.run(() => this.flush()),
+      urgentTurn: () => this.run(() => this.#flushFull()),
+    });
+  }
+
+  /** Moves the head over positions that are about to be queued. False if they were skipped already. */
+  advance(first: number, last: number): boolean {
+    if (last <= this.#head) return false;
+    this.#head = last;
+    if (first > this.publishedThrough + 1) this.options.onSkipped(first - 1);
+    this.publishedThrough = last;
+    return true;
+  }
+
+  /** The store is ahead of the queues at the start and after a snapshot. Outside a turn this skips to it, and may call sinks. */
+  presentHead(): number {
+    const head = this.options.head();
+    if (!this.isActive) this.advance(head + 1, head);
+    return this.#head;
+  }
+
+  /** The broker's queue has got its first message. */
+  queued(broker: TopicBroker): void {
+    this.#queued.add(broker);
+    this.scheduler.request();
+  }
+
+  /** The broker's queue is full. */
+  mustFlush(broker: TopicBroker): void {
+    this.#full.add(broker);
+    this.scheduler.requestUrgent();
+  }
+
+  flush(): void {
+    const queued = this.#queued;
+    this.#queued = new Set();
+    for (const broker of queued) broker.flush();
+  }
+
+  /** Runs a task that calls sinks at once: within the current turn, or as an extra one. */
+  now(task: () => void): void {
+    if (this.isActive) task();
+    else this.scheduler.measured(() => this.run(task));
+  }
+
+  /** Runs one turn of flushing or catching up. */
+  run(task: () => void): void {
+    this.presentHead();
+    this.isActive = true;
+    try {
+      task();
+    } catch (error) {
+      this.options.onError(error);
+    } finally {
+      this.isActive = false;
+      this.options.onTurnEnded();
+    }
+  }
+
+  #flushFull(): void {
+    const full = this.#full;
+    this.#full = new Set();
+    for (const broker of full) {
+      this.#queued.delete(broker);
+      broker.flush();
+    }
+  }
+}
+
+/** Shorter waits get no timer, because timers have a resolution of one millisecond. */
+const SOON_BELOW_MS = 0.25;
+
+export interface FlushSchedulerOptions {
+  readonly clock: Clock;
+  readonly delayMsMax: number;
+  /** After a turn of `t` ms the next waits this many times `t`: with 7 the turns take an eighth of the time. */
+  readonly restFactor: number;
+  readonly turn: () => void;
+  /** Runs for `requestUrgent`; defaults to `turn`. */
+  readonly urgentTurn?: () => void;
+}
+
+/** Paces turns: at once while the node is idle, later and fuller under load, so that publishers keep most of the processor. */
+export class FlushScheduler {
+  readonly #options: FlushSchedulerOptions;
+  #cancelTurn: Cancel | null = null;
+  #cancelUrgent: Cancel | null = null;
+  #notBeforeMs = 0;
+  /** A message was published since the last turn began, so publishers need processor time. */
+  #publishersBusy = false;
+  #isStopped = false;
+
+  constructor(options: FlushSchedulerOptions) {
+    this.#options = options;
+  }
+
+  published(): void {
+    this.#publishersBusy = true;
+  }
+
+  /** Schedules a turn, unless one is scheduled already. */
+  request(): void {
+    if (this.#cancelTurn !== null || this.#isStopped) return;
+    const { clock } = this.#options;
+    const waitMs = this.#notBeforeMs - clock.monotonicMs();
+    const run = (): void => {
+      this.#cancelTurn = null;
+      const busy = this.#publishersBusy;
+      this.#publishersBusy = false;
+      this.#measure(this.#options.turn, busy);
+    };
+    this.#cancelTurn = waitMs < SOON_BELOW_MS ? clock.soon(run) : clock.after(Math.ceil(waitMs), run);
+  }
+
+  /** Schedules the urgent turn without a rest, regardless of the load. */
+  requestUrgent(): void {
+    if (this.#isStopped) return;
+    this.#cancelUrgent ??= this.#options.clock.soon(() => {
+      this.#cancelUrgent = null;
+      this.#measure(this.#options.urgentTurn ?? this.#options.turn, true);
+    });
+  }
+
+  /** Runs fan-out outside the turns and counts its time. */
+  measured(task: () => void): void {
+    this.#measure(task, true);
+  }
+
+  stop(): void {
+    this.#cancelTurn?.();
+    this.#cancelUrgent?.();
+    this.#isStopped = true;
+  }
+
+  #measure(task: () => void, busy: boolean): void {
+    const { clock, delayMsMax, restFactor } = this.#options;
+    const startMs = clock.monotonicMs();
+    task();
+    if (!busy) return;
+    const endMs = clock.monotonicMs();
+    const restFromMs = Math.max(this.#notBeforeMs, endMs);
+    this.#notBeforeMs = Math.min(endMs + delayMsMax, restFromMs + restFactor * (endMs - startMs));
   }
 }

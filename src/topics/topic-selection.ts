@@ -1,9 +1,11 @@
-/** Which topics a read of the store is about: named by id unless they are very many, else a test on each. */
-import type { TopicRef } from "../state-machine/effects.js";
+/** Resolves a filter set to the existing topics that it matches, for reads of the store. */
+import type { TopicRef, StoredMessage } from "../state-machine/effects.js";
 import type { TopicSelection } from "../store/message-store.js";
 import { isWildcard } from "../topic-names/topic-name.js";
 import type { FilterSet } from "./filter-set.js";
-import type { PresentTopics } from "./present-topics.js";
+import { TopicTrie } from "../topic-names/topic-trie.js";
+import type { Kept } from "./recent-batches.js";
+import { TopicOrder } from "./topic-order.js";
 
 /** The state machine's topics. */
 export interface TopicDirectory {
@@ -56,4 +58,93 @@ export function testedTopics(
       return topic !== undefined && matches(topic.name);
     },
   };
+}
+
+/** From this many filters on, a trie is faster than testing each. */
+const FILTERS_FOR_A_TREE = 16;
+
+/** Equivalent to `filters.matches`, but fast for many filters and many names. */
+export function matcherOf(filters: FilterSet): (name: string) => boolean {
+  if (filters.filters.length < FILTERS_FOR_A_TREE) return (name) => filters.matches(name);
+  const tree = new TopicTrie<true>();
+  for (const { filter } of filters.filters) tree.add(filter, true);
+  return (name) => tree.match(name).size > 0;
+}
+
+/** Names put in order before other work gets a turn: a few milliseconds. */
+const NAMES_PER_TURN = 4_000;
+
+/** The existing topics, sorted on demand, with counters that tell when a cached selection or batch is outdated. */
+export class PresentTopics {
+  readonly directory: TopicDirectory;
+  #arrivals = 0;
+  #departures = 0;
+  /** Built in steps when a subscriber first needs it; `#unordered` yields the remaining topics. */
+  #order: TopicOrder | null = null;
+  #unordered: Iterator<TopicRef> | null = null;
+
+  constructor(directory: TopicDirectory) {
+    this.directory = directory;
+  }
+
+  /** Grows when topics are created. */
+  get arrivals(): number {
+    return this.#arrivals;
+  }
+
+  /** Grows when topics are deleted or end. */
+  get departures(): number {
+    return this.#departures;
+  }
+
+  created({ name }: TopicRef): void {
+    this.#arrivals += 1;
+    this.#order?.add(name);
+  }
+
+  deleted({ name }: TopicRef): void {
+    this.#departures += 1;
+    this.#order?.remove(name);
+  }
+
+  /** Invalidates all caches that depend on the topics; they are rebuilt when needed. */
+  replaced(): void {
+    this.#arrivals += 1;
+    this.#departures += 1;
+    this.#order = null;
+    this.#unordered = null;
+  }
+
+  /** The sorted names; `null` while sorting needs further turns. */
+  inOrder(): TopicOrder | null {
+    if (this.#order === null) {
+      this.#order = new TopicOrder();
+      this.#unordered = this.directory.all()[Symbol.iterator]();
+    }
+    for (let added = 0; this.#unordered !== null; added += 1) {
+      if (added === NAMES_PER_TURN) return null;
+      const { done, value } = this.#unordered.next();
+      if (done === true) this.#unordered = null;
+      // The iterator may yield a topic that was deleted in the meantime.
+      else if (this.directory.byId(value.id) !== undefined) this.#order.add(value.name);
+    }
+    return this.#order;
+  }
+
+  /** The messages without those of deleted topics. */
+  remaining(messages: readonly StoredMessage[]): readonly StoredMessage[] {
+    return messages.filter((message) => this.#isThere(message));
+  }
+
+  /** Whether all topics of a kept batch still exist. The answer is cached until the next topic goes. */
+  holdAllOf(kept: Kept): boolean {
+    if (kept.topicsVersion === this.#departures) return true;
+    if (!kept.batch.messages.every((message) => this.#isThere(message))) return false;
+    kept.topicsVersion = this.#departures;
+    return true;
+  }
+
+  #isThere({ topic }: StoredMessage): boolean {
+    return this.directory.byId(topic.id) !== undefined;
+  }
 }

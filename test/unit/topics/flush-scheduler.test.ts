@@ -1,6 +1,6 @@
 /** The flush policy by script: what waits how long. */
 import { describe, expect, test } from "vitest";
-import { FlushScheduler } from "../../../src/topics/flush-scheduler.js";
+import { FlushScheduler } from "../../../src/topics/topic-broker.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 /** A scheduler whose turns take `costMs` each; `turns` says when they ended. */

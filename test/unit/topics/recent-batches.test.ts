@@ -3,8 +3,7 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { describe, expect, test } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
-import { KeptBatches } from "../../../src/topics/kept-batches.js";
-import { RecentBatches } from "../../../src/topics/recent-batches.js";
+import { KeptBatches, RecentBatches } from "../../../src/topics/recent-batches.js";
 import { DeliveryBatch } from "../../../src/topics/subscriber.js";
 import { Bench, CountingEncoder, filterSet, RecordingSink } from "./fan-out-bench.js";
 
