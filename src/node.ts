@@ -112,7 +112,7 @@ async function startInDirectory(
   const logins = createAuthenticator({ rules, clock: systemClock, logger, localSecret: local.secret });
   const clusterSecret =
     config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile).bytes;
-  const core = await coreBehind(listener, parts, local);
+  const core = await listenThenStartCore(listener, parts, local);
   let mqttAddress = "";
   const edges: Edge[] = [];
   const clients = (): readonly ConnectedClient[] => edges.flatMap((edge) => edge.clients());
@@ -238,7 +238,11 @@ function factsOf(
 }
 
 /** Opens the HTTP port before the core, which may wait for other nodes, so that health checks are answered meanwhile. */
-async function coreBehind(listener: HttpListener, parts: CoreParts, local: LocalSecretFile): Promise<Core> {
+async function listenThenStartCore(
+  listener: HttpListener,
+  parts: CoreParts,
+  local: LocalSecretFile,
+): Promise<Core> {
   const { joinUrl, mqttPort } = parts.config;
   if (joinUrl !== null && parts.directory.ticket === null) {
     parts.lifecycle.awaited = () => `the member at ${new URL(joinUrl).origin} to let this node join`;

@@ -6,7 +6,7 @@ import { randomBytes } from "node:crypto";
 import { type FileHandle, open, readdir, readFile, rename, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { lockDirectory } from "../../cluster/log/directory-lock.js";
-import { DAMAGE_REMEDY } from "../../common/errors.js";
+import { asError, DAMAGE_REMEDY, isDiskFull } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import type { JoinTicket } from "../cluster-control.js";
 import { FatalError } from "../errors.js";
@@ -63,9 +63,13 @@ export async function openDataDirectory(
     await nodeDisk.makeDirectory(groupDir);
     await nodeDisk.syncDirectory(dirname(groupDir));
   } catch (error) {
-    throw new FatalError("directory_unusable", `cannot use data directory ${root}: ${reasonOf(error)}`, {
-      cause: error,
-    });
+    throw new FatalError(
+      "directory_unusable",
+      `cannot use data directory ${root}: ${asError(error).message}`,
+      {
+        cause: error,
+      },
+    );
   }
   const lock = await lockDirectory(root);
   const path = join(root, "node.json");
@@ -110,7 +114,9 @@ export async function openDataDirectory(
 async function claim(path: string, nodeId: string, nowMs: number): Promise<Identity> {
   const text = await readFile(path, "utf8").catch((error: NodeJS.ErrnoException) => {
     if (error.code === "ENOENT") return null;
-    throw new FatalError("directory_unusable", `cannot read ${path}: ${reasonOf(error)}`, { cause: error });
+    throw new FatalError("directory_unusable", `cannot read ${path}: ${asError(error).message}`, {
+      cause: error,
+    });
   });
   const known = text === null ? newIdentity(nodeId) : parseIdentity(path, text);
   if (known.nodeId !== nodeId) {
@@ -157,9 +163,8 @@ async function placeOf(file: string | FileHandle): Promise<string> {
 }
 
 function unwritable(path: string, error: NodeJS.ErrnoException): FatalError {
-  const isFull = error.code === "ENOSPC" || error.code === "EDQUOT";
-  const code = isFull ? "disk_full" : "directory_unusable";
-  return new FatalError(code, `cannot write ${path}: ${reasonOf(error)}`, { cause: error });
+  const code = isDiskFull(error) ? "disk_full" : "directory_unusable";
+  return new FatalError(code, `cannot write ${path}: ${asError(error).message}`, { cause: error });
 }
 
 /** Passes the new file's place (see `placeOf`) to `textAt`, and returns it. */
@@ -177,8 +182,4 @@ async function writeDurably(path: string, textAt: (place: string) => string): Pr
   await rename(aside, path);
   await nodeDisk.syncDirectory(dirname(path));
   return place;
-}
-
-function reasonOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

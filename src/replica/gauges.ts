@@ -2,12 +2,11 @@
 import type { RaftNode } from "../../cluster/node.js";
 import type { LogClock } from "../commands/log-clock.js";
 import type { Submitter } from "../commands/submit.js";
-import type { ConnectedClient } from "../edges/edge.js";
 import type { Metrics } from "../runtime/metrics.js";
+import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { Replica } from "./replica.js";
-import { registerSessionGauges } from "./session-gauges.js";
 
 export interface GaugeSources {
   readonly raft: RaftNode;
@@ -16,7 +15,7 @@ export interface GaugeSources {
   readonly store: MessageStore;
   readonly brokers: TopicBrokers;
   readonly submitter: Submitter;
-  readonly clients: () => readonly ConnectedClient[];
+  readonly clients: () => readonly { readonly edge: string }[];
   readonly clock: Pick<LogClock, "wallOffsetMs">;
 }
 
@@ -75,4 +74,53 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
     for (const { edge } of sources.clients()) counts.set(edge, (counts.get(edge) ?? 0) + 1);
     return counts;
   });
+}
+
+/** Replicated counts, nearly equal on all nodes. `machine` is a getter because a snapshot replaces the machine. */
+export function registerSessionGauges(metrics: Metrics, machine: () => Machine): void {
+  metrics.gauges("sessions", "Sessions of the whole group, by state", "state", () => {
+    const { sessions, connected } = machine().sessionCounts();
+    return [
+      ["connected", connected],
+      ["offline", sessions - connected],
+    ];
+  });
+  metrics.gauge(
+    "session_subscriptions",
+    "Subscriptions in replicated sessions",
+    () => machine().sessionCounts().subscriptions,
+  );
+  metrics.totals("wills", "Wills whose time came, by outcome", "outcome", () => {
+    const { willsPublished, willsDropped } = machine().sessionCounts();
+    return [
+      ["published", willsPublished],
+      ["dropped", willsDropped],
+    ];
+  });
+  metrics.gauge("shares", "Shared subscriptions, by name and filter", () => machine().sharedCounts().shares);
+  metrics.gauges(
+    "shared_messages",
+    "Messages that members of shares have not acknowledged, and that wait for a member with room",
+    "state",
+    () => {
+      const { held, waiting } = machine().sharedCounts();
+      return [
+        ["held", held],
+        ["waiting", waiting],
+      ];
+    },
+  );
+  metrics.totals(
+    "shared_messages_dropped",
+    "Messages of shares that no member got: no room was left; their session or the last subscription ended; QoS 0 and nobody had room",
+    "reason",
+    () => {
+      const { lost, ended, unheard } = machine().sharedCounts();
+      return [
+        ["no_room", lost],
+        ["ended", ended],
+        ["unheard", unheard],
+      ];
+    },
+  );
 }

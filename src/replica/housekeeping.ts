@@ -89,7 +89,7 @@ export class Housekeeping {
       await needed.gather(wouldGo);
       return (topicId) => needed.above(topicId);
     };
-    const isAnyoneThere = machine.sessionCounts().sessions + machine.sharedCounts().shares > 0;
+    const hasHolders = machine.sessionCounts().sessions + machine.sharedCounts().shares > 0;
     const { lost, lostMessages } = await store.retain({
       nowMs: clock.nowMs(),
       bytesMax: retention.bytes,
@@ -102,7 +102,7 @@ export class Housekeeping {
           bytes: topic.retention.bytes ?? retention.bytes,
         };
       },
-      ...(isAnyoneThere && { holds }),
+      ...(hasHolders && { holds }),
     });
     if (lostMessages === 0) return;
     onSessionLoss({ messages: lostMessages, topics: lost.size, sessions: needed.sessionsThatLose(lost) });

@@ -13,17 +13,17 @@ import type { Command } from "../commands/command.js";
 import type { Done, Submitter } from "../commands/submit.js";
 import { ACCESS_SINCE } from "../state-machine/behaviour.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
+import type { Machine } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/session-view.js";
 import type { Topic } from "../state-machine/topics.js";
-import type { MessageStore, ReadPage } from "../store/message-store.js";
+import type { MessageStore, ReadPage, TopicStats } from "../store/message-store.js";
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
+import type { SessionEvents } from "./edge-events.js";
 import type { EventIds } from "./event-id.js";
-import { figuresOf } from "./node-figures.js";
 import type { Presence } from "./presence.js";
 import type { Replica } from "./replica.js";
-import type { SessionEvents } from "./session-events.js";
 
 export interface LocalBrokerOptions {
   readonly replica: Pick<Replica, "machine" | "accessEvents">;
@@ -210,4 +210,26 @@ export class LocalBroker implements Broker {
     const { id, name, createdAtMs, retention, nextOffset, newestPosition } = topic;
     return { id, name, createdAtMs, retention, messages, bytes, nextOffset, newestPosition };
   }
+}
+
+export function figuresOf(
+  machine: Machine,
+  statsOf: (topicId: number) => Pick<TopicStats, "messages" | "bytes">,
+): NodeFigures {
+  const { sessions, connected, subscriptions } = machine.sessionCounts();
+  let storedMessages = 0;
+  let storedBytes = 0;
+  for (const { id } of machine.allTopics()) {
+    const { messages, bytes } = statsOf(id);
+    storedMessages += messages;
+    storedBytes += bytes;
+  }
+  return {
+    sessionsOffline: sessions - connected,
+    subscriptions,
+    shares: machine.sharedCounts().shares,
+    retainedMessages: machine.retainedCount,
+    storedMessages,
+    storedBytes,
+  };
 }

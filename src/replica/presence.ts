@@ -94,11 +94,11 @@ export class Presence {
       this.#silentSinceMs = new Map();
       return;
     }
-    this.#lookForTheGone();
-    this.#bringTime();
+    this.#endSilentNodes();
+    this.#tickIfDue();
   }
 
-  #lookForTheGone(): void {
+  #endSilentNodes(): void {
     const { nodeId, nodesUp, isAlive, clock } = this.#options;
     const nowMs = clock.monotonicMs();
     const silent = new Map<string, number>();
@@ -118,7 +118,7 @@ export class Presence {
     this.#options.submit({ kind: "node-down", node, incarnation }, () => this.#ending.delete(node));
   }
 
-  #bringTime(): void {
+  #tickIfDue(): void {
     const dueMs = this.#options.nextDueMs();
     if (dueMs === 0 || this.#isTicking || this.#options.clock.nowMs() < dueMs) return;
     this.#isTicking = true;

@@ -3,19 +3,18 @@
  * messages to the store and passes its effects on. Checkpoints make the applied state durable, so that a restart
  * replays little and the log can be compacted.
  */
-
 import { ClusterError } from "../../cluster/errors.js";
-import type { SnapshotSource } from "../../cluster/log/snapshot-store.js";
+import type { SnapshotFile, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
 import { asError } from "../../common/errors.js";
 import { decodeEnvelope } from "../commands/codec.js";
 import { assertInvariant, FatalError } from "../errors.js";
+import { limits } from "../limits.js";
 import type { Applied, Effect } from "../state-machine/effects.js";
 import { Machine } from "../state-machine/machine.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { StateStore } from "../store/state-store.js";
-import { AccessEvents } from "./access-events.js";
-import { isOutgrown } from "./outgrown.js";
+import { AccessEvents } from "./edge-events.js";
 import { readStateFile, STATE_FILE, writeStateFile } from "./state-file.js";
 
 export interface ReplicaOptions {
@@ -254,4 +253,28 @@ export class Replica implements StateMachine {
     this.#mark = mark;
     this.#durableIndex = index;
   }
+}
+
+/** A new snapshot must free this fraction of the old one, or snapshots would be taken too often. */
+const SHARE_MIN = 1 / 4;
+
+/**
+ * Whether a snapshot is worth replacing to free space: its hard links keep segments on disk that retention has removed.
+ * A new one must free more than a segment and `SHARE_MIN`; on a full disk (`leftBytes` is not `null`), more than the
+ * state file that it writes, which must fit. `kept` names the files that the message store still has.
+ */
+export function isOutgrown(
+  files: readonly Pick<SnapshotFile, "name" | "bytes">[],
+  kept: ReadonlySet<string>,
+  leftBytes: number | null,
+): boolean {
+  let [bytes, stateBytes, freedBytes] = [0, 0, 0];
+  for (const file of files) {
+    bytes += file.bytes;
+    if (file.name === STATE_FILE) stateBytes += file.bytes;
+    else if (!kept.has(file.name)) freedBytes += file.bytes;
+  }
+  // The log and the checkpoints need the other half.
+  if (leftBytes !== null) return freedBytes > stateBytes && stateBytes < leftBytes / 2;
+  return freedBytes > Math.max(limits.messageSegmentBytes, bytes * SHARE_MIN);
 }

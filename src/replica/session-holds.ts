@@ -13,7 +13,7 @@ type HoldSource = Pick<Machine, "sessions" | "sharedHolds" | "topicByName" | "to
 const LOOKED_AT_PER_TURN = 2_000;
 
 /** The session number that stands for a share. */
-const NOBODY = 0;
+const SHARE = 0;
 
 /** The sessions that need messages of one topic or filter. Optimised for a single session. */
 class Hold {
@@ -38,11 +38,11 @@ class Hold {
 
   /** The sessions that need something at or below a position. */
   *sessionsBelow(position: number): Iterable<number> {
-    if (this.#firstAbove < position && this.#first !== NOBODY) yield this.#first;
+    if (this.#firstAbove < position && this.#first !== SHARE) yield this.#first;
     const others = this.#others ?? [];
     for (let at = 0; at < others.length; at += 2) {
-      const session = others[at] ?? NOBODY;
-      if ((others[at + 1] ?? position) < position && session !== NOBODY) yield session;
+      const session = others[at] ?? SHARE;
+      if ((others[at + 1] ?? position) < position && session !== SHARE) yield session;
     }
   }
 }
@@ -78,7 +78,7 @@ export class SessionHolds {
     }
     let looked = 0;
     for (const { filter, position } of this.#machine().sharedHolds()) {
-      this.#add(NOBODY, filter, position - 1);
+      this.#add(SHARE, filter, position - 1);
       looked += 1;
       if (looked % LOOKED_AT_PER_TURN === 0) await this.#yieldTurn();
     }

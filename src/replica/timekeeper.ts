@@ -24,7 +24,7 @@ const PERIOD_MS = 1_000;
 /** How often a leader asks for the voters' clocks. */
 const ASK_MS = 10_000;
 /** The longest that the log's time may lag in an idle group. */
-const BRING_AFTER_MS = 60_000;
+const TICK_AFTER_MS = 60_000;
 /** An envelope this old comes from a node that took its time from an idle log, typically just after a start. */
 const LATE_MS = 1_000;
 
@@ -32,7 +32,7 @@ export class Timekeeper {
   readonly #options: TimekeeperOptions;
   #askAtMs = Number.NEGATIVE_INFINITY;
   #isAsking = false;
-  #isBringing = false;
+  #isTicking = false;
   #cancel: Cancel = () => undefined;
 
   constructor(options: TimekeeperOptions) {
@@ -52,7 +52,7 @@ export class Timekeeper {
   /** Called after each envelope. If it was stamped late, a tick corrects its node's clock, or messages would expire early. */
   applied(): void {
     const { clock, appliedMs, isLeader } = this.#options;
-    if (clock.nowMs() - appliedMs() > LATE_MS && isLeader()) this.#bring();
+    if (clock.nowMs() - appliedMs() > LATE_MS && isLeader()) this.#tick();
   }
 
   async #look(): Promise<void> {
@@ -63,7 +63,7 @@ export class Timekeeper {
       this.#askAtMs = Number.NEGATIVE_INFINITY;
       return;
     }
-    if (appliedMs() > 0 && nowMs - appliedMs() >= BRING_AFTER_MS) this.#bring();
+    if (appliedMs() > 0 && nowMs - appliedMs() >= TICK_AFTER_MS) this.#tick();
     if (!this.#isAsking && clock.monotonicMs() >= this.#askAtMs) await this.#ask();
   }
 
@@ -81,14 +81,14 @@ export class Timekeeper {
     const stepMs = clock.agreed(agreed);
     if (stepMs === 0) return;
     logger.info({ stepMs: Math.round(stepMs) }, "the log's time goes on where a majority's clocks are");
-    this.#bring();
+    this.#tick();
   }
 
-  #bring(): void {
-    if (this.#isBringing) return;
-    this.#isBringing = true;
+  #tick(): void {
+    if (this.#isTicking) return;
+    this.#isTicking = true;
     this.#options.submit({ kind: "tick" }, () => {
-      this.#isBringing = false;
+      this.#isTicking = false;
     });
   }
 }

@@ -2,14 +2,15 @@
  * Serves subscribers that are behind, from kept batches or pages of the store. Turns and concurrent reads are bounded,
  * so that a thousand replays do not hold up the node.
  */
-import type { Clock } from "../runtime/clock.js";
-import { type Flusher, FlushScheduler, type TopicBroker } from "./topic-broker.js";
+
 import { assertInvariant } from "../errors.js";
+import type { Clock } from "../runtime/clock.js";
 import type { MessageStore, ReadPage, ReadQuery, TopicSelection } from "../store/message-store.js";
 import type { FilterSet } from "./filter-set.js";
 import { type KeptBatches, RecentBatches } from "./recent-batches.js";
-import { matcherOf, type PresentTopics, selectTopics } from "./topic-selection.js";
 import { DeliveryBatch } from "./subscriber.js";
+import { type Flusher, FlushScheduler, type TopicBroker } from "./topic-broker.js";
+import { matcherOf, type PresentTopics, selectTopics } from "./topic-selection.js";
 
 /** A subscriber that is behind. */
 export interface Straggler {
@@ -34,7 +35,12 @@ export interface CatchUpOptions {
   readonly store: Pick<MessageStore, "read" | "readRecent" | "pageBytes">;
   readonly topics: PresentTopics;
   readonly clock: Clock;
-  readonly limits: Readonly<Record<"flushDelayMsMax" | "recentBatchBytesMax" | "catchUpPageBytesMax" | "catchUpPageMessagesMax", number>>;
+  readonly limits: Readonly<
+    Record<
+      "flushDelayMsMax" | "recentBatchBytesMax" | "catchUpPageBytesMax" | "catchUpPageMessagesMax",
+      number
+    >
+  >;
 }
 
 export class CatchUp {

@@ -19,7 +19,7 @@ export interface Filter {
   readonly within?: readonly string[] | undefined;
 }
 
-/** How a message goes to the subscriber: what all the filters that match it ask for together. */
+/** How a message goes to the subscriber: the combined options of all matching filters. */
 export interface Match {
   /** The highest (MQTT-3.3.4-2). */
   readonly qos: 0 | 1 | 2;
@@ -35,7 +35,7 @@ export interface Match {
   readonly copies?: readonly Match[];
 }
 
-/** The cache of grants by topic is cleared at this size. */
+/** The cache of matches by topic is cleared at this size. */
 const MATCHES_KEPT_MAX = 1_024;
 
 /** Digits of a 28-bit subscription identifier (MQTT 5.0, 3.8.2.1.2) in base 36. */
@@ -103,7 +103,7 @@ export class FilterSet {
     return match;
   }
 
-  /** `grantFor` for a topic that is known to match. Skips the matching when all filters have the same options. */
+  /** `matchFor` for a topic that is known to match. Skips the matching when all filters have the same options. */
   knownMatchOf(topic: string, publisher: number): Match | null {
     if (this.#uniform === null) return this.matchFor(topic, publisher);
     if (this.#isUniformlyNoLocal && publisher !== 0 && publisher === this.excluding) return null;

@@ -2,7 +2,7 @@
  * A running subscription: live (handed every batch of its broker at the flush) or behind (goes through recent batches and pages
  * of the store, as fast as its sink takes them, until its cursor meets the broker's). A slow sink costs a cursor, not memory.
  */
-import type { CatchUp, Straggler, Page, PageReader, PageWaiter } from "./catch-up.js";
+import type { CatchUp, Page, PageReader, PageWaiter, Straggler } from "./catch-up.js";
 import type { FilterSet } from "./filter-set.js";
 import type { DeliveryBatch, FilterChange, FilterWay, SubscriberSink, Subscription } from "./subscriber.js";
 import type { Flusher, TopicBroker } from "./topic-broker.js";
@@ -221,12 +221,10 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     this.#landed = null;
     if (fits(landed)) return landed;
     const { catchUp } = this.#fanout;
-const kept = catchUp.keptAfter(broker, this.#cursor);
+    const kept = catchUp.keptAfter(broker, this.#cursor);
     if (fits(kept)) return kept;
     const reader = catchUp.readerOf(broker);
-    const page = this.#guard(() =>
-      reader.read(this.#cursor, Math.min(broker.flushedThrough, limit), this),
-    );
+    const page = this.#guard(() => reader.read(this.#cursor, Math.min(broker.flushedThrough, limit), this));
     if (page === "reading") this.#waitingFor = reader;
     return page === "reading" || page === undefined ? null : page;
   }

@@ -1,6 +1,7 @@
 /** Batches kept in memory, so that a subscriber that is slightly behind costs neither a read of the store nor an encoding. */
-import type { DeliveryBatch } from "./subscriber.js";
+
 import { bodyBytes } from "../state-machine/effects.js";
+import type { DeliveryBatch } from "./subscriber.js";
 
 /** Shared by all brokers that keep no batch, which saves an array each. */
 const NONE: Kept[] = [];

@@ -15,7 +15,13 @@ import type { FilterSet } from "./filter-set.js";
 import { type Fanout, LiveSubscription, Slices } from "./live-subscription.js";
 import type { SubscribeRequest, Subscription } from "./subscriber.js";
 import { Flusher, type FlusherOptions, TopicBroker } from "./topic-broker.js";
-import { matcherOf, PresentTopics, selectTopics, type TopicDirectory, testedTopics } from "./topic-selection.js";
+import {
+  matcherOf,
+  PresentTopics,
+  selectTopics,
+  type TopicDirectory,
+  testedTopics,
+} from "./topic-selection.js";
 
 /** Described in limits.ts. */
 export type FanoutLimits = FlusherOptions["limits"] & CatchUpOptions["limits"];
@@ -196,7 +202,8 @@ export class TopicBrokers {
   #endIfGone(broker: TopicBroker, before: Pick<TopicDirectory, "byName">): void {
     const { exactTopic } = broker.filters;
     const topic = exactTopic === null ? undefined : before.byName(exactTopic);
-    if (topic !== undefined && this.#topics.directory.byId(topic.id) === undefined) broker.topicDeleted(topic);
+    if (topic !== undefined && this.#topics.directory.byId(topic.id) === undefined)
+      broker.topicDeleted(topic);
   }
 
   #skipTo(position: number): void {

@@ -3,15 +3,16 @@
  * a `FlushScheduler`. A flush turns the queue into one batch, hands it to every live subscription and keeps it for
  * subscribers that are behind. The ranges of successive batches touch.
  */
+
+import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Timing } from "../runtime/metrics.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import { SmallSet } from "../topic-names/small-set.js";
-import type { FilterSet } from "./filter-set.js";
-import { KeptBatches, RecentBatches } from "./recent-batches.js";
-import type { LiveSubscription } from "./live-subscription.js";
 import type { PageReader } from "./catch-up.js";
+import type { FilterSet } from "./filter-set.js";
+import type { LiveSubscription } from "./live-subscription.js";
+import { KeptBatches, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
 
 /** Shared by all empty queues: most are empty, and hold a single message when they are flushed. */
 const NOTHING: StoredMessage[] = [];
@@ -88,8 +89,7 @@ export class TopicBroker {
     if (first === undefined || this.#flushingAbove !== null) return;
     const queue = this.#queue;
     const { clock, limits, metrics } = this.#flusher.options;
-    const isLarge =
-      this.#queueBytes > 2 * limits.flushBytesMax || queue.length > 2 * limits.flushMessagesMax;
+    const isLarge = this.#queueBytes > 2 * limits.flushBytesMax || queue.length > 2 * limits.flushMessagesMax;
     const wasLive = this.live.size > 0;
     this.#queue = NOTHING;
     this.#queueBytes = 0;
@@ -121,16 +121,14 @@ export class TopicBroker {
   }
 
   get #isFull(): boolean {
-const { limits } = this.#flusher.options;
-    return (
-      this.#queueBytes > limits.flushBytesMax || this.#queue.length > limits.flushMessagesMax
-    );
+    const { limits } = this.#flusher.options;
+    return this.#queueBytes > limits.flushBytesMax || this.#queue.length > limits.flushMessagesMax;
   }
 
   /** One log entry may hold more than a batch should. */
   #handOverInParts(queue: readonly StoredMessage[]): void {
     const { options, publishedThrough } = this.#flusher;
-const { flushBytesMax, flushMessagesMax } = options.limits;
+    const { flushBytesMax, flushMessagesMax } = options.limits;
     let from = 0;
     let bytes = 0;
     for (const [index, message] of queue.entries()) {
@@ -156,7 +154,9 @@ const REST_FACTOR = 7;
 
 export interface FlusherOptions {
   readonly clock: Clock;
-  readonly limits: Readonly<Record<"flushBytesMax" | "flushMessagesMax" | "flushDelayMsMax" | "recentBatchBytesMax", number>>;
+  readonly limits: Readonly<
+    Record<"flushBytesMax" | "flushMessagesMax" | "flushDelayMsMax" | "recentBatchBytesMax", number>
+  >;
   readonly metrics: { readonly deliverySeconds: Timing };
   /** Position of the newest message in the store. */
   readonly head: () => number;
@@ -204,6 +204,7 @@ export class Flusher {
   /** The store is ahead of the queues at the start and after a snapshot. Outside a turn this skips to it, and may call sinks. */
   presentHead(): number {
     const head = this.options.head();
+    // An empty range: every position before it is skipped.
     if (!this.isActive) this.advance(head + 1, head);
     return this.#head;
   }

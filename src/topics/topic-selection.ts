@@ -1,9 +1,9 @@
 /** Resolves a filter set to the existing topics that it matches, for reads of the store. */
-import type { TopicRef, StoredMessage } from "../state-machine/effects.js";
+import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { TopicSelection } from "../store/message-store.js";
 import { isWildcard } from "../topic-names/topic-name.js";
-import type { FilterSet } from "./filter-set.js";
 import { TopicTrie } from "../topic-names/topic-trie.js";
+import type { FilterSet } from "./filter-set.js";
 import type { Kept } from "./recent-batches.js";
 import { TopicOrder } from "./topic-order.js";
 

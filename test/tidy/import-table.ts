@@ -131,7 +131,13 @@ export const IMPORT_TABLE: readonly Row[] = [
   // Fan-out on this node: reads the store through its port.
   {
     files: "src/topics/",
-    may: [...COMMON, RUNTIME, "src/state-machine/effects.ts", "src/store/message-store.ts", "src/topic-names/"],
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "src/state-machine/effects.ts",
+      "src/store/message-store.ts",
+      "src/topic-names/",
+    ],
   },
   { files: "src/topic-names/", may: ["src/limits.ts"] },
 
@@ -147,7 +153,6 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/broker.ts",
       "src/cluster-control.ts",
       "src/commands/",
-      "src/edges/edge.ts",
       "src/state-machine/",
       "src/store/",
       "src/topic-names/",

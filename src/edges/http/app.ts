@@ -2,6 +2,7 @@
  * Sets fastify up and adds all routes. Schemas only feed /openapi.json and validate nothing; every error is sent as a
  * problem; a known path with the wrong method gets 405.
  */
+
 import type { IncomingMessage, ServerResponse } from "node:http";
 import Fastify, {
   type FastifyError,
@@ -12,31 +13,68 @@ import Fastify, {
 import { asError } from "../../../common/errors.js";
 import { ERROR_CODES, JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
-import { guardRoutes } from "./access/guarded-routes.js";
-import { addLoginRoutes } from "./access/login-routes.js";
-import { addRuleRoutes } from "./access/rule-routes.js";
-import { addUserRoutes } from "./access/user-routes.js";
-import { giveLeave } from "./body.js";
-import { addClientRoutes } from "./clients.js";
+import { addAccessRoutes } from "./access-routes.js";
+import { sendContinue } from "./body.js";
 import { addClusterRoutes } from "./cluster.js";
 import { ACCEPTED_CODINGS } from "./content-coding.js";
-import { type HttpContext, strangersProblem } from "./context.js";
+import { type HttpContext, originProblem } from "./context.js";
+import { guardRoutes } from "./guarded-routes.js";
 import { addHistoryRoutes } from "./history.js";
 import { refuseUnread } from "./linger.js";
+import { addLoginRoutes } from "./login-routes.js";
 import { describeRoutes } from "./openapi.js";
 import { addOperatorRoutes } from "./ops.js";
 import { addPageRoutes } from "./pages.js";
 import { type Problem, problemOf, problemOfError } from "./problem.js";
 import { PublishRoute } from "./publish.js";
-import { RouteTable } from "./route-table.js";
 import { schemas } from "./schemas.js";
-import { addSessionRoutes } from "./sessions.js";
+import { addClientRoutes, addSessionRoutes } from "./sessions.js";
 import type { EventStreams } from "./streams.js";
 import { addStreamRoutes } from "./subscribe.js";
-import { topicSpellings } from "./topic-path.js";
-import { withTopicInPath } from "./topic-spelling.js";
+import { pathOf, topicSpellings, withTopicInPath } from "./topic-path.js";
 import { addTopicRoutes } from "./topics.js";
 import { addWebSocketRoute } from "./websocket.js";
+
+/** The methods of each path, to tell 404 from 405 with `Allow`. */
+export class RouteTable {
+  readonly #routes = new Map<string, { readonly pattern: RegExp; readonly methods: Set<string> }>();
+
+  /** Takes a route as fastify names it: `:name` stands for one segment. */
+  add(method: string | readonly string[], url: string): void {
+    let route = this.#routes.get(url);
+    if (route === undefined) {
+      const segments = url
+        .split("/")
+        .map((part) => (part.startsWith(":") ? "[^/]*" : part.replaceAll(".", "\\.")));
+      route = { pattern: new RegExp(`^${segments.join("/")}$`), methods: new Set(["OPTIONS"]) };
+      this.#routes.set(url, route);
+    }
+    for (const one of typeof method === "string" ? [method] : method) route.methods.add(one);
+  }
+
+  /**
+   * Removes the extra leading and trailing slashes that come from joining URLs. Below /topics/ a trailing slash stays,
+   * because it may end a topic name.
+   */
+  withoutSlashes(url: string): string {
+    const tidy = url.startsWith("//") ? url.replace(/^\/+/, "/") : url;
+    const path = pathOf(tidy);
+    const shorter = path.slice(0, -1);
+    const isWhole = !path.endsWith("/") || path.startsWith("/topics/") || this.methodsOf(path) !== null;
+    if (isWhole && shorter !== "/topics") return tidy;
+    return this.methodsOf(shorter) === null ? tidy : tidy.replace(path, shorter);
+  }
+
+  /** The methods of the path of a request target, as `Allow` says them; `null` when there is no such path. */
+  methodsOf(url: string): string | null {
+    const path = pathOf(url);
+    const methods = new Set<string>();
+    for (const route of this.#routes.values()) {
+      if (route.pattern.test(path)) for (const method of route.methods) methods.add(method);
+    }
+    return methods.size === 0 ? null : [...methods].sort().join(", ");
+  }
+}
 
 export type RequestHandler = (request: IncomingMessage, response: ServerResponse) => void;
 
@@ -55,7 +93,7 @@ function problemOfFastify(error: unknown): Problem {
 }
 
 /** Headers that a route sets before it throws, and that the problem response keeps. */
-const TELLING = ["Allow", "Upgrade", "Connection"];
+const KEPT_HEADERS = ["Allow", "Upgrade", "Connection"];
 
 function replyWith(
   context: HttpContext,
@@ -66,7 +104,7 @@ function replyWith(
   const problem = problemOfFastify(error);
   if (problem.code === "internal") context.logger.error({ err: error }, "a request failed");
   const headers: Record<string, string> = { ...problem.headers };
-  for (const name of TELLING) if (reply.hasHeader(name)) headers[name] = String(reply.getHeader(name));
+  for (const name of KEPT_HEADERS) if (reply.hasHeader(name)) headers[name] = String(reply.getHeader(name));
   refuseUnread(context, request.raw, reply.hijack().raw, { ...problem, headers });
   return reply;
 }
@@ -121,7 +159,7 @@ function readBody(
   }
 }
 
-function addManners(app: FastifyInstance, context: HttpContext): RouteTable {
+function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTable {
   const routes = new RouteTable();
   app.setValidatorCompiler(() => () => true);
   app.setSerializerCompiler(() => (answer) => JSON.stringify(answer));
@@ -139,7 +177,7 @@ function addManners(app: FastifyInstance, context: HttpContext): RouteTable {
     else done(refused);
   });
   app.addHook("preParsing", (request, reply, _payload, done) => {
-    giveLeave(request.raw, reply.raw, bodyBytesMax(request));
+    sendContinue(request.raw, reply.raw, bodyBytesMax(request));
     done();
   });
   // An unknown route takes precedence over an error in the body.
@@ -208,7 +246,7 @@ function addressProblem(routes: RouteTable, request: IncomingMessage): Problem |
 export async function buildApp(context: HttpContext, streams: EventStreams): Promise<RequestHandler> {
   const app = createApp(context);
   await describeRoutes(app);
-  const routes = addManners(app, context);
+  const routes = addRequestHandling(app, context);
   guardRoutes(app, context);
   addPublishRoute(app, context);
   addStreamRoutes(app, context, streams);
@@ -219,13 +257,12 @@ export async function buildApp(context: HttpContext, streams: EventStreams): Pro
   addClientRoutes(app, context);
   addClusterRoutes(app, context);
   addLoginRoutes(app, context);
-  addUserRoutes(app, context);
-  addRuleRoutes(app, context);
+  addAccessRoutes(app, context);
   addWebSocketRoute(app);
   addPageRoutes(app);
   await app.ready();
   return (request, response) => {
-    const problem = strangersProblem(context, request) ?? addressProblem(routes, request);
+    const problem = originProblem(context, request) ?? addressProblem(routes, request);
     if (problem === null) app.routing(request, response);
     else refuseUnread(context, request, response, problem);
   };

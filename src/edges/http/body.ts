@@ -3,6 +3,9 @@
  * early as possible. All incomplete bodies share one memory budget; when it runs out the slowest upload is dropped.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { FastifyRequest } from "fastify";
+import type * as z from "zod";
+import { asError } from "../../../common/errors.js";
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { Clock } from "../../runtime/clock.js";
@@ -24,13 +27,13 @@ export function announcedLength(request: IncomingMessage): number | undefined {
 }
 
 /** Whether the client waits for 100 Continue before it sends its body (RFC 9110, 10.1.1: not in HTTP/1.0). */
-export function waitsForLeave(request: IncomingMessage): boolean {
+export function expectsContinue(request: IncomingMessage): boolean {
   return request.headers.expect !== undefined && request.httpVersionMinor > 0;
 }
 
 /** Sends 100 Continue to a client that expects it, unless the announced body exceeds `bytesMax`. */
-export function giveLeave(request: IncomingMessage, response: ServerResponse, bytesMax: number): void {
-  if (waitsForLeave(request) && (announcedLength(request) ?? 0) <= bytesMax) response.writeContinue();
+export function sendContinue(request: IncomingMessage, response: ServerResponse, bytesMax: number): void {
+  if (expectsContinue(request) && (announcedLength(request) ?? 0) <= bytesMax) response.writeContinue();
 }
 
 /** Pieces smaller than this are copied together; a body in chunks of one byte would else cost a hundred times its size. */
@@ -207,4 +210,42 @@ export class BodyReader {
     }
     return slowest;
   }
+}
+
+const CHARSET = /;\s*charset="?([\w-]+)/i;
+
+/** Decodes UTF-8 (RFC 8259, 8.1) or the declared charset, strictly: replacement characters would change a name. */
+function textOf(body: unknown, type: string): string {
+  if (!Buffer.isBuffer(body)) return "";
+  try {
+    return new TextDecoder(CHARSET.exec(type)?.[1] ?? "utf-8", { fatal: true }).decode(body);
+  } catch {
+    throw new JangadaError("invalid_request", "the body is not UTF-8: send it so, or name its charset");
+  }
+}
+
+/**
+ * Parses and validates a JSON body. Valid JSON is accepted under any content type, since `curl -d` declares a form.
+ * Throws `unsupported_media_type`, or `invalid_request` naming the first wrong field.
+ */
+export function bodyOf<Shape>(request: FastifyRequest, shape: z.ZodType<Shape>): Shape {
+  const type = request.headers["content-type"] ?? "";
+  const text = textOf(request.body, type);
+  let json: unknown;
+  try {
+    json = JSON.parse(text);
+  } catch (error) {
+    if (type !== "" && !/^application\/json\s*(?:;|$)/i.test(type))
+      throw new JangadaError("unsupported_media_type", "this route takes application/json");
+    throw new JangadaError("invalid_request", `the body is not JSON: ${asError(error).message}`);
+  }
+  const parsed = shape.safeParse(json);
+  if (parsed.success) return parsed.data;
+  const issue = parsed.error.issues[0];
+  const where = issue === undefined || issue.path.length === 0 ? "the body" : issue.path.join(".");
+  throw new JangadaError("invalid_request", `${where}: ${issue?.message ?? "not valid"}`);
+}
+
+export function hasBody({ body }: FastifyRequest): boolean {
+  return Buffer.isBuffer(body) && body.length > 0;
 }

@@ -36,13 +36,13 @@ export async function caughtUp<Result>(
   try {
     return attempt();
   } catch (error) {
-    if (!mayBeNewsElsewhere(error)) throw error;
+    if (!mayBeDueToLag(error)) throw error;
   }
   await cluster.readBarrier();
   return attempt();
 }
 
-function mayBeNewsElsewhere(error: unknown): boolean {
+function mayBeDueToLag(error: unknown): boolean {
   return (
     error instanceof JangadaError && (error.code === "invalid_cursor" || error.code === "topic_not_found")
   );

@@ -2,8 +2,10 @@
  * Compressed request bodies (RFC 9110, 8.4). Output size and concurrency are bounded, so that a decompression bomb
  * exhausts neither memory nor the thread pool that writes the log.
  */
+
 import type { IncomingHttpHeaders } from "node:http";
 import { brotliDecompress, gunzip, inflate, inflateRaw } from "node:zlib";
+import { systemCode } from "../../../common/errors.js";
 import { JangadaError } from "../../errors.js";
 
 /** The value of `Accept-Encoding` in responses. */
@@ -80,9 +82,9 @@ function unpacked(packed: Buffer, coding: Coding, bytesMax: number): Promise<Buf
         const { buffer, engine } = result as { buffer: Buffer; engine: { bytesWritten: number } };
         if (engine.bytesWritten === packed.length) resolve(buffer);
         else reject(invalid(`the body goes on behind the end of its ${coding} data`));
-      } else if ("code" in error && error.code === "ERR_BUFFER_TOO_LARGE") {
+      } else if (systemCode(error) === "ERR_BUFFER_TOO_LARGE") {
         reject(new JangadaError("payload_too_large"));
-      } else if ("code" in error && error.code === "Z_BUF_ERROR") {
+      } else if (systemCode(error) === "Z_BUF_ERROR") {
         reject(invalid(`the ${coding} data of the body is cut off`));
       } else {
         reject(invalid(`the body is not ${coding} data, as Content-Encoding has it`));

@@ -10,13 +10,12 @@ import type { EdgeMetrics, Metrics } from "../../runtime/metrics.js";
 import type { Gate } from "../../security/gate.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { ConnectedClient } from "../edge.js";
-import type { Audit } from "./access/audit.js";
-import { challengeFor } from "./access/authorization.js";
 import type { Guard } from "./access/guard.js";
+import { challengeFor } from "./access/headers.js";
 import type { AnswerBudget } from "./answer-budget.js";
+import type { Audit } from "./audit.js";
 import type { BodyReader } from "./body.js";
-import type { Cors, CorsHeaders } from "./cors.js";
-import type { HostNames } from "./host-names.js";
+import type { Cors, CorsHeaders, HostNames } from "./origins.js";
 import { type Problem, problemOf, sendProblem } from "./problem.js";
 
 /** The answer of GET /node; schema-parts.ts describes the fields. */
@@ -76,7 +75,7 @@ export function isReading(method: string | undefined): boolean {
  * The problem of a request with an unknown `Host`, or of a change from a foreign web page; otherwise `null`. `isChange`
  * overrides the method, as for a WebSocket.
  */
-export function strangersProblem(
+export function originProblem(
   { cors, hostNames }: Pick<HttpContext, "cors" | "hostNames">,
   { headers, method }: IncomingMessage,
   isChange = !isReading(method),

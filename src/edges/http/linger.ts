@@ -6,16 +6,15 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { limits } from "../../limits.js";
 import type { Clock } from "../../runtime/clock.js";
-import { announcedLength, waitsForLeave } from "./body.js";
+import { announcedLength, expectsContinue } from "./body.js";
 import { type HttpContext, refusalHeaders } from "./context.js";
-import { isEventSource, retryField } from "./event-stream.js";
 import { type Problem, sendProblem } from "./problem.js";
-import { EVENT_STREAM_TYPE } from "./stream-formats.js";
+import { EVENT_STREAM_TYPE, isEventSource, retryField } from "./stream-formats.js";
 
 const LINGER_MS = 1_000;
 
 /** Whether the refusal is temporary and the client accepts only event streams, so that it could not read a problem. */
-function isEarlyReader({ headers }: IncomingMessage, { status }: Problem): boolean {
+function shouldReconnect({ headers }: IncomingMessage, { status }: Problem): boolean {
   if (status === 429) return isEventSource(headers);
   return (status === 503 || status === 504) && headers.accept === EVENT_STREAM_TYPE;
 }
@@ -24,7 +23,7 @@ function isEarlyReader({ headers }: IncomingMessage, { status }: Problem): boole
  * Makes a stream client reconnect. An `EventSource` gives up at any status but 200 (WHATWG HTML, 9.2.3), and proxies
  * turn a broken connection into 502, so it gets an empty stream. Other clients are disconnected.
  */
-function sendAway(
+function makeReconnect(
   request: IncomingMessage,
   response: ServerResponse,
   extra: Readonly<Record<string, string>>,
@@ -39,7 +38,7 @@ function sendAway(
 
 /** Whether the body is small enough to drain, which keeps the connection and its pipelined requests usable. */
 function isSmall(request: IncomingMessage): boolean {
-  if (request.headers["transfer-encoding"] !== undefined || waitsForLeave(request)) return false;
+  if (request.headers["transfer-encoding"] !== undefined || expectsContinue(request)) return false;
   return (announcedLength(request) ?? 0) <= limits.managementBodyBytesMax;
 }
 
@@ -56,8 +55,8 @@ export function refuseUnread(
   metrics.refused(problem.code);
   if (response.headersSent || response.destroyed) return;
   const extra = refusalHeaders(cors, request, problem);
-  if (isEarlyReader(request, problem)) {
-    sendAway(request, response, extra);
+  if (shouldReconnect(request, problem)) {
+    makeReconnect(request, response, extra);
     return;
   }
   if (request.complete) {

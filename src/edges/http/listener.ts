@@ -9,11 +9,10 @@ import { joinPeer } from "../../config/peer-address.js";
 import { limits } from "../../limits.js";
 import { silentLogger } from "../../runtime/logger.js";
 import { Ports } from "../listen/ports.js";
+import { type Connections, REFUSED_AT_ONCE_MAX, trackConnections } from "./connections.js";
 import type { HttpContext } from "./context.js";
-import { Cors } from "./cors.js";
-import { addDoors, type Doors, REFUSED_AT_ONCE_MAX } from "./doors.js";
-import { HostNames } from "./host-names.js";
 import { refuseUnread } from "./linger.js";
+import { Cors, HostNames } from "./origins.js";
 import { type Problem, problemBytes, problemOf } from "./problem.js";
 import type { HttpEdgeOptions } from "./server.js";
 import { refuseUpgrade, ServerRequest } from "./websocket.js";
@@ -55,7 +54,7 @@ const ALIVE = JSON.stringify({ status: "ok" });
 export class HttpListener {
   /** Does not listen: it gets its connections from the ports. */
   readonly server: Server;
-  readonly doors: Doors;
+  readonly connections: Connections;
   readonly #ports: Ports;
   readonly #options: HttpListenerOptions;
   #address: Promise<string> | null = null;
@@ -71,7 +70,7 @@ export class HttpListener {
       connectionsCheckingInterval: Math.max(50, Math.min(1_000, headersTimeout / 4)),
       maxHeaderSize: limits.headerBytesMax,
     });
-    this.doors = addDoors(this.server, options);
+    this.connections = trackConnections(this.server, options);
     this.#ports = new Ports({
       ...options,
       name: "HTTP",
@@ -84,12 +83,12 @@ export class HttpListener {
       if (rawPacket !== undefined) this.#ports.explain(socket as Socket, rawPacket);
     });
     const answer = (request: IncomingMessage, response: ServerResponse): void =>
-      this.#service.answer(request, response, this.doors.begun(response));
+      this.#service.answer(request, response, this.connections.begun(response));
     this.server.on("request", answer);
     // The route sends 100 Continue itself, after it has checked the headers.
     this.server.on("checkContinue", answer);
     this.server.on("upgrade", (request, _socket, head) => {
-      if (this.doors.leave(request.socket)) this.#service.upgrade(request, head);
+      if (this.connections.release(request.socket)) this.#service.upgrade(request, head);
       else request.socket.destroy();
     });
   }

@@ -11,7 +11,7 @@ const DESCRIPTION = `A Raft-replicated topic broker: publish and subscribe over 
 A topic stands in the path, percent-encoded, or in the query: \`/topics/room%2F1/messages\` is \`/topic/messages?topic=room/1\`, and so it is with all
 that a topic has. Proxies leave a query as it is; many change paths.`;
 
-/** Adds a route's requirement, and the refusals that come before the route: see `strangersProblem` and `guardRoutes`. */
+/** Adds a route's requirement, and the refusals that come before the route: see `originProblem` and `guardRoutes`. */
 const withRefusals: SwaggerTransform = ({ schema, url, route: { method, config } }) => {
   const requirement = config?.requires ?? "nothing";
   const isPublic = requirement === "nothing";

@@ -13,7 +13,7 @@ interface Line {
   /** Waiting requests that have not started. */
   held: number;
   /** The current request and all waiting ones are publishes. */
-  isStraight: boolean;
+  isAllPublishes: boolean;
 }
 
 function isPublish({ method, url = "" }: IncomingMessage): boolean {
@@ -35,9 +35,9 @@ export class Pipeline {
     const { req } = response;
     const line = this.#lineOf(req.socket);
     if (line.waiting >= limits.httpPipelinedMax) return false;
-    if (line.waiting === 0) line.isStraight = front !== undefined && isPublish(front.req);
-    line.isStraight = line.isStraight && isPublish(req);
-    const isHeld = !line.isStraight;
+    if (line.waiting === 0) line.isAllPublishes = front !== undefined && isPublish(front.req);
+    line.isAllPublishes = line.isAllPublishes && isPublish(req);
+    const isHeld = !line.isAllPublishes;
     if (isHeld && this.#held >= limits.httpPipelinedHeldMax) return false;
     line.waiting += 1;
     if (isHeld) {
@@ -59,7 +59,7 @@ export class Pipeline {
   #lineOf(socket: Socket): Line {
     const known = this.#lines.get(socket);
     if (known !== undefined) return known;
-    const line: Line = { waiting: 0, held: 0, isStraight: true };
+    const line: Line = { waiting: 0, held: 0, isAllPublishes: true };
     this.#lines.set(socket, line);
     socket.once("close", () => {
       this.#held -= line.held;

@@ -106,7 +106,7 @@ function base64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64");
 }
 
-/** `,"userProperties":[[name,value],...],"responseTopic":...,"correlationData":...`: those that the message has. */
+/** `,"userProperties":[[name,value],...],"responseTopic":...,"correlationData":...`, each only if the message has it. */
 export function propertiesJson({ properties }: Pick<StoredMessage, "properties">): string {
   if (properties.length === 0) return "";
   const { userProperties, responseTopic, correlationData } = readMessageProperties(properties);

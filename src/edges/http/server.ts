@@ -6,16 +6,15 @@ import { hostname } from "node:os";
 import type { Edge } from "../edge.js";
 import type { TransportOptions } from "../listen/ports.js";
 import type { SocketBudget } from "../socket-budget.js";
-import { Audit } from "./access/audit.js";
 import { Guard } from "./access/guard.js";
 import { AnswerBudget } from "./answer-budget.js";
 import { buildApp } from "./app.js";
+import { Audit } from "./audit.js";
 import { BodyReader } from "./body.js";
 import type { HttpContext } from "./context.js";
-import { Cors } from "./cors.js";
-import { HostNames } from "./host-names.js";
 import { refuseUnread, refuseWaiting } from "./linger.js";
 import { HttpListener, type Service } from "./listener.js";
+import { Cors, HostNames } from "./origins.js";
 import { Pipeline } from "./pipeline.js";
 import { problemOf } from "./problem.js";
 import { EventStreams } from "./streams.js";
@@ -91,11 +90,11 @@ class NodeHttpEdge implements HttpEdge {
     };
     this.#listener = listener;
     this.#streams = new EventStreams(this.#context);
-    this.#webSockets = new WebSockets(this.#context, listener.doors, options.serveMqtt);
+    this.#webSockets = new WebSockets(this.#context, listener.connections, options.serveMqtt);
   }
 
   get connectionsOpen(): number {
-    return this.#listener.doors.connectionsOpen;
+    return this.#listener.connections.connectionsOpen;
   }
 
   async start(): Promise<string> {
@@ -103,7 +102,7 @@ class NodeHttpEdge implements HttpEdge {
     const route = await buildApp(this.#context, this.#streams);
     const answer: Service["answer"] = (request, response, before) => {
       if (this.#isStopping) response.shouldKeepAlive = false;
-      if (this.#listener.doors.isRefused(request.socket)) {
+      if (this.#listener.connections.isRefused(request.socket)) {
         response.shouldKeepAlive = false;
         refuseUnread(this.#context, request, response, problemOf("too_many_connections"));
       } else if (response.socket !== null) {
@@ -127,7 +126,7 @@ class NodeHttpEdge implements HttpEdge {
     this.#streams.close();
     this.#webSockets.close();
     const { clock } = this.#context;
-    const closeUnused = (): void => this.#listener.doors.closeIdle();
+    const closeUnused = (): void => this.#listener.connections.closeIdle();
     const cancelPoll = clock.every(STOP_POLL_MS, closeUnused);
     const cancelGrace = clock.after(STOP_GRACE_MS, () => {
       this.#webSockets.terminate();

@@ -1,18 +1,32 @@
-/** MQTT sessions over HTTP: those of the whole group, connected or not, from the replicated state. */
+/**
+ * /sessions has the MQTT sessions of the whole group, connected or not; /clients has this node's connections of all
+ * protocols.
+ */
 import type { FastifyInstance } from "fastify";
 import type { Broker } from "../../broker.js";
 import { SESSION_NEVER_EXPIRES } from "../../commands/command.js";
 import { JangadaError } from "../../errors.js";
+import { limits } from "../../limits.js";
 import type { Session, SessionSubscription } from "../../state-machine/session-view.js";
+import type { ClientView, ConnectedClient } from "../edge.js";
 import { requires } from "./access/requirement.js";
 import { awaitConsistency } from "./consistency.js";
 import { type HttpContext, submitted } from "./context.js";
-import { askedPage, pageOf } from "./paging.js";
-import { Query } from "./query.js";
-import { schemas } from "./schemas-sessions.js";
+import { askedPage, pageOf, Query } from "./query.js";
+import {
+  consistencyQuery,
+  integerQuery,
+  type JsonSchema,
+  json,
+  NO_CONTENT,
+  problems,
+  type RouteSchema,
+  text,
+  WRITES,
+} from "./schema-parts.js";
 import { decodeSegment, pathBelow } from "./topic-path.js";
 
-const PREFIX = "/sessions/";
+const SESSIONS_PREFIX = "/sessions/";
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 
 /** A session as JSON. Times are milliseconds since 1970. */
@@ -78,7 +92,7 @@ function filterJson(subscription: SessionSubscription): object {
 
 /** The client id in a request target: everything after the prefix, decoded once. */
 function clientIdOf(url: string): string {
-  return decodeSegment(pathBelow(PREFIX, url));
+  return decodeSegment(pathBelow(SESSIONS_PREFIX, url));
 }
 
 export function addSessionRoutes(app: FastifyInstance, context: HttpContext): void {
@@ -110,3 +124,107 @@ export function addSessionRoutes(app: FastifyInstance, context: HttpContext): vo
     reply.code(204);
   });
 }
+
+const CLIENTS_PREFIX = "/clients/";
+
+/** The sort key. Client ids have no control characters, so the separator is unambiguous. */
+function keyOf({ id, edge }: Pick<ConnectedClient, "id" | "edge">): string {
+  return `${id}\n${edge}`;
+}
+
+const byKey = (one: ConnectedClient, other: ConnectedClient): number => {
+  const [key, otherKey] = [keyOf(one), keyOf(other)];
+  if (key === otherKey) return 0;
+  return key < otherKey ? -1 : 1;
+};
+
+function clientJson({ connectedAtMs, ...client }: ClientView): object {
+  return { ...client, connectedAt: connectedAtMs };
+}
+
+/** Ends a client's connection. False when there is none on any node. */
+async function disconnect(context: HttpContext, clientId: string): Promise<boolean> {
+  if (context.kick(clientId)) return true;
+  await context.cluster.readBarrier();
+  const session = context.broker.sessionOf(clientId);
+  if (session === undefined || session.owner === null) return false;
+  await submitted(context, { kind: "displace-session", clientId, forget: false });
+  return true;
+}
+
+export function addClientRoutes(app: FastifyInstance, context: HttpContext): void {
+  app.get("/clients", requires("monitor", schemas.clients), async (request) => {
+    const { after, limit } = askedPage(new Query(request.raw.url ?? ""), (key) => key.includes("\n"));
+    const found = [...context.clients()]
+      .sort(byKey)
+      .filter((client) => after === null || keyOf(client) > after)
+      .slice(0, limit + 1);
+    const { rows, next } = pageOf(found, limit, keyOf);
+    return { clients: rows.map((client) => clientJson(client.view())), next };
+  });
+
+  app.delete("/clients/:id", requires("admin", schemas.kickClient), async (request, reply) => {
+    const clientId = decodeSegment(pathBelow(CLIENTS_PREFIX, request.raw.url ?? ""));
+    if (!(await disconnect(context, clientId)))
+      throw new JangadaError(
+        "not_found",
+        "there is no client of that id; GET /clients and GET /sessions list them",
+      );
+    reply.code(204);
+  });
+}
+
+const clientParam: JsonSchema = {
+  type: "object",
+  required: ["id"],
+  properties: { id: text("A client id, percent-encoded.") },
+};
+const page = {
+  limit: integerQuery(1, limits.listLimitMax, limits.listLimitDefault),
+  cursor: text("`next` of the page before."),
+};
+const consistency = { type: "object", properties: { consistency: consistencyQuery } };
+
+/** For /openapi.json only, like schemas.ts. */
+const schemas = {
+  listSessions: {
+    operationId: "listSessions",
+    tags: ["sessions"],
+    summary: "Lists the MQTT sessions of the whole group, oldest first",
+    querystring: { type: "object", properties: { ...page, consistency: consistencyQuery } },
+    response: { 200: json("SessionPage", "A page."), ...problems("invalid_request", "no_leader") },
+  },
+  showSession: {
+    operationId: "showSession",
+    tags: ["sessions"],
+    summary: "Shows a session with its replicated subscriptions",
+    params: clientParam,
+    querystring: consistency,
+    response: {
+      200: json("SessionDetails", "The session."),
+      ...problems("invalid_request", "session_not_found", "no_leader"),
+    },
+  },
+  forgetSession: {
+    operationId: "forgetSession",
+    tags: ["sessions"],
+    summary:
+      "Ends a session: its client is disconnected wherever it is, its subscriptions and messages are forgotten",
+    params: clientParam,
+    response: { 204: NO_CONTENT, ...problems("invalid_request", "session_not_found", ...WRITES) },
+  },
+  clients: {
+    operationId: "clients",
+    tags: ["operations"],
+    summary: "Who is connected to this node, over all protocols",
+    querystring: { type: "object", properties: page },
+    response: { 200: json("ClientPage", "A page, by id."), ...problems("invalid_request") },
+  },
+  kickClient: {
+    operationId: "kickClient",
+    tags: ["operations"],
+    summary: "Disconnects a client; one of MQTT on whichever node it is",
+    params: clientParam,
+    response: { 204: NO_CONTENT, ...problems("not_found", "invalid_request", ...WRITES) },
+  },
+} as const satisfies Record<string, RouteSchema>;

@@ -1,26 +1,114 @@
 /**
- * The three formats of a stream: raw events of one topic, records as events, records as lines. One object each per edge: its
- * encoder is the key under which a batch's bytes are shared by all subscribers of that format.
+ * The three formats of a stream: raw payloads or envelopes as Server-Sent Events (WHATWG HTML, 9.2.5 and 9.2.6), and
+ * envelopes as NDJSON. An edge has one encoder for each, which is the key under which subscribers share a batch's
+ * bytes.
  */
+import { isUtf8 } from "node:buffer";
+import type { IncomingHttpHeaders } from "node:http";
 import type { Broker } from "../../broker.js";
 import { limits } from "../../limits.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
 import type { BatchEncoder } from "../../topics/subscriber.js";
-import { ByteWriter } from "./byte-writer.js";
-import { chunkOfWritten, type SharedBytes } from "./chunked.js";
-import { envelopeJson } from "./envelope.js";
-import {
-  COMMENT,
-  deletedEvent,
-  gapEvent,
-  heartbeat,
-  idOnly,
-  positionEvent,
-  retryField,
-  writePayload,
-  writeRecord,
-} from "./event-stream.js";
+import { ByteWriter, chunkOfWritten, type SharedBytes } from "./chunked.js";
+import { asBuffer, envelopeJson } from "./envelope.js";
 import { BLANK_LINE, deletedLine, gapLine } from "./ndjson.js";
+
+const CR = 13;
+const LF = 10;
+
+/** A comment: keeps proxies awake, is no event. */
+export const COMMENT = ":\n\n";
+
+/** How long a reader waits before it reconnects, milliseconds. */
+export function retryField(retryMs: number): string {
+  return `retry: ${retryMs}\n`;
+}
+
+/** Sets the client's last event id without an event (9.2.6), so that it can resume even before its first message. */
+export function idOnly(id: string): string {
+  return `id: ${id}\n\n`;
+}
+
+/** `idOnly` for an `EventSource`: Firefox and WebKit drop an id without data. A named event sets it and bypasses `onmessage`. */
+export function positionEvent(id: string): string {
+  return `event: position\nid: ${id}\ndata:\n\n`;
+}
+
+/**
+ * Whether the client is an `EventSource`; other clients may mistake any event for a message. It accepts only this type
+ * and bypasses caches (WHATWG HTML, 9.2.2) with both headers (Fetch, 4.6), which proxies must forward (RFC 9111, 5.2),
+ * unlike `User-Agent`.
+ */
+export function isEventSource(headers: IncomingHttpHeaders): boolean {
+  const { accept, pragma, "cache-control": cacheControl } = headers;
+  return (
+    accept === "text/event-stream" && [cacheControl, pragma].every((value) => value?.includes("no-cache"))
+  );
+}
+
+/**
+ * Advances the client's last event id on a quiet stream, so that it resumes at the present. The comment repeats the id
+ * for parsers that report comments but not ids without data.
+ */
+export function heartbeat(id: string, place = idOnly): string {
+  return `:${id}\n${place(id)}`;
+}
+
+/**
+ * Reports trimmed messages between two ids. With `movesOn` none is left, and the client's last id becomes `resumedAt`.
+ * Without it, messages of other topics in that range follow.
+ */
+export function gapEvent(after: string, resumedAt: string, movesOn: boolean): string {
+  const id = movesOn ? `id: ${resumedAt}\n` : "";
+  return `event: gap\n${id}data: {"after":"${after}","resumedAt":"${resumedAt}"}\n\n`;
+}
+
+/** The topic was deleted; the stream ends after this. */
+export function deletedEvent(topic: string): string {
+  return `event: deleted\ndata: {"topic":${JSON.stringify(topic)}}\n\n`;
+}
+
+function writeLines(writer: ByteWriter, text: Uint8Array): void {
+  let start = 0;
+  for (let i = 0; i <= text.length; i += 1) {
+    const byte = text[i];
+    if (byte !== LF && byte !== CR && byte !== undefined) continue;
+    writer.ascii("data: ");
+    writer.bytes(text.subarray(start, i));
+    writer.byte(LF);
+    if (byte === CR && text[i + 1] === LF) i += 1;
+    start = i + 1;
+  }
+}
+
+/**
+ * One payload as an event; a null `id` keeps the client's last id. Bytes that are not UTF-8 come as `event: binary`.
+ * Each CRLF, LF or CR begins a new `data:` field, which clients join with LF; only the envelope preserves CR.
+ */
+export function writePayload(writer: ByteWriter, id: string | null, payload: Uint8Array): void {
+  if (id !== null) {
+    writer.ascii("id: ");
+    writer.ascii(id);
+    writer.byte(LF);
+  }
+  if (!isUtf8(payload)) {
+    writer.ascii("event: binary\ndata: ");
+    writer.utf8(asBuffer(payload).toString("base64"));
+    writer.byte(LF);
+  } else if (payload.indexOf(LF) === -1 && payload.indexOf(CR) === -1) {
+    writer.ascii("data: ");
+    writer.bytes(payload);
+    writer.byte(LF);
+  } else writeLines(writer, payload);
+  writer.byte(LF);
+}
+
+/** One record as an event. `json` is on one line: JSON escapes every line end. */
+export function writeRecord(writer: ByteWriter, id: string | null, json: string): void {
+  writer.ascii(id === null ? "data: " : `id: ${id}\ndata: `);
+  writer.utf8(json);
+  writer.ascii("\n\n");
+}
 
 export const EVENT_STREAM_TYPE = "text/event-stream";
 export const NDJSON_TYPE = "application/x-ndjson";
@@ -131,4 +219,20 @@ export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs">): 
       out.byte(10);
     }),
   };
+}
+
+/**
+ * Marks the event id of a client that lacks retained messages, so that they are sent again after a reconnect. Needs no
+ * escaping in URLs or headers (RFC 3986, 2.3).
+ */
+const STILL_TO_COME = "~retained";
+
+export function withRetainedToCome(id: string): string {
+  return `${id}${STILL_TO_COME}`;
+}
+
+/** Splits an event id from the mark of `withRetainedToCome`. */
+export function readCursor(id: string): { readonly id: string; readonly isRetainedToCome: boolean } {
+  const isRetainedToCome = id.endsWith(STILL_TO_COME);
+  return { id: isRetainedToCome ? id.slice(0, -STILL_TO_COME.length) : id, isRetainedToCome };
 }

@@ -13,8 +13,7 @@ import type { DeliveryBatch, SubscriberSink, Subscription } from "../../topics/s
 import type { ClientView, ConnectedClient } from "../edge.js";
 import type { RetainedQueue } from "../retained-queue.js";
 import { chunkOf, type SharedBytes } from "./chunked.js";
-import { withRetainedToCome } from "./retained-cursor.js";
-import type { StreamFormat } from "./stream-formats.js";
+import { type StreamFormat, withRetainedToCome } from "./stream-formats.js";
 
 /** Retained messages in one page, and pages in one turn of the event loop. */
 const RETAINED_PAGE_MESSAGES = 256;
@@ -147,11 +146,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   /** Ends the response cleanly, after an optional last event. */
-  end(lastWords = ""): void {
+  end(lastEvent = ""): void {
     if (this.#over) return;
     this.#over = true;
     this.#subscription?.close();
-    this.#write(chunkOf(lastWords));
+    this.#write(chunkOf(lastEvent));
     this.#options.response.end();
   }
 

@@ -14,14 +14,14 @@ import { requires } from "./access/requirement.js";
 import { readableFilters } from "./access/stream-rights.js";
 import { caughtUp, positionHeader } from "./consistency.js";
 import type { HttpContext } from "./context.js";
-import { isEventSource } from "./event-stream.js";
 import { Query } from "./query.js";
-import { readCursor } from "./retained-cursor.js";
 import { schemas } from "./schemas.js";
 import {
   createStreamFormats,
   EVENT_STREAM_TYPE,
+  isEventSource,
   NDJSON_TYPE,
+  readCursor,
   type StreamFormat,
   type StreamFormats,
 } from "./stream-formats.js";

@@ -1,10 +1,12 @@
 /**
- * The topic in a path: one percent-encoded segment (`sensors/a` is `/topics/sensors%2Fa`). It is a name and nothing else: `..` and
- * `%2F` in it lead nowhere. Pure.
+ * The topic in a URL: one percent-encoded path segment (`/topics/room%2F1/messages`), in which `..` means nothing, or a
+ * query parameter (`/topic/messages?topic=room/1`), since many proxies rewrite paths. Requests are converted to the
+ * first form before routing.
  */
 import type { IncomingMessage } from "node:http";
 import { JangadaError } from "../../errors.js";
 import { isTopicFilter, isTopicName } from "../../topic-names/topic-name.js";
+import { Query } from "./query.js";
 
 export const TOPICS_PREFIX = "/topics/";
 /** The segments that may follow the topic in a path. */
@@ -85,4 +87,48 @@ export function topicFilterOf(url: string): string {
   const filter = topicSegment(url);
   if (!isTopicFilter(filter)) throw new JangadaError("invalid_filter");
   return filter;
+}
+
+/** The endings of a topic's paths. */
+const PARTS = ["", "/messages", "/retained", "/stream"] as const;
+/** Before `PARTS` when the topic is in the query. */
+const IN_QUERY = "/topic";
+
+/** Rewrites a request target to have its topic in the path. Throws `invalid_request` for a missing or malformed topic. */
+export function withTopicInPath(url: string): string {
+  const path = pathOf(url);
+  if (path === IN_QUERY || path.startsWith(`${IN_QUERY}/`)) {
+    const topic = new Query(url).one("topic") ?? "";
+    if (topic === "")
+      throw new JangadaError("invalid_request", "?topic= is missing: /topic/messages?topic=room/1");
+    return respelled(url, topic, (part) => path === `${IN_QUERY}${part}`);
+  }
+  return path.startsWith(TOPICS_PREFIX) && url.includes("topic=") ? mended(url, path) : url;
+}
+
+/**
+ * Clients that also support older nodes name the topic in both places. The query wins if the path could be a proxy's
+ * rewriting of the same topic; otherwise it is ignored.
+ */
+function mended(url: string, path: string): string {
+  const [topic, another] = new Query(url).all("topic");
+  if (topic === undefined || another !== undefined) return url;
+  const left = flattened(decodeSegment(path));
+  return respelled(url, topic, (part) => left === flattened(`${TOPICS_PREFIX}${topic}${part}`));
+}
+
+function respelled(url: string, topic: string, isPart: (part: string) => boolean): string {
+  const part = PARTS.find(isPart);
+  if (part === undefined) return url;
+  return `${TOPICS_PREFIX}${encodeURIComponent(topic)}${part}${url.slice(url.indexOf("?"))}`;
+}
+
+/** Normalises a decoded path as proxies do: slashes merged, dot segments resolved (RFC 3986, 5.2.4). */
+function flattened(path: string): string {
+  const levels: string[] = [];
+  for (const level of path.split("/")) {
+    if (level === "..") levels.pop();
+    else if (level !== "" && level !== ".") levels.push(level);
+  }
+  return levels.join("/");
 }

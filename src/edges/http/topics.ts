@@ -7,11 +7,10 @@ import { JangadaError } from "../../errors.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
 import { readableTopics } from "./access/readable-topics.js";
 import { requires } from "./access/requirement.js";
+import { bodyOf } from "./body.js";
 import { awaitConsistency } from "./consistency.js";
 import { type HttpContext, submitted } from "./context.js";
-import { bodyOf } from "./json-body.js";
-import { askedPage, pageOf } from "./paging.js";
-import { Query } from "./query.js";
+import { askedPage, pageOf, Query } from "./query.js";
 import { schemas } from "./schemas.js";
 import { publicPath, topicNameOf } from "./topic-path.js";
 

@@ -11,7 +11,7 @@ import { limits } from "../../limits.js";
 export const CloseCode = { Normal: 1000, GoingAway: 1001, UnsupportedData: 1003 } as const;
 
 /** Limit on an incomplete message before the server's first answer: a CONNECT plus framing. */
-const STRANGER_BYTES_MAX = 2 * limits.connectPacketBytesMax;
+const UNANSWERED_BYTES_MAX = 2 * limits.connectPacketBytesMax;
 
 export interface WebSocketStreamOptions {
   readonly webSocket: WebSocket;
@@ -41,8 +41,8 @@ function refusalOf({ code }: NodeJS.ErrnoException): ErrorCode | null {
 export class WebSocketStream extends Duplex {
   readonly #options: WebSocketStreamOptions;
   /** Bytes since the last complete message; counted until the server's first answer. */
-  #strangerBytes = 0;
-  #isStranger = true;
+  #unansweredBytes = 0;
+  #isUnanswered = true;
   #isWanted = true;
   #hasEnded = false;
 
@@ -59,16 +59,16 @@ export class WebSocketStream extends Duplex {
 
   override _read(): void {
     this.#isWanted = true;
-    this.#steer();
+    this.#pauseOrResume();
   }
 
   override _write(chunk: Buffer, _encoding: BufferEncoding, done: Done): void {
-    this.#meet();
+    this.#markAnswered();
     this.#send(chunk, done);
   }
 
   override _writev(chunks: { chunk: Buffer }[], done: Done): void {
-    this.#meet();
+    this.#markAnswered();
     const { socket } = this.#options;
     const last = chunks.length - 1;
     socket.cork();
@@ -79,7 +79,7 @@ export class WebSocketStream extends Duplex {
   /** Lifts the limit on reading, so that the closing handshake can finish. */
   override _final(done: Done): void {
     const { webSocket, closeCode } = this.#options;
-    this.#meet();
+    this.#markAnswered();
     webSocket.close(closeCode());
     done();
   }
@@ -98,7 +98,7 @@ export class WebSocketStream extends Duplex {
   }
 
   #received(data: RawData, isBinary: boolean): void {
-    this.#strangerBytes = 0;
+    this.#unansweredBytes = 0;
     if (this.#hasEnded) return;
     if (!isBinary || !Buffer.isBuffer(data)) {
       this.#options.onRefused("unsupported_media_type");
@@ -107,26 +107,26 @@ export class WebSocketStream extends Duplex {
       return;
     }
     if (data.length > 0) this.#isWanted = this.push(data);
-    this.#steer();
+    this.#pauseOrResume();
   }
 
   /** Pauses a client whose message grows too long before it is accepted. */
   readonly #count = (chunk: Buffer): void => {
-    this.#strangerBytes += chunk.length;
-    if (this.#strangerBytes > STRANGER_BYTES_MAX) this.#steer();
+    this.#unansweredBytes += chunk.length;
+    if (this.#unansweredBytes > UNANSWERED_BYTES_MAX) this.#pauseOrResume();
   };
 
-  #meet(): void {
-    if (!this.#isStranger) return;
-    this.#isStranger = false;
-    this.#strangerBytes = 0;
+  #markAnswered(): void {
+    if (!this.#isUnanswered) return;
+    this.#isUnanswered = false;
+    this.#unansweredBytes = 0;
     this.#options.socket.off("data", this.#count);
-    this.#steer();
+    this.#pauseOrResume();
   }
 
-  #steer(): void {
+  #pauseOrResume(): void {
     const { webSocket } = this.#options;
-    const isReading = this.#isWanted && this.#strangerBytes <= STRANGER_BYTES_MAX;
+    const isReading = this.#isWanted && this.#unansweredBytes <= UNANSWERED_BYTES_MAX;
     if (isReading !== webSocket.isPaused) return;
     if (isReading) webSocket.resume();
     else webSocket.pause();

@@ -11,8 +11,8 @@ import { limits } from "../../limits.js";
 import type { Cancel } from "../../runtime/clock.js";
 import { type Channel, channelOf } from "../listen/channel.js";
 import { requires } from "./access/requirement.js";
-import { type HttpContext, strangersProblem } from "./context.js";
-import type { Doors } from "./doors.js";
+import type { Connections } from "./connections.js";
+import { type HttpContext, originProblem } from "./context.js";
 import { type Problem, problemBytes, problemOf } from "./problem.js";
 import { schemas } from "./schemas.js";
 import { pathOf } from "./topic-path.js";
@@ -88,14 +88,14 @@ export function refuseUpgrade(
 
 export class WebSockets {
   readonly #context: HttpContext;
-  readonly #doors: Doors;
+  readonly #connections: Connections;
   readonly #serve: ServeMqtt;
   readonly #server: WebSocketServer;
   readonly #cancelPings: Cancel;
 
-  constructor(context: HttpContext, doors: Doors, serve: ServeMqtt) {
+  constructor(context: HttpContext, connections: Connections, serve: ServeMqtt) {
     this.#context = context;
-    this.#doors = doors;
+    this.#connections = connections;
     this.#serve = serve;
     this.#server = new WebSocketServer({
       noServer: true,
@@ -155,8 +155,8 @@ export class WebSockets {
 
   #problemOf(request: IncomingMessage): Problem | null {
     if (this.#context.isStopping()) return problemOf("shutting_down");
-    if (this.#doors.isRefused(request.socket)) return problemOf("too_many_connections");
-    return strangersProblem(this.#context, request, true) ?? refusalOf(request);
+    if (this.#connections.isRefused(request.socket)) return problemOf("too_many_connections");
+    return originProblem(this.#context, request, true) ?? refusalOf(request);
   }
 }
 

@@ -5,12 +5,10 @@
 import { isDeepStrictEqual } from "node:util";
 import { preferredType } from "../../../src/edges/http/accept.js";
 import { splitLines } from "../../../src/edges/http/ndjson.js";
-import { askedPage } from "../../../src/edges/http/paging.js";
 import { propertiesOf, propertyHeaders } from "../../../src/edges/http/properties.js";
-import { publishTargetOf } from "../../../src/edges/http/publish-target.js";
-import { Query } from "../../../src/edges/http/query.js";
-import { topicFilterOf, topicNameOf } from "../../../src/edges/http/topic-path.js";
-import { withTopicInPath } from "../../../src/edges/http/topic-spelling.js";
+import { publishTargetOf } from "../../../src/edges/http/publish.js";
+import { askedPage, Query } from "../../../src/edges/http/query.js";
+import { topicFilterOf, topicNameOf, withTopicInPath } from "../../../src/edges/http/topic-path.js";
 import { readMessageProperties } from "../../../src/edges/message-properties.js";
 import { JangadaError } from "../../../src/errors.js";
 import { EventIds } from "../../../src/replica/event-id.js";

@@ -1,8 +1,8 @@
 /** Requirements of routes, Basic, Bearer and cookies. */
 import Fastify from "fastify";
 import { expect, it } from "vitest";
-import { guardRoutes } from "../../../src/edges/http/access/guarded-routes.js";
 import type { HttpContext } from "../../../src/edges/http/context.js";
+import { guardRoutes } from "../../../src/edges/http/guarded-routes.js";
 import { RawConnection } from "../../support/raw-http.js";
 import { as, closedHost, grant, type Headers, openHost, PASSWORD, user } from "./closed-host.js";
 

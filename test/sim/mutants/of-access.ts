@@ -3,7 +3,7 @@ import { type Edit, edit, type Mutant, mutant, USERS } from "./mutant.js";
 
 const MACHINE = "dist/src/state-machine";
 const REPLICA = "dist/src/replica/replica.js";
-const EVENTS = "dist/src/replica/access-events.js";
+const EVENTS = "dist/src/replica/edge-events.js";
 const LEAK = /without the right/;
 
 function ofAccess(name: string, edits: readonly Edit[], shows: RegExp, more: Partial<Mutant> = {}): Mutant {

@@ -1,8 +1,7 @@
 /** A batch as bytes in each format, its chunk framing, and the writer under it. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { ByteWriter } from "../../../src/edges/http/byte-writer.js";
-import { chunkOf, NO_BYTES } from "../../../src/edges/http/chunked.js";
+import { ByteWriter, chunkOf, NO_BYTES } from "../../../src/edges/http/chunked.js";
 import { envelopeJson } from "../../../src/edges/http/envelope.js";
 import { createStreamFormats } from "../../../src/edges/http/stream-formats.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";

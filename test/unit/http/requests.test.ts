@@ -2,16 +2,16 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { preferredType } from "../../../src/edges/http/accept.js";
-import { PublishTargets, publishTargetOf } from "../../../src/edges/http/publish-target.js";
+import { RouteTable } from "../../../src/edges/http/app.js";
+import { PublishTargets, publishTargetOf } from "../../../src/edges/http/publish.js";
 import { Query } from "../../../src/edges/http/query.js";
-import { RouteTable } from "../../../src/edges/http/route-table.js";
 import {
   topicFilterOf,
   topicNameOf,
   topicSegment,
   topicSpellings,
+  withTopicInPath,
 } from "../../../src/edges/http/topic-path.js";
-import { withTopicInPath } from "../../../src/edges/http/topic-spelling.js";
 
 describe("the type a client wants (RFC 9110, 12.5.1)", () => {
   const offers = ["application/json", "application/x-ndjson"] as const;

@@ -1,7 +1,7 @@
 /** What edges read through the broker's front, over a real machine and a real store that keeps nothing in memory, or everything. */
 
 import { afterEach, describe, expect, it } from "vitest";
-import { AccessEvents } from "../../../src/replica/access-events.js";
+import { AccessEvents } from "../../../src/replica/edge-events.js";
 import { LocalBroker } from "../../../src/replica/local-broker.js";
 import { topicsOf } from "../../../src/replica/topic-directory.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";

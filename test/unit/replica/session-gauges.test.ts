@@ -1,6 +1,6 @@
 /** What GET /metrics says of sessions and shares. */
 import { expect, it } from "vitest";
-import { registerSessionGauges } from "../../../src/replica/session-gauges.js";
+import { registerSessionGauges } from "../../../src/replica/gauges.js";
 import { createMetrics } from "../../../src/runtime/metrics.js";
 import { open, willOf } from "../state-machine/session-script.js";
 import { ShareScript } from "../state-machine/share-script.js";

@@ -2,7 +2,12 @@
  * Sessions as one would write them without a log to read from: every session has a queue, into which each message is put that matches
  * when it is published. Property tests hold the cursors of the real ones against it.
  */
-import { type Command, type SubscriptionOptions, type Will, SESSION_NEVER_EXPIRES } from "../../../src/commands/command.js";
+import {
+  type Command,
+  SESSION_NEVER_EXPIRES,
+  type SubscriptionOptions,
+  type Will,
+} from "../../../src/commands/command.js";
 import { filterMatches } from "../../../src/topic-names/topic-name.js";
 
 /** What one session is to be sent of one message. */

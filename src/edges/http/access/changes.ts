@@ -1,14 +1,7 @@
-/** Checks changes of access, puts them into words and commits them. */
-import { randomBytes } from "node:crypto";
-import type { IncomingMessage } from "node:http";
-import { setImmediate as nextTurn } from "node:timers/promises";
+/** Checks changes of access and puts them into words. */
 import { problemOfChange } from "../../../access/check.js";
 import { type AccessChange, LIMIT_NAMES, type User } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
-import { type HttpContext, submitted } from "../context.js";
-import { assertMet } from "./requirement.js";
-
-const KEY_BYTES = 32;
 
 /** Quoted where it could be misread. */
 function word(text: string): string {
@@ -62,31 +55,4 @@ export function assertValid(changes: readonly AccessChange[]): void {
       changes.length > 1 ? `${problem} (${wordsOf(change)})` : problem,
     );
   }
-}
-
-/** The change that gives the cluster its key for cookies, if it has none. */
-function missingKey({ broker }: HttpContext): readonly AccessChange[] {
-  return broker.access.key === ""
-    ? [{ op: "set-key", key: randomBytes(KEY_BYTES).toString("base64url") }]
-    : [];
-}
-
-/** Commits all changes or none. `closed` says whether they closed the cluster. */
-export async function commit(
-  context: HttpContext,
-  request: IncomingMessage,
-  changes: readonly AccessChange[],
-): Promise<{ readonly closed: boolean }> {
-  const { audit, broker, gate, guard } = context;
-  // Each step takes tenths of a second for a large document, and heartbeats have to get through in between.
-  await nextTurn();
-  assertValid(changes);
-  if (changes.length === 0) return { closed: false };
-  audit.note(request, changes.map(wordsOf));
-  await nextTurn();
-  // Hashing a password takes long enough for the caller to lose the right.
-  await guard.admit(request, (login) => assertMet(gate, login, "admin"));
-  const wasClosed = broker.access.isClosed;
-  await submitted(context, { kind: "change-access", changes: [...missingKey(context), ...changes] });
-  return { closed: !wasClosed && broker.access.isClosed };
 }

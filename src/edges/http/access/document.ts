@@ -95,7 +95,7 @@ function userChanges(stored: User | undefined, row: AccessDocument["users"][numb
   return Object.keys(fields).length === 0 ? [] : [{ op: "set-user", name, ...fields }];
 }
 
-/** Of the stored names, those that a part of the document lacks. Throws for a name that it has twice. */
+/** The stored names that a part of the document lacks. Throws for a name that it has twice. */
 function dropped(part: string, stored: readonly string[], wanted: readonly string[]): string[] {
   const names = new Set<string>();
   for (const name of wanted) {

@@ -1,16 +1,24 @@
 /** Finds the login of a request and judges it. A permitted request on a connection that has logged in before needs no promise and no hash. */
-import type { IncomingMessage } from "node:http";
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../../access/model.js";
+import type { Broker } from "../../../broker.js";
+import type { ClusterControl } from "../../../cluster-control.js";
 import { limits } from "../../../limits.js";
+import type { Clock } from "../../../runtime/clock.js";
 import { certificateOf } from "../../../security/client-certificate.js";
 import type { Credentials } from "../../../security/credentials.js";
-import type { HttpContext } from "../context.js";
-import { credentialsOf } from "./authorization.js";
-import { cookieName, cookieValue } from "./cookie.js";
+import type { Gate } from "../../../security/gate.js";
+import { cookieName, cookieValue, credentialsOf } from "./headers.js";
 import { assertMet, isRefusal } from "./requirement.js";
 
-type Surroundings = Pick<HttpContext, "broker" | "clock" | "cluster" | "cors" | "gate">;
+interface GuardOptions {
+  readonly broker: Broker;
+  readonly clock: Clock;
+  readonly cluster: ClusterControl;
+  readonly cors: { takesCookies(headers: IncomingHttpHeaders): boolean };
+  readonly gate: Gate;
+}
 
 /** The latest login of a connection. A proxy sends the requests of many users over one, so the header is compared each time. */
 interface Proved {
@@ -22,10 +30,10 @@ interface Proved {
 const CERTIFICATE_ONLY = "\n";
 
 export class Guard {
-  readonly #context: Surroundings;
+  readonly #context: GuardOptions;
   readonly #proved = new WeakMap<Socket, Proved>();
 
-  constructor(context: Surroundings) {
+  constructor(context: GuardOptions) {
     this.#context = context;
   }
 

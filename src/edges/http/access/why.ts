@@ -3,8 +3,8 @@ import { expand, overlap } from "../../../access/filters.js";
 import { type AccessGrant, ADMINS, type Login, NO_LOGIN, type Right } from "../../../access/model.js";
 import type { AccessRules } from "../../../access/rules.js";
 import { JangadaError } from "../../../errors.js";
+import type { Gate } from "../../../security/gate.js";
 import { isTopicFilter, isTopicName } from "../../../topic-names/topic-name.js";
-import type { HttpContext } from "../context.js";
 import { grantRows } from "./document.js";
 
 export interface Question {
@@ -33,7 +33,7 @@ function loginOf(rules: AccessRules, { user, groups }: Question): Login {
   return { ...login, by: "certificate", groups };
 }
 
-export function explain({ broker: { access: rules }, gate }: HttpContext, question: Question): Explanation {
+export function explain(rules: AccessRules, gate: Gate, question: Question): Explanation {
   const { user, right, topic, clientId } = question;
   if (right === "write" && !isTopicName(topic)) throw new JangadaError("invalid_topic");
   if (!isTopicFilter(topic)) throw new JangadaError("invalid_filter");

@@ -12,8 +12,8 @@ import type {
 } from "../../../../../src/broker.js";
 import type { Command, OutgoingMessage } from "../../../../../src/commands/command.js";
 import type { ErrorCode } from "../../../../../src/errors.js";
-import { AccessEvents } from "../../../../../src/replica/access-events.js";
-import { figuresOf } from "../../../../../src/replica/node-figures.js";
+import { AccessEvents } from "../../../../../src/replica/edge-events.js";
+import { figuresOf } from "../../../../../src/replica/local-broker.js";
 import { NEWEST_BEHAVIOUR } from "../../../../../src/state-machine/behaviour.js";
 import type {
   CommandResult,

@@ -1,9 +1,9 @@
-/**
- * Which web pages may call (Fetch standard, CORS protocol): an allow-list of origins, empty by default. A page that is not on it
- * gets no header and so, from its browser, nothing.
- */
+/** Protects the node from foreign web pages, with allow-lists for `Origin` and `Host`. */
 import type { IncomingHttpHeaders } from "node:http";
-import { Patterns } from "./patterns.js";
+import { isIP } from "node:net";
+import { limits } from "../../limits.js";
+import { type CertificatePair, isCertified } from "../../security/certificate-files.js";
+import type { ServedCertificate } from "../../security/served-certificate.js";
 import { PropertyHeader } from "./properties.js";
 
 /** Response headers that a page may read. */
@@ -23,6 +23,7 @@ const PREFLIGHT_MAX_AGE_SECONDS = 600;
 
 export type CorsHeaders = Readonly<Record<string, string>>;
 
+/** The origins that may call (Fetch standard, CORS protocol); none by default. */
 export class Cors {
   readonly #origins: Patterns;
   readonly #any: boolean;
@@ -93,5 +94,90 @@ export class Cors {
       ...(isLocal ? { "Access-Control-Allow-Private-Network": "true" } : {}),
       Vary: "Origin, Access-Control-Request-Headers, Access-Control-Request-Private-Network",
     };
+  }
+}
+
+/** Names of the loopback address in common hosts files. */
+const LOOPBACK_NAMES = ["localhost", "localhost.localdomain", "ip6-localhost", "ip6-loopback"];
+
+/** Only web origins name a host; the origins of apps (`capacitor://localhost`) do not. */
+const WEB_ORIGIN = /^https?:\/\/(.*)$/;
+
+/** `[::1]:8080` is `::1`, `Broker.example.:8080` is `broker.example`. */
+function nameIn(host: string): string {
+  const name = host
+    .replace(/:[\d*]*$/, "")
+    .replace(/\.$/, "")
+    .toLowerCase();
+  return name.startsWith("[") && name.endsWith("]") ? name.slice(1, -1) : name;
+}
+
+/**
+ * The names that the node answers to. With DNS rebinding a browser takes the node for an attacker's server, and only
+ * `Host` reveals it. Addresses, `localhost` and the machine's own name cannot be rebound.
+ */
+export class HostNames {
+  readonly #names: Patterns;
+  readonly #any: boolean;
+  readonly #certificate: ServedCertificate | undefined;
+  #pair: CertificatePair | undefined;
+  /** Caches accepted `Host` values. */
+  readonly #right = new Set<string>();
+
+  /**
+   * Accepts the configured names, the hosts of allowed origins, the machine's name and the names in the current
+   * certificate. A `*` in either list accepts every name.
+   */
+  constructor(
+    names: readonly string[],
+    origins: readonly string[],
+    machineName: string,
+    certificate?: ServedCertificate,
+  ) {
+    this.#certificate = certificate;
+    this.#any = names.includes("*") || origins.includes("*");
+    const hosts = this.#any
+      ? []
+      : [...names, ...origins.flatMap((origin) => WEB_ORIGIN.exec(origin)?.[1] ?? [])];
+    this.#names = new Patterns([...LOOPBACK_NAMES, machineName, ...hosts].map(nameIn));
+  }
+
+  /** Whether a request with this `Host` header is for this node. No browser leaves it out or empty; health checkers do. */
+  has(host: string | undefined): boolean {
+    const pair = this.#certificate?.pair();
+    if (pair !== this.#pair) this.#right.clear();
+    this.#pair = pair;
+    if (this.#any || host === undefined || host === "" || this.#right.has(host)) return true;
+    const name = nameIn(host);
+    const isRight = isIP(name) !== 0 || name.endsWith(".localhost") || this.#names.has(name);
+    if (!isRight && !(pair !== undefined && isCertified(pair, name))) return false;
+    if (this.#right.size >= limits.hostsRememberedMax) this.#right.clear();
+    this.#right.add(host);
+    return true;
+  }
+}
+
+/** A `*` matches only within the host. */
+const ANY_NAMES = "[^/:]*";
+/** Optional, because origins omit the default port. */
+const ANY_PORT = "(?::\\d+)?";
+
+function patternOf(written: string): RegExp {
+  const escaped = written.replace(/[.+?^${}()|[\]\\]/g, "\\$&");
+  return new RegExp(`^${escaped.replace(/:\*$/, ANY_PORT).replace(/\*/, ANY_NAMES)}$`);
+}
+
+/** Hosts or origins, where `*` stands for any labels of a host and `:*` for any port. */
+class Patterns {
+  readonly #exact: ReadonlySet<string>;
+  readonly #patterns: readonly RegExp[];
+
+  constructor(written: readonly string[]) {
+    this.#exact = new Set(written);
+    this.#patterns = written.filter((one) => one.includes("*")).map(patternOf);
+  }
+
+  has(text: string): boolean {
+    return this.#exact.has(text) || this.#patterns.some((pattern) => pattern.test(text));
   }
 }

@@ -1,5 +1,9 @@
-/** Passes on what the log did to sessions that are connected to this very process, to the one edge that holds the connections. */
-import type { SessionListener } from "../broker.js";
+/**
+ * Notifies the edges of changes to the access rules and to their connected sessions, whether an entry or a snapshot
+ * made them.
+ */
+import type { AccessRules } from "../access/rules.js";
+import type { AccessListener, SessionListener } from "../broker.js";
 import {
   asGiven,
   type DisplacedReason,
@@ -9,6 +13,23 @@ import {
 } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/session-view.js";
+
+export class AccessEvents {
+  readonly #listeners: AccessListener[] = [];
+  #revision = 0;
+
+  listen(listener: AccessListener): void {
+    this.#listeners.push(listener);
+  }
+
+  /** Must be called after every change of state, before any of its messages is delivered. */
+  notice(rules: AccessRules): void {
+    const before = this.#revision;
+    if (rules.revision === before) return;
+    this.#revision = rules.revision;
+    for (const listener of this.#listeners) listener((login) => rules.touchedSince(before, login));
+  }
+}
 
 /** The effects that are about one connection. */
 export type SessionEffect = Extract<Effect, { kind: "session-displaced" | "shared-assigned" }>;

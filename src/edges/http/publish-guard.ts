@@ -4,11 +4,11 @@
  */
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
-import { type Login, NO_LOGIN } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import { hasRates } from "../../../security/usage.js";
-import type { HttpContext } from "../context.js";
-import { assertMet, isRefusal } from "./requirement.js";
+import { type Login, NO_LOGIN } from "../../access/model.js";
+import { JangadaError } from "../../errors.js";
+import { hasRates } from "../../security/usage.js";
+import { assertMet, isRefusal } from "./access/requirement.js";
+import type { HttpContext } from "./context.js";
 
 export interface AskedPublish {
   readonly request: IncomingMessage;

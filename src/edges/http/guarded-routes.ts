@@ -3,13 +3,13 @@
  * just before it is done, a read just before it is answered.
  */
 import type { FastifyInstance, FastifyRequest, RouteOptions } from "fastify";
-import { NO_LOGIN } from "../../../access/model.js";
-import { assertInvariant, JangadaError } from "../../../errors.js";
-import { isJoinProof, JOIN_PROOF_HEADER } from "../../../security/join-proof.js";
-import { type HttpContext, isReading } from "../context.js";
-import { topicNameOf } from "../topic-path.js";
+import { NO_LOGIN } from "../../access/model.js";
+import { assertInvariant, JangadaError } from "../../errors.js";
+import { isJoinProof, JOIN_PROOF_HEADER } from "../../security/join-proof.js";
+import { assertMet, isRefusal, type Requirement } from "./access/requirement.js";
 import type { Actor } from "./audit.js";
-import { assertMet, isRefusal, type Requirement } from "./requirement.js";
+import { type HttpContext, isReading } from "./context.js";
+import { topicNameOf } from "./topic-path.js";
 
 type Handler = RouteOptions["handler"];
 

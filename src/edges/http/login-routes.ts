@@ -1,13 +1,13 @@
 /** /login and /logout: a client asks for its own rights, and a browser trades a password or a token for a cookie. */
 import type { FastifyInstance, FastifyRequest } from "fastify";
-import { ANONYMOUS, EVERYONE, type Login, NO_LOGIN, USERS } from "../../../access/model.js";
-import { JangadaError } from "../../../errors.js";
-import type { HttpContext } from "../context.js";
-import { bodyOf, hasBody } from "../json-body.js";
-import { loginBody } from "./bodies.js";
-import { cookieName, setCookie } from "./cookie.js";
-import { isRefusal, requires } from "./requirement.js";
-import { schemas } from "./schemas.js";
+import { ANONYMOUS, EVERYONE, type Login, NO_LOGIN, USERS } from "../../access/model.js";
+import { JangadaError } from "../../errors.js";
+import { loginBody } from "./access/bodies.js";
+import { cookieName, setCookie } from "./access/headers.js";
+import { isRefusal, requires } from "./access/requirement.js";
+import { bodyOf, hasBody } from "./body.js";
+import type { HttpContext } from "./context.js";
+import { schemas } from "./schemas-access.js";
 
 function loginJson({ broker, gate }: HttpContext, login: Login): object {
   const { isAdmin, read, write } = gate.rightsOf(login);

@@ -3,12 +3,12 @@
  * is logged.
  */
 import type { IncomingMessage } from "node:http";
-import type { Login } from "../../../access/model.js";
-import type { ErrorCode } from "../../../errors.js";
-import type { Clock } from "../../../runtime/clock.js";
-import type { Logger } from "../../../runtime/logger.js";
-import { SparingLog } from "../../../runtime/sparing-log.js";
-import { pathOf } from "../topic-path.js";
+import type { Login } from "../../access/model.js";
+import type { ErrorCode } from "../../errors.js";
+import type { Clock } from "../../runtime/clock.js";
+import type { Logger } from "../../runtime/logger.js";
+import { SparingLog } from "../../runtime/sparing-log.js";
+import { pathOf } from "./topic-path.js";
 
 /** Collectors cut long lines (Docker at 16 KiB), so a large import takes several. */
 const CHANGES_PER_LINE = 100;

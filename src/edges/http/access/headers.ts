@@ -1,6 +1,7 @@
-/** The `Authorization` header (RFC 7617, RFC 6750) and the challenge that asks for it. Pure. */
+/** The headers of a login: `Authorization` (RFC 7617, RFC 6750), its challenge, and the browser's cookie (RFC 6265). */
 import { isUtf8 } from "node:buffer";
-import type { IncomingHttpHeaders } from "node:http";
+import { createHash } from "node:crypto";
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { JangadaError } from "../../../errors.js";
 import type { Credentials } from "../../../security/credentials.js";
 
@@ -33,4 +34,31 @@ function isBrowser(headers: IncomingHttpHeaders): boolean {
 export function challengeFor(headers: IncomingHttpHeaders): string {
   if (/^bearer\b/i.test(headers.authorization ?? "")) return 'Bearer realm="jangada", error="invalid_token"';
   return isBrowser(headers) ? 'Bearer realm="jangada"' : 'Basic realm="jangada", charset="UTF-8"';
+}
+
+/** Browsers ignore the port (8.5), so each cluster has a name of its own, made from its key. */
+export function cookieName(key: string): string {
+  return `jangada-${createHash("sha256").update(`cookie name\n${key}`).digest("hex").slice(0, 8)}`;
+}
+
+/** Of several cookies with the name, the first has the longest path (5.4). */
+export function cookieValue(header: string, name: string): string | undefined {
+  const pairs = header.split(";").map((pair) => pair.trim());
+  return pairs.find((pair) => pair.startsWith(`${name}=`))?.slice(name.length + 1);
+}
+
+/** A client that lies here only restricts its own cookie. */
+function isHttps({ headers, socket }: IncomingMessage): boolean {
+  return (
+    "encrypted" in socket ||
+    /^https:/.test(headers.origin ?? "") ||
+    /^https\b/i.test(String(headers["x-forwarded-proto"])) ||
+    /^[^,]*\bproto="?https\b/i.test(headers.forwarded ?? "")
+  );
+}
+
+/** Without `Path` the browser takes the folder in which it sees /login (5.1.4): the prefix of a proxy, also of one that does not tell it. */
+export function setCookie(request: IncomingMessage, name: string, value: string, lifeMs: number): string {
+  const seconds = Math.max(0, Math.ceil(lifeMs / 1_000));
+  return `${name}=${value}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${isHttps(request) ? "; Secure" : ""}`;
 }

@@ -1,7 +1,8 @@
 /** OpenAPI schemas of /login and /access. Description only, like schemas.ts. */
 import * as z from "zod";
-import type { ErrorCode } from "../../../errors.js";
-import { limits } from "../../../limits.js";
+import type { ErrorCode } from "../../errors.js";
+import { limits } from "../../limits.js";
+import * as bodies from "./access/bodies.js";
 import {
   integerQuery,
   type JsonSchema,
@@ -12,8 +13,7 @@ import {
   type RouteSchema,
   text,
   WRITES,
-} from "../schema-parts.js";
-import * as bodies from "./bodies.js";
+} from "./schema-parts.js";
 
 function shapeOf(body: z.ZodType): JsonSchema {
   const { $schema: _, ...shape } = z.toJSONSchema(body, { io: "input" });

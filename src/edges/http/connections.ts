@@ -1,31 +1,31 @@
 /**
- * The doors of the listener: how many may come in, how long they may take to say what they want, and what a stranger who speaks no
- * HTTP is told. Answers here are whole responses on a bare socket, because there is no request yet to answer.
+ * Tracks the listener's connections: their limit, stalled requests and clients that speak no HTTP. Errors are written
+ * to the bare socket, because there may be no request to answer.
  */
 import type { Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import { limits } from "../../limits.js";
-import { Pace } from "./pace.js";
+import type { Cancel, Clock } from "../../runtime/clock.js";
 import { type Problem, problemBytes, problemOf } from "./problem.js";
 import type { HttpEdgeOptions } from "./server.js";
 
 /** Connections beyond the limit that still get an error response; further ones are dropped. */
 export const REFUSED_AT_ONCE_MAX = 256;
-const BODY_STANDS_STILL = problemOf(
+const BODY_STALLED = problemOf(
   "invalid_request",
   "the rest of the body did not come: it may be slow, but has to go on; send the request again",
   { status: 408 },
 );
 
-export interface Doors {
+export interface Connections {
   readonly connectionsOpen: number;
   /** Whether this connection came when the ceiling was reached: its first request is refused. */
   isRefused(socket: Socket): boolean;
   /** Records the newest response of a connection and returns the previous one. */
   begun(response: ServerResponse): ServerResponse | undefined;
   /** Releases a connection for an upgrade; false if an earlier response is unfinished and could never be sent. */
-  leave(socket: Socket): boolean;
+  release(socket: Socket): boolean;
   /** Closes idle connections, and others as soon as their complete last response is sent. */
   closeIdle(): void;
 }
@@ -58,51 +58,51 @@ function isBusy(response: ServerResponse | undefined): boolean {
   return response.headersSent || response.req.complete;
 }
 
-type DoorOptions = Pick<HttpEdgeOptions, "clock" | "connectionsMax" | "metrics" | "requestTimeoutMs">;
+type ConnectionOptions = Pick<HttpEdgeOptions, "clock" | "connectionsMax" | "metrics" | "requestTimeoutMs">;
 
 /** Ends connections that speak no HTTP or whose request has stalled. */
-function turnAwaySlowAndWrong(
+function refuseStalledAndMalformed(
   server: Server,
-  { clock, metrics, requestTimeoutMs }: DoorOptions,
-  inside: Iterable<Socket>,
+  { clock, metrics, requestTimeoutMs }: ConnectionOptions,
+  sockets: Iterable<Socket>,
   newest: Pick<WeakMap<Duplex, ServerResponse>, "get">,
 ): void {
-  const turnAway = (socket: Duplex, problem: Problem): void => {
+  const refuse = (socket: Duplex, problem: Problem): void => {
     metrics.refused(problem.code);
     socket.end(problemBytes(problem), () => socket.destroy());
   };
   server.on("clientError", (error: NodeJS.ErrnoException, socket) => {
     if (error.code === "ECONNRESET" || !socket.writable || isBusy(newest.get(socket))) socket.destroy();
-    else turnAway(socket, problemOfClientError(error.code));
+    else refuse(socket, problemOfClientError(error.code));
   });
   // Node's timeout covers the whole request, even one that makes progress.
   server.requestTimeout = 0;
   server.keepAliveTimeout = limits.httpKeepAliveMs;
   const pace = new Pace(clock, requestTimeoutMs);
-  const cancelWatch = pace.watch(inside, newest, (socket, response) => {
+  const cancelWatch = pace.watch(sockets, newest, (socket, response) => {
     if (response.headersSent) socket.destroy();
-    else turnAway(socket, BODY_STANDS_STILL);
+    else refuse(socket, BODY_STALLED);
   });
   server.once("close", cancelWatch);
 }
 
-export function addDoors(server: Server, options: DoorOptions): Doors {
+export function trackConnections(server: Server, options: ConnectionOptions): Connections {
   const { connectionsMax, metrics } = options;
   const newest = new WeakMap<Duplex, ServerResponse>();
   const refused = new WeakSet<Socket>();
-  const inside = new Set<Socket>();
+  const sockets = new Set<Socket>();
   let open = 0;
   server.on("connection", (socket: Socket) => {
     open += 1;
-    inside.add(socket);
+    sockets.add(socket);
     metrics.connections.inc();
     if (open > connectionsMax) refused.add(socket);
     socket.once("close", () => {
       open -= 1;
-      inside.delete(socket);
+      sockets.delete(socket);
     });
   });
-  turnAwaySlowAndWrong(server, options, inside, newest);
+  refuseStalledAndMalformed(server, options, sockets, newest);
   const last = new WeakSet<ServerResponse>();
   /** Closes the connection once the response is sent. */
   const closeBehind = (socket: Socket, response: ServerResponse): void => {
@@ -123,16 +123,67 @@ export function addDoors(server: Server, options: DoorOptions): Doors {
       newest.set(socket, response);
       return before;
     },
-    leave: (socket) => {
-      inside.delete(socket);
+    release: (socket) => {
+      sockets.delete(socket);
       return newest.get(socket)?.writableFinished ?? true;
     },
     closeIdle: () => {
-      for (const socket of inside) {
+      for (const socket of sockets) {
         const response = newest.get(socket);
         if (response === undefined || response.writableFinished) socket.destroy();
         else if (response.writableEnded) closeBehind(socket, response);
       }
     },
   };
+}
+
+/** Progress checks within one period of patience. */
+const LOOKS_PER_PATIENCE = 6;
+
+/** The last point at which a request had made enough progress. */
+interface Mark {
+  readonly response: ServerResponse;
+  readonly bytes: number;
+  readonly atMs: number;
+}
+
+/** Detects stalled uploads. A large body may take an hour on a slow link, but must keep a minimum rate. */
+class Pace {
+  readonly #marks = new WeakMap<Socket, Mark>();
+  readonly #clock: Pick<Clock, "every" | "monotonicMs">;
+  readonly #patienceMs: number;
+  readonly #bytesMin: number;
+
+  constructor(clock: Pick<Clock, "every" | "monotonicMs">, patienceMs = limits.httpBodyPatienceMs) {
+    this.#clock = clock;
+    this.#patienceMs = patienceMs;
+    this.#bytesMin = (limits.httpBodyBytesPerSecondMin * patienceMs) / 1_000;
+  }
+
+  /** Calls `lost` for each connection whose newest request has stalled. */
+  watch(
+    sockets: Iterable<Socket>,
+    newest: Pick<WeakMap<Socket, ServerResponse>, "get">,
+    lost: (socket: Socket, response: ServerResponse) => void,
+  ): Cancel {
+    return this.#clock.every(this.#patienceMs / LOOKS_PER_PATIENCE, () => {
+      for (const socket of sockets) {
+        const response = newest.get(socket);
+        if (response !== undefined && this.#isLost(socket, response)) lost(socket, response);
+      }
+    });
+  }
+
+  #isLost(socket: Socket, response: ServerResponse): boolean {
+    // Node may not be reading a pipelined request yet.
+    const isWaiting = response.socket === null && !response.writableFinished;
+    if (response.req.complete || isWaiting) return false;
+    const nowMs = this.#clock.monotonicMs();
+    const mark = this.#marks.get(socket);
+    if (mark?.response === response && socket.bytesRead - mark.bytes < this.#bytesMin) {
+      return nowMs - mark.atMs >= this.#patienceMs;
+    }
+    this.#marks.set(socket, { response, bytes: socket.bytesRead, atMs: nowMs });
+    return false;
+  }
 }
