@@ -5,7 +5,6 @@
 import { createHash } from "node:crypto";
 import type { NodeView, Origin } from "../cluster/node-options.js";
 import type { PeerIdentity, RefusalCode } from "../cluster/transport/handshake.js";
-import { MemoryNetwork } from "../cluster/transport/memory-transport.js";
 import { TcpTransport } from "../cluster/transport/tcp-transport.js";
 import type { PeerView, Transport } from "../cluster/transport/transport.js";
 import { EMPTY_CONF_STATE, type Member, type NodeId } from "../cluster/types.js";
@@ -50,7 +49,7 @@ export function createPeerSide(
   const settings = peerSettings(config);
   if (settings === null) {
     return {
-      transport: new MemoryNetwork().join(config.nodeId),
+      transport: isolatedTransport(config.nodeId),
       address: () => null,
       mustListenFirst: false,
       origin: async () =>
@@ -82,6 +81,25 @@ export function createPeerSide(
     mustListenFirst: settings.advertise === null && settings.port === 0,
     origin: () => originOf(config, directory, logger, peer(), secret?.bytes ?? null),
     assertReaches: () => undefined,
+  };
+}
+
+/** The transport of a node without a peer port. Its log may still name learners: they count as unreachable. */
+function isolatedTransport(ownId: NodeId): Transport {
+  let peers: readonly PeerView[] = [];
+  let onUnreachable: (peer: NodeId) => void = () => undefined;
+  return {
+    send: (to) => queueMicrotask(() => onUnreachable(to)),
+    onFrame: () => undefined,
+    onUnreachable: (listener) => {
+      onUnreachable = listener;
+    },
+    setPeers: (members) => {
+      peers = [...members].flatMap(([id, addresses]) => (id === ownId ? [] : [{ id, addresses, isAlive: false }]));
+    },
+    peers: () => peers,
+    start: async () => undefined,
+    stop: async () => undefined,
   };
 }
 

@@ -2,7 +2,7 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { emptyLogImage, MemoryLog } from "../../cluster/log/memory-log.js";
+import { emptyLogImage, MemoryLog } from "../support/memory-log.js";
 import { SegmentLog } from "../../cluster/log/segment-log.js";
 import { SimulatedDisk, seededRandom } from "../support/simulated-disk.js";
 import { describeLogStore } from "./log-store.contract.js";

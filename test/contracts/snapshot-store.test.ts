@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
-import { type MemorySnapshotImage, MemorySnapshotStore } from "../../cluster/log/memory-snapshot-store.js";
+import { type MemorySnapshotImage, MemorySnapshotStore } from "../support/memory-snapshot-store.js";
 import { turnOfLoop } from "../support/memory-group.js";
 import { SimulatedDisk, seededRandom } from "../support/simulated-disk.js";
 import { marker } from "./log-store.contract.js";

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach } from "vitest";
 import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
-import { MemorySnapshotStore } from "../../cluster/log/memory-snapshot-store.js";
+import { MemorySnapshotStore } from "../support/memory-snapshot-store.js";
 import type { StateMachine } from "../../cluster/state-machine.js";
 import { EnvelopeEncoder } from "../../src/commands/codec.js";
 import { Replica } from "../../src/replica/replica.js";

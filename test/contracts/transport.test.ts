@@ -1,5 +1,5 @@
 /** The Transport contract on the memory twin and on TCP. */
-import { MemoryNetwork } from "../../cluster/transport/memory-transport.js";
+import { MemoryNetwork } from "../support/memory-transport.js";
 import { startTcpPair } from "../support/tcp-nodes.js";
 import { describeTransport } from "./transport.contract.js";
 

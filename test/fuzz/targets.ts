@@ -35,7 +35,7 @@ export const TARGETS: readonly TargetPlace[] = [
       "cluster/calls",
       "cluster/log/snapshot-meta",
       "cluster/log/snapshot-manifest",
-      "cluster/log/memory-snapshot-store",
+      "test/support/memory-snapshot-store",
     ],
   },
   {

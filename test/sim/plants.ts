@@ -3,7 +3,7 @@
  * keeps, and nothing else.
  */
 import type { LogAppend, LogStore } from "../../cluster/log/log-store.js";
-import { MemoryLog } from "../../cluster/log/memory-log.js";
+import { MemoryLog } from "../support/memory-log.js";
 import type { CommittedEntry, StateMachine } from "../../cluster/state-machine.js";
 import { EntryKind, type SnapshotMeta } from "../../cluster/types.js";
 import { decodeEnvelope, EnvelopeEncoder } from "../../src/commands/codec.js";

@@ -1,8 +1,8 @@
 /** The memory twins on a disk that takes its time and can lose what it has not finished. */
 
 import type { LogAppend } from "../../cluster/log/log-store.js";
-import { MemoryLog } from "../../cluster/log/memory-log.js";
-import { MemorySnapshotStore } from "../../cluster/log/memory-snapshot-store.js";
+import { MemoryLog } from "../support/memory-log.js";
+import { MemorySnapshotStore } from "../support/memory-snapshot-store.js";
 import type { SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { SnapshotMeta } from "../../cluster/types.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";

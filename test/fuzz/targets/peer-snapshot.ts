@@ -4,7 +4,7 @@
  */
 import { Calls } from "../../../cluster/calls.js";
 import { ClusterError } from "../../../cluster/errors.js";
-import { MemorySnapshotStore } from "../../../cluster/log/memory-snapshot-store.js";
+import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
 import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.js";
 import { parseFacts } from "../../../cluster/transport/frame-codec.js";

@@ -1,9 +1,9 @@
 /** Members that were away: across a compaction, while leaders change, over a restart, or that never had what the others began with. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { LogAppend } from "../../../cluster/log/log-store.js";
-import { emptyLogImage, MemoryLog } from "../../../cluster/log/memory-log.js";
-import type { MemorySnapshot } from "../../../cluster/log/memory-snapshot-store.js";
-import { MemoryNetwork } from "../../../cluster/transport/memory-transport.js";
+import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
+import type { MemorySnapshot } from "../../support/memory-snapshot-store.js";
+import { MemoryNetwork } from "../../support/memory-transport.js";
 import {
   command,
   LIMITS,

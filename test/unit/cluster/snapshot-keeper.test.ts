@@ -1,8 +1,8 @@
 /** When snapshots are taken, and how far the log is cut behind them. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { ClusterError } from "../../../cluster/errors.js";
-import { MemoryLog } from "../../../cluster/log/memory-log.js";
-import { MemorySnapshotStore } from "../../../cluster/log/memory-snapshot-store.js";
+import { MemoryLog } from "../../support/memory-log.js";
+import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 import { Membership } from "../../../cluster/membership.js";
 import { SnapshotKeeper, type SnapshotKeeperOptions } from "../../../cluster/snapshot-keeper.js";
 import { EMPTY_CONF_STATE, EntryKind, type SnapshotMeta } from "../../../cluster/types.js";

@@ -1,6 +1,6 @@
 /** What a node says of snapshots that it does not get any more, and from whom it waits for one no longer. */
 import { beforeEach, expect, test } from "vitest";
-import { MemorySnapshotStore } from "../../../cluster/log/memory-snapshot-store.js";
+import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 import { plainMeta } from "../../../cluster/log/snapshot-meta.js";
 import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
 import { SNAPSHOT_METHODS } from "../../../cluster/snapshot-sender.js";

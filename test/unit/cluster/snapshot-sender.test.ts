@@ -1,7 +1,7 @@
 /** What becomes of a snapshot that was offered to a peer. */
 import { expect, test } from "vitest";
 import { Calls } from "../../../cluster/calls.js";
-import { MemorySnapshot, MemorySnapshotStore } from "../../../cluster/log/memory-snapshot-store.js";
+import { MemorySnapshot, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.js";
 import type { PeerFrame } from "../../../cluster/transport/transport.js";
 import { EMPTY_CONF_STATE } from "../../../cluster/types.js";

@@ -1,6 +1,6 @@
 /** A node that restarts knows the tags that its log tells of, also where the commit index on disk is still behind them. */
 import { expect, test } from "vitest";
-import { MemoryLog } from "../../../cluster/log/memory-log.js";
+import { MemoryLog } from "../../support/memory-log.js";
 import { tagsInLog } from "../../../cluster/tags-in-log.js";
 import { EMPTY_CONF_STATE, type Entry, EntryKind, type MembershipChange } from "../../../cluster/types.js";
 

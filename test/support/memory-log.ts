@@ -2,7 +2,7 @@
  * Memory twin of the Raft log. What a crash would leave lives in an image that a new log can be opened on; what is being written is
  * not in it until its sync, which a test or the simulator may hold back or fail.
  */
-import { type ClusterError, toDiskError } from "../errors.js";
+import { type ClusterError, toDiskError } from "../../cluster/errors.js";
 import {
   EMPTY_HARD_STATE,
   type Entry,
@@ -10,10 +10,10 @@ import {
   type LogIndex,
   type SnapshotMeta,
   type Term,
-} from "../types.js";
-import { ByteBudget } from "./entry-reader.js";
-import { checkAppend, checkCompact, checkRange, checkTerm } from "./log-state.js";
-import type { LogAppend, LogStore, RecoveredLog } from "./log-store.js";
+} from "../../cluster/types.js";
+import { ByteBudget } from "../../cluster/log/entry-reader.js";
+import { checkAppend, checkCompact, checkRange, checkTerm } from "../../cluster/log/log-state.js";
+import type { LogAppend, LogStore, RecoveredLog } from "../../cluster/log/log-store.js";
 
 /** What is durable. `entries` follow the snapshot marker without a hole. */
 export interface MemoryLogImage {

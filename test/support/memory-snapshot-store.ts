@@ -2,17 +2,17 @@
  * Memory twin of the snapshot store. What a crash would leave lives in an image that a new store can be opened on.
  */
 import { crc32 } from "node:zlib";
-import { assertInvariant, ClusterError } from "../errors.js";
-import type { SnapshotMeta } from "../types.js";
-import { isFileName } from "./snapshot-manifest.js";
-import { plainMeta } from "./snapshot-meta.js";
+import { assertInvariant, ClusterError } from "../../cluster/errors.js";
+import type { SnapshotMeta } from "../../cluster/types.js";
+import { isFileName } from "../../cluster/log/snapshot-manifest.js";
+import { plainMeta } from "../../cluster/log/snapshot-meta.js";
 import type {
   HeldSnapshot,
   SnapshotFile,
   SnapshotSink,
   SnapshotSource,
   SnapshotStore,
-} from "./snapshot-store.js";
+} from "../../cluster/log/snapshot-store.js";
 
 /** What is durable. */
 export interface MemorySnapshotImage {
