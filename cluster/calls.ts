@@ -159,3 +159,13 @@ function stopped(): ClusterError {
 function errorOf({ code, text }: { readonly code: string; readonly text: string }): ClusterError {
   return new ClusterError(SHARED_CODES.find((known) => known === code) ?? "call_failed", text);
 }
+
+/** Resolves after so long. `after` runs a task then. */
+export function pause(
+  after: (delayMs: number, task: () => void) => () => void,
+  delayMs: number,
+): Promise<void> {
+  return new Promise((resolve) => {
+    after(delayMs, resolve);
+  });
+}

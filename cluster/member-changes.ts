@@ -2,11 +2,10 @@
  * Changes of membership, one at a time, made by the leader on behalf of whoever asked on whichever node; and the leader's own chores:
  * it writes down what it learns of its members and gives a learner that has caught up its vote.
  */
-import type { Calls } from "./calls.js";
+import { pause, type Calls } from "./calls.js";
 import type { CoreStatus } from "./core-types.js";
 import { ClusterError } from "./errors.js";
 import type { Membership } from "./membership.js";
-import { pause } from "./pause.js";
 import type { CallParams } from "./transport/transport.js";
 import { isNodeId, type LogIndex, type Member, type MembershipChange, type NodeId } from "./types.js";
 

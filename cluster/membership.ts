@@ -2,16 +2,8 @@
  * Who belongs to the group, as of which entry. A snapshot at index n needs the membership as of n even when a later change
  * has been applied meanwhile, so the changes since the log's base are remembered.
  */
+import { EMPTY_CONF_STATE, EMPTY_ROSTER, type ConfState, type LogIndex, type MembershipChange, type NodeId, type PeerMessage, type Roster } from "./types.js";
 import { assertInvariant } from "./errors.js";
-import {
-  type ConfState,
-  EMPTY_CONF_STATE,
-  EMPTY_ROSTER,
-  type LogIndex,
-  type MembershipChange,
-  type NodeId,
-  type Roster,
-} from "./types.js";
 
 /** The membership from one entry on. */
 interface Moment {
@@ -97,4 +89,17 @@ export class Membership {
     const { voters, votersOutgoing } = this.current;
     return voters.length === 1 && voters[0] === id && votersOutgoing.length === 0;
   }
+}
+
+/**
+ * A newcomer hears nothing before there is a snapshot here that knows it: one that does not could never be installed (engine rule 4).
+ * Whoever votes has begun long ago, and no election may wait for a disk: only such a snapshot is kept from it.
+ */
+export function isTooEarly(
+  { to, snapshot }: PeerMessage,
+  membership: Membership,
+  newestSnapshot: LogIndex,
+): boolean {
+  if (snapshot === null && membership.current.voters.includes(to)) return false;
+  return newestSnapshot < membership.addedAt(to);
 }

@@ -3,11 +3,10 @@
  * reads when it has applied that far. The core's own forwarding of such requests is not used: a repeated one could be answered
  * with an index from before. Every attempt has a context of its own; questions that come while one is under way share the next.
  */
-import type { Calls } from "./calls.js";
+import { pause, type Calls } from "./calls.js";
 import type { CoreStatus } from "./core-types.js";
 import { ClusterError } from "./errors.js";
 import { isCount } from "./log/snapshot-meta.js";
-import { pause } from "./pause.js";
 import type { LogIndex, NodeId } from "./types.js";
 
 export interface ReadsOptions {

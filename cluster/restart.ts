@@ -4,11 +4,12 @@
  */
 import { DAMAGE_REMEDY } from "../common/errors.js";
 import { assertInvariant, ClusterError } from "./errors.js";
+import { changeOf } from "./change-data.js";
 import type { LogStore, RecoveredLog } from "./log/log-store.js";
+import { EntryKind, type ConfState, type HardState, type LogIndex, type NodeId, type Roster, type SnapshotMeta } from "./types.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { Membership } from "./membership.js";
 import type { StateMachine } from "./state-machine.js";
-import type { ConfState, HardState, LogIndex, SnapshotMeta } from "./types.js";
 
 export interface Stores {
   readonly log: LogStore;
@@ -129,4 +130,26 @@ function adoptMembership(
   }
   membership.changed(newest.index, newest.confState);
   return newest.index;
+}
+
+const PAGE_BYTES = 1024 * 1024;
+
+/** By member, the last of each, from entries above `from`. Reads the log only while the roster lacks a tag: before a group is founded. */
+export function tagsInLog(
+  log: LogStore,
+  from: LogIndex,
+  roster: Roster,
+): ReadonlyMap<NodeId, { readonly tag: string; readonly peer: string }> {
+  const tags = new Map<NodeId, { readonly tag: string; readonly peer: string }>();
+  if (Object.values(roster.members).every(({ tag }) => tag !== "")) return tags;
+  const last = log.lastIndex();
+  for (let lo = Math.max(from + 1, log.firstIndex()); lo <= last; ) {
+    const entries = log.entries(lo, last + 1, PAGE_BYTES);
+    for (const entry of entries) {
+      const change = entry.kind === EntryKind.ConfChange ? changeOf(entry) : null;
+      if (change?.member != null && change.member.tag !== "") tags.set(change.id, change.member);
+    }
+    lo += entries.length;
+  }
+  return tags;
 }

@@ -3,12 +3,13 @@
  * the disk that is of no use any more. Says how far the log may be let go of: never past the newest snapshot, nor past what a member that is
  * nearly there still needs.
  */
+import type { CoreStatus } from "./core-types.js";
+import type { LogIndex, NodeId, SnapshotMeta } from "./types.js";
 import type { ClusterError } from "./errors.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { Membership } from "./membership.js";
 import type { StateMachine } from "./state-machine.js";
-import type { LogIndex, SnapshotMeta } from "./types.js";
 
 export interface SnapshotKeeperOptions {
   readonly log: LogStore;
@@ -206,4 +207,23 @@ export class SnapshotKeeper {
 /** Whether the machine, or a store below it, found that bytes are not what they were. */
 function isDamage(error: unknown): boolean {
   return error instanceof Error && "code" in error && /^[a-z]+_corrupt$/.test(String(error.code));
+}
+
+export interface LogNeeds {
+  /** This node. */
+  readonly id: NodeId;
+  readonly status: CoreStatus;
+  readonly isAlive: (id: NodeId) => boolean;
+  /** The lowest entry needed after a snapshot that is on its way; `null` when none is. */
+  readonly ofTransfers: LogIndex | null;
+}
+
+/** The lowest entry that members that are alive, or get a snapshot, will be sent; `null` for none, and where this node does not lead. */
+export function neededFrom({ id, status, isAlive, ofTransfers }: LogNeeds): LogIndex | null {
+  if (status.role !== "leader") return null;
+  const needed: LogIndex[] = ofTransfers === null ? [] : [ofTransfers];
+  for (const [member, { match, awaitsSnapshot }] of status.progress) {
+    if (member !== id && !awaitsSnapshot && match > 0 && isAlive(member)) needed.push(match + 1);
+  }
+  return needed.length === 0 ? null : Math.min(...needed);
 }

@@ -3,11 +3,10 @@
  * and puts the whole in place at once. Only then is the core told of the offer.
  */
 import { crc32 } from "node:zlib";
-import type { Calls } from "./calls.js";
+import { pause, type Calls } from "./calls.js";
 import { ClusterError, isSnapshotDamage } from "./errors.js";
 import { fieldsOf, isCount, parseMeta } from "./log/snapshot-meta.js";
 import type { SnapshotFile, SnapshotSink, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
-import { pause } from "./pause.js";
 import { SNAPSHOT_METHODS } from "./snapshot-sender.js";
 import type { CallParams } from "./transport/transport.js";
 import type { LogIndex, NodeId, PeerMessage, SnapshotMeta } from "./types.js";

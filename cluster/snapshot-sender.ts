@@ -2,11 +2,10 @@
  * Gives this node's newest snapshot to peers that ask for it, piece by piece and not faster than the node can spare, and tells the
  * core of every offer that came to nothing (engine rule 4). A snapshot that is being read stays, whatever comes after it.
  */
-import type { CallAnswer, Calls } from "./calls.js";
+import { pause, type CallAnswer, type Calls } from "./calls.js";
 import { ClusterError, isSnapshotDamage } from "./errors.js";
 import { plainMeta } from "./log/snapshot-meta.js";
 import type { HeldSnapshot, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
-import { pause } from "./pause.js";
 import type { CallParams } from "./transport/transport.js";
 import type { LogIndex, NodeId } from "./types.js";
 

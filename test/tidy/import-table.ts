@@ -243,7 +243,6 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/commands/",
       "src/config.ts",
       "src/lifecycle.ts",
-      "src/log-time.ts",
       "src/peers.ts",
       "src/replica/",
       "src/state-machine/behaviour.ts",
@@ -256,16 +255,6 @@ export const IMPORT_TABLE: readonly Row[] = [
   {
     files: "src/upkeep.ts",
     may: [
-      "src/limits.ts",
-      "src/log-time.ts",
-      "src/replica/",
-      "src/state-machine/behaviour.ts",
-      "src/store/message-store.ts",
-    ],
-  },
-  {
-    files: "src/log-time.ts",
-    may: [
       ...COMMON,
       RUNTIME,
       "cluster/",
@@ -273,6 +262,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/config.ts",
       "src/lifecycle.ts",
       "src/replica/",
+      "src/state-machine/behaviour.ts",
       "src/store/message-store.ts",
     ],
   },

@@ -12,8 +12,7 @@ import {
 import { readLogin } from "./access.js";
 import type { ByteReader } from "./byte-reader.js";
 import * as format from "./format.js";
-import { readExchange } from "./open-exchange.js";
-import { readPacketId } from "./packet-id.js";
+import { readExchange, readPacketId } from "./open-exchange.js";
 import * as session from "./session-format.js";
 
 /** The shortest that each can be. */

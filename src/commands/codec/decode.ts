@@ -18,7 +18,7 @@ import { readChanges } from "./access.js";
 import { ByteReader } from "./byte-reader.js";
 import { decodeSessionCommand } from "./decode-session.js";
 import * as format from "./format.js";
-import { readPacketId } from "./packet-id.js";
+import { readPacketId } from "./open-exchange.js";
 import { decodeUpkeep } from "./upkeep.js";
 
 /** The shortest command is one byte, the shortest message two: a count beyond that is a lie. */

@@ -14,8 +14,7 @@ import type {
 import { writeLogin } from "./access.js";
 import type { ByteWriter } from "./byte-writer.js";
 import * as format from "./format.js";
-import { writeExchange } from "./open-exchange.js";
-import { writePacketId } from "./packet-id.js";
+import { writeExchange, writePacketId } from "./open-exchange.js";
 import * as session from "./session-format.js";
 
 /** Throws `FatalError` `invalid_command` for a number that is out of range. */

@@ -15,7 +15,7 @@ import { writeChanges } from "./access.js";
 import { ByteWriter } from "./byte-writer.js";
 import { encodeSessionCommand } from "./encode-session.js";
 import * as format from "./format.js";
-import { writePacketId } from "./packet-id.js";
+import { writePacketId } from "./open-exchange.js";
 import { encodeUpkeep } from "./upkeep.js";
 
 const DEFAULT_CAPACITY_HINT = 64 * 1024;

@@ -1,12 +1,12 @@
 /**
- * The bytes of an open exchange, in commands and in the records of the state. The source is not among them.
+ * The bytes of packet identifiers and open exchanges, in commands and in state records. An exchange omits its source:
  *
  *     flags position packetId [subscriptionId]
  */
-import type { OpenExchange } from "../command.js";
+import { FatalError } from "../../errors.js";
 import type { ByteReader } from "./byte-reader.js";
 import type { ByteWriter } from "./byte-writer.js";
-import { readPacketId, writePacketId } from "./packet-id.js";
+import type { OpenExchange } from "../command.js";
 
 const QOS_2 = 0x01;
 const RECEIVED = 0x02;
@@ -34,4 +34,22 @@ export function readExchange(reader: ByteReader, source: number): OpenExchange {
     subscriptionId: (flags & SUBSCRIPTION_ID) === 0 ? null : reader.varint(),
     received: (flags & RECEIVED) !== 0,
   };
+}
+
+const PACKET_ID_MAX = 0xffff;
+
+/** Throws `FatalError` `invalid_command` for what is no packet identifier. */
+export function writePacketId(writer: ByteWriter, packetId: number): void {
+  if (!isPacketId(packetId)) throw new FatalError("invalid_command", `not a packet identifier: ${packetId}`);
+  writer.varint(packetId);
+}
+
+export function readPacketId(reader: ByteReader): number {
+  const packetId = reader.varint();
+  if (!isPacketId(packetId)) throw reader.malformed("no packet identifier");
+  return packetId;
+}
+
+function isPacketId(value: number): boolean {
+  return Number.isInteger(value) && value > 0 && value <= PACKET_ID_MAX;
 }

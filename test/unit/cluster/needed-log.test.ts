@@ -1,7 +1,7 @@
 /** What of a leader's log others still need. */
 import { expect, test } from "vitest";
 import type { CoreStatus, MemberProgress } from "../../../cluster/core-types.js";
-import { neededFrom } from "../../../cluster/needed-log.js";
+import { neededFrom } from "../../../cluster/snapshot-keeper.js";
 
 const at = (match: number, awaitsSnapshot = false): MemberProgress => ({ match, awaitsSnapshot });
 
