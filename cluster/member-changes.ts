@@ -3,7 +3,7 @@
  * it writes down what it learns of its members and gives a learner that has caught up its vote.
  */
 import { pause, type Calls } from "./calls.js";
-import type { CoreStatus } from "./core-types.js";
+import type { CoreStatus } from "./raft-core.js";
 import { ClusterError } from "./errors.js";
 import type { Membership } from "./membership.js";
 import type { CallParams } from "./transport/transport.js";

@@ -1,6 +1,6 @@
 /** How the members are, as their leader knows: any node can ask for it. */
 import type { Calls } from "./calls.js";
-import type { CoreStatus } from "./core-types.js";
+import type { CoreStatus } from "./raft-core.js";
 import { ClusterError } from "./errors.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 import type { LogIndex, NodeId } from "./types.js";

@@ -1,5 +1,5 @@
 /** What a member of a group is made with, and how it looks from outside. */
-import type { CoreStatus } from "./core-types.js";
+import type { CoreStatus } from "./raft-core.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { CrashPoint } from "./ready-loop.js";

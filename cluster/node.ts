@@ -5,16 +5,14 @@
 import { Acquaintances, type Refusal, removedError } from "./acquaintances.js";
 import { Behaviours } from "./behaviours.js";
 import { Calls } from "./calls.js";
-import type { CoreStatus } from "./core-types.js";
+import { RaftCore, type CoreStatus } from "./raft-core.js";
 import { ClusterError } from "./errors.js";
-import { GuardedCore } from "./guarded-core.js";
 import { MemberChanges } from "./member-changes.js";
 import { type MemberReport, MemberReports } from "./member-reports.js";
 import { Membership, isTooEarly } from "./membership.js";
 import { SnapshotKeeper, neededFrom } from "./snapshot-keeper.js";
 import type { NodeView, Origin, RaftNodeOptions } from "./node-options.js";
-import { Proposals } from "./proposals.js";
-import { RaftCore } from "./raft-core.js";
+import { ForwardedProposals } from "./forwarded-proposals.js";
 import { Reads } from "./reads.js";
 import { ReadyLoop } from "./ready-loop.js";
 import { restart, tagsInLog, type Restart } from "./restart.js";
@@ -22,7 +20,7 @@ import { SnapshotReceiver } from "./snapshot-receiver.js";
 import { SnapshotSender } from "./snapshot-sender.js";
 import type { PeerIdentity } from "./transport/handshake.js";
 import type { PeerFrame, PeerView } from "./transport/transport.js";
-import type { HardState, LogIndex, MembershipChange, NodeId, PeerMessage } from "./types.js";
+import type { LogIndex, MembershipChange, NodeId, PeerMessage } from "./types.js";
 import { WallClocks } from "./wall-clocks.js";
 import { WarningGate } from "./warning-gate.js";
 
@@ -32,16 +30,18 @@ const CHORE_TICKS = 4;
 const FIRST_CALL_MAX = 2 ** 40;
 
 export class RaftNode {
+  /** `RaftCore.propose`, bound to this node's core. */
+  readonly propose: (payload: Uint8Array) => boolean;
   readonly clocks: WallClocks;
   readonly behaviours: Behaviours;
   readonly #options: RaftNodeOptions;
   readonly #membership = new Membership();
-  readonly #core: GuardedCore;
+  readonly #core: RaftCore;
   readonly #acquaintances = new Acquaintances(() => this.#membership.roster);
   readonly #calls: Calls;
   readonly #reads: Reads;
   readonly #changes: MemberChanges;
-  readonly #proposals: Proposals;
+  readonly #proposals: ForwardedProposals;
   readonly #reports: MemberReports;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
@@ -59,8 +59,8 @@ export class RaftNode {
     const { id, group, transport, snapshots, ticker, limits, onWarning } = options;
     const after = (delayMs: number, task: () => void): (() => void) => ticker.after(delayMs, task);
     const monotonicMs = (): number => ticker.monotonicMs();
-    const onBroken = (error: unknown): void => this.#fail(error);
-    this.#core = new GuardedCore({ onBroken, onUsed: () => this.#loop?.kick() });
+    this.#core = this.#createCore();
+    this.propose = this.#core.propose.bind(this.#core);
     const status = (): CoreStatus => this.#core.status();
     const isAlive = (member: NodeId): boolean => this.#isAlive(member);
     const send = (to: NodeId, frame: PeerFrame): void => transport.send(to, frame);
@@ -69,7 +69,7 @@ export class RaftNode {
       id,
       calls: this.#calls,
       status,
-      readIndex: (context) => this.#core.use((core) => core.readIndex(context)),
+      readIndex: (context) => this.#core.readIndex(context),
       after,
       monotonicMs,
     });
@@ -80,7 +80,7 @@ export class RaftNode {
       status,
       lastIndex: () => options.log.lastIndex(),
       propose: (change) => this.#core.proposeChange(change),
-      transferLeader: (to) => this.#core.use((core) => core.transferLeader(to)),
+      transferLeader: (to) => this.#core.transferLeader(to),
       met: (member) => this.#acquaintances.get(member),
       onMoved: (member, address) => this.#moved(member, address),
       isAlive,
@@ -91,11 +91,8 @@ export class RaftNode {
     this.#reports = new MemberReports({ calls: this.#calls, status, isAlive });
     this.clocks = new WallClocks(id, this.#calls, ticker, () => this.#membership.current.voters);
     this.behaviours = new Behaviours(id, this.#calls, options.behaviour, this.#membership);
-    this.#proposals = new Proposals({
-      group,
-      status,
-      append: (payloads) => this.#core.append(payloads),
-      send,
+    this.#proposals = new ForwardedProposals({
+      core: this.#core,
       canRead: (payload) => options.machine.canRead(payload),
       warnings: new WarningGate(ticker, onWarning),
     });
@@ -105,8 +102,8 @@ export class RaftNode {
       bytesPerSecondMax: limits.snapshotBytesPerSecondMax,
       after,
       monotonicMs,
-      onFailed: (member) => this.#core.use((core) => core.reportSnapshot(member, "failed")),
-      onInstalled: (member) => this.#core.use((core) => core.reportSnapshot(member, "installed")),
+      onFailed: (member) => this.#core.reportSnapshot(member, "failed"),
+      onInstalled: (member) => this.#core.reportSnapshot(member, "installed"),
       onDamaged: (error) => this.#keeper?.renew(error),
     });
     this.#receiver = new SnapshotReceiver({
@@ -140,30 +137,28 @@ export class RaftNode {
     this.#acquaintances.meet({ id, tag, clusterId: "", address: peer });
     const { hardState, from, offer } = await restart(this.#options, founding, this.#membership);
     this.#assertBelongs();
-    this.#core.expect(hardState);
     const inLog = tagsInLog(this.#options.log, from, this.#membership.roster);
     for (const [member, { tag: told, peer: address }] of inLog) {
       if (member !== id) this.#acquaintances.meet({ id: member, tag: told, clusterId: "", address });
     }
-    const core = this.#createCore(hardState, from);
+    const core = this.#core;
+    core.load(hardState, this.#membership.current, from);
     if (offer !== null) core.offerSnapshot(offer);
     this.#keeper = this.#createKeeper();
-    this.#loop = this.#createLoop(core, this.#keeper, { hardState, from });
+    this.#loop = this.#createLoop(this.#keeper, { hardState, from });
     await this.#loop.replay(hardState.commit);
-    this.#reads.applied(core.status().applied);
+    this.#reads.applied(core.applied);
     this.#assertBelongs();
     if (this.#isStopping) return;
-    // From here on frames reach the core: not where it was told to stop meanwhile.
-    this.#core.open(core);
+    core.open();
     this.#dialPeers();
     if (this.#membership.isOnlyVoter(id)) core.campaign();
     this.#stopTicks = ticker.every(limits.tickMs, () => this.#tick());
     this.#running = this.#loop.run().catch((error: unknown) => this.#fail(error));
   }
 
-  /** Sends a batch on its way into the log: see `Proposals.propose`. It comes back through `StateMachine.apply`, or is lost. */
-  propose(payload: Uint8Array): boolean {
-    return !this.#isStopping && this.#proposals.propose(payload);
+  get isLeader(): boolean {
+    return this.#core.isLeader;
   }
 
   /** See `Reads.barrier`. */
@@ -226,16 +221,17 @@ export class RaftNode {
     await this.#keeper?.stop();
   }
 
-  #createCore(hardState: HardState, applied: LogIndex): RaftCore {
-    const { id, log, random, limits, onWarning } = this.#options;
+  #createCore(): RaftCore {
+    const { id, group, log, transport, random, limits, onWarning } = this.#options;
     return new RaftCore({
       id,
+      group,
       log,
-      hardState,
-      confState: this.#membership.current,
-      applied,
+      transport,
       random,
       onWarning: (text) => onWarning({}, text),
+      onBroken: (error) => this.#fail(error),
+      onInput: () => this.#loop?.kick(),
       ...limits,
     });
   }
@@ -258,7 +254,8 @@ export class RaftNode {
       isAlone: () => this.#membership.isOnlyVoter(id) && this.#membership.current.learners.length === 0,
       isReceiving: () => this.#receiver.isReceiving || this.#loop?.isInstalling === true,
       onTaken: (meta) => {
-        this.#core.use((core) => core.offerSnapshot(meta));
+        this.#core.offerSnapshot(meta);
+        this.#loop?.kick();
         onSnapshot?.(meta.index);
       },
       onWarning,
@@ -267,10 +264,10 @@ export class RaftNode {
     });
   }
 
-  #createLoop(core: RaftCore, keeper: SnapshotKeeper, begun: Pick<Restart, "hardState" | "from">): ReadyLoop {
+  #createLoop(keeper: SnapshotKeeper, begun: Pick<Restart, "hardState" | "from">): ReadyLoop {
     const { log, snapshots, machine, ticker, onAppended, crashPoint } = this.#options;
     return new ReadyLoop({
-      core,
+      core: this.#core,
       log,
       snapshots,
       machine,
@@ -321,14 +318,14 @@ export class RaftNode {
   }
 
   #unreachable(member: NodeId): void {
-    this.#core.use((core) => core.reportUnreachable(member));
+    this.#core.reportUnreachable(member);
     this.#sender.unreachable(member);
   }
 
   /** The offer of a snapshot waits until its bytes are here; everything else is stepped as it comes. */
   #step(message: PeerMessage): void {
     const { snapshot } = message;
-    if (snapshot === null) this.#core.use((core) => core.step(message));
+    if (snapshot === null) this.#core.receive(message);
     else if (snapshot.index <= this.#core.status().commit) this.#loop?.offer(message);
     else this.#receiver.offered(message);
   }
@@ -366,7 +363,7 @@ export class RaftNode {
   }
 
   #tick(): void {
-    this.#core.use((core) => core.tick());
+    this.#core.tick();
     this.#keeper?.takeWhenDue();
     this.#ticks += 1;
     if (this.#ticks % CHORE_TICKS !== 0 || this.#isStopping) return;
@@ -376,7 +373,7 @@ export class RaftNode {
   }
 
   #tellLeader(): void {
-    const { leaderId } = this.#core.status();
+    const { leaderId } = this.#core;
     if (leaderId === this.#leaderId) return;
     this.#leaderId = leaderId;
     this.#options.onLeader?.(leaderId);

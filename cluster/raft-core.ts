@@ -1,300 +1,207 @@
 /**
- * The adapter: the only file that imports the consensus engine (etcd's Raft core in its TypeScript port). It speaks the
- * words of types.ts outside and the engine's inside, checks that terms and indexes stay safe integers, and mends what
- * the port measures wrongly. It does no I/O, reads no clock, and takes its chance from the caller.
+ * The consensus engine as the rest of cluster/ uses it: proposals, messages and ticks go in, Readys come out. The engine leaves
+ * these rules to its embedder; comments cite them as "engine rule N".
+ *
+ * 1. Handle one Ready at a time: persist its snapshot, entries and hard state atomically, send, apply (the snapshot first), then
+ *    `advance` (ready-loop.ts).
+ * 2. While a Ready is pending, ticks, proposals and messages are safe, except a snapshot offer: hold that until after `advance`.
+ * 3. A removed leader would go on leading: transfer the leadership first (member-changes.ts), and stop a removed node (node.ts).
+ * 4. Found a group from a snapshot at index 1 (restart.ts). Take a snapshot after every membership change, because a learner
+ *    rejects one that does not list it (snapshot-keeper.ts). Report the outcome of every transfer, or the leader sends that peer
+ *    no more entries (snapshot-sender.ts).
+ * 5. Call `readIndex` only on the leader, with a new context for each attempt: the engine's own forwarding can answer a repeated
+ *    request with a stale index (reads.ts).
+ * 6. A leader's appends and heartbeats may leave before its own write only if term and vote are unchanged and their commit index
+ *    is durable here. A sole voter gets an entry as new and as committed in one Ready: persist before applying (ready-loop.ts).
+ * 7. Validate a membership change before proposing or applying it: the engine swallows the error and installs an empty
+ *    membership. Never call its `withProgress`, which destroys the record of messages in flight.
+ * 8. Give the engine the real log as its storage, and never answer "snapshot temporarily unavailable": it would throw (engine.ts).
  */
-import engineChanges from "@coaty/consensus.raft/ported/confchange/confchange.js";
-import type engineLogger from "@coaty/consensus.raft/ported/logger.js";
-import engineNode from "@coaty/consensus.raft/ported/node.js";
-import engineRaft from "@coaty/consensus.raft/ported/raft.js";
-import pb from "@coaty/consensus.raft/ported/raftpb/raft.pb.js";
-import engineRawNode from "@coaty/consensus.raft/ported/rawnode.js";
-import engineStorage from "@coaty/consensus.raft/ported/storage.js";
-import engineTracker from "@coaty/consensus.raft/ported/tracker/state.js";
-import engineUtil from "@coaty/consensus.raft/ported/util.js";
 import { changeOf } from "./change-data.js";
-import type { CoreOptions, CoreReady, CoreStatus, MemberProgress } from "./core-types.js";
-import { limitSize, payloadSize } from "./entry-sizes.js";
-import { assertInvariant, ClusterError } from "./errors.js";
+import { checkChange, createEngine, type Engine, type EngineEntry, type EngineOptions, type EngineReady, fromEngineConfState, fromEngineEntry, fromEngineMessage, fromEngineSnapshot, LogStorage, pb, SnapshotFailure, SnapshotFinish, StateFollower, StateLeader, StateSnapshot, safe, toEngineChange, toEngineEntry, toEngineMessage } from "./engine.js";
+import { assertInvariant } from "./errors.js";
 import type { LogStore } from "./log/log-store.js";
-import {
-  type ConfState,
-  type Entry,
-  EntryKind,
-  type HardState,
-  type LogIndex,
-  type MembershipChange,
-  type NodeId,
-  PEER_MESSAGE_KINDS,
-  type PeerMessage,
-  type SnapshotMeta,
-} from "./types.js";
+import type { Transport } from "./transport/transport.js";
+import { type ConfState, EMPTY_HARD_STATE, type Entry, type GroupId, type HardState, type LogIndex, type MembershipChange, type NodeId, type PeerMessage, type SnapshotMeta, type Term } from "./types.js";
 
-type EngineEntry = InstanceType<typeof pb.Entry>;
-type EngineReady = InstanceType<typeof engineNode.Ready>;
-type EngineRaft = InstanceType<typeof engineRaft.Raft>;
-type EngineMessage = InstanceType<typeof pb.Message>;
+export interface CoreOptions extends EngineOptions {
+  readonly group: GroupId;
+  readonly log: LogStore;
+  /** Carries a follower's proposals to the leader. */
+  readonly transport: Pick<Transport, "send">;
+  /** The engine threw on an input: the node must stop. */
+  readonly onBroken: (error: unknown) => void;
+  /** The engine took an input, so a Ready may be due. */
+  readonly onInput: () => void;
+}
 
-/** Where the engine's only random call goes while a core is being constructed (it cannot be handed in). */
-let chanceOfNewCore: () => number = () => 0;
-const chanceOfCore = new WeakMap<EngineRaft, () => number>();
+/** One round of work: persist, then send, then apply, then `advance` (Raft thesis, section 10.2). */
+export interface CoreReady {
+  /** Set when term, vote or commit changed. */
+  readonly hardState: HardState | null;
+  /** To be persisted. */
+  readonly entries: readonly Entry[];
+  /** To be persisted and installed before `committed` is applied. */
+  readonly snapshot: SnapshotMeta | null;
+  /** To be sent after `hardState`, `entries` and `snapshot` are on disk. */
+  readonly messages: readonly PeerMessage[];
+  /** To be applied after `entries` are on disk (a single voter has the same entries in both). */
+  readonly committed: readonly Entry[];
+  /** Contexts of linearizable reads that may be answered once `index` is applied. */
+  readonly reads: readonly { readonly context: string; readonly index: LogIndex }[];
+}
 
-/** The port measures an entry by its JSON, ten times too much for bytes: exact sizes instead. Calls go through the exports object. */
-engineUtil.payloadSize = payloadSize;
-engineUtil.limitSize = limitSize;
-engineRaft.Raft.prototype.resetRandomizedElectionTimeout = function resetFromSeed(this: EngineRaft): void {
-  const chance = chanceOfCore.get(this) ?? chanceOfNewCore;
-  this.randomizedElectionTimeout = this.electionTimeout + Math.floor(chance() * this.electionTimeout);
-};
+/** How far a member is, as its leader knows. */
+export interface MemberProgress {
+  /** Highest index known to be on its disk. */
+  readonly match: LogIndex;
+  /** It was sent a snapshot and gets no entries until it has it, or until that failed. */
+  readonly awaitsSnapshot: boolean;
+}
+
+export interface CoreStatus {
+  readonly role: "follower" | "candidate" | "leader";
+  readonly leaderId: NodeId | "";
+  readonly term: Term;
+  readonly commit: LogIndex;
+  readonly applied: LogIndex;
+  /** What a leader knows of each member, itself included; empty elsewhere. */
+  readonly progress: ReadonlyMap<NodeId, MemberProgress>;
+  /** A leader that is handing over: it takes no proposals. */
+  readonly isTransferring: boolean;
+}
 
 const NO_PROGRESS: ReadonlyMap<NodeId, MemberProgress> = new Map();
-const ENCODER = new TextEncoder();
-const DECODER = new TextDecoder();
-const NO_BYTES = new Uint8Array(0);
 
-function safe(value: number, what: string): number {
-  assertInvariant(Number.isSafeInteger(value) && value >= 0, `${what} is not a safe integer: ${value}`);
-  return value;
-}
-
-function toEngineEntry({ term, index, kind, data }: Entry): EngineEntry {
-  if (kind === EntryKind.Command) {
-    const type = pb.EntryType.EntryNormal;
-    return new pb.Entry({ term, index, type, data: data.byteLength === 0 ? null : data });
-  }
-  const change = new pb.ConfChangeV2(JSON.parse(DECODER.decode(data)));
-  return new pb.Entry({ term, index, type: pb.EntryType.EntryConfChangeV2, data: change });
-}
-
-function fromEngineEntry(entry: EngineEntry): Entry {
-  const term = safe(entry.term, "term");
-  const index = safe(entry.index, "index");
-  if (entry.type === pb.EntryType.EntryNormal) {
-    return { term, index, kind: EntryKind.Command, data: entry.data ?? NO_BYTES };
-  }
-  // The engine's own auto-leave entries carry no data.
-  const change = new pb.ConfChangeV2(entry.data ?? {});
-  return { term, index, kind: EntryKind.ConfChange, data: ENCODER.encode(JSON.stringify(change)) };
-}
-
-const CHANGE_TYPES = {
-  "add-learner": pb.ConfChangeType.ConfChangeAddLearnerNode,
-  promote: pb.ConfChangeType.ConfChangeAddNode,
-  remove: pb.ConfChangeType.ConfChangeRemoveNode,
-  update: pb.ConfChangeType.ConfChangeUpdateNode,
-} as const satisfies Record<MembershipChange["kind"], number>;
-
-function toEngineChange(change: MembershipChange): InstanceType<typeof pb.ConfChangeV2> {
-  const single = new pb.ConfChangeSingle({ type: CHANGE_TYPES[change.kind], nodeId: change.id });
-  return new pb.ConfChangeV2({ changes: [single], context: JSON.stringify(change) });
-}
-
-type EngineConfState = InstanceType<typeof pb.ConfState>;
-
-/** The votes of a membership, of ours or the engine's; a roster is none of the engine's business. */
-function fromEngineConfState(
-  state: EngineConfState | ConfState,
-): NonNullable<ConstructorParameters<typeof pb.ConfState>[0]> & ConfState {
-  return {
-    voters: [...state.voters],
-    learners: [...state.learners],
-    votersOutgoing: [...state.votersOutgoing],
-    learnersNext: [...state.learnersNext],
-    autoLeave: state.autoLeave,
-  };
-}
-
-function toEngineConfState(state: ConfState): EngineConfState {
-  return new pb.ConfState(fromEngineConfState(state));
-}
-
-function toEngineSnapshot({ index, term, confState }: SnapshotMeta): InstanceType<typeof pb.Snapshot> {
-  const metadata = new pb.SnapshotMetadata({ index, term, confState: toEngineConfState(confState) });
-  return new pb.Snapshot({ metadata });
-}
-
-function fromEngineSnapshot(snapshot: InstanceType<typeof pb.Snapshot>): SnapshotMeta | null {
-  if (snapshot.isEmptySnap()) return null;
-  const { index, term, confState } = snapshot.metadata;
-  return { index: safe(index, "index"), term: safe(term, "term"), confState: fromEngineConfState(confState) };
-}
-
-/**
- * Instances are rebuilt on both sides: the engine asks them questions, plain objects have no answers. Not by its constructor, which
- * copies every entry once more.
- */
-function toEngineMessage({ kind, entries, snapshot, context, ...numbers }: PeerMessage): EngineMessage {
-  const made = Object.assign(new pb.Message(), numbers);
-  made.type = kind;
-  made.entries = entries.map(toEngineEntry);
-  if (snapshot !== null) made.snapshot = toEngineSnapshot(snapshot);
-  made.context = context === "" ? null : context;
-  return made;
-}
-
-function fromEngineMessage(message: EngineMessage): PeerMessage {
-  assertInvariant(PEER_MESSAGE_KINDS.has(message.type), `a message of kind ${message.type} is for no peer`);
-  return {
-    kind: message.type,
-    to: message.to,
-    from: message.from,
-    term: safe(message.term, "term"),
-    logTerm: safe(message.logTerm, "log term"),
-    index: safe(message.index, "index"),
-    entries: message.entries.map(fromEngineEntry),
-    commit: safe(message.commit, "commit"),
-    snapshot: fromEngineSnapshot(message.snapshot),
-    reject: message.reject,
-    rejectHint: safe(message.rejectHint, "reject hint"),
-    context: message.context ?? "",
-  };
-}
-
-type EngineError = Error | null;
-
-/** The engine's view of our log. Its in-memory storage is for tests only. */
-class LogStorage {
-  readonly #log: LogStore;
-  readonly #initial: { readonly hardState: HardState; readonly confState: ConfState };
-  /** The newest snapshot that may be sent to a follower. */
-  snapshot: SnapshotMeta | null = null;
-
-  constructor(log: LogStore, hardState: HardState, confState: ConfState) {
-    this.#log = log;
-    this.#initial = { hardState, confState };
-  }
-
-  InitialState(): [InstanceType<typeof pb.HardState>, InstanceType<typeof pb.ConfState>, EngineError] {
-    const { hardState, confState } = this.#initial;
-    return [new pb.HardState({ ...hardState }), toEngineConfState(confState), null];
-  }
-
-  /** The engine passes eight times the size it means (it thinks in bits there). */
-  Entries(lo: number, hi: number, maxSize: number): [EngineEntry[], EngineError] {
-    try {
-      return [this.#log.entries(lo, hi, maxSize / 8).map(toEngineEntry), null];
-    } catch (error) {
-      return [[], toEngineError(error)];
-    }
-  }
-
-  Term(index: number): [number, EngineError] {
-    try {
-      return [this.#log.term(index), null];
-    } catch (error) {
-      return [0, toEngineError(error)];
-    }
-  }
-
-  LastIndex(): [number, EngineError] {
-    return [this.#log.lastIndex(), null];
-  }
-
-  FirstIndex(): [number, EngineError] {
-    return [this.#log.firstIndex(), null];
-  }
-
-  /** Never "temporarily unavailable": the port's test for that error is wrong, it would throw. */
-  Snapshot(): [InstanceType<typeof pb.Snapshot>, EngineError] {
-    return [this.snapshot === null ? new pb.Snapshot() : toEngineSnapshot(this.snapshot), null];
-  }
-}
-
-function toEngineError(error: unknown): Error {
-  if (error instanceof ClusterError && error.code === "log_compacted")
-    return new engineStorage.ErrCompacted();
-  if (error instanceof ClusterError && error.code === "log_unavailable")
-    return new engineStorage.ErrUnavailable();
-  throw error;
-}
-
-/** The engine writes its lines for `printf`. */
-function filledIn(format: string, facts: readonly unknown[]): string {
-  let next = 0;
-  return format.replace(/%[sdvox]/g, (place) => (next < facts.length ? String(facts[next++]) : place));
-}
-
-/** The engine's panics stop the node; what it narrates is not worth formatting, what it warns of is passed on. */
-function engineLoggerFor(onWarning: (text: string) => void): ReturnType<typeof engineLogger.getLogger> {
-  const fail = (format: string, ...facts: unknown[]): never => {
-    throw new ClusterError("invariant", `consensus core: ${filledIn(format, facts)}`);
-  };
-  const warn = (format: string, ...facts: unknown[]): void => onWarning(filledIn(format, facts));
-  const quiet = (): void => undefined;
-  return { debugf: quiet, infof: quiet, warningf: warn, errorf: warn, fatalf: fail, panicf: fail };
-}
-
-/** etcd's RawNode in our own words. Not re-entrant; one Ready at a time is asserted. */
+/** Hands out Readys after `load`, so that the log can be replayed; takes inputs between `open` and `stop`. Not re-entrant. */
 export class RaftCore {
-  readonly #node: InstanceType<typeof engineRawNode.RawNode>;
-  readonly #storage: LogStorage;
+  readonly #options: CoreOptions;
+  #loaded: { readonly engine: Engine; readonly storage: LogStorage } | null = null;
+  #loadedHardState = EMPTY_HARD_STATE;
+  #wasOpened = false;
+  #isStopped = false;
   #pending: EngineReady | null = null;
 
   constructor(options: CoreOptions) {
-    this.#storage = new LogStorage(options.log, options.hardState, options.confState);
-    chanceOfNewCore = options.random;
-    this.#node = engineRawNode.RawNode.NewRawNode(
-      new engineRaft.RaftConfig({
-        id: options.id,
-        electionTick: options.electionTicks,
-        heartbeatTick: options.heartbeatTicks,
-        storage: this.#storage,
-        applied: options.applied,
-        maxSizePerMsg: options.messageBytesMax,
-        maxCommittedSizePerReady: options.applyBytesMax,
-        maxUncommittedEntriesSize: options.uncommittedBytesMax,
-        maxInflightMsgs: options.inflightMessagesMax,
-        checkQuorum: true,
-        preVote: true,
-        readOnlyOption: engineRaft.ReadOnlyOption.ReadOnlySafe,
-        disableProposalForwarding: true,
-        logger: engineLoggerFor(options.onWarning),
-      }),
-    );
-    chanceOfCore.set(this.#node.raft, options.random);
+    this.#options = options;
   }
 
-  /** The clock moved by one tick. */
+  /** Creates the engine over the recovered log. `confState` is the membership as of entry `applied`. */
+  load(hardState: HardState, confState: ConfState, applied: LogIndex): void {
+    const storage = new LogStorage(this.#options.log, hardState, confState);
+    this.#loadedHardState = hardState;
+    this.#loaded = { engine: createEngine(this.#options, storage, applied), storage };
+  }
+
+  open(): void {
+    this.#wasOpened = true;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  get isOpen(): boolean {
+    return this.#wasOpened && !this.#isStopped;
+  }
+
+  get isLeader(): boolean {
+    return this.#wasOpened && this.#engine.raft.state === StateLeader;
+  }
+
+  get leaderId(): NodeId | "" {
+    return this.#wasOpened ? this.#engine.raft.lead : "";
+  }
+
+  get applied(): LogIndex {
+    return this.#engine.raft.raftLog.applied;
+  }
+
+  /**
+   * Appends a batch if this node leads, else sends it to the leader. False when no leader is known or `append` refuses. An accepted
+   * batch can still be lost: the caller proposes it again until it arrives in `StateMachine.apply`.
+   */
+  propose(payload: Uint8Array): boolean {
+    if (this.isLeader) return this.append([payload]);
+    if (!this.isOpen || this.leaderId === "") return false;
+    const { transport, group } = this.#options;
+    transport.send(this.leaderId, { kind: "proposal", group, payload });
+    return true;
+  }
+
+  /** Appends one entry per payload. False when this node does not lead, is handing over, or has too many uncommitted bytes. */
+  append(payloads: readonly Uint8Array[]): boolean {
+    return this.#input(() => this.#appendEntries(payloads.map((data) => new pb.Entry({ data })))) ?? false;
+  }
+
+  /** Returns the index of the change's entry; `null` when this node does not lead or another change is under way. */
+  proposeChange(change: MembershipChange): LogIndex | null {
+    return this.#input((engine) => {
+      const { raft } = engine;
+      if (!this.isLeader || raft.pendingConfIndex > raft.raftLog.applied) return null;
+      const data = toEngineChange(change);
+      checkChange(engine, data);
+      const index = raft.raftLog.lastIndex() + 1;
+      return this.#appendEntries([new pb.Entry({ type: pb.EntryType.EntryConfChangeV2, data })]) ? index : null;
+    });
+  }
+
   tick(): void {
-    this.#node.tick();
+    this.#input((engine) => engine.tick());
   }
 
-  /** Starts an election now instead of at the timeout (a group of one need not wait). */
+  /** Takes any message of a peer but a snapshot offer, which the Ready loop passes to `step`. */
+  receive(message: PeerMessage): void {
+    this.#input(() => this.step(message));
+  }
+
+  /** Asks for a linearizable read; a later Ready answers under `context`, which is unique and not "" (engine rule 5). */
+  readIndex(context: string): void {
+    this.#input((engine) => engine.readIndex(context));
+  }
+
+  transferLeader(peer: NodeId): void {
+    this.#input((engine) => engine.transferLeader(peer));
+  }
+
+  reportUnreachable(peer: NodeId): void {
+    this.#input((engine) => engine.reportUnreachable(peer));
+  }
+
+  /** Lets the leader resume replication to a peer that was offered a snapshot (engine rule 4). */
+  reportSnapshot(peer: NodeId, outcome: "installed" | "failed"): void {
+    const status = outcome === "installed" ? SnapshotFinish : SnapshotFailure;
+    this.#input((engine) => engine.reportSnapshot(peer, status));
+  }
+
+  /** Starts an election at once: a sole voter need not wait for the timeout. */
   campaign(): void {
-    this.#node.campaign();
+    this.#engine.campaign();
   }
 
-  /** Appends one entry per element if this node leads. False: it does not lead, is handing over, or too much is uncommitted. */
-  propose(payloads: readonly Uint8Array[]): boolean {
-    return this.#append(payloads.map((data) => new pb.Entry({ data })));
-  }
-
-  /** A message from a peer. A snapshot frame must wait until no Ready is pending (engine rule 2). */
+  /** Unlike `receive`, throws the engine's errors. A snapshot offer must wait until no Ready is pending (engine rule 2). */
   step(message: PeerMessage): void {
     assertInvariant(
       message.snapshot === null || this.#pending === null,
       "a snapshot frame was stepped while a Ready was pending",
     );
-    this.#node.step(toEngineMessage(message));
+    this.#engine.step(toEngineMessage(message));
   }
 
-  /** The newest snapshot on disk, which a follower far behind is sent. */
+  /** Sets the snapshot for followers that are behind the start of the log. */
   offerSnapshot(meta: SnapshotMeta): void {
-    this.#storage.snapshot = meta;
-  }
-
-  reportUnreachable(peer: NodeId): void {
-    this.#node.reportUnreachable(peer);
+    assertInvariant(this.#loaded !== null, "the core is not loaded");
+    this.#loaded.storage.snapshot = meta;
   }
 
   hasReady(): boolean {
-    return this.#pending === null && this.#node.hasReady();
+    return this.#pending === null && this.#engine.hasReady();
   }
 
   /** Takes the outstanding work. The next one is there after `advance`. */
   ready(): CoreReady {
     assertInvariant(this.#pending === null, "a Ready was taken while another was pending");
-    const ready = this.#node.ready();
+    const ready = this.#engine.ready();
     this.#pending = ready;
     const hard = ready.hardState;
     return {
@@ -309,53 +216,12 @@ export class RaftCore {
     };
   }
 
-  /**
-   * Appends a change of membership if this node leads and none is under way; gives its entry's index, else `null`. Throws
-   * `invariant` for one that the membership does not allow: the engine would install an empty one.
-   */
-  proposeChange(change: MembershipChange): LogIndex | null {
-    const { raft } = this.#node;
-    const leads = raft.state === engineRaft.StateType.StateLeader;
-    if (!leads || raft.pendingConfIndex > raft.raftLog.applied) return null;
-    const data = toEngineChange(change);
-    this.#checkChange(data);
-    const index = raft.raftLog.lastIndex() + 1;
-    return this.#append([new pb.Entry({ type: pb.EntryType.EntryConfChangeV2, data })]) ? index : null;
-  }
-
-  /** A committed membership change was reached: gives the votes that hold from it on, and what it says (`null`: nothing of ours). */
+  /** Applies a committed membership change. `change` is `null` for an entry that the engine wrote itself. */
   applyConfChange(entry: Entry): { readonly confState: ConfState; readonly change: MembershipChange | null } {
-    const data = new pb.ConfChangeV2(JSON.parse(DECODER.decode(entry.data)));
-    this.#checkChange(data);
-    // Read anew from the entry: the port clears the context of what it applies.
-    return { confState: fromEngineConfState(this.#node.applyConfChange(data)), change: changeOf(entry) };
-  }
-
-  /** Asks for a linearizable read; the answer is in a later Ready under `context`, unique and not "". Only on a leader. */
-  readIndex(context: string): void {
-    this.#node.readIndex(context);
-  }
-
-  /** Begins to hand the leadership to `peer`. */
-  transferLeader(peer: NodeId): void {
-    this.#node.transferLeader(peer);
-  }
-
-  /** What became of the snapshot that the peer was offered: it is sent what comes after it, or asked again what it has. */
-  reportSnapshot(peer: NodeId, outcome: "installed" | "failed"): void {
-    const { SnapshotFinish, SnapshotFailure } = engineNode.SnapshotStatus;
-    this.#node.reportSnapshot(peer, outcome === "installed" ? SnapshotFinish : SnapshotFailure);
-  }
-
-  #append(entries: EngineEntry[]): boolean {
-    const { raft } = this.#node;
-    return raft.Step(new pb.Message({ type: pb.MessageType.MsgProp, from: raft.id, entries })) === null;
-  }
-
-  #checkChange(data: InstanceType<typeof pb.ConfChangeV2>): void {
-    const { raft } = this.#node;
-    const [, , error] = new engineChanges.Changer(raft.prs, raft.raftLog.lastIndex()).simple(...data.changes);
-    assertInvariant(error === null, `a change of membership that is not possible: ${String(error)}`);
+    const { data } = toEngineEntry(entry);
+    checkChange(this.#engine, data);
+    // The engine clears the context of `data`, so the change is read from the entry.
+    return { confState: fromEngineConfState(this.#engine.applyConfChange(data)), change: changeOf(entry) };
   }
 
   /** The pending Ready was persisted, sent and applied. */
@@ -363,30 +229,56 @@ export class RaftCore {
     assertInvariant(this.#pending !== null, "advance without a Ready");
     const ready = this.#pending;
     this.#pending = null;
-    this.#node.advance(ready);
+    this.#engine.advance(ready);
   }
 
+  /** Builds a map of all members: code that runs for each entry uses `isLeader` and `leaderId` instead. */
   status(): CoreStatus {
-    const { raft } = this.#node;
-    const leads = raft.state === engineRaft.StateType.StateLeader;
-    const follows = raft.state === engineRaft.StateType.StateFollower;
+    if (!this.#wasOpened) {
+      const { term, commit } = this.#loadedHardState;
+      const progress = NO_PROGRESS;
+      return { role: "follower", leaderId: "", term, commit, applied: 0, progress, isTransferring: false };
+    }
+    const { raft } = this.#engine;
     return {
-      role: leads ? "leader" : follows ? "follower" : "candidate",
+      role: this.isLeader ? "leader" : raft.state === StateFollower ? "follower" : "candidate",
       leaderId: raft.lead,
       term: raft.term,
       commit: raft.raftLog.committed,
       applied: raft.raftLog.applied,
-      progress: leads ? this.#progress() : NO_PROGRESS,
+      progress: this.isLeader ? this.#progress() : NO_PROGRESS,
       isTransferring: raft.leadTransferee !== "",
     };
   }
 
   #progress(): ReadonlyMap<NodeId, MemberProgress> {
     const members = new Map<NodeId, MemberProgress>();
-    for (const [id, { match, state }] of this.#node.raft.prs.progress) {
-      const awaitsSnapshot = state === engineTracker.ProgressStateType.StateSnapshot;
-      members.set(id, { match, awaitsSnapshot });
+    for (const [id, { match, state }] of this.#engine.raft.prs.progress) {
+      members.set(id, { match, awaitsSnapshot: state === StateSnapshot });
     }
     return members;
+  }
+
+  get #engine(): Engine {
+    assertInvariant(this.#loaded !== null, "the core is not loaded");
+    return this.#loaded.engine;
+  }
+
+  /** Runs `task` if the core is open. An error stops the node instead of reaching the socket or timer that brought the input. */
+  #input<Result>(task: (engine: Engine) => Result): Result | null {
+    if (!this.isOpen) return null;
+    let result: Result | null = null;
+    try {
+      result = task(this.#engine);
+    } catch (error) {
+      this.#options.onBroken(error);
+    }
+    this.#options.onInput();
+    return result;
+  }
+
+  #appendEntries(entries: EngineEntry[]): boolean {
+    const { raft } = this.#engine;
+    return raft.Step(new pb.Message({ type: pb.MessageType.MsgProp, from: raft.id, entries })) === null;
   }
 }

@@ -4,7 +4,7 @@
  * with an index from before. Every attempt has a context of its own; questions that come while one is under way share the next.
  */
 import { pause, type Calls } from "./calls.js";
-import type { CoreStatus } from "./core-types.js";
+import type { CoreStatus } from "./raft-core.js";
 import { ClusterError } from "./errors.js";
 import { isCount } from "./log/snapshot-meta.js";
 import type { LogIndex, NodeId } from "./types.js";

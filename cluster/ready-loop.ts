@@ -4,12 +4,11 @@
  * crash points stand where a crash must be harmless. Nothing is applied, and so nothing acknowledged, before it is on disk.
  */
 import { changeOf } from "./change-data.js";
-import type { CoreReady } from "./core-types.js";
+import type { CoreReady, RaftCore } from "./raft-core.js";
 import { assertInvariant } from "./errors.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { Membership } from "./membership.js";
-import type { RaftCore } from "./raft-core.js";
 import type { SnapshotKeeper } from "./snapshot-keeper.js";
 import type { CommittedEntry, StateMachine } from "./state-machine.js";
 import {
@@ -102,7 +101,7 @@ export class ReadyLoop {
   /** Rounds until everything up to `index`, known to be committed, is applied, or an entry says that this node is to stop. */
   async replay(index: LogIndex): Promise<void> {
     const { core } = this.#options;
-    while (!this.#isStopping && core.status().applied < index) await this.#round(core.ready());
+    while (!this.#isStopping && core.applied < index) await this.#round(core.ready());
   }
 
   /** Goes on until `stop`. Rejects with what broke. */
@@ -168,7 +167,7 @@ export class ReadyLoop {
 
   async #round(given: CoreReady): Promise<void> {
     const { core, send, crashPoint, onRead } = this.#options;
-    const ready = withoutFarewell(given);
+    const ready = withoutMessagesToRemoved(given);
     crashPoint("round-begun");
     const late = this.#sendEarly(ready);
     crashPoint("sent-early");
@@ -301,7 +300,7 @@ export class ReadyLoop {
  * Who is taken out by what is committed is not told of that: it would stop, and where nobody else knew yet the others would go on counting with it. It hears
  * it from them, who let it in no more.
  */
-function withoutFarewell(ready: CoreReady): CoreReady {
+function withoutMessagesToRemoved(ready: CoreReady): CoreReady {
   const changes = ready.committed.filter(({ kind }) => kind !== EntryKind.Command).map(changeOf);
   const removed = changes.flatMap((change) => (change?.kind === "remove" ? [change.id] : []));
   if (removed.length === 0) return ready;

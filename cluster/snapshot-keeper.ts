@@ -3,7 +3,7 @@
  * the disk that is of no use any more. Says how far the log may be let go of: never past the newest snapshot, nor past what a member that is
  * nearly there still needs.
  */
-import type { CoreStatus } from "./core-types.js";
+import type { CoreStatus } from "./raft-core.js";
 import type { LogIndex, NodeId, SnapshotMeta } from "./types.js";
 import type { ClusterError } from "./errors.js";
 import type { LogStore } from "./log/log-store.js";

@@ -212,8 +212,8 @@ function createSubmitter(
   return new Submitter({
     origin: config.nodeId,
     incarnation: () => directory.incarnation,
-    propose: (payload) => raft.propose(payload),
-    leads: () => raft.status().role === "leader",
+    propose: raft.propose,
+    leads: () => raft.isLeader,
     refusal: (command) => lifecycle.refusal() ?? (disk.refuses(command) ? "disk_full" : null),
     clock,
     publishSeconds: metrics.publishSeconds,

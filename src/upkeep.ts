@@ -51,7 +51,7 @@ export function createTimekeeper({ logger }: UpkeepParts, group: Group): Timekee
     clock,
     submit: (command, done) => submitter.submit(command, done),
     appliedMs: () => replica.machine.timeMs,
-    isLeader: () => raft.status().role === "leader",
+    isLeader: () => raft.isLeader,
     agreedMs: () => raft.clocks.agreedMs(),
     logger,
   });
@@ -64,7 +64,7 @@ export function createPresence({ config, logger }: UpkeepParts, group: Group): P
     submit: (command, done) => submitter.submit(command, done),
     nodesUp: () => replica.machine.nodesUp(),
     nextDueMs: () => replica.machine.nextDueMs(),
-    isLeader: () => raft.status().role === "leader",
+    isLeader: () => raft.isLeader,
     isAlive: (node) => raft.peers().some(({ id, isAlive }) => id === node && isAlive),
     goneAfterMs: limits.nodeGoneAfterMs,
     clock,
@@ -106,7 +106,7 @@ export function createUpkeep(
   store: Pick<MessageStore, "stats">,
 ): Upkeep {
   const submit: Group["submitter"]["submit"] = (command, done) => submitter.submit(command, done);
-  const isLeader = (): boolean => raft.status().role === "leader";
+  const isLeader = (): boolean => raft.isLeader;
   const behaviours = new BehaviourKeeper({
     clock,
     submit,

@@ -1,5 +1,5 @@
 /** A member whose core a test plays: what it leads, what it knows of the others, what becomes of what it proposes. */
-import type { CoreStatus, MemberProgress } from "../../cluster/core-types.js";
+import type { CoreStatus, MemberProgress } from "../../cluster/raft-core.js";
 import type { ClusterError } from "../../cluster/errors.js";
 import { MemberChanges, type MetPeer } from "../../cluster/member-changes.js";
 import { Membership } from "../../cluster/membership.js";

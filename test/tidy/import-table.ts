@@ -61,7 +61,7 @@ const EDGE_VIEW = [
 export const IMPORT_TABLE: readonly Row[] = [
   // Replication knows no topic and imports nothing of src/; only one file of it knows the engine.
   { files: "cluster/", may: ["common/", "node:"] },
-  { files: "cluster/raft-core.ts", may: ["cluster/", "npm:@coaty/consensus.raft"] },
+  { files: "cluster/engine.ts", may: ["cluster/", "npm:@coaty/consensus.raft"] },
 
   // Leaves.
   { files: "common/", may: [] },

@@ -3,7 +3,7 @@
  * names nodes by ids, and everything that was proposed can be applied.
  */
 import { Calls } from "../../../cluster/calls.js";
-import type { CoreStatus } from "../../../cluster/core-types.js";
+import type { CoreStatus } from "../../../cluster/raft-core.js";
 import { ClusterError } from "../../../cluster/errors.js";
 import { MemberChanges } from "../../../cluster/member-changes.js";
 import { MemberReports } from "../../../cluster/member-reports.js";

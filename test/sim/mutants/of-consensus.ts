@@ -4,6 +4,7 @@ import { ENTRY_BY_ENTRY, edit, type Mutant, mutant, PUBLISHERS_ALONE, SOLE_VOTER
 const ENGINE = "node_modules/@coaty/consensus.raft/ported";
 const LOOP = "dist/cluster/ready-loop.js";
 const CORE = "dist/cluster/raft-core.js";
+const ADAPTER = "dist/cluster/engine.js";
 const NODE = "dist/cluster/node.js";
 const CHANGES = "dist/cluster/member-changes.js";
 const KEEPER = "dist/cluster/snapshot-keeper.js";
@@ -63,10 +64,10 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
   }),
   mutant({
     name: "committed entries are applied before the append that holds them",
-    rule: "embedder 1: persist, send, apply, advance",
+    rule: "engine rule 1: persist, send, apply, advance",
     nodes: 1,
     edits: [
-      ...edit(LOOP, "const ready = withoutFarewell(given);", "let ready = withoutFarewell(given);"),
+      ...edit(LOOP, "const ready = withoutMessagesToRemoved(given);", "let ready = withoutMessagesToRemoved(given);"),
       ...edit(
         LOOP,
         "await this.#persist(ready);",
@@ -77,7 +78,7 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
   }),
   mutant({
     name: "votes and answers leave before the disk has them",
-    rule: "embedder 1: persist, then send",
+    rule: "engine rule 1: persist, then send",
     nodes: 3,
     edits: edit(
       LOOP,
@@ -88,7 +89,7 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
   }),
   mutant({
     name: "entries are applied before the snapshot that precedes them",
-    rule: "embedder 1: the snapshot first",
+    rule: "engine rule 1: the snapshot first",
     nodes: 3,
     edits: edit(
       LOOP,
@@ -99,7 +100,7 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
   }),
   mutant({
     name: "a snapshot frame reaches the core while a Ready is pending",
-    rule: "embedder 2",
+    rule: "engine rule 2",
     nodes: 3,
     // The core is guarded against it in production, and that is what shows: without the guard nothing came of it in 800 seeds.
     edits: edit(LOOP, "this.#offers.push(message);", "this.#options.core.step(message);"),
@@ -108,7 +109,7 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
   }),
   mutant({
     name: "a leader that is removed leads on",
-    rule: "embedder 3: transfer first",
+    rule: "engine rule 3: transfer first",
     nodes: 3,
     // Without the second it is no bug: it stops as soon as it has applied that it is removed.
     edits: [
@@ -119,29 +120,29 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
   }),
   mutant({
     name: "no snapshot is taken after a change of membership",
-    rule: "embedder 4",
+    rule: "engine rule 4",
     nodes: 3,
     edits: edit(LOOP, "keeper.want(entry.index);", ""),
     shows: /come or gone|nobody else|not within/,
   }),
   mutant({
     name: "what became of a snapshot is not reported",
-    rule: "embedder 4",
+    rule: "engine rule 4",
     nodes: 3,
     edits: edit(
       CORE,
-      'this.#node.reportSnapshot(peer, outcome === "installed" ? SnapshotFinish : SnapshotFailure);',
-      "void [peer, outcome, SnapshotFinish, SnapshotFailure];",
+      "engine.reportSnapshot(peer, status)",
+      "void [engine, peer, status]",
     ),
     shows: /come or gone|not within|nobody else/,
     seedsMax: 1_000,
   }),
   mutant({
     name: "a leader answers reads on its lease",
-    rule: "embedder 5: reads are confirmed by a majority",
+    rule: "engine rule 5: reads are confirmed by a majority",
     nodes: 3,
     edits: edit(
-      CORE,
+      ADAPTER,
       "engineRaft.ReadOnlyOption.ReadOnlySafe",
       "engineRaft.ReadOnlyOption.ReadOnlyLeaseBased",
     ),
@@ -150,14 +151,14 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
   }),
   mutant({
     name: "a read does not wait until its index is applied",
-    rule: "embedder 5",
+    rule: "engine rule 5",
     nodes: 3,
     edits: edit(READS, "if (this.#applied >= index)", "if (index >= 0)"),
     shows: STALE,
   }),
   mutant({
     name: "a follower answers from what it has committed",
-    rule: "embedder 5: stale reads",
+    rule: "engine rule 5: stale reads",
     nodes: 3,
     edits: edit(
       READS,
@@ -168,7 +169,7 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
   }),
   mutant({
     name: "a leader tells of a commit that its own disk does not have",
-    rule: "embedder 6: commit at most the last durable index",
+    rule: "engine rule 6: commit at most the last durable index",
     nodes: 1,
     edits: edit(LOOP, "isLeaders && message.commit <= durable && !lateFor.has(message.to)", "isLeaders"),
     conditions: SOLE_VOTER,
@@ -177,10 +178,10 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
   }),
   mutant({
     name: "the log's first index is one too low after a cut",
-    rule: "embedder 8: our own Storage",
+    rule: "engine rule 8: our own Storage",
     nodes: 3,
     edits: edit(
-      CORE,
+      ADAPTER,
       "return [this.#log.firstIndex(), null];",
       "return [Math.max(2, this.#log.firstIndex() - 1), null];",
     ),

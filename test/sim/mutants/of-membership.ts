@@ -1,7 +1,7 @@
 /** Rules of who belongs, of starts, of the core's storage and of the log's time, each broken by itself. */
 import { edit, FAREWELLS, type Mutant, mutant } from "./mutant.js";
 
-const CORE = "dist/cluster/raft-core.js";
+const ADAPTER = "dist/cluster/engine.js";
 const LOOP = "dist/cluster/ready-loop.js";
 const NODE = "dist/cluster/node.js";
 const RESTART = "dist/cluster/restart.js";
@@ -21,14 +21,14 @@ export const MUTANTS_OF_MEMBERSHIP: readonly Mutant[] = [
   }),
   mutant({
     name: "nobody waits for the append",
-    rule: "embedder 1: persist, then send, apply, advance",
+    rule: "engine rule 1: persist, then send, apply, advance",
     nodes: 3,
     edits: edit(LOOP, "await this.#persist(ready);", "void this.#persist(ready);"),
     shows: PARTED,
   }),
   mutant({
     name: "the core goes on before its entries are on disk",
-    rule: "embedder 1: advance comes last",
+    rule: "engine rule 1: advance comes last",
     nodes: 3,
     edits: [
       ...edit(LOOP, "await this.#persist(ready);", "core.advance(); await this.#persist(ready);"),
@@ -38,11 +38,11 @@ export const MUTANTS_OF_MEMBERSHIP: readonly Mutant[] = [
   }),
   mutant({
     name: "failures of snapshots are not reported",
-    rule: "embedder 4: always report a snapshot's success or failure",
+    rule: "engine rule 4: always report a snapshot's success or failure",
     nodes: 3,
     edits: edit(
       NODE,
-      'onFailed: (member) => this.#core.use((core) => core.reportSnapshot(member, "failed")),',
+      'onFailed: (member) => this.#core.reportSnapshot(member, "failed"),',
       "onFailed: () => undefined,",
     ),
     shows: STUCK,
@@ -50,10 +50,10 @@ export const MUTANTS_OF_MEMBERSHIP: readonly Mutant[] = [
   }),
   mutant({
     name: "the term at the snapshot's index is another",
-    rule: "embedder 8: our own Storage",
+    rule: "engine rule 8: our own Storage",
     nodes: 3,
     edits: edit(
-      CORE,
+      ADAPTER,
       "return [this.#log.term(index), null];",
       "return [this.#log.term(index) + (index === this.#log.firstIndex() - 1 ? 1 : 0), null];",
     ),
@@ -61,10 +61,10 @@ export const MUTANTS_OF_MEMBERSHIP: readonly Mutant[] = [
   }),
   mutant({
     name: "the first entry behind the cut is left out",
-    rule: "embedder 8: our own Storage",
+    rule: "engine rule 8: our own Storage",
     nodes: 3,
     edits: edit(
-      CORE,
+      ADAPTER,
       "this.#log.entries(lo, hi, maxSize / 8)",
       "this.#log.entries(lo === this.#log.firstIndex() && hi > lo + 1 ? lo + 1 : lo, hi, maxSize / 8)",
     ),

@@ -1,59 +1,27 @@
-/** Batches on their way to whoever leads. */
+/** The leader's queue of batches from followers. */
 import { beforeEach, expect, test } from "vitest";
-import type { CoreStatus } from "../../../cluster/core-types.js";
-import { Proposals } from "../../../cluster/proposals.js";
-import type { PeerFrame } from "../../../cluster/transport/transport.js";
+import { ForwardedProposals } from "../../../cluster/forwarded-proposals.js";
 
-let status: CoreStatus;
 let appended: string[][];
-let isTaken: boolean;
-let sent: { readonly to: string; readonly frame: PeerFrame }[];
 let warned: string[];
-let proposals: Proposals;
-
-const as = (role: CoreStatus["role"], leaderId: string): CoreStatus => ({
-  role,
-  leaderId,
-  term: 1,
-  commit: 0,
-  applied: 0,
-  progress: new Map(),
-  isTransferring: false,
-});
+let proposals: ForwardedProposals;
+const core = {
+  isLeader: true,
+  append(payloads: readonly Uint8Array[]): boolean {
+    appended.push(payloads.map((payload) => Buffer.from(payload).toString()));
+    return true;
+  },
+};
 
 beforeEach(() => {
-  status = as("leader", "1");
+  core.isLeader = true;
   appended = [];
-  sent = [];
-  isTaken = true;
   warned = [];
-  proposals = new Proposals({
-    group: 0,
-    status: () => status,
-    append: (payloads) => {
-      if (isTaken) appended.push(payloads.map((payload) => Buffer.from(payload).toString()));
-      return isTaken;
-    },
-    send: (to, frame) => sent.push({ to, frame }),
+  proposals = new ForwardedProposals({
+    core,
     canRead: (payload) => Buffer.from(payload).toString() !== "?",
     warnings: { warn: ({ peer }) => warned.push(String(peer)) },
   });
-});
-
-test("a leader appends at once, and says when it cannot", () => {
-  expect(proposals.propose(Buffer.from("a"))).toBe(true);
-  isTaken = false;
-  expect(proposals.propose(Buffer.from("b"))).toBe(false);
-  expect([appended, sent]).toEqual([[["a"]], []]);
-});
-
-test("a follower sends to its leader, and without one says so", () => {
-  status = as("follower", "3");
-  const payload = Buffer.from("a");
-  expect(proposals.propose(payload)).toBe(true);
-  status = as("candidate", "");
-  expect(proposals.propose(payload)).toBe(false);
-  expect([appended, sent]).toEqual([[], [{ to: "3", frame: { kind: "proposal", group: 0, payload } }]]);
 });
 
 test("what came from peers goes in together, in order, and in pieces that the core can take", () => {
@@ -67,9 +35,9 @@ test("what came from peers goes in together, in order, and in pieces that the co
 });
 
 test("what comes to a node that does not lead is left to be sent again", () => {
-  status = as("follower", "3");
+  core.isLeader = false;
   proposals.received("2", Buffer.from("a"));
-  status = as("leader", "1");
+  core.isLeader = true;
   proposals.flush();
   expect(appended).toEqual([]);
 });

@@ -1,0 +1,293 @@
+/**
+ * Loads the consensus engine (etcd's Raft in its TypeScript port), corrects its entry sizes and its source of randomness, and
+ * converts between its classes and the values of types.ts. Only raft-core.ts imports this file, and lists the engine rules.
+ */
+import engineChanges from "@coaty/consensus.raft/ported/confchange/confchange.js";
+import type engineLogger from "@coaty/consensus.raft/ported/logger.js";
+import engineNode from "@coaty/consensus.raft/ported/node.js";
+import engineRaft from "@coaty/consensus.raft/ported/raft.js";
+import pb from "@coaty/consensus.raft/ported/raftpb/raft.pb.js";
+import engineRawNode from "@coaty/consensus.raft/ported/rawnode.js";
+import engineStorage from "@coaty/consensus.raft/ported/storage.js";
+import engineTracker from "@coaty/consensus.raft/ported/tracker/state.js";
+import engineUtil from "@coaty/consensus.raft/ported/util.js";
+import { assertInvariant, ClusterError } from "./errors.js";
+import type { LogStore } from "./log/log-store.js";
+import {
+  type ConfState,
+  type Entry,
+  EntryKind,
+  type HardState,
+  type LogIndex,
+  type MembershipChange,
+  type NodeId,
+  PEER_MESSAGE_KINDS,
+  type PeerMessage,
+  type SnapshotMeta,
+} from "./types.js";
+
+export { pb };
+export const { StateLeader, StateFollower } = engineRaft.StateType;
+export const { StateSnapshot } = engineTracker.ProgressStateType;
+export const { SnapshotFinish, SnapshotFailure } = engineNode.SnapshotStatus;
+
+export interface EngineOptions {
+  readonly id: NodeId;
+  /** 0 (included) to 1 (excluded): the election timeout's only source of chance. */
+  readonly random: () => number;
+  readonly onWarning: (text: string) => void;
+  /** Ticks without a leader before an election, and between heartbeats. */
+  readonly electionTicks: number;
+  readonly heartbeatTicks: number;
+  /** Payload bytes of one append to a peer, and of what is applied in one round. */
+  readonly messageBytesMax: number;
+  readonly applyBytesMax: number;
+  /** Payload bytes proposed and not committed, past which proposals are dropped. */
+  readonly uncommittedBytesMax: number;
+  readonly inflightMessagesMax: number;
+}
+
+export type Engine = InstanceType<typeof engineRawNode.RawNode>;
+export type EngineEntry = InstanceType<typeof pb.Entry>;
+export type EngineReady = InstanceType<typeof engineNode.Ready>;
+type EngineRaft = InstanceType<typeof engineRaft.Raft>;
+type EngineMessage = InstanceType<typeof pb.Message>;
+
+/** Where the engine's only random call goes while a core is being constructed (it cannot be handed in). */
+let chanceOfNewCore: () => number = () => 0;
+const chanceOfCore = new WeakMap<EngineRaft, () => number>();
+
+/** The port measures an entry by its JSON, ten times too much for bytes: exact sizes instead. Calls go through the exports object. */
+engineUtil.payloadSize = payloadSize;
+engineUtil.limitSize = limitSize;
+engineRaft.Raft.prototype.resetRandomizedElectionTimeout = function resetFromSeed(this: EngineRaft): void {
+  const chance = chanceOfCore.get(this) ?? chanceOfNewCore;
+  this.randomizedElectionTimeout = this.electionTimeout + Math.floor(chance() * this.electionTimeout);
+};
+
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder();
+const NO_BYTES = new Uint8Array(0);
+
+export function safe(value: number, what: string): number {
+  assertInvariant(Number.isSafeInteger(value) && value >= 0, `${what} is not a safe integer: ${value}`);
+  return value;
+}
+
+export function toEngineEntry({ term, index, kind, data }: Entry): EngineEntry {
+  if (kind === EntryKind.Command) {
+    const type = pb.EntryType.EntryNormal;
+    return new pb.Entry({ term, index, type, data: data.byteLength === 0 ? null : data });
+  }
+  const change = new pb.ConfChangeV2(JSON.parse(DECODER.decode(data)));
+  return new pb.Entry({ term, index, type: pb.EntryType.EntryConfChangeV2, data: change });
+}
+
+export function fromEngineEntry(entry: EngineEntry): Entry {
+  const term = safe(entry.term, "term");
+  const index = safe(entry.index, "index");
+  if (entry.type === pb.EntryType.EntryNormal) {
+    return { term, index, kind: EntryKind.Command, data: entry.data ?? NO_BYTES };
+  }
+  // The engine's own auto-leave entries carry no data.
+  const change = new pb.ConfChangeV2(entry.data ?? {});
+  return { term, index, kind: EntryKind.ConfChange, data: ENCODER.encode(JSON.stringify(change)) };
+}
+
+const CHANGE_TYPES = {
+  "add-learner": pb.ConfChangeType.ConfChangeAddLearnerNode,
+  promote: pb.ConfChangeType.ConfChangeAddNode,
+  remove: pb.ConfChangeType.ConfChangeRemoveNode,
+  update: pb.ConfChangeType.ConfChangeUpdateNode,
+} as const satisfies Record<MembershipChange["kind"], number>;
+
+export function toEngineChange(change: MembershipChange): InstanceType<typeof pb.ConfChangeV2> {
+  const single = new pb.ConfChangeSingle({ type: CHANGE_TYPES[change.kind], nodeId: change.id });
+  return new pb.ConfChangeV2({ changes: [single], context: JSON.stringify(change) });
+}
+
+type EngineConfState = InstanceType<typeof pb.ConfState>;
+
+/** The votes of a membership, of ours or the engine's; a roster is none of the engine's business. */
+export function fromEngineConfState(
+  state: EngineConfState | ConfState,
+): NonNullable<ConstructorParameters<typeof pb.ConfState>[0]> & ConfState {
+  return {
+    voters: [...state.voters],
+    learners: [...state.learners],
+    votersOutgoing: [...state.votersOutgoing],
+    learnersNext: [...state.learnersNext],
+    autoLeave: state.autoLeave,
+  };
+}
+
+function toEngineConfState(state: ConfState): EngineConfState {
+  return new pb.ConfState(fromEngineConfState(state));
+}
+
+function toEngineSnapshot({ index, term, confState }: SnapshotMeta): InstanceType<typeof pb.Snapshot> {
+  const metadata = new pb.SnapshotMetadata({ index, term, confState: toEngineConfState(confState) });
+  return new pb.Snapshot({ metadata });
+}
+
+export function fromEngineSnapshot(snapshot: InstanceType<typeof pb.Snapshot>): SnapshotMeta | null {
+  if (snapshot.isEmptySnap()) return null;
+  const { index, term, confState } = snapshot.metadata;
+  return { index: safe(index, "index"), term: safe(term, "term"), confState: fromEngineConfState(confState) };
+}
+
+/**
+ * Instances are rebuilt on both sides: the engine asks them questions, plain objects have no answers. Not by its constructor, which
+ * copies every entry once more.
+ */
+export function toEngineMessage({ kind, entries, snapshot, context, ...numbers }: PeerMessage): EngineMessage {
+  const made = Object.assign(new pb.Message(), numbers);
+  made.type = kind;
+  made.entries = entries.map(toEngineEntry);
+  if (snapshot !== null) made.snapshot = toEngineSnapshot(snapshot);
+  made.context = context === "" ? null : context;
+  return made;
+}
+
+export function fromEngineMessage(message: EngineMessage): PeerMessage {
+  assertInvariant(PEER_MESSAGE_KINDS.has(message.type), `a message of kind ${message.type} is for no peer`);
+  return {
+    kind: message.type,
+    to: message.to,
+    from: message.from,
+    term: safe(message.term, "term"),
+    logTerm: safe(message.logTerm, "log term"),
+    index: safe(message.index, "index"),
+    entries: message.entries.map(fromEngineEntry),
+    commit: safe(message.commit, "commit"),
+    snapshot: fromEngineSnapshot(message.snapshot),
+    reject: message.reject,
+    rejectHint: safe(message.rejectHint, "reject hint"),
+    context: message.context ?? "",
+  };
+}
+
+type EngineError = Error | null;
+
+/** The engine's view of our log. Its in-memory storage is for tests only. */
+export class LogStorage {
+  readonly #log: LogStore;
+  readonly #initial: { readonly hardState: HardState; readonly confState: ConfState };
+  /** The newest snapshot that may be sent to a follower. */
+  snapshot: SnapshotMeta | null = null;
+
+  constructor(log: LogStore, hardState: HardState, confState: ConfState) {
+    this.#log = log;
+    this.#initial = { hardState, confState };
+  }
+
+  InitialState(): [InstanceType<typeof pb.HardState>, InstanceType<typeof pb.ConfState>, EngineError] {
+    const { hardState, confState } = this.#initial;
+    return [new pb.HardState({ ...hardState }), toEngineConfState(confState), null];
+  }
+
+  /** The engine passes eight times the size it means (it thinks in bits there). */
+  Entries(lo: number, hi: number, maxSize: number): [EngineEntry[], EngineError] {
+    try {
+      return [this.#log.entries(lo, hi, maxSize / 8).map(toEngineEntry), null];
+    } catch (error) {
+      return [[], toEngineError(error)];
+    }
+  }
+
+  Term(index: number): [number, EngineError] {
+    try {
+      return [this.#log.term(index), null];
+    } catch (error) {
+      return [0, toEngineError(error)];
+    }
+  }
+
+  LastIndex(): [number, EngineError] {
+    return [this.#log.lastIndex(), null];
+  }
+
+  FirstIndex(): [number, EngineError] {
+    return [this.#log.firstIndex(), null];
+  }
+
+  /** Never "temporarily unavailable": the port's test for that error is wrong, it would throw. */
+  Snapshot(): [InstanceType<typeof pb.Snapshot>, EngineError] {
+    return [this.snapshot === null ? new pb.Snapshot() : toEngineSnapshot(this.snapshot), null];
+  }
+}
+
+function toEngineError(error: unknown): Error {
+  if (error instanceof ClusterError && error.code === "log_compacted")
+    return new engineStorage.ErrCompacted();
+  if (error instanceof ClusterError && error.code === "log_unavailable")
+    return new engineStorage.ErrUnavailable();
+  throw error;
+}
+
+/** The engine writes its lines for `printf`. */
+function filledIn(format: string, facts: readonly unknown[]): string {
+  let next = 0;
+  return format.replace(/%[sdvox]/g, (place) => (next < facts.length ? String(facts[next++]) : place));
+}
+
+/** The engine's panics stop the node; what it narrates is not worth formatting, what it warns of is passed on. */
+function engineLoggerFor(onWarning: (text: string) => void): ReturnType<typeof engineLogger.getLogger> {
+  const fail = (format: string, ...facts: unknown[]): never => {
+    throw new ClusterError("invariant", `consensus core: ${filledIn(format, facts)}`);
+  };
+  const warn = (format: string, ...facts: unknown[]): void => onWarning(filledIn(format, facts));
+  const quiet = (): void => undefined;
+  return { debugf: quiet, infof: quiet, warningf: warn, errorf: warn, fatalf: fail, panicf: fail };
+}
+
+/** `applied` is the last entry that the engine need not hand out again. */
+export function createEngine(options: EngineOptions, storage: LogStorage, applied: LogIndex): Engine {
+  chanceOfNewCore = options.random;
+  const engine = engineRawNode.RawNode.NewRawNode(
+      new engineRaft.RaftConfig({
+        id: options.id,
+        electionTick: options.electionTicks,
+        heartbeatTick: options.heartbeatTicks,
+        storage: storage,
+        applied,
+        maxSizePerMsg: options.messageBytesMax,
+        maxCommittedSizePerReady: options.applyBytesMax,
+        maxUncommittedEntriesSize: options.uncommittedBytesMax,
+        maxInflightMsgs: options.inflightMessagesMax,
+        checkQuorum: true,
+        preVote: true,
+        readOnlyOption: engineRaft.ReadOnlyOption.ReadOnlySafe,
+        disableProposalForwarding: true,
+        logger: engineLoggerFor(options.onWarning),
+      }),
+  );
+  chanceOfCore.set(engine.raft, options.random);
+  return engine;
+}
+
+/** Throws `invariant` for a change that the membership does not allow (engine rule 7). */
+export function checkChange({ raft }: Engine, data: InstanceType<typeof pb.ConfChangeV2>): void {
+  const [, , error] = new engineChanges.Changer(raft.prs, raft.raftLog.lastIndex()).simple(...data.changes);
+  assertInvariant(error === null, `a change of membership that is not possible: ${String(error)}`);
+}
+
+interface Sized {
+  readonly data: unknown;
+}
+
+/** Payload bytes of an entry: what is no bytes (a membership change, nothing) counts nothing. */
+function payloadSize(entry: Sized): number {
+  return entry.data instanceof Uint8Array ? entry.data.byteLength : 0;
+}
+
+/** The first entries that have `bytesMax` payload bytes at most together; one at least. */
+function limitSize<Item extends Sized>(entries: Item[], bytesMax: number): Item[] {
+  let bytes = 0;
+  for (let i = 0; i < entries.length; i += 1) {
+    const entry = entries[i];
+    if (entry !== undefined) bytes += payloadSize(entry);
+    if (i > 0 && bytes > bytesMax) return entries.slice(0, i);
+  }
+  return entries;
+}

@@ -1,0 +1,69 @@
+/** Proposals and other inputs, over the real engine. */
+import { beforeEach, expect, test, vi } from "vitest";
+import { RaftCore } from "../../../cluster/raft-core.js";
+import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/types.js";
+import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
+
+const HEARTBEAT: PeerMessage = {
+  ...{ kind: 8, to: "1", from: "3", term: 2, logTerm: 0, index: 0, entries: [], commit: 1 },
+  ...{ snapshot: null, reject: false, rejectHint: 0, context: "" },
+};
+const payload = Buffer.from("abc");
+const [send, onBroken, onInput] = [vi.fn(), vi.fn(), vi.fn()];
+
+beforeEach(() => {
+  vi.clearAllMocks();
+});
+
+async function loadedCore(voters: readonly string[]): Promise<RaftCore> {
+  const log = new MemoryLog(emptyLogImage());
+  const confState = { ...EMPTY_CONF_STATE, voters };
+  const hardState = { term: 1, vote: "", commit: 1 };
+  await log.open();
+  await log.append({ entries: [], hardState, snapshot: { index: 1, term: 1, confState } });
+  const core = new RaftCore({
+    ...{ id: "1", group: 0, log, transport: { send }, random: () => 0, onWarning: vi.fn(), onBroken, onInput },
+    ...{ electionTicks: 10, heartbeatTicks: 1, inflightMessagesMax: 8 },
+    ...{ messageBytesMax: 100, applyBytesMax: 100, uncommittedBytesMax: 4 },
+  });
+  core.load(hardState, confState, 1);
+  return core;
+}
+
+test("a leader appends at once, and refuses when too much is uncommitted", async () => {
+  const core = await loadedCore(["1"]);
+  core.open();
+  core.campaign();
+  expect([core.propose(payload), core.propose(payload)]).toEqual([true, false]);
+  expect(core.ready().entries.map(({ data }) => Buffer.from(data).toString())).toEqual(["", "abc"]);
+  expect(onInput).toHaveBeenCalled();
+  expect(send).not.toHaveBeenCalled();
+});
+
+test("a follower sends to its leader, and refuses without one and after the stop", async () => {
+  const core = await loadedCore(["1", "2", "3"]);
+  core.open();
+  expect(core.propose(payload)).toBe(false);
+  core.receive(HEARTBEAT);
+  expect(core.propose(payload)).toBe(true);
+  core.stop();
+  expect(core.propose(payload)).toBe(false);
+  expect(send.mock.calls).toEqual([["3", { kind: "proposal", group: 0, payload }]]);
+  expect(core.ready().entries).toEqual([]);
+});
+
+test("messages are ignored before the opening and after the stop", async () => {
+  const core = await loadedCore(["1", "2", "3"]);
+  core.receive(HEARTBEAT);
+  core.open();
+  core.stop();
+  core.receive(HEARTBEAT);
+  expect(core.status()).toMatchObject({ term: 1, leaderId: "" });
+});
+
+test("a panic of the engine goes to the node, not to the caller", async () => {
+  const core = await loadedCore(["1", "2", "3"]);
+  core.open();
+  core.receive({ ...HEARTBEAT, commit: 99 });
+  expect(onBroken.mock.calls).toMatchObject([[{ code: "invariant" }]]);
+});
