@@ -11,7 +11,7 @@ import engineRawNode from "@coaty/consensus.raft/ported/rawnode.js";
 import engineStorage from "@coaty/consensus.raft/ported/storage.js";
 import engineTracker from "@coaty/consensus.raft/ported/tracker/state.js";
 import engineUtil from "@coaty/consensus.raft/ported/util.js";
-import { assertInvariant, ClusterError } from "./errors.js";
+import { assertInvariant, invariantError, ClusterError } from "./errors.js";
 import type { LogStore } from "./log/log-store.js";
 import {
   type ConfState,
@@ -70,8 +70,8 @@ const DECODER = new TextDecoder();
 const NO_BYTES = new Uint8Array(0);
 
 export function safe(value: number, what: string): number {
-  assertInvariant(Number.isSafeInteger(value) && value >= 0, `${what} is not a safe integer: ${value}`);
-  return value;
+  if (Number.isSafeInteger(value) && value >= 0) return value;
+  throw invariantError(`${what} is not a safe integer: ${value}`);
 }
 
 export function toEngineEntry({ term, index, kind, data }: Entry): EngineEntry {
@@ -140,9 +140,10 @@ export function fromEngineSnapshot(snapshot: InstanceType<typeof pb.Snapshot>): 
  * Instances are rebuilt on both sides: the engine asks them questions, plain objects have no answers. Not by its constructor, which
  * copies every entry once more.
  */
-export function toEngineMessage({ kind, entries, snapshot, context, ...numbers }: PeerMessage): EngineMessage {
-  const made = Object.assign(new pb.Message(), numbers);
-  made.type = kind;
+export function toEngineMessage(message: PeerMessage): EngineMessage {
+  const { kind: type, to, from, term, logTerm, index, commit, reject, rejectHint } = message;
+  const { entries, snapshot, context } = message;
+  const made = new pb.Message({ type, to, from, term, logTerm, index, commit, reject, rejectHint });
   made.entries = entries.map(toEngineEntry);
   if (snapshot !== null) made.snapshot = toEngineSnapshot(snapshot);
   made.context = context === "" ? null : context;
@@ -150,7 +151,8 @@ export function toEngineMessage({ kind, entries, snapshot, context, ...numbers }
 }
 
 export function fromEngineMessage(message: EngineMessage): PeerMessage {
-  assertInvariant(PEER_MESSAGE_KINDS.has(message.type), `a message of kind ${message.type} is for no peer`);
+  if (!PEER_MESSAGE_KINDS.has(message.type))
+    throw invariantError(`a message of kind ${message.type} is for no peer`);
   return {
     kind: message.type,
     to: message.to,
@@ -234,7 +236,7 @@ function filledIn(format: string, facts: readonly unknown[]): string {
 /** The engine's panics stop the node; what it narrates is not worth formatting, what it warns of is passed on. */
 function engineLoggerFor(onWarning: (text: string) => void): ReturnType<typeof engineLogger.getLogger> {
   const fail = (format: string, ...facts: unknown[]): never => {
-    throw new ClusterError("invariant", `consensus core: ${filledIn(format, facts)}`);
+    throw invariantError(`consensus core: ${filledIn(format, facts)}`);
   };
   const warn = (format: string, ...facts: unknown[]): void => onWarning(filledIn(format, facts));
   const quiet = (): void => undefined;

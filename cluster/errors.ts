@@ -54,7 +54,12 @@ export function isSnapshotDamage(error: unknown): error is ClusterError {
  * Throws `ClusterError` with code `invariant`.
  */
 export function assertInvariant(condition: boolean, message: string): asserts condition {
-  if (!condition) throw new ClusterError("invariant", message);
+  if (!condition) throw invariantError(message);
+}
+
+/** For checks that run for every entry: `assertInvariant` would build the message even when the check passes. */
+export function invariantError(message: string): ClusterError {
+  return new ClusterError("invariant", message);
 }
 
 /** Turns a system error into `disk_full` or `disk_failed`. A `ClusterError` passes unchanged. */

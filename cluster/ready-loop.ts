@@ -5,7 +5,7 @@
  */
 import { changeOf } from "./change-data.js";
 import type { CoreReady, RaftCore } from "./raft-core.js";
-import { assertInvariant } from "./errors.js";
+import { assertInvariant, invariantError } from "./errors.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { Membership } from "./membership.js";
@@ -153,6 +153,7 @@ export class ReadyLoop {
 
   #settle(): void {
     this.#isSettled = true;
+    if (this.#awaitSettled.length === 0) return;
     for (const resolve of this.#awaitSettled.splice(0)) resolve();
   }
 
@@ -273,7 +274,8 @@ export class ReadyLoop {
     const wasStopping = this.#isStopping;
     const batch: CommittedEntry[] = [];
     for (const entry of committed) {
-      assertInvariant(entry.index === this.#applied + 1, `entry ${entry.index} comes after ${this.#applied}`);
+      if (entry.index !== this.#applied + 1)
+        throw invariantError(`entry ${entry.index} comes after ${this.#applied}`);
       this.#applied = entry.index;
       const isCommand = entry.kind === EntryKind.Command;
       if (!isCommand) this.#changeMembership(entry);
@@ -301,8 +303,8 @@ export class ReadyLoop {
  * it from them, who let it in no more.
  */
 function withoutMessagesToRemoved(ready: CoreReady): CoreReady {
+  if (ready.committed.every(({ kind }) => kind === EntryKind.Command)) return ready;
   const changes = ready.committed.filter(({ kind }) => kind !== EntryKind.Command).map(changeOf);
   const removed = changes.flatMap((change) => (change?.kind === "remove" ? [change.id] : []));
-  if (removed.length === 0) return ready;
   return { ...ready, messages: ready.messages.filter(({ to }) => !removed.includes(to)) };
 }

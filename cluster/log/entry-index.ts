@@ -2,7 +2,7 @@
  * Term and place of every entry since the log's base: three typed columns in chunks, 16 bytes an entry and no object. Contiguous
  * from `first` to `next - 1`; grows and is cut at the end, lets go at the front.
  */
-import { assertInvariant } from "../errors.js";
+import { assertInvariant, invariantError } from "../errors.js";
 import type { LogIndex, Term } from "../types.js";
 
 const CHUNK_ENTRIES = 4096;
@@ -107,7 +107,7 @@ export class EntryIndex {
       chunk === undefined || index < this.#first || index >= this.#next
         ? undefined
         : column(chunk, slot % CHUNK_ENTRIES);
-    assertInvariant(value !== undefined, `entry ${index} is not in the index`);
+    if (value === undefined) throw invariantError(`entry ${index} is not in the index`);
     return value;
   }
 }

@@ -2,7 +2,7 @@
  * What the log holds, in memory: hard state, base, and term and place of each entry. Recovery and append drive it with the same
  * calls; it does no I/O. The checks here are those that both twins of the log make.
  */
-import { assertInvariant, ClusterError } from "../errors.js";
+import { assertInvariant, invariantError, ClusterError } from "../errors.js";
 import { EMPTY_HARD_STATE, type HardState, type LogIndex, type SnapshotMeta, type Term } from "../types.js";
 import { EntryIndex } from "./entry-index.js";
 import type { LogAppend } from "./log-store.js";
@@ -25,16 +25,16 @@ export function checkAppend(log: LogBounds, batch: LogAppend): void {
   let last = snapshot?.index ?? log.lastIndex;
   const first = entries[0]?.index;
   if (first !== undefined) {
-    assertInvariant(first > base, `entry ${first} is appended at or below the log's base ${base}`);
-    assertInvariant(first <= last + 1, `entry ${first} is appended after ${last}: a hole`);
+    if (first <= base) throw invariantError(`entry ${first} is appended at or below the log's base ${base}`);
+    if (first > last + 1) throw invariantError(`entry ${first} is appended after ${last}: a hole`);
     last = first - 1;
     for (const entry of entries) {
       last += 1;
-      assertInvariant(entry.index === last, `entry ${entry.index} is appended where ${last} belongs`);
+      if (entry.index !== last) throw invariantError(`entry ${entry.index} is appended where ${last} belongs`);
     }
   }
   const commit = hardState?.commit ?? log.hardState.commit;
-  assertInvariant(commit <= last, `entry ${commit} is committed and the log ends at ${last}`);
+  if (commit > last) throw invariantError(`entry ${commit} is committed and the log ends at ${last}`);
 }
 
 /** True when there is something to compact; throws `invariant` for a marker that no snapshot of this log can have. */
@@ -60,7 +60,7 @@ export function checkTerm(index: LogIndex, firstIndex: LogIndex, lastIndex: LogI
 
 /** Throws `log_compacted` or `log_unavailable` when not all entries from `lo` to `hi` (excluded) are there. */
 export function checkRange(lo: LogIndex, hi: LogIndex, firstIndex: LogIndex, lastIndex: LogIndex): void {
-  assertInvariant(lo <= hi, `entries from ${lo} to ${hi} were asked for`);
+  if (lo > hi) throw invariantError(`entries from ${lo} to ${hi} were asked for`);
   if (lo < firstIndex) {
     throw new ClusterError("log_compacted", `entry ${lo} was compacted: the log begins at ${firstIndex}`);
   }

@@ -6,7 +6,7 @@
 import { join } from "node:path";
 import { type Disk, writeFully } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
-import { assertInvariant, type ClusterError, toDiskError } from "../errors.js";
+import { assertInvariant, type ClusterError, invariantError, toDiskError } from "../errors.js";
 import type { Entry, GroupId, LogIndex, SnapshotMeta, Term } from "../types.js";
 import { EndMark } from "./end-mark.js";
 import { ByteBudget, readEntries } from "./entry-reader.js";
@@ -129,7 +129,7 @@ export class SegmentLog implements LogStore {
     }
     for (let index = cached; index < hi; index += 1) {
       const entry = this.#recent.at(index);
-      assertInvariant(entry !== undefined, `entry ${index} is not among the recent ones`);
+      if (entry === undefined) throw invariantError(`entry ${index} is not among the recent ones`);
       if (!budget.take(entry.data.byteLength)) break;
       entries.push(entry);
     }
@@ -214,7 +214,7 @@ export class SegmentLog implements LogStore {
   async #write(record: LogRecord): Promise<void> {
     const measured = measureRecord(record);
     const bytes = FRAME_HEADER_BYTES + measured.bodyBytes;
-    assertInvariant(bytes <= FRAME_BYTES_MAX, `an append of ${bytes} bytes`);
+    if (bytes > FRAME_BYTES_MAX) throw invariantError(`an append of ${bytes} bytes`);
     let segment = this.#segments.at(-1);
     try {
       if (segment === undefined || segment.end + bytes > segment.capacity) segment = await this.#roll(bytes);

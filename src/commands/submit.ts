@@ -4,7 +4,7 @@
  * that a batch is as large as the load makes it. A batch that may be lost (another leader, nothing heard for long) is proposed again as
  * it is, until it is applied: the machine takes each sequence once and in order.
  */
-import { assertInvariant, ERROR_CODES, type ErrorCode } from "../errors.js";
+import { ERROR_CODES, type ErrorCode, FatalError } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Timing } from "../runtime/metrics.js";
 import type { Applied, CommandResult } from "../state-machine/effects.js";
@@ -257,8 +257,7 @@ export class Submitter {
   /** Takes the oldest batch off what is in flight. */
   #next(sequence: number): Batch {
     const batch = this.#inFlight.shift();
-    assertInvariant(
-      batch?.sequence === sequence,
+    if (batch?.sequence !== sequence) throw new FatalError("invariant",
       `batch ${sequence} was applied out of turn (${batch?.sequence ?? "none"} was next)`,
     );
     this.#pendingBytes -= batch.bytes;
