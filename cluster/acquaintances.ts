@@ -1,38 +1,39 @@
 /**
- * Who may be a peer, and what was learnt first hand of those who are. A member's tag is drawn with its data directory: the same id with
- * another tag has lost what it promised, so it is turned away for good.
+ * Admits or refuses peers, and remembers the address and tag from each handshake. A tag is drawn with the data directory: a
+ * known id with another tag has lost its votes and entries, and is refused for good.
  */
 import { ClusterError } from "./errors.js";
 import type { MetPeer } from "./member-changes.js";
 import type { PeerIdentity } from "./transport/handshake.js";
 import type { NodeId, Roster } from "./types.js";
 
-/** Why a peer is turned away; those but `member_unknown` are for ever. */
+/** The reason for refusing a peer. Only `member_unknown` is temporary. */
 export type Refusal = "wrong_cluster" | "member_removed" | "member_wiped" | "member_unknown";
 
 export class Acquaintances {
   readonly #met = new Map<NodeId, MetPeer>();
   readonly #roster: () => Roster;
-  /** Where this node was told that members are. */
+  /** Addresses from the settings, the join ticket or other members. */
   readonly #contacts = new Map<NodeId, string>();
 
   constructor(roster: () => Roster) {
     this.#roster = roster;
   }
 
-  /** This node is told of members, and where they are: before it knows the membership, or because they have moved. */
+  /** Records addresses learnt second hand: before the membership is known, or after members have moved. */
   expect(contacts: ReadonlyMap<NodeId, string>): void {
     for (const [id, address] of contacts) this.#contacts.set(id, address);
   }
 
-  /** Why this peer is not let in; `null` when it is. */
+  /** `null` admits the peer. */
   refusalOf({ id, tag, clusterId }: PeerIdentity): Refusal | null {
     const roster = this.#roster();
     if (roster.clusterId !== "" && clusterId !== "" && clusterId !== roster.clusterId) return "wrong_cluster";
     if (roster.removed.includes(id)) return "member_removed";
     const known = roster.members[id];
     if (known === undefined) {
-      // Of the same cluster: it was added by an entry that this node has not applied yet, and may be who leads and would send it.
+      // An entry that is not applied here yet may have added the peer, which may even be the leader that has to send that
+      // entry.
       const isOurs = roster.clusterId === "" || clusterId === roster.clusterId;
       return isOurs || this.#contacts.has(id) ? null : "member_unknown";
     }
@@ -40,14 +41,15 @@ export class Acquaintances {
     return first !== "" && first !== tag ? "member_wiped" : null;
   }
 
-  /** A peer was met, in either direction; or this node itself. */
+  /** Records the identity from a handshake in either direction, or this node's own. */
   meet({ id, tag, address }: PeerIdentity): void {
     this.#met.set(id, { peer: address, tag });
   }
 
   /**
-   * Whom to dial, where the membership says `members`: also those whom it does not know yet, or there is no way to answer them. Each
-   * wherever it may be, its own word first: a roster whose members have moved is only mended when a majority of them has met.
+   * The peers to dial: `members`, and admitted peers that the roster lacks so far, which could not be answered otherwise.
+   * Each gets all known addresses, that of its handshake first, because a stale roster can only be updated once a majority
+   * has connected.
    */
   reachable(members: ReadonlyMap<NodeId, string>): ReadonlyMap<NodeId, readonly string[]> {
     const { members: known, removed } = this.#roster();
@@ -60,13 +62,12 @@ export class Acquaintances {
     return new Map([...told, ...met, ...members.keys()].map((id) => [id, addressesOf(id)]));
   }
 
-  /** `undefined` before it was met in this life. */
+  /** `undefined` before the first handshake with the peer since this node started. */
   get(id: NodeId): MetPeer | undefined {
     return this.#met.get(id);
   }
 }
 
-/** Why a node that was taken out stops. */
 export function removedError(id: NodeId): ClusterError {
   return new ClusterError(
     "member_removed",

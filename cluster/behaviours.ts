@@ -1,13 +1,13 @@
 /**
- * Which behaviour all members know: by what rules a group decides alike is the state machine's to say, here it is a number that grows from release
- * to release. Each node says the newest that it knows; releases from before there was more than one do not answer.
+ * Asks the members for the newest behaviour that they know. A behaviour numbers the state machine's rules and grows from
+ * release to release. Releases that know only the first do not answer.
  */
 import type { Calls } from "./calls.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 import type { Membership } from "./membership.js";
 import type { NodeId } from "./types.js";
 
-/** What every release knows. */
+/** The behaviour that every release knows. */
 const FIRST = 1;
 const METHOD = "behaviour";
 const TIMEOUT_MS = 1_000;
@@ -17,7 +17,7 @@ export class Behaviours {
   readonly #calls: Calls;
   readonly #newest: number;
   readonly #membership: Pick<Membership, "addresses">;
-  /** What members have said. */
+  /** Each member's latest answer. */
   readonly #known = new Map<NodeId, number>();
 
   constructor(id: NodeId, calls: Calls, newest: number, membership: Pick<Membership, "addresses">) {
@@ -28,7 +28,7 @@ export class Behaviours {
     calls.handle(METHOD, async () => ({ params: { newest } }));
   }
 
-  /** The newest that every member knows, learners too; `null` when one of them does not say. */
+  /** The newest behaviour that all members know, learners included; `null` when a member does not answer. */
   async common(): Promise<number | null> {
     const answers = await Promise.all(
       [...this.#membership.addresses().keys()].map((member) => this.#ask(member)),
@@ -36,7 +36,7 @@ export class Behaviours {
     return answers.includes(null) ? null : Math.min(this.#newest, ...answers.map(Number));
   }
 
-  /** Whether a member has said that it knows this behaviour. One that has not is asked, for the next time. */
+  /** Whether the member has reported this behaviour. If not, asks it in the background for the next call. */
   isKnownTo(member: NodeId, behaviour: number): boolean {
     if (behaviour <= (this.#known.get(member) ?? FIRST)) return true;
     void this.#ask(member);

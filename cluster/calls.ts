@@ -1,26 +1,23 @@
-/**
- * Questions to peers with an answer or a deadline: what only the leader can do, and the bytes of snapshots. A frame that is lost is
- * noticed by the deadline alone.
- */
+/** Requests to peers, each with a deadline: operations of the leader, and snapshot bytes. Only the deadline reveals a lost frame. */
 import { ClusterError, type ClusterErrorCode } from "./errors.js";
 import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport/transport.js";
 import type { GroupId, NodeId } from "./types.js";
 
-/** What a call gave. `bytes` are a view that may be kept. */
+/** The caller may keep the view `bytes`. */
 export interface CallAnswer {
   readonly params: CallParams;
   readonly bytes: Uint8Array;
 }
 
-/** Answers one method. What it throws with a code of ours goes back as that code, anything else as `call_failed`. */
+/** Answers one method. A thrown `ClusterError` is sent back with its code, any other error as `call_failed`. */
 export type CallHandler = (from: NodeId, params: CallParams) => Promise<Partial<CallAnswer>>;
 
 export interface CallsOptions {
   readonly group: GroupId;
   readonly send: (to: NodeId, frame: PeerFrame) => void;
-  /** Number before the first call. Another one in each life: an answer to a question of the life before must not be taken for one of this. */
+  /** Calls are numbered from here. Differs at each start, so that a late answer to an earlier process matches no call. */
   readonly lastCall: number;
-  /** Runs a task after so long; gives what cancels it. */
+  /** Runs a task after the delay; returns a function that cancels it. */
   readonly after: (delayMs: number, task: () => void) => () => void;
 }
 
@@ -30,7 +27,7 @@ interface Waiting {
   readonly settle: (outcome: CallAnswer | ClusterError) => void;
 }
 
-/** Codes that mean on this side what they meant on the other; of the rest only the text is passed on. */
+/** Error codes that the caller sees unchanged; the others become `call_failed` with the peer's text. */
 const SHARED_CODES: readonly ClusterErrorCode[] = [
   "no_leader",
   "member_unknown",
@@ -58,12 +55,11 @@ export class Calls {
     this.#last = options.lastCall;
   }
 
-  /** Sets who answers a method. */
   handle(method: string, handler: CallHandler): void {
     this.#handlers.set(method, handler);
   }
 
-  /** Asks a peer. Rejects with `call_timeout`, `shutdown`, or what the peer's handler threw. */
+  /** Asks a peer. Rejects with `call_timeout`, `shutdown`, or the error of the peer's handler. */
   call(
     to: NodeId,
     method: string,
@@ -101,7 +97,7 @@ export class Calls {
     });
   }
 
-  /** What a peer was asked so and has not answered is waited for no longer: as if its time were over. */
+  /** Fails the open calls of `method` to a peer with `call_timeout` at once. */
   giveUp(to: NodeId, method: string): void {
     for (const [call, waiting] of this.#waiting) {
       if (waiting.to === to && waiting.method === method)
@@ -109,7 +105,6 @@ export class Calls {
     }
   }
 
-  /** A request or an answer came in. */
   receive(from: NodeId, frame: RequestFrame | ResponseFrame): void {
     if (this.#isStopped) return;
     if (frame.kind === "request") {
@@ -122,7 +117,7 @@ export class Calls {
     this.#settle(frame.call, error === null ? { params, bytes } : errorOf(error));
   }
 
-  /** Everybody who waits is told `shutdown`; nothing is asked or answered after. */
+  /** Rejects the open calls with `shutdown`; later requests are neither sent nor answered. */
   stop(): void {
     this.#isStopped = true;
     for (const call of [...this.#waiting.keys()]) this.#settle(call, stopped());
@@ -160,7 +155,7 @@ function errorOf({ code, text }: { readonly code: string; readonly text: string 
   return new ClusterError(SHARED_CODES.find((known) => known === code) ?? "call_failed", text);
 }
 
-/** Resolves after so long. `after` runs a task then. */
+/** Waits on the caller's clock, so that the simulator controls the time. */
 export function pause(
   after: (delayMs: number, task: () => void) => () => void,
   delayMs: number,

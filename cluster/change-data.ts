@@ -1,6 +1,6 @@
 /**
- * Changes of membership as entries of the log hold them (pure): the JSON of the engine's own change, with ours as text in its context. What
- * comes from a peer is judged here before the core sees it: the core trusts what it reads, and what it cannot read stops the node.
+ * The log format of a membership change: the JSON of the engine's change, with our `MembershipChange` as text in its
+ * context. Entries from peers are validated here first, because an unreadable one would make the engine stop the node.
  */
 import { fieldsOf, parseJson } from "./log/snapshot-meta.js";
 import { type Entry, isNodeId, type MembershipChange } from "./types.js";
@@ -16,13 +16,13 @@ const KINDS: ReadonlySet<unknown> = new Set<MembershipChange["kind"]>([
   "update",
 ]);
 
-/** What an entry of kind `ConfChange` says, in its context; `null` for one of the engine's own. */
+/** The change in an entry of kind `ConfChange`; `null` for an entry that the engine wrote itself. */
 export function changeOf(entry: Entry): MembershipChange | null {
   const { context } = JSON.parse(DECODER.decode(entry.data));
   return typeof context === "string" ? JSON.parse(context) : null;
 }
 
-/** Whether the data of an entry of kind `ConfChange` is what the adapter writes. */
+/** Whether the data of an entry of kind `ConfChange` has the form that engine.ts writes. */
 export function isChangeData(data: Uint8Array): boolean {
   const { changes, context } = fieldsOf(parseJson(DECODER.decode(data)));
   if (!Array.isArray(changes) || !changes.every(isEngineChange)) return false;

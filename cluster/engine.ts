@@ -39,7 +39,7 @@ export interface EngineOptions {
   /** Ticks without a leader before an election, and between heartbeats. */
   readonly electionTicks: number;
   readonly heartbeatTicks: number;
-  /** Payload bytes of one append to a peer, and of what is applied in one round. */
+  /** Payload bytes of one append to a peer, and of the entries applied in one round. */
   readonly messageBytesMax: number;
   readonly applyBytesMax: number;
   /** Payload bytes proposed and not committed, past which proposals are dropped. */
@@ -53,11 +53,11 @@ export type EngineReady = InstanceType<typeof engineNode.Ready>;
 type EngineRaft = InstanceType<typeof engineRaft.Raft>;
 type EngineMessage = InstanceType<typeof pb.Message>;
 
-/** Where the engine's only random call goes while a core is being constructed (it cannot be handed in). */
+/** The engine's constructor draws a timeout before the instance can be entered in `chanceOfCore`. */
 let chanceOfNewCore: () => number = () => 0;
 const chanceOfCore = new WeakMap<EngineRaft, () => number>();
 
-/** The port measures an entry by its JSON, ten times too much for bytes: exact sizes instead. Calls go through the exports object. */
+/** The port measures an entry by its JSON, ten times too much for bytes. It calls these two through the exports object. */
 engineUtil.payloadSize = payloadSize;
 engineUtil.limitSize = limitSize;
 engineRaft.Raft.prototype.resetRandomizedElectionTimeout = function resetFromSeed(this: EngineRaft): void {
@@ -108,7 +108,7 @@ export function toEngineChange(change: MembershipChange): InstanceType<typeof pb
 
 type EngineConfState = InstanceType<typeof pb.ConfState>;
 
-/** The votes of a membership, of ours or the engine's; a roster is none of the engine's business. */
+/** Copies the voters and learners, without the roster, which the engine does not know. */
 export function fromEngineConfState(
   state: EngineConfState | ConfState,
 ): NonNullable<ConstructorParameters<typeof pb.ConfState>[0]> & ConfState {
@@ -136,10 +136,7 @@ export function fromEngineSnapshot(snapshot: InstanceType<typeof pb.Snapshot>): 
   return { index: safe(index, "index"), term: safe(term, "term"), confState: fromEngineConfState(confState) };
 }
 
-/**
- * Instances are rebuilt on both sides: the engine asks them questions, plain objects have no answers. Not by its constructor, which
- * copies every entry once more.
- */
+/** The engine needs instances of its own classes. The entries are set afterwards, because the constructor would copy each. */
 export function toEngineMessage(message: PeerMessage): EngineMessage {
   const { kind: type, to, from, term, logTerm, index, commit, reject, rejectHint } = message;
   const { entries, snapshot, context } = message;
@@ -171,7 +168,7 @@ export function fromEngineMessage(message: EngineMessage): PeerMessage {
 
 type EngineError = Error | null;
 
-/** The engine's view of our log. Its in-memory storage is for tests only. */
+/** The engine's view of the log (engine rule 8). */
 export class LogStorage {
   readonly #log: LogStore;
   readonly #initial: { readonly hardState: HardState; readonly confState: ConfState };
@@ -188,7 +185,7 @@ export class LogStorage {
     return [new pb.HardState({ ...hardState }), toEngineConfState(confState), null];
   }
 
-  /** The engine passes eight times the size it means (it thinks in bits there). */
+  /** The engine passes eight times the size it means (it counts bits here). */
   Entries(lo: number, hi: number, maxSize: number): [EngineEntry[], EngineError] {
     try {
       return [this.#log.entries(lo, hi, maxSize / 8).map(toEngineEntry), null];
@@ -227,13 +224,13 @@ function toEngineError(error: unknown): Error {
   throw error;
 }
 
-/** The engine writes its lines for `printf`. */
+/** The engine's log lines are `printf` formats. */
 function filledIn(format: string, facts: readonly unknown[]): string {
   let next = 0;
   return format.replace(/%[sdvox]/g, (place) => (next < facts.length ? String(facts[next++]) : place));
 }
 
-/** The engine's panics stop the node; what it narrates is not worth formatting, what it warns of is passed on. */
+/** A panic of the engine stops the node, warnings are passed on, and other lines are dropped unformatted. */
 function engineLoggerFor(onWarning: (text: string) => void): ReturnType<typeof engineLogger.getLogger> {
   const fail = (format: string, ...facts: unknown[]): never => {
     throw invariantError(`consensus core: ${filledIn(format, facts)}`);
@@ -278,12 +275,12 @@ interface Sized {
   readonly data: unknown;
 }
 
-/** Payload bytes of an entry: what is no bytes (a membership change, nothing) counts nothing. */
+/** Payload bytes of an entry; 0 for a membership change or an empty entry. */
 function payloadSize(entry: Sized): number {
   return entry.data instanceof Uint8Array ? entry.data.byteLength : 0;
 }
 
-/** The first entries that have `bytesMax` payload bytes at most together; one at least. */
+/** The longest prefix within `bytesMax` payload bytes, but at least one entry. */
 function limitSize<Item extends Sized>(entries: Item[], bytesMax: number): Item[] {
   let bytes = 0;
   for (let i = 0; i < entries.length; i += 1) {

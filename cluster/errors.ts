@@ -3,7 +3,6 @@
  */
 import { asError, isDiskFull } from "../common/errors.js";
 
-/** The codes: each says what happened; the message says what to do about it. */
 export type ClusterErrorCode =
   | "no_leader"
   | "member_exists"
@@ -44,7 +43,7 @@ export class ClusterError extends Error {
   }
 }
 
-/** Whether it says that a snapshot is damaged, and not that reading it failed. */
+/** True for a damaged snapshot, as opposed to a failed read. */
 export function isSnapshotDamage(error: unknown): error is ClusterError {
   return error instanceof ClusterError && error.code === "snapshot_corrupt";
 }

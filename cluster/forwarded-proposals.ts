@@ -10,14 +10,14 @@ export interface ForwardedProposalsOptions {
   readonly warnings: Pick<WarningGate, "warn">;
 }
 
-/** What comes from peers while this node's disk stands still, and is sent again meanwhile, must not fill the memory. */
+/** Bounds the queue while this node's disk stalls and followers keep resending. */
 const RECEIVED_BYTES_MAX = 64 * 1024 * 1024;
 /** Entries in one append: the engine spreads them as arguments. */
 const APPEND_ENTRIES_MAX = 1_000;
 
 export class ForwardedProposals {
   readonly #options: ForwardedProposalsOptions;
-  /** From peers, since the last round. */
+  /** Batches received since the last round. */
   #received: Uint8Array[] = [];
   #receivedBytes = 0;
 
@@ -25,11 +25,10 @@ export class ForwardedProposals {
     this.#options = options;
   }
 
-  /** A peer takes this node for the leader. What cannot be read is left out: once in the log it would stop every node. */
+  /** Queues a follower's batch. An unreadable batch is dropped: in the log it would stop every node. */
   received(from: NodeId, payload: Uint8Array): void {
     const { core, canRead, warnings } = this.#options;
     if (!core.isLeader) return;
-    // Dropped ones are sent again by their origin, as are those that an append does not take.
     if (this.#receivedBytes + payload.byteLength > RECEIVED_BYTES_MAX) return;
     if (!canRead(payload)) {
       warnings.warn({ peer: from }, "a peer proposed what this release cannot read: it stays out of the log");
@@ -39,14 +38,13 @@ export class ForwardedProposals {
     this.#receivedBytes += payload.byteLength;
   }
 
-  /** What came from peers since the last round goes into the log together. */
+  /** Appends the queued batches together, which is far cheaper than one by one. */
   flush(): void {
     const payloads = this.#received;
     if (payloads.length === 0) return;
     this.#received = [];
     this.#receivedBytes = 0;
     for (let at = 0; at < payloads.length; at += APPEND_ENTRIES_MAX) {
-      // What is not taken is sent again by its origin.
       this.#options.core.append(payloads.slice(at, at + APPEND_ENTRIES_MAX));
     }
   }

@@ -1,6 +1,6 @@
 /**
- * Changes of membership, one at a time, made by the leader on behalf of whoever asked on whichever node; and the leader's own chores:
- * it writes down what it learns of its members and gives a learner that has caught up its vote.
+ * Membership changes, one at a time: any node takes the request and the leader carries it out. The leader also records the
+ * members' tags and addresses, and promotes learners that have caught up.
  */
 import { pause, type Calls } from "./calls.js";
 import type { CoreStatus } from "./raft-core.js";
@@ -9,7 +9,7 @@ import type { Membership } from "./membership.js";
 import type { CallParams } from "./transport/transport.js";
 import { isNodeId, type LogIndex, type Member, type MembershipChange, type NodeId } from "./types.js";
 
-/** What a peer said of itself when it was met. */
+/** A peer's address and tag, from its handshake. */
 export interface MetPeer {
   readonly peer: string;
   readonly tag: string;
@@ -24,18 +24,18 @@ export interface MemberChangesOptions {
   /** Proposes; the index of the change's entry, or `null`. */
   readonly propose: (change: MembershipChange) => LogIndex | null;
   readonly transferLeader: (to: NodeId) => void;
-  /** What is known first hand of a member, this node included; `undefined` before it was met. */
+  /** A member's own address and tag, this node included; `undefined` before the first handshake. */
   readonly met: (id: NodeId) => MetPeer | undefined;
-  /** A peer has met that member, elsewhere than the roster says: at `address`, a `host:port`. */
+  /** A peer reports that the member is at `address` (`host:port`), not at its address in the roster. */
   readonly onMoved: (id: NodeId, address: string) => void;
   readonly isAlive: (id: NodeId) => boolean;
-  /** Whether it decides as the group does: one that cannot ends when it tries, and its vote would be missed. */
+  /** Whether the member knows the group's behaviour. Otherwise it would stop while applying, and its vote would be missing. */
   readonly mayVote: (id: NodeId) => boolean;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly monotonicMs: () => number;
 }
 
-/** From the question to the answer, elections included. */
+/** Deadline of a whole request, elections included. */
 const PATIENCE_MS = 10_000;
 const ATTEMPT_MS = 4_000;
 const PAUSE_MS = 50;
@@ -84,7 +84,7 @@ export class MemberChanges {
   }
 
   /**
-   * Takes a member out. Resolves when the others can do without it, whatever they go through. Rejects with `member_unknown`,
+   * Resolves when the removal is durable on a majority of the remaining voters. Rejects with `member_unknown`,
    * `quorum_at_risk`, `no_leader`.
    */
   async remove(id: NodeId): Promise<void> {
@@ -97,16 +97,16 @@ export class MemberChanges {
     return idOf({ id: params["leaderId"] });
   }
 
-  /** An entry was applied; `change` is what it said if it was one of membership. */
+  /** Entry `index` was applied; `change` is set if it was a membership change. */
   applied(index: LogIndex, change: MembershipChange | null): void {
     if (this.#pending === null || index < this.#pending.index) return;
     const { settle, change: mine } = this.#pending;
     this.#pending = null;
-    // At its index may stand what another leader wrote.
+    // Another leader may have overwritten the entry.
     settle(change !== null && JSON.stringify(change) === JSON.stringify(mine));
   }
 
-  /** Tells who has moved, and does one thing that is due, if this node leads and nothing is under way. Called now and then. */
+  /** Called periodically. Announces moved members; an idle leader also proposes one due update or promotion. */
   chore(): void {
     const { status } = this.#options;
     this.#tellMoved();
@@ -132,8 +132,8 @@ export class MemberChanges {
   }
 
   /**
-   * Members that have moved look for each other where the roster says, and only a leader can mend that: whoever met them tells the others
-   * where they are.
+   * Tells the other members of each new address. Only a leader can update the roster, and members that dial stale addresses
+   * may be unable to elect one.
    */
   #tellMoved(): void {
     const { id: own, calls, membership, isAlive } = this.#options;
@@ -143,13 +143,13 @@ export class MemberChanges {
       if (peer === null || id === own) continue;
       for (const to of members) {
         if (to === own || to === id || !isAlive(to)) continue;
-        // Said again until the roster says so too: whether it arrived does not matter.
+        // Repeated until the roster has the address, so a lost call does no harm.
         void calls.call(to, METHODS.moved, { id, peer }, { timeoutMs: ATTEMPT_MS }).catch(() => undefined);
       }
     }
   }
 
-  /** Where a member is, if the roster says otherwise. Of one that is not there now somebody else may know better. */
+  /** A member's address if it differs from the roster's. `null` for a silent member, which may have moved again. */
   #movedTo(id: NodeId): string | null {
     const { membership, met, isAlive } = this.#options;
     const [member, first] = [membership.roster.members[id], met(id)];
@@ -157,7 +157,7 @@ export class MemberChanges {
     return member.peer !== first.peer && isAlive(id) ? first.peer : null;
   }
 
-  /** What the roster does not say yet of somebody who was met. */
+  /** An update for the first member whose tag or new address is missing from the roster. */
   #dueUpdate(): MembershipChange | null {
     const { membership, met } = this.#options;
     for (const [id, member] of Object.entries(membership.roster.members)) {
@@ -180,7 +180,7 @@ export class MemberChanges {
     return null;
   }
 
-  /** Does it here if this node leads, else asks the leader; goes on asking while there is none. */
+  /** Runs the operation here if this node leads, else on the leader; retries until the deadline. */
   async #onLeader(
     method: string,
     params: CallParams,
@@ -194,7 +194,7 @@ export class MemberChanges {
         if (role === "leader") return { params: {}, ...(await here(params)) };
         if (leaderId !== "") return await calls.call(leaderId, method, params, { timeoutMs: ATTEMPT_MS });
       } catch (error) {
-        if (!isPassing(error)) throw error;
+        if (!isTransient(error)) throw error;
       }
       if (monotonicMs() >= deadlineMs) throw noLeader();
       await pause(after, PAUSE_MS);
@@ -226,11 +226,11 @@ export class MemberChanges {
     return {};
   }
 
-  /** Two members at one address: one of them would never be found, and its number would be used up. */
+  /** Refuses a second member at one address: it could never be reached, and its id would be used up. */
   #checkAddress(peer: string): void {
     const { members } = this.#options.membership.roster;
     const holder = Object.keys(members).find((id) => (this.#movedTo(id) ?? members[id]?.peer) === peer);
-    // Who cannot be reached has none.
+    // Members without a peer port all have the address "".
     if (peer === "" || holder === undefined) return;
     throw new ClusterError(
       "member_exists",
@@ -252,21 +252,21 @@ export class MemberChanges {
       this.#memberHere(id);
       this.#checkQuorumWithout(id);
       if (id === own) {
-        // A leader that is taken out would lead on: another one does it.
+        // A removed leader would go on leading (engine rule 3): the retry goes to its successor.
         await this.#transfer({ id: "" });
         throw noLeader();
       }
       await this.#propose({ kind: "remove", id, member: null });
     }
-    await this.#settle();
+    await this.#makeRemovalDurable();
     return {};
   }
 
   /**
-   * Whoever hears that a member is out may switch it off, and lose one more: a majority of those who are left has to have it on disk. It has
-   * when an entry behind it is committed, as that came to each of them together with the commit of the one before.
+   * Commits one more entry, which carries the removal's commit index to the disks of a majority. After that the operator may
+   * switch the removed member off, and the group still survives a crash.
    */
-  async #settle(): Promise<void> {
+  async #makeRemovalDurable(): Promise<void> {
     const { id } = this.#options;
     await this.#propose({ kind: "update", id, member: this.#memberHere(id) });
   }
@@ -279,7 +279,7 @@ export class MemberChanges {
     if (!this.#options.membership.current.voters.includes(to)) {
       throw new ClusterError("member_unknown", `node ${to} is no voter; GET /cluster lists the members`);
     }
-    // Writes stand still while somebody is waited for who cannot answer.
+    // A transfer blocks writes, so none begins to a silent member.
     if (!isAlive(to)) throw new ClusterError("transfer_failed", `node ${to} cannot be reached`);
     const deadlineMs = monotonicMs() + ATTEMPT_MS / 2;
     transferLeader(to);
@@ -348,13 +348,13 @@ export class MemberChanges {
   }
 }
 
-/** What is none would stand in the log, for every node to apply. Throws `call_failed`. */
+/** Keeps a malformed id out of the log, where every node would apply it. Throws `call_failed`. */
 function idOf({ id }: CallParams): NodeId {
   if (isNodeId(id)) return id;
   throw new ClusterError("call_failed", "a peer names a node by what is no id");
 }
 
-/** The same of what is no text. Throws `call_failed`. */
+/** Keeps a malformed address or tag out of the log. Throws `call_failed`. */
 function memberOf({ peer, tag, wantsVote }: CallParams): Member {
   const [address, directory] = [peer ?? "", tag ?? ""];
   if (typeof address === "string" && typeof directory === "string")
@@ -362,14 +362,14 @@ function memberOf({ peer, tag, wantsVote }: CallParams): Member {
   throw new ClusterError("call_failed", "a peer describes a node by what is no text");
 }
 
-/** The tag tells a data directory, wherever it is now; where one is not known yet the address has to do. */
+/** The tag identifies a data directory at any address; the address decides only while a tag is unknown. */
 function isSameNode(known: Member, asking: Member): boolean {
   if (known.tag !== "" && asking.tag !== "") return known.tag === asking.tag;
   return known.peer === asking.peer;
 }
 
-/** Worth asking again: an election, a lost frame, another change that is nearly done. */
-function isPassing(error: unknown): boolean {
+/** Errors worth a retry: an election, a lost frame, another change under way. */
+function isTransient(error: unknown): boolean {
   return (
     error instanceof ClusterError && ["no_leader", "call_timeout", "change_pending"].includes(error.code)
   );

@@ -1,15 +1,14 @@
-/** How the members are, as their leader knows: any node can ask for it. */
+/** The leader's view of each member, which any node can request. */
 import type { Calls } from "./calls.js";
 import type { CoreStatus } from "./raft-core.js";
 import { ClusterError } from "./errors.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 import type { LogIndex, NodeId } from "./types.js";
 
-/** One member. */
 export interface MemberReport {
-  /** Highest entry known to be on its disk. */
+  /** Highest entry known to be on the member's disk. */
   readonly matchIndex: LogIndex;
-  /** The leader hears from it. */
+  /** The leader hears from the member. */
   readonly alive: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Who belongs to the group, as of which entry. A snapshot at index n needs the membership as of n even when a later change
- * has been applied meanwhile, so the changes since the log's base are remembered.
+ * The group's membership by log index. A snapshot at index n needs the membership as of n even when a later change has been
+ * applied meanwhile, so the changes since the log's base are remembered.
  */
 import { EMPTY_CONF_STATE, EMPTY_ROSTER, type ConfState, type LogIndex, type MembershipChange, type NodeId, type PeerMessage, type Roster } from "./types.js";
 import { assertInvariant } from "./errors.js";
@@ -40,10 +40,7 @@ export class Membership {
     this.#addedAt.clear();
   }
 
-  /**
-   * Entry `index` changed the votes to `votes`, and said `change` (`null`: nothing of the roster). Votes that come with a roster (a
-   * snapshot's) bring it along.
-   */
+  /** Records the membership from entry `index` on. `change` updates the roster; a snapshot's `votes` bring their own. */
   changed(index: LogIndex, votes: ConfState, change: MembershipChange | null = null): void {
     assertInvariant(index > (this.#history.at(-1)?.index ?? 0), "membership changes go forward");
     const known = votes.roster ?? this.roster;
@@ -84,7 +81,7 @@ export class Membership {
     return new Map([...ids].map((id) => [id, this.roster.members[id]?.peer ?? ""]));
   }
 
-  /** Whether the group is this node alone, now and in no transition. */
+  /** Whether `id` is the sole voter, with no joint configuration under way. */
   isOnlyVoter(id: NodeId): boolean {
     const { voters, votersOutgoing } = this.current;
     return voters.length === 1 && voters[0] === id && votersOutgoing.length === 0;
@@ -92,8 +89,8 @@ export class Membership {
 }
 
 /**
- * A newcomer hears nothing before there is a snapshot here that knows it: one that does not could never be installed (engine rule 4).
- * Whoever votes has begun long ago, and no election may wait for a disk: only such a snapshot is kept from it.
+ * Whether to withhold a message because no local snapshot lists its recipient yet: a new member could not install an older
+ * one (engine rule 4). From a voter only the snapshot offer is withheld, so that no election waits for a disk.
  */
 export function isTooEarly(
   { to, snapshot }: PeerMessage,

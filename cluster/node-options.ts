@@ -1,4 +1,4 @@
-/** What a member of a group is made with, and how it looks from outside. */
+/** The options and the status of a `RaftNode`. */
 import type { CoreStatus } from "./raft-core.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
@@ -7,12 +7,12 @@ import type { StateMachine } from "./state-machine.js";
 import type { Transport } from "./transport/transport.js";
 import type { ConfState, GroupId, LogIndex, NodeId, Roster } from "./types.js";
 
-/** A clock that can tick; the caller's. */
+/** The embedder's clock. `every` and `after` return a function that cancels the timer. */
 export interface Ticker {
   every(periodMs: number, task: () => void): () => void;
   after(delayMs: number, task: () => void): () => void;
   monotonicMs(): number;
-  /** Wall clock, milliseconds since 1970: what peers are told of it. May jump. */
+  /** Wall clock, in milliseconds since 1970, as reported to peers. May jump. */
   nowMs(): number;
 }
 
@@ -26,7 +26,7 @@ export interface RaftNodeLimits {
   readonly inflightMessagesMax: number;
   /** The log may grow by this many bytes before a snapshot is taken and the log compacted. */
   readonly snapshotLogBytes: number;
-  /** Snapshots that are sent to peers, all together. */
+  /** Shared by all snapshot transfers to peers. */
   readonly snapshotBytesPerSecondMax: number;
 }
 
@@ -37,9 +37,9 @@ export interface RaftNodeOptions {
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
-  /** The newest by which the machine can decide; see behaviours.ts. */
+  /** The newest behaviour that the state machine knows; see behaviours.ts. */
   readonly behaviour: number;
-  /** The one by which the group decides, as applied here. */
+  /** The group's behaviour, as applied here. */
   readonly groupBehaviour: () => number;
   readonly transport: Transport;
   readonly group: GroupId;
@@ -49,7 +49,7 @@ export interface RaftNodeOptions {
   readonly onWarning: (facts: object, text: string) => void;
   /** The loop ended because of an error, or this node does not belong any more: it must stop. Called at most once. */
   readonly onFailed: (error: Error) => void;
-  /** Another node leads, or none ("") does. */
+  /** The leader changed; "" when there is none. */
   readonly onLeader?: (leaderId: NodeId | "") => void;
   /** One durable append took this long. */
   readonly onAppended?: (seconds: number) => void;
@@ -59,13 +59,13 @@ export interface RaftNodeOptions {
   readonly crashPoint?: (point: CrashPoint) => void;
 }
 
-/** What a node is told when it starts; what its log holds of it counts more. */
+/** The node's place in the group according to its settings. A membership in the log takes precedence. */
 export interface Origin {
   /** Where peers dial this node, `host:port`; "" for a group of one that has no peer port. */
   readonly peer: string;
   /** The membership of a group that begins here and now; `null` for a node that joins one. */
   readonly founding: ConfState | null;
-  /** Members that a node that joins was told of: where its first answers go. */
+  /** Member addresses from the join ticket or the settings, for use before the log has current ones. */
   readonly contacts: ReadonlyMap<NodeId, string>;
 }
 

@@ -1,7 +1,4 @@
-/**
- * A member of a Raft group: brings log, snapshots and state machine back, joins the core to the peers, runs the loop. What it does
- * round by round stands in ready-loop.ts; who does what else is in the files that this one puts together.
- */
+/** A member of a Raft group: recovers log, snapshots and state machine, connects the core to the peers and runs the Ready loop. */
 import { Acquaintances, type Refusal, removedError } from "./acquaintances.js";
 import { Behaviours } from "./behaviours.js";
 import { Calls } from "./calls.js";
@@ -24,9 +21,9 @@ import type { LogIndex, MembershipChange, NodeId, PeerMessage } from "./types.js
 import { WallClocks } from "./wall-clocks.js";
 import { WarningGate } from "./warning-gate.js";
 
-/** The leader's chores come every so many ticks. */
+/** Ticks between two runs of the periodic membership and snapshot checks. */
 const CHORE_TICKS = 4;
-/** Calls are numbered from a number of chance on. */
+/** Call numbers start at a random value below this. */
 const FIRST_CALL_MAX = 2 ** 40;
 
 export class RaftNode {
@@ -122,7 +119,7 @@ export class RaftNode {
     transport.onUnreachable((member) => this.#unreachable(member));
   }
 
-  /** Listens for peers and dials them. Before `start`, which may need to say where that is. */
+  /** Listens for peers and dials them. Comes before `start` when the system chooses the port. */
   async listen(): Promise<void> {
     await this.#options.transport.start();
   }
@@ -195,7 +192,7 @@ export class RaftNode {
     return this.#options.transport.peers();
   }
 
-  /** How far each member is, and whether it is heard of, as the leader knows. Rejects with `no_leader`. */
+  /** The leader's report on each member. Rejects with `no_leader`. */
   matches(): Promise<ReadonlyMap<NodeId, MemberReport>> {
     return this.#reports.ask();
   }
@@ -206,7 +203,7 @@ export class RaftNode {
     if (role === "leader" && voters.length > 1) await this.#changes.transfer("").catch(() => undefined);
   }
 
-  /** Lets the round that is under way finish, then closes nothing: the stores belong to the caller. */
+  /** Lets the current round finish. The stores stay open: they belong to the caller. */
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#core.stop();
@@ -294,7 +291,7 @@ export class RaftNode {
   #send(message: PeerMessage): void {
     const { transport, group, snapshots } = this.#options;
     if (message.snapshot !== null) {
-      // Of a group that has just begun there is none on disk yet.
+      // A newly founded group has no snapshot on disk yet.
       this.#keeper?.want(message.snapshot.index);
       this.#sender.offered(message.to, message.snapshot.index);
     }
@@ -344,7 +341,7 @@ export class RaftNode {
     }
   }
 
-  /** A removed node that is started again finds it in its own log. */
+  /** A removed node that restarts finds the removal in its own log. */
   #assertBelongs(): void {
     if (this.#membership.roster.removed.includes(this.#options.id)) throw removedError(this.#options.id);
   }

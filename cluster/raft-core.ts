@@ -53,9 +53,9 @@ export interface CoreReady {
 
 /** How far a member is, as its leader knows. */
 export interface MemberProgress {
-  /** Highest index known to be on its disk. */
+  /** Highest index known to be on the member's disk. */
   readonly match: LogIndex;
-  /** It was sent a snapshot and gets no entries until it has it, or until that failed. */
+  /** The member was offered a snapshot, and gets no entries until the outcome is reported. */
   readonly awaitsSnapshot: boolean;
 }
 
@@ -65,7 +65,7 @@ export interface CoreStatus {
   readonly term: Term;
   readonly commit: LogIndex;
   readonly applied: LogIndex;
-  /** What a leader knows of each member, itself included; empty elsewhere. */
+  /** On a leader, every member including itself; empty elsewhere. */
   readonly progress: ReadonlyMap<NodeId, MemberProgress>;
   /** A leader that is handing over: it takes no proposals. */
   readonly isTransferring: boolean;
@@ -198,7 +198,7 @@ export class RaftCore {
     return this.#pending === null && this.#engine.hasReady();
   }
 
-  /** Takes the outstanding work. The next one is there after `advance`. */
+  /** Takes the outstanding work; no other Ready is available before `advance` (engine rule 1). */
   ready(): CoreReady {
     assertInvariant(this.#pending === null, "a Ready was taken while another was pending");
     const ready = this.#engine.ready();

@@ -1,7 +1,7 @@
 /**
- * Linearizable reads (Raft thesis, section 6.4): the leader confirms that it still leads and gives its commit index; whoever asked
- * reads when it has applied that far. The core's own forwarding of such requests is not used: a repeated one could be answered
- * with an index from before. Every attempt has a context of its own; questions that come while one is under way share the next.
+ * Linearizable reads (Raft thesis, section 6.4): the leader confirms its leadership and returns its commit index, and the
+ * asking node reads once it has applied that far. Followers ask by a call, not through the engine (engine rule 5). Reads
+ * that arrive during an attempt share the next one.
  */
 import { pause, type Calls } from "./calls.js";
 import type { CoreStatus } from "./raft-core.js";
@@ -19,7 +19,7 @@ export interface ReadsOptions {
   readonly monotonicMs: () => number;
 }
 
-/** One attempt, and all of them: an election fits in between. */
+/** Deadlines of one attempt and of all attempts; the latter leaves time for an election. */
 const ATTEMPT_MS = 500;
 const PATIENCE_MS = 5_000;
 const PAUSE_MS = 20;
@@ -68,7 +68,7 @@ export class Reads {
     });
   }
 
-  /** Questions with an answer that is not applied here yet. */
+  /** Reads whose confirmed index is not applied here yet. */
   get waiting(): number {
     return this.#waiting.length;
   }

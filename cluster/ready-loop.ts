@@ -42,15 +42,15 @@ export interface ReadyLoopOptions {
   readonly membership: Membership;
   readonly keeper: SnapshotKeeper;
   readonly hardState: HardState;
-  /** The entry that the membership is as of: the next one is the first to be met. */
+  /** The index of the membership at the start; the loop applies the entries after it. */
   readonly from: LogIndex;
   readonly send: (message: PeerMessage) => void;
-  /** Called before each round takes its Ready: what has gathered goes in. */
+  /** Called before each Ready is taken, so that queued proposals join the round. */
   readonly gather: () => void;
   readonly onRead: (context: string, index: LogIndex) => void;
   /** Everything up to `index` is applied. */
   readonly onApplied: (index: LogIndex) => void;
-  /** The membership is another from entry `index` on; `null` when a snapshot brought it. */
+  /** The membership changed at `index`; `change` is `null` when a snapshot was installed. */
   readonly onMembership: (index: LogIndex, change: MembershipChange | null) => void;
   /** One durable append took this long. */
   readonly onAppended: (milliseconds: number) => void;
@@ -58,25 +58,25 @@ export interface ReadyLoopOptions {
   readonly crashPoint: (point: CrashPoint) => void;
 }
 
-/** etcd's numbers of what may leave before the leader's own write (engine rule 6): MsgApp, MsgHeartbeat. */
+/** etcd's numbers of the messages that may leave before the leader's own write (engine rule 6): MsgApp, MsgHeartbeat. */
 const MSG_APPEND = 3;
 const MSG_HEARTBEAT = 8;
 const NO_COMMAND = new Uint8Array(0);
 
 export class ReadyLoop {
   readonly #options: ReadyLoopOptions;
-  /** What the machine held when the loop began: applied before, not to be applied again. */
+  /** The state machine's index at the start: entries up to it are replayed for the membership only. */
   readonly #appliedBefore: LogIndex;
   #hardState: HardState;
-  /** Where, behind the commit index that is on disk, changes of membership are or may be; in order. */
-  #changesBehind: readonly LogIndex[];
+  /** Ascending indexes above the durable commit index that hold, or may hold, a membership change. */
+  #uncommittedChanges: readonly LogIndex[];
   /** The last entry that came out of the core. */
   #applied: LogIndex;
   #wake: (() => void) | null = null;
   #isStopping = false;
   #isInstalling = false;
   #offers: PeerMessage[] = [];
-  /** Whoever waits until the core has been told of every offer, and what came of it is installed. */
+  /** The waiting callers of `settled`. */
   #awaitSettled: (() => void)[] = [];
   #isSettled = true;
 
@@ -84,12 +84,12 @@ export class ReadyLoop {
     this.#options = options;
     this.#hardState = options.hardState;
     const { commit } = options.hardState;
-    this.#changesBehind = options.log.lastIndex() > commit ? [commit + 1] : [];
+    this.#uncommittedChanges = options.log.lastIndex() > commit ? [commit + 1] : [];
     this.#applied = options.from;
     this.#appliedBefore = options.machine.durableIndex;
   }
 
-  /** A peer's snapshot is taking the machine's place: what the machine holds is not the loop's yet. Stays so when that fails. */
+  /** True while a peer's snapshot replaces the state, and for good if that fails. */
   get isInstalling(): boolean {
     return this.#isInstalling;
   }
@@ -98,13 +98,13 @@ export class ReadyLoop {
     return this.#hardState;
   }
 
-  /** Rounds until everything up to `index`, known to be committed, is applied, or an entry says that this node is to stop. */
+  /** Runs rounds until the committed entry `index` is applied, or an entry removes this node. */
   async replay(index: LogIndex): Promise<void> {
     const { core } = this.#options;
     while (!this.#isStopping && core.applied < index) await this.#round(core.ready());
   }
 
-  /** Goes on until `stop`. Rejects with what broke. */
+  /** Runs until `stop`; rejects with the first error. */
   async run(): Promise<void> {
     const { core, keeper, gather } = this.#options;
     try {
@@ -126,7 +126,7 @@ export class ReadyLoop {
     }
   }
 
-  /** A snapshot whose bytes are here is to be told to the core. */
+  /** Queues the offer of a snapshot whose files are on disk. */
   offer(message: PeerMessage): void {
     this.#isSettled = this.#isStopping;
     this.#offers.push(message);
@@ -138,14 +138,14 @@ export class ReadyLoop {
     if (!this.#isSettled) await new Promise<void>((resolve) => this.#awaitSettled.push(resolve));
   }
 
-  /** Something happened: there may be work. Also a snapshot was taken: the log may be cut. */
+  /** Wakes the loop, because a Ready may be due. */
   kick(): void {
     const wake = this.#wake;
     this.#wake = null;
     wake?.();
   }
 
-  /** The round that is under way is finished, no other begun. */
+  /** Lets the current round finish and begins no other. */
   stop(): void {
     this.#isStopping = true;
     this.kick();
@@ -160,7 +160,7 @@ export class ReadyLoop {
   #sleep(): Promise<void> {
     const { core } = this.#options;
     return new Promise<void>((resolve) => {
-      // Something may have come while the log was looked at.
+      // An input that came before `#wake` is set would not wake the loop.
       if (core.hasReady() || this.#offers.length > 0 || this.#isStopping) resolve();
       else this.#wake = resolve;
     });
@@ -183,13 +183,10 @@ export class ReadyLoop {
     for (const { context, index } of ready.reads) onRead(context, index);
   }
 
-  /**
-   * Sends what does not depend on this node's own disk: a leader's appends and heartbeats, where term and vote are as they are on disk
-   * and the commit they tell of is durable here. Gives the rest, in order.
-   */
+  /** Sends the messages that need not wait for this node's disk (engine rule 6). Returns the rest, in order. */
   #sendEarly(ready: CoreReady): readonly PeerMessage[] {
     const { send, log } = this.#options;
-    if (this.#promises(ready.hardState ?? this.#hardState)) return ready.messages;
+    if (this.#mustPersist(ready.hardState ?? this.#hardState)) return ready.messages;
     const durable = log.lastIndex();
     const late: PeerMessage[] = [];
     const lateFor = new Set<NodeId>();
@@ -205,29 +202,29 @@ export class ReadyLoop {
   }
 
   /**
-   * What has to be on disk before anybody hears of it: term and vote; and a commit that changes the membership. Who was taken out stops
-   * when it hears of that, and who forgot it would go on counting with it.
+   * Whether this hard state must be durable before any message leaves: a new term or vote, or the commit of a membership
+   * change. A node that forgot a removal in a crash would go on counting the removed member towards its quorum.
    */
-  #promises({ term, vote, commit }: HardState): boolean {
+  #mustPersist({ term, vote, commit }: HardState): boolean {
     const { term: termBefore, vote: voteBefore } = this.#hardState;
     return (
       term !== termBefore ||
       vote !== voteBefore ||
-      commit >= (this.#changesBehind[0] ?? Number.POSITIVE_INFINITY)
+      commit >= (this.#uncommittedChanges[0] ?? Number.POSITIVE_INFINITY)
     );
   }
 
-  /** The commit index alone is not worth a disk write: it is found again by the next leader. It rides along with the next one. */
+  /** A new commit index alone is not worth a write, because the next leader finds it again; it goes with the next append. */
   async #persist(ready: CoreReady): Promise<void> {
-    const promises = ready.hardState !== null && this.#promises(ready.hardState);
+    const mustPersist = ready.hardState !== null && this.#mustPersist(ready.hardState);
     if (ready.hardState !== null) this.#hardState = ready.hardState;
-    if (ready.entries.length === 0 && ready.snapshot === null && !promises) return;
+    if (ready.entries.length === 0 && ready.snapshot === null && !mustPersist) return;
     const { monotonicMs, onAppended, log, keeper } = this.#options;
     const begunMs = monotonicMs();
     await log.append({
       entries: ready.entries,
       hardState: this.#hardState,
-      // The core's copy of the metadata knows votes, and no roster.
+      // The engine's copy of the metadata lacks the roster.
       ...(ready.snapshot === null ? {} : { snapshot: this.#received(ready.snapshot.index).meta }),
     });
     let bytes = 0;
@@ -237,13 +234,13 @@ export class ReadyLoop {
     onAppended(monotonicMs() - begunMs);
   }
 
-  /** The present commit is on disk, and these entries behind it. */
+  /** Updates `#uncommittedChanges` after these entries and the current commit index became durable. */
   #noteAppended(entries: readonly Entry[]): void {
     const { commit } = this.#hardState;
     const replacedFrom = entries[0]?.index ?? Number.POSITIVE_INFINITY;
-    const changes = this.#changesBehind.filter((index) => index < replacedFrom);
+    const changes = this.#uncommittedChanges.filter((index) => index < replacedFrom);
     for (const { kind, index } of entries) if (kind !== EntryKind.Command) changes.push(index);
-    this.#changesBehind = changes.filter((index) => index > commit);
+    this.#uncommittedChanges = changes.filter((index) => index > commit);
   }
 
   #received(index: LogIndex): NonNullable<ReturnType<SnapshotStore["latest"]>> {
@@ -282,7 +279,7 @@ export class ReadyLoop {
       if (entry.index > this.#appliedBefore) {
         batch.push({ index: entry.index, term: entry.term, data: isCommand ? entry.data : NO_COMMAND });
       }
-      // It took this node out: what comes after is the others'.
+      // The entry removed this node, which must apply nothing after it.
       if (this.#isStopping && !wasStopping) break;
     }
     if (batch.length > 0) this.#options.machine.apply(batch);
@@ -299,8 +296,8 @@ export class ReadyLoop {
 }
 
 /**
- * Who is taken out by what is committed is not told of that: it would stop, and where nobody else knew yet the others would go on counting with it. It hears
- * it from them, who let it in no more.
+ * Drops the messages to members that this Ready removes. Such a member would stop on learning of the commit, possibly while
+ * the others still count it towards their quorum. It learns of its removal when they refuse its connections.
  */
 function withoutMessagesToRemoved(ready: CoreReady): CoreReady {
   if (ready.committed.every(({ kind }) => kind === EntryKind.Command)) return ready;

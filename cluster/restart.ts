@@ -1,7 +1,4 @@
-/**
- * What a node finds when it starts, put together: log, newest snapshot and state machine are brought to agree, or the node does not
- * start. Nothing is guessed: what is missing is told.
- */
+/** Reconciles log, newest snapshot and state machine at a start. If data is missing, the start fails and names it. */
 import { DAMAGE_REMEDY } from "../common/errors.js";
 import { assertInvariant, ClusterError } from "./errors.js";
 import { changeOf } from "./change-data.js";
@@ -17,12 +14,11 @@ export interface Stores {
   readonly machine: StateMachine;
 }
 
-/** Where a node goes on. */
 export interface Restart {
   readonly hardState: HardState;
-  /** The membership was adopted as of this entry; from there on the loop meets every change again. */
+  /** The index of the adopted membership; the loop replays every change after it. */
   readonly from: LogIndex;
-  /** What a member that is far behind may be offered; of a group that has just begun the entry it began with. `null` without a log. */
+  /** The snapshot for members that are far behind: in a new group, the founding marker. `null` without a log. */
   readonly offer: SnapshotMeta | null;
 }
 
@@ -40,7 +36,7 @@ export async function restart(
   if (recovered.snapshot === null) recovered = await bootstrap(stores, founding, recovered);
   recovered = await recoverMachine(stores, recovered);
   const from = adoptMembership(stores, recovered, membership);
-  // What is applied was committed, whether or not the log says so yet.
+  // An applied entry was committed, even if the log's commit index is lower.
   const commit = Math.max(recovered.hardState.commit, stores.machine.durableIndex);
   const offer = stores.snapshots.latest()?.meta ?? recovered.snapshot;
   return { hardState: { ...recovered.hardState, commit }, from, offer };
@@ -92,9 +88,9 @@ async function recoverMachine(
 }
 
 /**
- * The log as it is where it has the snapshot's entry. Else a peer sent the snapshot, and the crash came before the log began anew behind
- * it: what the log says otherwise was never committed. Before the state is restored, not after: a state beyond its log is a log that lost
- * its end.
+ * Restarts the log after the snapshot, unless the log has the snapshot's entry. It lacks the entry after a crash between
+ * receiving and installing a snapshot; its conflicting entries were never committed. Must precede the restore, because a
+ * state ahead of its log counts as damage.
  */
 async function beginBehind(
   snapshot: SnapshotMeta,
@@ -110,7 +106,7 @@ async function beginBehind(
   return { ...recovered, hardState, snapshot, firstIndex: index + 1, lastIndex: index };
 }
 
-/** That of the log's base, or of the newest snapshot where that is later and within what is applied. */
+/** Adopts the membership of the log's base, or of the newest snapshot if that is later and applied. Returns its index. */
 function adoptMembership(
   { machine, snapshots }: Stores,
   { snapshot, lastIndex }: RecoveredLog,
@@ -134,7 +130,11 @@ function adoptMembership(
 
 const PAGE_BYTES = 1024 * 1024;
 
-/** By member, the last of each, from entries above `from`. Reads the log only while the roster lacks a tag: before a group is founded. */
+/**
+ * Each member's latest tag in the entries above `from`. The leader saw these tags in handshakes, so they hold even if the
+ * entries never commit, and reveal a wiped member while the stored commit index still lags. Reads the log only while the
+ * roster lacks a tag.
+ */
 export function tagsInLog(
   log: LogStore,
   from: LogIndex,

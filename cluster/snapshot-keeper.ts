@@ -1,7 +1,7 @@
 /**
- * Takes snapshots beside the running loop: when the log has grown, after every change of membership, and when the newest one keeps much on
- * the disk that is of no use any more. Says how far the log may be let go of: never past the newest snapshot, nor past what a member that is
- * nearly there still needs.
+ * Takes snapshots in the background: when the log has grown, after each membership change, and when the newest snapshot
+ * holds much deleted data on the disk. Compacts the log, never past the newest snapshot and, within a bound, not past
+ * entries that a member needs.
  */
 import type { CoreStatus } from "./raft-core.js";
 import type { LogIndex, NodeId, SnapshotMeta } from "./types.js";
@@ -18,7 +18,7 @@ export interface SnapshotKeeperOptions {
   readonly membership: Membership;
   /** The log may grow by this many bytes before a snapshot is taken. */
   readonly snapshotLogBytes: number;
-  /** The lowest entry that a member or a transfer under way still needs from this log, `null` when nobody does. */
+  /** The lowest entry that a member or a transfer under way still needs from this log, `null` for none. */
   readonly neededFrom: () => LogIndex | null;
   /** A single voter needs no log behind its snapshot. */
   readonly isAlone: () => boolean;
@@ -26,18 +26,18 @@ export interface SnapshotKeeperOptions {
   readonly isReceiving: () => boolean;
   readonly onTaken: (meta: SnapshotMeta) => void;
   readonly onWarning: (facts: object, text: string) => void;
-  /** What a snapshot would be made of is damaged, too: nobody can begin from this node. */
+  /** The state itself is damaged, so this node cannot make a sound snapshot. */
   readonly onBeyondRepair: (error: unknown) => void;
   readonly crashPoint: (point: "snapshot-pinned" | "snapshot-written" | "compacted") => void;
 }
 
-/** A laggard may hold back this many times what is between two snapshots, or as much as a snapshot is; past it, it will get one. */
+/** A lagging member may hold back this many times `snapshotLogBytes`, or a snapshot's size if larger; then it gets a snapshot. */
 const HELD_BACK_FACTOR = 8;
-/** After a snapshot that failed so many rounds go by before the next attempt: ten seconds of heartbeats. */
+/** Rounds between a failed snapshot and the next attempt: about ten seconds of heartbeats. */
 const REST_ROUNDS = 256;
-/** A member that is behind moves on in every round, and each cut is a write that publishers wait for: so many between two snapshots. */
+/** Most cuts between two snapshots that follow a lagging member: each cut is a write that publishers wait for. */
 const PARTIAL_CUTS = 8;
-/** So many rounds lie between two looks at what the newest one keeps on the disk. */
+/** Rounds between two calls of `StateMachine.hasOutgrown`. */
 const LOOK_ROUNDS = 64;
 
 export class SnapshotKeeper {
@@ -46,31 +46,31 @@ export class SnapshotKeeper {
   #isRunning = false;
   #isStopping = false;
   #takeAtBytes: number;
-  /** Payload bytes appended to the log in this life. */
+  /** Payload bytes appended to the log since the start. */
   #appendedBytes = 0;
-  /** Not before so much was appended is the log cut again to where a member is that lacks some of it. */
+  /** The value of `#appendedBytes` from which the next partial cut is allowed. */
   #partialCutAtBytes = 0;
   /** A snapshot that covers this entry is wanted whatever the log's size. */
   #wantedIndex: LogIndex = 0;
-  /** The newest one is damaged. */
+  /** The newest snapshot is damaged. */
   #isRenewing = false;
-  /** The state has let go of much that the newest one keeps on the disk. */
+  /** The newest snapshot holds much data on the disk that the state has deleted. */
   #isOutgrown = false;
   #rounds = 0;
   /** Rounds that go by before the next attempt. */
   #restRounds = 0;
-  /** Snapshots that the log can be cut to, oldest first, and how much was logged after each. */
+  /** Snapshots that the log can be cut to, oldest first, each with `#appendedBytes` at its time. */
   #cuts: { readonly index: LogIndex; readonly atBytes: number }[] = [];
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
     this.#takeAtBytes = options.log.bytes() + options.snapshotLogBytes;
-    // One that a peer sent may be there and not be installed: the log must not be cut beyond what is applied.
+    // A received snapshot may not be installed yet, and the log must not be cut beyond the applied index.
     const newest = options.snapshots.latest()?.meta.index ?? 0;
     if (newest > 0 && newest <= options.machine.durableIndex) this.#cuts.push({ index: newest, atBytes: 0 });
   }
 
-  /** So many payload bytes were appended to the log. */
+  /** Counts payload bytes appended to the log. */
   appended(bytes: number): void {
     this.#appendedBytes += bytes;
   }
@@ -80,12 +80,12 @@ export class SnapshotKeeper {
     return this.#running;
   }
 
-  /** Somebody needs a snapshot that covers entry `index`: after a change of membership a newcomer does (engine rule 4). */
+  /** Requests a snapshot that covers entry `index`, as a new member needs one (engine rule 4). */
   want(index: LogIndex): void {
     this.#wantedIndex = Math.max(this.#wantedIndex, index);
   }
 
-  /** The newest snapshot was found damaged: another one, be it of the same state, takes its place. */
+  /** Replaces the damaged newest snapshot, even if the state has not changed. */
   renew({ code, message }: ClusterError): void {
     const { snapshots, onWarning } = this.#options;
     if (this.#isRenewing) return;
@@ -122,7 +122,7 @@ export class SnapshotKeeper {
       });
   }
 
-  /** Cuts the log where that is due. Called by the loop between two rounds. True when it did something. */
+  /** Called by the loop between two rounds. True when the log was cut. */
   async compactWhenDue(): Promise<boolean> {
     const { log, membership, snapshotLogBytes, crashPoint } = this.#options;
     const { index, isPartial } = this.#cutIndex();
@@ -142,7 +142,7 @@ export class SnapshotKeeper {
     await this.#running;
   }
 
-  /** Behind the newest snapshot stays about half of what is between two: members that are a little behind find it here. */
+  /** A cut waits for half of `snapshotLogBytes` after its snapshot, so that slightly lagging members catch up from the log. */
   #cutIndex(): { readonly index: LogIndex; readonly isPartial: boolean } {
     const { log, snapshotLogBytes, neededFrom, isAlone } = this.#options;
     const tailBytes = isAlone() ? 0 : snapshotLogBytes / 2;
@@ -154,8 +154,8 @@ export class SnapshotKeeper {
   }
 
   /**
-   * Whoever gets a snapshot needs all that was logged meanwhile: cut away, the snapshot was for nothing, and the next one as well. Less
-   * than a snapshot it is wherever entries come slower than snapshots travel. It does not cost less to send another one, either.
+   * A member that receives a snapshot then needs the entries logged during the transfer. They are smaller than the snapshot
+   * as long as the transfer outpaces the writes; beyond that size, another snapshot is cheaper.
    */
   #heldBackMaxBytes(): number {
     const { snapshots, snapshotLogBytes } = this.#options;
@@ -204,7 +204,7 @@ export class SnapshotKeeper {
   }
 }
 
-/** Whether the machine, or a store below it, found that bytes are not what they were. */
+/** Whether the state machine or one of its stores reported corrupt data. */
 function isDamage(error: unknown): boolean {
   return error instanceof Error && "code" in error && /^[a-z]+_corrupt$/.test(String(error.code));
 }
@@ -218,7 +218,7 @@ export interface LogNeeds {
   readonly ofTransfers: LogIndex | null;
 }
 
-/** The lowest entry that members that are alive, or get a snapshot, will be sent; `null` for none, and where this node does not lead. */
+/** The lowest entry that a live member or a snapshot's recipient still needs; `null` for none, and on a node that does not lead. */
 export function neededFrom({ id, status, isAlive, ofTransfers }: LogNeeds): LogIndex | null {
   if (status.role !== "leader") return null;
   const needed: LogIndex[] = ofTransfers === null ? [] : [ofTransfers];

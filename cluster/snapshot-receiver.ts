@@ -14,20 +14,19 @@ import type { LogIndex, NodeId, PeerMessage, SnapshotMeta } from "./types.js";
 export interface SnapshotReceiverOptions {
   readonly calls: Calls;
   readonly snapshots: SnapshotStore;
-  /** Resolves when this node takes no snapshot of its own, and has installed what it was sent before. */
+  /** Resolves when this node takes no snapshot of its own, and has installed every snapshot received before. */
   readonly idle: () => Promise<void>;
   /** The offer's snapshot, or a newer one, is on disk: the core may be told. */
   readonly onReady: (offer: PeerMessage) => void;
-  /** Whether a peer is heard of. */
   readonly isAlive: (peer: NodeId) => boolean;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly onWarning: (facts: object, text: string) => void;
 }
 
 const PIECE_TIMEOUT_MS = 1_500;
-/** Over a slow link what is asked for again only queues behind what is on its way: whoever was late is given twice the time, up to this. */
+/** A piece's timeout doubles up to this: on a slow link a repeated request only queues behind the first. */
 const PIECE_TIMEOUT_MAX_MS = 12_000;
-/** A piece that does not come after so many questions (a new leader offers its own snapshot meanwhile). */
+/** Requests for one piece, or reports of one outcome, before the receiver gives up. */
 const ATTEMPTS_MAX = 8;
 const PAUSE_MS = 200;
 /** Pieces asked for ahead: the disk of one side works while the network carries for the other. */
@@ -36,7 +35,7 @@ const AHEAD = 3;
 interface Listing {
   readonly meta: SnapshotMeta;
   readonly files: readonly SnapshotFile[];
-  /** What one answer brings, but for the last of a file: the sender's choice. */
+  /** Size of every piece but a file's last; chosen by the sender. */
   readonly pieceBytes: number;
 }
 
@@ -44,12 +43,12 @@ export class SnapshotReceiver {
   readonly #options: SnapshotReceiverOptions;
   #running: Promise<void> = Promise.resolve();
   #from: NodeId | null = null;
-  /** Transfers that were begun in this life. */
+  /** Transfers begun since the start. */
   #begun = 0;
   #offer: PeerMessage | null = null;
   /** For the next piece of this transfer. */
   #pieceTimeoutMs = PIECE_TIMEOUT_MS;
-  /** Peers that know that this life began without a transfer. */
+  /** Peers that this node has told that no transfer survived its start. */
   readonly #met = new Set<NodeId>();
   #isStopping = false;
 
@@ -61,7 +60,7 @@ export class SnapshotReceiver {
     return this.#from !== null;
   }
 
-  /** There is a connection with a peer. For the first one in this life what the last one was getting from it is over. */
+  /** On the first connection since the start, tells the peer that any transfer to the previous process has failed. */
   met(peer: NodeId): void {
     if (this.#met.has(peer)) return;
     this.#met.add(peer);
@@ -74,7 +73,7 @@ export class SnapshotReceiver {
     if (this.#isStopping) return;
     this.#offer = offer;
     if (this.#from === null) this.#begin(offer);
-    // Pieces may be waited for long: not from a peer that is gone, where another has the snapshot. A majority may hang on it.
+    // A quorum may depend on this node, so it does not wait for a dead sender while a new leader offers a snapshot.
     else if (this.#from !== offer.from && !isAlive(this.#from))
       calls.giveUp(this.#from, SNAPSHOT_METHODS.read);
   }
@@ -102,10 +101,10 @@ export class SnapshotReceiver {
     const { calls, snapshots, idle, onReady } = this.#options;
     const { from } = offer;
     const timeoutMs = PIECE_TIMEOUT_MS;
-    // One that is being installed may turn out to be enough.
+    // A snapshot that is being installed may already satisfy the offer.
     await idle();
-    // The same leader may offer a newer one meanwhile: only that is good enough for it then.
-    for (let received: SnapshotSource | null = null; !(await this.#isHere(from, received)); ) {
+    // Loops because the same leader may offer a newer snapshot during the transfer.
+    for (let received: SnapshotSource | null = null; !(await this.#hasOffered(from, received)); ) {
       const { params } = await calls.call(from, SNAPSHOT_METHODS.open, {}, { timeoutMs });
       const listing = listingOf(params);
       if (listing.meta.index < this.#wanted(from)) {
@@ -117,30 +116,30 @@ export class SnapshotReceiver {
       .call(from, SNAPSHOT_METHODS.close, { isComplete: true }, { timeoutMs })
       .catch(() => undefined);
     const newest = snapshots.latest();
-    // What was put in place may be newer than what was offered: it is of the same history.
+    // The stored snapshot may be newer than the offered one; both belong to the same history.
     if (newest === null || this.#isStopping) return;
     onReady({ ...(this.#offer ?? offer), snapshot: newest.meta });
     void this.#tellInstalled(from, newest.meta.index);
   }
 
-  /** The core says so too, once: were that lost, the leader would wait for it and send nothing. */
+  /** The engine acknowledges only once; if that message were lost, the leader would go on waiting and send no entries. */
   async #tellInstalled(from: NodeId, index: LogIndex): Promise<void> {
     await this.#options.idle();
     await this.#tell(from, { isComplete: true, isInstalled: true, index });
   }
 
-  /** A transfer came to nothing: the peer offers another one, or would wait long for this one. Not said any more when there is another. */
+  /** Reports a failed transfer, so that the peer offers again without waiting. Stops when a new transfer begins. */
   #tellFailed(to: NodeId, params: CallParams): Promise<void> {
     const begun = this.#begun;
     return this.#tell(to, params, () => this.#begun === begun);
   }
 
-  /** Says what became of a transfer until that is heard, as long as it is so. */
-  async #tell(to: NodeId, params: CallParams, isSo: () => boolean = () => true): Promise<void> {
+  /** Repeats the report of a transfer's outcome until the peer answers, while `isCurrent` holds. */
+  async #tell(to: NodeId, params: CallParams, isCurrent: () => boolean = () => true): Promise<void> {
     const { calls } = this.#options;
     let isTold = false;
     for (let attempt = 1; attempt <= ATTEMPTS_MAX && !isTold; attempt += 1) {
-      if (this.#isStopping || !isSo()) return;
+      if (this.#isStopping || !isCurrent()) return;
       isTold = await calls.call(to, SNAPSHOT_METHODS.close, params, { timeoutMs: PIECE_TIMEOUT_MS }).then(
         () => true,
         () => false,
@@ -149,10 +148,10 @@ export class SnapshotReceiver {
   }
 
   /**
-   * Whether the newest on disk is good enough for that leader. One that was not `received` just now, checked as it came, may have been damaged since:
-   * the state must not become that.
+   * Whether the newest local snapshot satisfies that leader's offer. Unless it was just `received`, and so checked, it is
+   * verified first: a damaged snapshot must not become the state.
    */
-  async #isHere(from: NodeId, received: SnapshotSource | null): Promise<boolean> {
+  async #hasOffered(from: NodeId, received: SnapshotSource | null): Promise<boolean> {
     const { snapshots, onWarning } = this.#options;
     const newest = snapshots.latest();
     if (newest === null || newest.meta.index < this.#wanted(from)) return false;
@@ -168,7 +167,7 @@ export class SnapshotReceiver {
     }
   }
 
-  /** What that leader offered last; nothing when another one has offered since. */
+  /** The index that this leader offered last; 0 when another leader has offered since. */
   #wanted(from: NodeId): LogIndex {
     return this.#offer?.from === from ? (this.#offer.snapshot?.index ?? 0) : 0;
   }
@@ -210,7 +209,7 @@ export class SnapshotReceiver {
     }
   }
 
-  /** Over a link that was too slow for several, one piece at a time. */
+  /** After a timeout, only one piece is requested at a time. */
   get #ahead(): number {
     return this.#pieceTimeoutMs > PIECE_TIMEOUT_MS ? 1 : AHEAD;
   }
@@ -225,9 +224,9 @@ export class SnapshotReceiver {
         return (await calls.call(from, SNAPSHOT_METHODS.read, params, { timeoutMs, isBulk: true })).bytes;
       } catch (error) {
         const isOver = attempt >= ATTEMPTS_MAX || this.#isStopping || this.#offer?.from !== from;
-        const isPassing = error instanceof ClusterError && error.code === "call_timeout";
-        if (isOver || !isPassing) throw error;
-        // Those that were asked for together are late together: that counts once.
+        const isTimeout = error instanceof ClusterError && error.code === "call_timeout";
+        if (isOver || !isTimeout) throw error;
+        // Pieces requested together time out together, and double the timeout only once.
         this.#pieceTimeoutMs = Math.max(this.#pieceTimeoutMs, Math.min(2 * timeoutMs, PIECE_TIMEOUT_MAX_MS));
         await pause(after, PAUSE_MS);
       }
@@ -235,7 +234,7 @@ export class SnapshotReceiver {
   }
 }
 
-/** What a peer said that its snapshot is made of. Throws `snapshot_corrupt`. */
+/** Parses a peer's list of its snapshot's files. Throws `snapshot_corrupt`. */
 function listingOf({ meta, files, pieceBytes }: CallParams): Listing {
   const parsed = parseMeta(meta);
   const list: readonly unknown[] = Array.isArray(files) ? files : [];

@@ -1,6 +1,6 @@
 /**
- * Gives this node's newest snapshot to peers that ask for it, piece by piece and not faster than the node can spare, and tells the
- * core of every offer that came to nothing (engine rule 4). A snapshot that is being read stays, whatever comes after it.
+ * Serves the newest snapshot to peers, in pieces and at a limited rate, and reports each offer's outcome to the core (engine
+ * rule 4). A snapshot stays on disk while a peer reads it.
  */
 import { pause, type CallAnswer, type Calls } from "./calls.js";
 import { ClusterError, isSnapshotDamage } from "./errors.js";
@@ -15,27 +15,27 @@ export const SNAPSHOT_METHODS = {
   close: "snapshot-close",
 } as const;
 
-/** One piece: large enough to be cheap, small enough to be no pause. */
+/** Large enough to make the overhead small, small enough not to stall the event loop. */
 export const SNAPSHOT_PIECE_BYTES = 256 * 1024;
 
 export interface SnapshotSenderOptions {
   readonly calls: Calls;
   readonly snapshots: SnapshotStore;
-  /** All transfers together: what is left of disk, network and processor belongs to publishers. */
+  /** Shared by all transfers, to leave disk, network and processor to publishers. */
   readonly bytesPerSecondMax: number;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly monotonicMs: () => number;
   readonly onFailed: (peer: NodeId) => void;
   readonly onInstalled: (peer: NodeId) => void;
-  /** The newest snapshot of this node is not what its manifest says. */
+  /** The newest snapshot of this node does not match its manifest. */
   readonly onDamaged: (error: ClusterError) => void;
 }
 
-/** An offer that nobody comes for has failed. */
+/** An offer fails unless the peer opens the snapshot within this time. */
 const OFFER_MS = 1_000;
 /**
- * So has a transfer that stands still: longer than a disk that stalls, a link that breaks, or a piece that is waited for (see the receiver). A
- * peer that starts anew says so itself.
+ * A transfer fails after this long without a request: more than the receiver's longest timeout. A peer that restarts reports
+ * the failure itself.
  */
 const IDLE_MS = 15_000;
 /** From the last piece until the peer has installed it and says so. */
@@ -72,8 +72,8 @@ export class SnapshotSender {
   }
 
   /**
-   * The peer cannot be reached: an offer on its way to it is lost, and a peer that was installing may have crashed over it. One that
-   * was still there costs no more than another offer. A transfer under way is the peer's to go on with.
+   * Fails a transfer in which the offer may be lost or the peer may have crashed while installing; a false alarm costs one
+   * more offer. A peer that is reading resumes by itself.
    */
   unreachable(peer: NodeId): void {
     const state = this.#transfers.get(peer)?.state;
@@ -88,7 +88,7 @@ export class SnapshotSender {
     return indexes.length === 0 ? null : Math.min(...indexes);
   }
 
-  /** The peers that are getting one; those that the core does not wait for any more are done with. */
+  /** Drops the transfers that the core no longer waits for, and fails the overdue ones. */
   settle(awaits: (peer: NodeId) => boolean): void {
     const nowMs = this.#options.monotonicMs();
     for (const [peer, transfer] of this.#transfers) {
@@ -139,7 +139,7 @@ export class SnapshotSender {
       throw new ClusterError("call_failed", "the snapshot has no such piece");
     }
     transfer.sinceMs = this.#options.monotonicMs();
-    await this.#turn(Math.min(SNAPSHOT_PIECE_BYTES, file.bytes - offset));
+    await this.#throttle(Math.min(SNAPSHOT_PIECE_BYTES, file.bytes - offset));
     transfer.sinceMs = this.#options.monotonicMs();
     return { bytes: await this.#piece(transfer.held.source, file.name, offset) };
   }
@@ -148,19 +148,19 @@ export class SnapshotSender {
     try {
       return await source.read(name, offset, SNAPSHOT_PIECE_BYTES);
     } catch (error) {
-      this.#judge(error, source.meta.index);
+      this.#reportDamage(error, source.meta.index);
       throw error;
     }
   }
 
-  /** Of a snapshot that a newer one has replaced nobody needs to know. A disk that fails otherwise says so to whoever needs it next. */
-  #judge(error: unknown, index: LogIndex): void {
+  /** Reports damage of the newest snapshot only. Other disk errors surface at the next use of the disk. */
+  #reportDamage(error: unknown, index: LogIndex): void {
     if (isSnapshotDamage(error) && this.#options.snapshots.latest()?.meta.index === index)
       this.#options.onDamaged(error);
   }
 
-  /** Waits until a piece of so many bytes may go. */
-  async #turn(bytes: number): Promise<void> {
+  /** Waits until the rate limit allows a piece of this size. */
+  async #throttle(bytes: number): Promise<void> {
     const { monotonicMs, after, bytesPerSecondMax } = this.#options;
     const nowMs = monotonicMs();
     const atMs = Math.max(nowMs, this.#freeAtMs);
@@ -168,7 +168,7 @@ export class SnapshotSender {
     if (atMs > nowMs) await pause(after, atMs - nowMs);
   }
 
-  /** A peer got it damaged, which may be the network's doing, or the peer's: this looks whether it is here that it is damaged. */
+  /** Verifies the local snapshot after a peer received it damaged, which the network or the peer may also have caused. */
   async #examine(index: LogIndex): Promise<void> {
     const held = this.#isExamining ? null : this.#options.snapshots.hold();
     if (held === null) return;
@@ -176,7 +176,7 @@ export class SnapshotSender {
     try {
       if (held.source.meta.index === index) await held.source.verify();
     } catch (error) {
-      this.#judge(error, index);
+      this.#reportDamage(error, index);
     } finally {
       this.#isExamining = false;
       held.release();
@@ -187,7 +187,8 @@ export class SnapshotSender {
     const transfer = this.#transfers.get(from);
     if (transfer === undefined) return {};
     if (isInstalled === true) {
-      // That it was read to the end may not have been heard; of an older one than it is getting now this says nothing.
+      // Counts in any state, since the report of the last piece may be lost, but not for an older snapshot than this
+      // transfer's.
       if (typeof index !== "number" || index < transfer.index) return {};
       this.#forget(from);
       this.#options.onInstalled(from);

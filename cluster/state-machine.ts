@@ -1,6 +1,6 @@
 /**
- * Port: what replication drives. Opaque bytes come in one agreed order; the application turns them into state.
- * The Ready loop is the only caller of `apply` and `restore`, one call at a time.
+ * Port: the application that replication drives. Opaque bytes come in one agreed order; the application turns them into
+ * state. The Ready loop is the only caller of `apply` and `restore`, one call at a time.
  */
 import type { SnapshotSink, SnapshotSource } from "./log/snapshot-store.js";
 import type { LogIndex, Term } from "./types.js";
@@ -18,7 +18,7 @@ export interface PinnedState {
   readonly index: LogIndex;
   /** Writes the pinned state; `apply` may go on meanwhile. */
   write(sink: SnapshotSink): Promise<void>;
-  /** Lets go of it. Called once, whether or not `write` worked. */
+  /** Releases the pinned state. Called once, whether or not `write` worked. */
   release(): void;
 }
 
@@ -27,23 +27,24 @@ export interface StateMachine {
   readonly durableIndex: LogIndex;
 
   /**
-   * Applies committed entries, in order, each exactly once, synchronously. What a command cannot do is a result, not an
+   * Applies committed entries, in order, each exactly once, synchronously. A command's failure is a result, not an
    * exception; an exception stops the node. `data` never changes after the call: it may be kept without a copy.
    */
   apply(entries: readonly CommittedEntry[]): void;
 
   /**
-   * Whether `apply` can read this payload. A leader asks before it appends what a peer hands it: a payload that cannot be read would
-   * stop every node of the group, at each of its starts. Never throws, changes nothing; `data` may be kept as in `apply`.
+   * Whether `apply` can read this payload. A leader asks before it appends a peer's proposal: a payload that cannot be read
+   * would stop every node of the group, at each of its starts. Never throws, changes nothing; `data` may be kept as in
+   * `apply`.
    */
   canRead(data: Uint8Array): boolean;
 
-  /** Makes what is applied durable and holds it still for a snapshot. One pin at a time. */
+  /** Makes the applied state durable and holds it still for a snapshot. One pin at a time. */
   pin(): Promise<PinnedState>;
 
   /**
-   * Whether a snapshot of this machine, now the newest, keeps much on the disk that the state has let go of: another one, be it as of the same
-   * entry, would free it. Asked now and then.
+   * Whether the newest snapshot holds much data on the disk that the state has deleted, so that a new one, even at the same
+   * index, would free space. Called periodically.
    */
   hasOutgrown(snapshot: SnapshotSource): boolean;
 

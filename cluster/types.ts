@@ -1,6 +1,6 @@
 /**
- * The words of replication: terms, indexes, entries, hard state, configuration, snapshot metadata.
- * Plain frozen shapes; nothing here knows the engine, the disk or what the bytes mean.
+ * The values of replication: terms, indexes, entries, hard state, configuration, snapshot metadata. Plain frozen shapes;
+ * nothing here knows the engine, the disk or what the bytes mean.
  */
 
 /** A member's id: the decimal digits of a positive integer ("1", "2", ...). Never reused after a member is removed. */
@@ -8,7 +8,6 @@ export type NodeId = string;
 
 const NODE_ID = /^[1-9][0-9]{0,15}$/;
 
-/** True for what can be a member's id, whoever says it. */
 export function isNodeId(value: unknown): value is NodeId {
   return typeof value === "string" && NODE_ID.test(value);
 }
@@ -22,7 +21,7 @@ export type Term = number;
 /** Position in the Raft log: a safe integer, the first entry after bootstrap has index 2. */
 export type LogIndex = number;
 
-/** What an entry holds: a command of the application, or a change of membership (bytes of the adapter's own). */
+/** An entry holds a command of the application, or a change of membership (change-data.ts). */
 export const EntryKind = { Command: 0, ConfChange: 1 } as const;
 export type EntryKind = (typeof EntryKind)[keyof typeof EntryKind];
 
@@ -34,26 +33,26 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
-/** What must be on disk before a reply that relies on it is sent (Raft thesis, section 3.8). `vote` is "" for none. */
+/** The state that must be on disk before a reply that relies on it is sent (Raft thesis, section 3.8). `vote` is "" for none. */
 export interface HardState {
   readonly term: Term;
   readonly vote: NodeId;
   readonly commit: LogIndex;
 }
 
-/** What is known of a member besides its vote. */
+/** A member's record in the roster. */
 export interface Member {
-  /** Where peers dial it, `host:port`; "" for one that was never told (a group of one without a peer port). */
+  /** The `host:port` that peers dial; "" for a node without a peer port. */
   readonly peer: string;
-  /** Drawn at the creation of its data directory: the same id with another tag has lost its disk. "" until it was met. */
+  /** Drawn with the member's data directory: the same id with another tag has lost its disk. "" before the first handshake. */
   readonly tag: string;
   /** A learner that wants a vote gets it when it has caught up. */
   readonly wantsVote: boolean;
 }
 
-/** Who is who in the group: travels with the membership, through log, snapshots and markers. */
+/** The members' identities and addresses; stored with the membership in log, snapshots and markers. */
 export interface Roster {
-  /** The same for all members; a stranger of another cluster is told apart by it. */
+  /** The same for all members; a node with another cluster id is refused. */
   readonly clusterId: string;
   readonly members: Readonly<Record<NodeId, Member>>;
   /** Ids that were removed: never used again. */
@@ -67,7 +66,7 @@ export interface ConfState {
   readonly votersOutgoing: readonly NodeId[];
   readonly learnersNext: readonly NodeId[];
   readonly autoLeave: boolean;
-  /** Missing in what was written before there were peers, and then empty. */
+  /** Missing in data from before clustering; counts as empty then. */
   readonly roster?: Roster;
 }
 
@@ -90,18 +89,18 @@ export const EMPTY_CONF_STATE: ConfState = Object.freeze({
 
 export const EMPTY_ROSTER: Roster = Object.freeze({ clusterId: "", members: {}, removed: [] });
 
-/** One change of membership; one is under way at a time. Its entry is what `EntryKind.ConfChange` holds. */
+/** One change of membership, held by an entry of kind `ConfChange`. One is under way at a time. */
 export interface MembershipChange {
   readonly kind: "add-learner" | "promote" | "remove" | "update";
   readonly id: NodeId;
-  /** What the roster says of the member from then on; `null` for a removal. */
+  /** The member's new record in the roster; `null` for a removal. */
   readonly member: Member | null;
 }
 
 /**
- * etcd's numbers of what members say to each other: MsgApp, MsgAppResp, MsgVote, MsgVoteResp, MsgSnap, MsgHeartbeat, MsgHeartbeatResp,
- * MsgTimeoutNow, MsgPreVote, MsgPreVoteResp. The others a node says to its own core, or they go a way of their own here (proposals, reads,
- * transfers) whose rules a peer would get around with them.
+ * etcd's numbers of the messages between members: MsgApp, MsgAppResp, MsgVote, MsgVoteResp, MsgSnap, MsgHeartbeat,
+ * MsgHeartbeatResp, MsgTimeoutNow, MsgPreVote, MsgPreVoteResp. Other kinds are local, or would let a peer bypass the checks
+ * on proposals, reads and transfers.
  */
 export const PEER_MESSAGE_KINDS: ReadonlySet<number> = new Set([3, 4, 5, 6, 7, 8, 9, 14, 17, 18]);
 

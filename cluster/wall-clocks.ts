@@ -1,4 +1,4 @@
-/** What time it is by the voters' wall clocks: each node says what its own shows, and the leader takes what a majority has reached. */
+/** The time by the voters' wall clocks: each node reports its own, and the leader takes the latest that a majority has reached. */
 import type { Calls } from "./calls.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 import type { Ticker } from "./node-options.js";
@@ -31,14 +31,14 @@ export class WallClocks {
     const asked = this.#voters();
     const answers = await Promise.all(asked.map((voter) => this.#ask(voter)));
     const nowMs = this.#own.monotonicMs();
-    // One that did not answer in time made the others wait.
+    // Adds the time since each answer, which a slow voter may have made long.
     const clocksMs = answers.flatMap((answer) =>
       answer === null ? [] : [answer.wallMs + nowMs - answer.atMs],
     );
     return reachedByMajority(clocksMs, asked.length);
   }
 
-  /** What its clock showed, and when that was by the monotonic clock here. */
+  /** The voter's wall clock, and the local monotonic time of its answer. */
   async #ask(voter: NodeId): Promise<{ readonly wallMs: number; readonly atMs: number } | null> {
     const own = this.#own;
     if (voter === this.#id) return { wallMs: own.nowMs(), atMs: own.monotonicMs() };

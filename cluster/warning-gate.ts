@@ -1,9 +1,7 @@
-/**
- * Lets a warning through once in a while and counts the rest: whoever can reach the peer port could otherwise fill the log.
- */
+/** Limits the rate of a warning and counts the repeats: any client of the peer port could otherwise fill the log. */
 import type { Ticker } from "./node-options.js";
 
-/** At most one warning of a text in so long. */
+/** Shortest interval between two warnings with the same text. */
 const INTERVAL_MS = 5_000;
 
 export class WarningGate {
@@ -19,7 +17,7 @@ export class WarningGate {
     this.#onWarning = onWarning;
   }
 
-  /** `text` is one of a fixed set; what varies is in the facts. */
+  /** `text` must come from a fixed set, since it is a key of the map; details go in `facts`. */
   warn(facts: Readonly<Record<string, unknown>>, text: string): void {
     const now = this.#ticker.monotonicMs();
     const known = this.#byText.get(text);

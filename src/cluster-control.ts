@@ -1,25 +1,22 @@
-/**
- * Port: the group as operators see it from any node. What only the leader can do is sent to it; the answers are the leader's, whichever
- * node was asked.
- */
+/** Port: the group as operators see it. Any node takes a request and forwards it to the leader. */
 import type { NodeStatus } from "./broker.js";
 
-/** A node that wants to belong. */
+/** A node that asks to join. */
 export interface NewMember {
   /** A positive whole number in decimal digits, never used before. */
   readonly id: string;
-  /** Where peers dial it, `host:port`. */
+  /** The `host:port` that peers dial. */
   readonly peer: string;
-  /** Of its data directory; "" when an operator announces a node that is not there yet. */
+  /** The tag of the node's data directory; "" when an operator announces a node that is not there yet. */
   readonly tag: string;
   /** True: voter as soon as it has caught up. False: learner for good. */
   readonly wantsVote: boolean;
 }
 
-/** What a new member has to know before its first frame. */
+/** The facts that a new member needs before its first frame. */
 export interface JoinTicket {
   readonly clusterId: string;
-  /** Who belongs, the new one included: id, `host:port`, role. */
+  /** All members, the new one included; `peer` is `host:port`. */
   readonly members: readonly { readonly id: string; readonly peer: string; readonly role: string }[];
 }
 
@@ -33,7 +30,7 @@ export interface ClusterControl {
   addMember(member: NewMember): Promise<JoinTicket>;
   /** A learner gets a vote when it has caught up. `member_unknown`. */
   promoteMember(id: string): Promise<void>;
-  /** Resolves when it is out. `member_unknown`, `change_pending`, `quorum_at_risk`. */
+  /** Resolves when the member is removed. `member_unknown`, `change_pending`, `quorum_at_risk`. */
   removeMember(id: string): Promise<void>;
   /** To that voter, or to the one that is furthest. Resolves with the new leader's id. `member_unknown`, `transfer_failed`. */
   transferLeadership(to: string | null): Promise<string>;

@@ -1,6 +1,6 @@
 /**
- * Wires everything behind the edges together: stores, state machine, Raft and its peers, the proposer, the topic brokers. Nothing is
- * decided here.
+ * Wires everything behind the edges together: stores, state machine, Raft and its peers, the submitter, the topic brokers.
+ * Nothing is decided here.
  */
 import { setTimeout as wait } from "node:timers/promises";
 import { ClusterError } from "../cluster/errors.js";
@@ -45,7 +45,7 @@ export const GROUP = 0;
 /** Raft's clock: an election after half a second to a second without a leader, a heartbeat every tick. */
 const RAFT_TICKS = { tickMs: 50, electionTicks: 10, heartbeatTicks: 1 } as const;
 
-/** How often the start looks whether what it waits for is there, and how often it says that it still waits. */
+/** How often a starting node polls its conditions, and when it logs that it still waits. */
 const START_POLL_MS = 2;
 const FIRST_NOTICE_MS = 1_000;
 const START_NOTICE_MS = 5_000;
@@ -63,7 +63,7 @@ export interface Core {
   readonly broker: LocalBroker;
   readonly cluster: GroupControl;
   readonly presence: Presence;
-  /** Its wall is the log's time. */
+  /** `nowMs` gives the log's time. */
   readonly clock: LogClock;
   readonly timekeeper: Timekeeper;
   readonly upkeep: Upkeep;
@@ -71,7 +71,6 @@ export interface Core {
   readonly peer: string | null;
 }
 
-/** What all parts are built from. */
 export interface CoreParts {
   readonly config: ServeConfig;
   readonly logger: Logger;
@@ -81,8 +80,8 @@ export interface CoreParts {
 }
 
 /**
- * Opens the stores, starts Raft and waits until this node has what its group has committed. When that fails everything that was opened
- * is closed again.
+ * Opens the stores, starts Raft and waits until this node has applied the group's committed entries. When that fails
+ * everything that was opened is closed again.
  */
 export async function startCore(parts: CoreParts): Promise<Core> {
   const { config, logger, directory, metrics, lifecycle } = parts;
@@ -120,7 +119,7 @@ export async function startCore(parts: CoreParts): Promise<Core> {
     clusterId: () => raft.status().roster.clusterId || (directory.ticket?.clusterId ?? ""),
     refusalOf: (peer) => raft.refusalOf(peer),
     meet: (peer) => raft.meet(peer),
-    refused: (peer, code, text) => turnedAway(raft, logger, { peer, code, text }),
+    refused: (peer, code, text) => handleRefusal(raft, logger, { peer, code, text }),
   });
   const raft: RaftNode = createRaft(parts, { log, replica, transport: peers.transport }, (leaderId) => {
     lifecycle.leaderIs(leaderId);
@@ -146,7 +145,7 @@ export async function startCore(parts: CoreParts): Promise<Core> {
     upkeep.start();
   } catch (error) {
     lifecycle.phase = "stopping";
-    // What closing finds is no news beside why the start failed.
+    // Errors while closing are dropped: the cause of the failed start matters more.
     await everyStep(closingSteps(made, true));
     throw error;
   }
@@ -155,7 +154,7 @@ export async function startCore(parts: CoreParts): Promise<Core> {
   return { ...made, broker, cluster, peer: peers.address() };
 }
 
-/** What closes a core, in reverse order of opening. `hasFailed`: nothing more is made durable, what the log holds is enough. */
+/** The steps that close a core, in reverse order of opening. With `hasFailed` there is no last checkpoint: the log suffices. */
 export function closingSteps(
   half: Pick<
     Core,
@@ -265,8 +264,8 @@ function createRaft(
   });
 }
 
-/** A refusal that time does not mend ends the node; the others are told while they last. */
-function turnedAway(
+/** A permanent refusal stops the node; any other is logged. */
+function handleRefusal(
   raft: RaftNode,
   logger: Logger,
   { peer, code, text }: { readonly peer: string; readonly code: RefusalCode; readonly text: string },
@@ -281,7 +280,7 @@ async function startRaft(raft: RaftNode, peers: PeerSide, directory: DataDirecto
   const origin = await peers.origin();
   await raft.start(origin);
   peers.assertReaches(raft.status());
-  // Before it can vote: it hears nobody yet.
+  // Must be durable before the node can vote.
   await directory.keepHasRun();
   if (!peers.mustListenFirst) await raft.listen();
 }
@@ -315,7 +314,7 @@ async function untilServing(
   const cancelNotices = systemClock.every(START_NOTICE_MS, () => notice("warn"));
   const serving = async (): Promise<void> => {
     while (replica.machine.streamTag === "" && lifecycle.phase === "starting") {
-      // Refused at once while the disk is full: even then others get their turn.
+      // A full disk refuses the command at once, so the wait below must yield to the event loop.
       if (raft.changes.isFounded) await submitGenesis(submitter);
       await wait(START_POLL_MS);
     }
@@ -326,7 +325,7 @@ async function untilServing(
       if (replica.machine.streamTag === streamTag) await wait(START_POLL_MS);
     };
     await settleCopy({ directory, raft, replica, logger, renew, isStarting });
-    // How long the whole group was down, before anything is done by the time.
+    // The log's time must include the group's downtime before anything expires by it.
     await timekeeper.start();
     const refusal = await presence.announce("");
     if (refusal !== null)
@@ -342,7 +341,7 @@ async function untilServing(
   if (lifecycle.phase === "starting") lifecycle.phase = "serving";
 }
 
-/** What `work` gives; rejects as soon as the node has to stop, or is told to. The process lives until then, whatever `work` waits for. */
+/** Resolves like `work`, but rejects as soon as the node fails or is told to stop. Keeps the process alive meanwhile. */
 export async function unlessFailed<Result>({ failed }: Lifecycle, work: Promise<Result>): Promise<Result> {
   const failure = failed.then((error) => {
     throw error;

@@ -19,8 +19,9 @@ const ATTEMPT_MS = 15_000;
 const PATIENCE_MS = 120_000;
 
 /**
- * Announces `member` at `url`, with a proof of the cluster secret. Resolves with what it has to know. Rejects with `FatalError` `join_refused` (an id that was used before,
- * another cluster's rules) or `join_failed` (nobody answered for two minutes).
+ * Announces `member` at `url`, with a proof of the cluster secret. Resolves with the ticket. Rejects with `FatalError`
+ * `join_refused` (an id that was used before, another cluster's rules) or `join_failed` (no member answered for two
+ * minutes).
  */
 export async function joinCluster(
   url: string,
@@ -75,7 +76,7 @@ async function ask(
   const code = problem.success ? problem.data.code : `http_${response.status}`;
   const detail = problem.success ? problem.data.detail : "the answer is not one of a Jangada node";
   if (response.status >= 500) return { reason: `${code}: ${detail}` };
-  // A change that is under way is waited for.
+  // Another membership change is under way: retry.
   if (code === "change_pending") return { reason: detail };
   const reason = code === "login_required" || code === "login_failed" ? secretRemedy(secret) : detail;
   throw new FatalError("join_refused", `${target.origin} refuses node ${id}: ${code}: ${reason}`);

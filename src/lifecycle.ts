@@ -1,4 +1,4 @@
-/** Whether a node serves, and what ends it: what its parts tell each other while they are built and while they run. */
+/** The node's phase, readiness and fatal error, shared by all its parts. */
 import type { Readiness } from "./broker.js";
 import type { ErrorCode } from "./errors.js";
 import { limits } from "./limits.js";
@@ -17,8 +17,8 @@ export class Lifecycle {
   readonly failed: Promise<Error>;
   readonly fail: (error: Error) => void;
   /**
-   * "starting" until the stream has its identity and is caught up with, then "serving"; "leaving" while what its clients have begun is brought
-   * to an end, "stopping" when nothing is taken any more, which a failure leads to at once.
+   * "starting" until the stream has its identity and the node has caught up, then "serving"; "leaving" while clients' open
+   * operations finish; "stopping" once no command is accepted, and at once after a failure.
    */
   phase: "starting" | "serving" | "leaving" | "stopping" = "starting";
   /** Ends the sentence "waiting for ..." while the node starts. */
@@ -45,12 +45,12 @@ export class Lifecycle {
     };
   }
 
-  /** The node is told to stop: one that has not served yet ends its start, which may wait for others for ever. */
+  /** Aborts a start, which could otherwise wait for peers for ever. */
   stopAsked(): void {
     if (this.phase === "starting") this.fail(new StoppedEarly());
   }
 
-  /** Another node leads, or none ("") does. */
+  /** The leader changed; "" when there is none. */
   leaderIs(leaderId: string): void {
     this.#leaderlessSinceMs = leaderId === "" ? this.#clock.monotonicMs() : null;
   }
@@ -68,13 +68,13 @@ export class Lifecycle {
     return this.#isLeaderless() ? not("the group has no leader", true) : { ready: true };
   }
 
-  /** Why a command is not even tried; `null` when it is. */
+  /** The code with which commands are refused now, or `null`. */
   refusal(): ErrorCode | null {
     if (this.phase === "stopping") return "shutting_down";
     return this.#isLeaderless() ? "no_leader" : null;
   }
 
-  /** An election is waited for; a group without a majority is not. */
+  /** Commands wait out an election, but not a lost majority. */
   #isLeaderless(): boolean {
     const since = this.#leaderlessSinceMs;
     return since !== null && this.#clock.monotonicMs() - since > limits.leaderlessMsMax;

@@ -1,6 +1,6 @@
 /**
- * This node among its peers: the transport that reaches them, and what the node says of itself when it starts. A node without a peer
- * port is a group of one and reaches nobody.
+ * Creates the transport to the peers, and decides whether the node founds a group or joins one. A node without a peer port
+ * is a group of one.
  */
 import { createHash } from "node:crypto";
 import type { NodeView, Origin } from "../cluster/node-options.js";
@@ -19,8 +19,8 @@ import { systemClock } from "./runtime/clock.js";
 import type { Logger } from "./runtime/logger.js";
 import { systemRandom } from "./runtime/random.js";
 
-/** What the membership decides about peers; the Raft node, as the transport sees it. */
-export interface Doorkeeper {
+/** The Raft node as the transport sees it. */
+export interface PeerAdmission {
   readonly clusterId: () => string;
   readonly refusalOf: (peer: PeerIdentity) => RefusalCode | null;
   readonly meet: (peer: PeerIdentity) => void;
@@ -34,7 +34,7 @@ export interface PeerSide {
   readonly address: () => string | null;
   /** The address is not known before the transport listens. */
   readonly mustListenFirst: boolean;
-  /** Joins if that is what the node was told. After `start` of the transport where `mustListenFirst`. */
+  /** Joins the cluster first if the settings say so. With `mustListenFirst`, call it after the transport's `start`. */
   origin(): Promise<Origin>;
   /** Throws `FatalError` `peer_port_missing` where this node needs others, as its log says, and has no peer port to reach them. */
   assertReaches(group: Pick<NodeView, "voters" | "roster">): void;
@@ -44,7 +44,7 @@ export function createPeerSide(
   config: ServeConfig,
   directory: DataDirectory,
   logger: Logger,
-  doorkeeper: Doorkeeper,
+  admission: PeerAdmission,
 ): PeerSide {
   const settings = peerSettings(config);
   if (settings === null) {
@@ -58,18 +58,18 @@ export function createPeerSide(
     };
   }
   const secret = config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile);
-  // The same in the roster and at each handshake, or the others take the node for one that has moved.
+  // The address must be the same in the roster and in handshakes, or the peers conclude that the node has moved.
   const advertise = settings.advertise ?? (settings.port === 0 ? null : joinPeer(settings));
   const transport = new TcpTransport({
     id: config.nodeId,
     host: settings.host,
     port: settings.port,
     advertise,
-    identity: () => ({ clusterId: doorkeeper.clusterId(), tag: directory.tag }),
+    identity: () => ({ clusterId: admission.clusterId(), tag: directory.tag }),
     secret: secret?.bytes ?? new Uint8Array(0),
-    admit: doorkeeper.refusalOf,
-    onMet: doorkeeper.meet,
-    onRefused: doorkeeper.refused,
+    admit: admission.refusalOf,
+    onMet: admission.meet,
+    onRefused: admission.refused,
     ticker: systemClock,
     random: systemRandom.unit,
     onWarning: (facts, text) => logger.warn(facts, text),
@@ -103,7 +103,7 @@ function isolatedTransport(ownId: NodeId): Transport {
   };
 }
 
-/** Only a group's one voter can go on by itself. Who has joined and heard nothing yet knows the others by its ticket. */
+/** Only a sole voter can run without peers. A joined node with an empty log knows the members from its ticket. */
 function assertAlone(
   nodeId: NodeId,
   { root, ticket }: DataDirectory,
@@ -119,7 +119,7 @@ function assertAlone(
   );
 }
 
-/** Once in the life of a directory: what the membership is later stands in the log. */
+/** Runs once per data directory; afterwards the log has the membership. */
 async function join(
   url: string,
   member: NewMember,
@@ -146,7 +146,7 @@ async function originOf(
   secret: Uint8Array | null,
 ): Promise<Origin> {
   const { nodeId, initialCluster, joinUrl, isLearner } = config;
-  // A directory that joined belongs where it joined, whatever is said now: with its log still empty it would found another group.
+  // The ticket overrides the settings: with its log still empty, the node would otherwise found a second group.
   if (directory.ticket !== null) return joined(peer, directory.ticket, initialCluster);
   if (joinUrl !== null) {
     const member = { id: nodeId, peer, tag: directory.tag, wantsVote: !isLearner };
@@ -154,7 +154,7 @@ async function originOf(
   }
   if (initialCluster.length === 0) return lone(nodeId, directory.tag, peer);
   const members: Record<NodeId, Member> = {};
-  // Tags are written down when the members have met: all begin from the very same entry.
+  // The tags are recorded later, because all founders must begin from an identical entry.
   for (const founder of initialCluster)
     members[founder.id] = { peer: founder.peer, tag: "", wantsVote: true };
   const ids = Object.keys(members).sort();
@@ -163,12 +163,12 @@ async function originOf(
   return {
     peer,
     founding: { ...EMPTY_CONF_STATE, voters: ids, roster },
-    // Where there is a log it says who belongs, but those may have moved since.
+    // An existing log decides the membership, but its addresses may be stale.
     contacts: contactsOf(initialCluster),
   };
 }
 
-/** A group that is there already. What this start was told of its members is newer than what the first one was. */
+/** The origin of a node that joined. Addresses in the current settings override the ticket's. */
 function joined(peer: string, { members }: JoinTicket, told: readonly Founder[] = []): Origin {
   return { peer, founding: null, contacts: contactsOf([...members, ...told]) };
 }

@@ -1,4 +1,7 @@
-/** Wires what runs by the log's time: the clock that knows it, who keeps it, who says which nodes are there, retention. */
+/**
+ * Wires the periodic tasks: the log's clock and its keeper, presence of nodes, retention, behaviour upgrades, the end of
+ * empty topics.
+ */
 import { limits } from "./limits.js";
 import { BehaviourKeeper } from "./replica/behaviour-keeper.js";
 import { TopicKeeper } from "./replica/topic-keeper.js";
@@ -17,7 +20,6 @@ import { systemClock, systemUptimeMs } from "./runtime/clock.js";
 import type { Logger } from "./runtime/logger.js";
 import type { Metrics } from "./runtime/metrics.js";
 
-/** What all of them are built from. */
 export interface UpkeepParts {
   readonly config: ServeConfig;
   readonly logger: Logger;
@@ -25,7 +27,7 @@ export interface UpkeepParts {
   readonly lifecycle: Lifecycle;
 }
 
-/** Whom they ask, and through whom they speak. */
+/** The parts through which the tasks read and change the replicated state. */
 export interface Group {
   readonly raft: RaftNode;
   readonly replica: Replica;
@@ -120,7 +122,7 @@ export function createUpkeep(
   const topics = new TopicKeeper({
     clock,
     submit,
-    // Where a publish makes no topic, all were made by name: in the first release too, which did not write that down.
+    // Without auto-creation every topic was made by name and stays, even if the first release did not record that.
     isLeader: () => config.autoCreate && isLeader(),
     machine: () => replica.machine,
     store,

@@ -1,11 +1,11 @@
 /**
- * One process a data directory, decided by who listens on a unix socket in it. Node has no flock; a socket has what matters of
- * it: the kernel stops listening the moment the process is gone, however it went, so a dead owner's socket refuses connections and
- * is known to be stale, whereas a pid in a file may be somebody else's by now (or a process of another container).
+ * Locks a data directory to one process by listening on a unix socket in it. Node has no flock; a socket serves as
+ * well: the kernel stops listening the moment the process is gone, however it went, so a dead owner's socket refuses connections and
+ * is known to be stale, whereas a pid in a file may be another process's by now (or a process of another container).
  *
- * Taking over a stale socket must not race with another that does the same. So nobody takes over a name: each contender listens
+ * Taking over a stale socket must not race with another that does the same. So no name is reused: each contender listens
  * on a socket with a name of its own, renames it to `lock-*.sock` only when it listens (a visible socket that refuses is therefore
- * dead for ever, and may be removed by anybody), and only then looks at all the others. Of two contenders the one that looks
+ * dead for ever, and may be removed by any contender), and only then looks at all the others. Of two contenders the one that looks
  * last sees the other, so at most one holds. If both see each other, the lower name waits for the higher to leave.
  *
  * A file system without sockets (WSL's /mnt/c, SMB, exFAT) gets a flock on the file `lock` instead, which also ends with the process. A
@@ -27,7 +27,6 @@ import { ClusterError } from "../errors.js";
 
 /** A lock that is held. Dies with the process. */
 export interface DirectoryLock {
-  /** Lets go. */
   release(): Promise<void>;
 }
 
@@ -41,7 +40,7 @@ const LOCK_FILE = "lock";
 /** The flag of macOS that takes a flock while opening; Node has no name for it. */
 const O_EXLOCK = 0x20;
 
-/** What a contender says to whoever connects, and says again when it changes. */
+/** A contender sends its state to each caller, and again when the state changes. */
 const TRYING = "t";
 const HELD = "h";
 
@@ -169,7 +168,7 @@ class SocketAddresses {
   }
 }
 
-/** What asking another contender gave. */
+/** The state of another contender. */
 type Answer = "dead" | "held" | "left";
 
 class Contender {
@@ -207,7 +206,7 @@ class Contender {
     return true;
   }
 
-  /** True when nobody else holds or will hold; this contender does then. */
+  /** Takes the lock and returns true, unless another contender holds it or will. */
   async prevails(): Promise<boolean> {
     const { directory } = this.#addresses;
     for (const name of await readdir(directory)) {
@@ -217,7 +216,7 @@ class Contender {
       for (let again = 0; answer === "left" && again < ASK_AGAIN_MAX; again += 1)
         answer = await this.#ask(name);
       if (answer !== "dead") return false;
-      // What refused once never comes back; somebody else may have removed it.
+      // A socket that refused is dead for good; another contender may have removed it already.
       await unlink(join(directory, name)).catch(() => undefined);
     }
     this.#state = HELD;
@@ -236,7 +235,7 @@ class Contender {
     await this.#addresses.close();
   }
 
-  /** Connects to another contender and hears what it is; waits for one that is trying and has the higher name. */
+  /** Asks another contender for its state; waits if that contender is still trying and has the higher name. */
   #ask(name: string): Promise<Answer> {
     return new Promise((resolveAnswer) => {
       const socket = createConnection(this.#addresses.of(name));

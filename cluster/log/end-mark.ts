@@ -1,7 +1,7 @@
 /**
  * How far the log was complete at some moment, in a small file beside the segments: without it, damage to the last frame could not be told
- * from a write that never finished, and what was acknowledged would be cut away in silence. It is written when nothing was appended
- * for a while, at the latest every second, and at a clean end, never on an append's way; the frames behind it are on their own
+ * from a write that never finished, and acknowledged entries would be cut away in silence. It is written when nothing was appended
+ * for a while, at the latest every second, and at a clean end, never on an append's way; later frames lack this protection
  * until then. Two slots, 4 KiB apart, written in turn, so that a torn write leaves the one before. Little-endian:
  *
  *     u32 magic, u32 version, f64 sequence of the last complete frame, u32 CRC-32 of the 16 bytes before
@@ -55,7 +55,7 @@ async function readSlots(file: DiskFile, path: string): Promise<readonly [number
   return [slotAt(0), slotAt(SLOT_STEP)];
 }
 
-/** The last frame that is known to have been complete; 0 when there is no word of any. Changes nothing. */
+/** The last frame that is known to have been complete; 0 for none. Changes nothing. */
 export async function provenSequence(disk: Disk, directory: string): Promise<number> {
   const path = join(directory, END_MARK_NAME);
   const file = await disk.open(path, "read");
@@ -69,7 +69,7 @@ export async function provenSequence(disk: Disk, directory: string): Promise<num
 export class EndMark {
   readonly #file: DiskFile;
   #sequence: number;
-  /** Where the next one goes: not over the newest that is good. */
+  /** The slot of the next write: never the one with the newest valid mark. */
   #slot: 0 | 1;
   #turn: Promise<void> = Promise.resolve();
 

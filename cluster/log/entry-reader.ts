@@ -22,7 +22,7 @@ export class ByteBudget {
     this.#left = bytesMax;
   }
 
-  /** Takes `bytes` out of the budget; false when they are not in it any more. */
+  /** Takes `bytes` out of the budget; false when they do not fit. */
   take(bytes: number): boolean {
     if (!this.#empty && bytes > this.#left) return false;
     this.#empty = false;

@@ -42,7 +42,7 @@ export class FileSnapshotStore implements SnapshotStore {
   #latest: FileSnapshot | null = null;
   #creating = false;
   #isDistrusted = false;
-  /** Readers of each snapshot that somebody holds, by its directory's name. */
+  /** The number of readers of each held snapshot, by directory name. */
   readonly #readers = new Map<string, number>();
 
   constructor(options: FileSnapshotStoreOptions) {
@@ -126,7 +126,7 @@ export class FileSnapshotStore implements SnapshotStore {
       await this.#remove(aside).catch(() => undefined);
       throw error;
     }
-    // What cannot be removed now is removed at the next start.
+    // A snapshot that cannot be removed now is removed at the next start.
     await this.#disk
       .list(this.#dir)
       .then((names) => this.#removeOlder(names))
@@ -214,7 +214,7 @@ class FileSnapshot implements SnapshotSource {
   async linkTo(name: string, path: string): Promise<boolean> {
     const known = this.files.find((file) => file.name === name);
     assertInvariant(known !== undefined, `the snapshot has no file ${name}`);
-    // A file that has grown since is longer than what the snapshot has of it.
+    // A linked file may have grown beyond the part that belongs to the snapshot.
     if ((await this.#with(known, (file) => file.size())) !== known.bytes) return false;
     try {
       return await tryLink(this.#disk, join(this.directory, name), path);

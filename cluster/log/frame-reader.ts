@@ -18,7 +18,7 @@ export interface FrameReaderOptions {
   /** Nothing at or beyond this position of the file is looked at. */
   readonly end: number;
   readonly windowBytes: number;
-  /** True: views are good until the next call. False: for as long as somebody holds them. */
+  /** True: views are valid until the next call. False: views stay valid. */
   readonly reuse: boolean;
 }
 
@@ -46,7 +46,7 @@ export class FrameReader {
     return { sequence: header.sequence, bytes, body };
   }
 
-  /** Length, header included, that an undamaged frame header of this sequence at `position` speaks of; 0 when there is none. */
+  /** The frame length, header included, in a valid header of this sequence at `position`; 0 when there is none. */
   claimedBytes(position: number, sequence: number): number {
     const header = readFrameHeader(this.#view(position, FRAME_HEADER_BYTES), 0, this.#seed);
     if (header === null || header.sequence !== sequence) return 0;
@@ -54,8 +54,9 @@ export class FrameReader {
   }
 
   /**
-   * Position of the first undamaged frame header at or after `position` whose sequence is above `sequence`: a frame that was begun
-   * after frame `sequence` was finished. -1 when there is none. (Frames of an older life of the file have lower sequences.)
+   * Position of the first undamaged frame header at or after `position` whose sequence is above `sequence`: a frame that was
+   * begun after frame `sequence` was finished. -1 when there is none. (Frames from an earlier use of the file have lower
+   * sequences.)
    */
   findLaterFrame(position: number, sequence: number): number {
     for (let at = position; at + FRAME_HEADER_BYTES <= this.#options.end; ) {
@@ -82,7 +83,7 @@ export class FrameReader {
     return end;
   }
 
-  /** `length` bytes from `position`, fewer at the end. `some`: whatever the window has will do, if it has anything. */
+  /** `length` bytes from `position`, fewer at the end. `some`: accept fewer if the window already holds more than a header. */
   #view(position: number, length: number, some = false): Buffer {
     const wanted = Math.min(length, this.#options.end - position);
     const offset = position - this.#from;

@@ -4,7 +4,7 @@
  *     u32 magic, u32 body length, f64 sequence, u32 CRC-32 of the body, u32 CRC-32 of the 20 bytes before
  *
  * Both checksums start from the segment's seed (its random salt and its number), and the sequence counts every frame of the log, so
- * that what an older life of a recycled segment left behind never passes for a frame of this one.
+ * that a stale frame in a recycled segment never passes for a current one.
  */
 import { crc32 } from "node:zlib";
 import { type MeasuredRecord, writeRecordHead } from "./record.js";
@@ -22,7 +22,6 @@ const SCRATCH_BYTES = 64 * 1024;
 /** A scratch buffer larger than this is not kept. */
 const SCRATCH_KEPT_BYTES = 4 * 1024 * 1024;
 
-/** A frame's header. */
 export interface FrameHeader {
   readonly bodyBytes: number;
   readonly sequence: number;
@@ -42,7 +41,7 @@ export function readFrameHeader(bytes: Buffer, offset: number, seed: number): Fr
   };
 }
 
-/** True when `body` is what the header was written for. */
+/** Whether `body` matches the header's checksum. */
 export function bodyChecks(body: Buffer, header: FrameHeader, seed: number): boolean {
   return crc32(body, seed) === header.bodyCrc;
 }

@@ -1,6 +1,6 @@
 /**
- * What the log holds, in memory: hard state, base, and term and place of each entry. Recovery and append drive it with the same
- * calls; it does no I/O. The checks here are those that both twins of the log make.
+ * The log's state in memory: hard state, base, and term and place of each entry. Recovery and append drive it with the same
+ * calls; it does no I/O. The tests' memory log shares the checks.
  */
 import { assertInvariant, invariantError, ClusterError } from "../errors.js";
 import { EMPTY_HARD_STATE, type HardState, type LogIndex, type SnapshotMeta, type Term } from "../types.js";
@@ -18,7 +18,7 @@ function baseOf(snapshot: SnapshotMeta | null): LogIndex {
   return snapshot?.index ?? 0;
 }
 
-/** Refuses what no correct caller appends: holes, entries below the base, a commit beyond the end. Throws `invariant`. */
+/** Refuses holes, entries below the base, a commit beyond the end. Throws `invariant`. */
 export function checkAppend(log: LogBounds, batch: LogAppend): void {
   const { entries, hardState, snapshot } = batch;
   const base = baseOf(snapshot ?? log.snapshot);

@@ -1,11 +1,11 @@
 /**
- * Port: the durable Raft log. One writer (the Ready loop), one append at a time; reads are synchronous because
- * the engine asks for terms and entries in the middle of a step. Implementations: segment-log.ts (disk),
- * memory-log.ts (twin). One contract suite runs on both.
+ * Port: the durable Raft log. One writer (the Ready loop), one append at a time; reads are synchronous because the engine
+ * asks for terms and entries in the middle of a step. Implementations: segment-log.ts (disk), and a memory twin in
+ * test/support. One contract suite runs on both.
  */
 import type { Entry, HardState, LogIndex, SnapshotMeta, Term } from "../types.js";
 
-/** What one Ready makes durable, all of it or none of it (one checksummed frame on disk). */
+/** The durable part of one Ready, written atomically as one checksummed frame. */
 export interface LogAppend {
   /** New entries, contiguous. The first may be at or below `lastIndex()`: it and all after it are then replaced. */
   readonly entries: readonly Entry[];
@@ -15,7 +15,7 @@ export interface LogAppend {
   readonly snapshot?: SnapshotMeta;
 }
 
-/** What the log held when it was opened. */
+/** The log's state when it was opened. */
 export interface RecoveredLog {
   readonly hardState: HardState;
   /** The newest snapshot marker: the log's base. `null` in a directory that was never bootstrapped. */
@@ -49,9 +49,9 @@ export interface LogStore {
   entries(lo: LogIndex, hi: LogIndex, bytesMax: number): readonly Entry[];
 
   /**
-   * Makes `batch` durable: resolves after fsync. Rejects with `disk_full` or `disk_failed`; the node must then stop: every later
-   * append and compaction is refused, reads still give what was acknowledged. Rejects with `invariant`, writing nothing, for
-   * a hole, an entry at or below the base, or a commit beyond the end.
+   * Makes `batch` durable: resolves after fsync. Rejects with `disk_full` or `disk_failed`; the node must then stop: every
+   * later append and compaction is refused, reads still give the acknowledged entries. Rejects with `invariant`, writing
+   * nothing, for a hole, an entry at or below the base, or a commit beyond the end.
    */
   append(batch: LogAppend): Promise<void>;
 
@@ -64,6 +64,6 @@ export interface LogStore {
   /** Payload and framing bytes of the entries above the base, for metrics and for deciding on snapshots. 0 when there are none. */
   bytes(): number;
 
-  /** Finishes what is being written and closes. Nothing may be called after. */
+  /** Finishes the current write and closes. Nothing may be called after. */
   close(): Promise<void>;
 }

@@ -1,17 +1,17 @@
 /**
- * The newest entries, kept in memory so that whoever reads near the head of the log never touches the disk. A contiguous run that
+ * The newest entries, kept in memory so that a read near the head of the log never touches the disk. A contiguous run that
  * ends at the log's last entry (or is empty), bounded by bytes.
  */
 import type { Entry, LogIndex } from "../types.js";
 
-/** What an entry costs beside its payload, roughly, so that many small ones are bounded too. */
+/** Approximate memory of an entry besides its payload, so that many small entries are bounded too. */
 const ENTRY_OVERHEAD_BYTES = 128;
-/** Let-go slots at the front are cleared away when there are this many and more than half. */
+/** Evicted slots are removed once there are this many and they fill half of the array. */
 const SLACK_MAX = 1024;
 
 export class RecentEntries {
   readonly #bytesMax: number;
-  /** Slots before `#head` were let go. */
+  /** Slots before `#head` were evicted. */
   #entries: (Entry | undefined)[] = [];
   #head = 0;
   #bytes = 0;

@@ -1,5 +1,5 @@
 /**
- * The body of a frame: what one append made durable, in bytes (pure). Little-endian:
+ * The body of a frame: one append as bytes (pure). Little-endian:
  *
  *     u8 flags, 3 zero bytes, u32 entry count, f64 index of the first entry (0 without entries)
  *     [flag 1] f64 term, f64 commit, u8 length, vote
@@ -18,7 +18,7 @@ import {
 } from "../types.js";
 import { isCount, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 
-/** What one frame says. */
+/** The contents of one frame. */
 export interface LogRecord {
   readonly entries: readonly Entry[];
   readonly hardState?: HardState;
@@ -47,7 +47,7 @@ export function roundUp(bytes: number, step: number): number {
   return Math.ceil(bytes / step) * step;
 }
 
-/** A record measured and ready to be written: what the entries' data comes to, and the marker's membership as bytes. */
+/** A record with its sizes, and the marker's membership as bytes. */
 export interface MeasuredRecord {
   readonly record: LogRecord;
   readonly conf: Buffer | null;
@@ -57,7 +57,7 @@ export interface MeasuredRecord {
   readonly bodyBytes: number;
 }
 
-/** Measures a record before it is known where it goes. */
+/** Measures a record, so that a segment with enough room can be chosen. */
 export function measureRecord(record: LogRecord): MeasuredRecord {
   const { entries, hardState, marker } = record;
   let conf: Buffer | null = null;
@@ -155,7 +155,7 @@ export class RecordView {
   }
 }
 
-/** Where a decoder stands in a body; `null` from a step means that the body is too short or says nonsense. */
+/** A decoded value and the offset after it. A step returns `null` for a short or malformed body. */
 interface Decoded<T> {
   readonly value: T;
   readonly at: number;

@@ -1,5 +1,5 @@
 /**
- * What the log's directory holds after whatever happened to it. Every frame is read and checked, oldest segment first. The first
+ * Recovers the log from its directory after a stop or a crash. Every frame is read and checked, oldest segment first. The first
  * frame that does not check is the torn end of the last write if nothing valid follows it (one append is in flight at a time, so
  * only the last frame can be unfinished), and damage if anything does, or if the mark of the log's end says that it was complete: then
  * the log refuses to open and nothing is changed.
@@ -43,7 +43,6 @@ export interface Recovery {
 /** Large enough to stream, small enough to stay in the processor's cache. */
 const WINDOW_BYTES = 1024 * 1024;
 
-/** Damage. Says where, and that nothing was touched. */
 export function logCorrupt(path: string, offset: number, why: string): ClusterError {
   return new ClusterError(
     "log_corrupt",
@@ -99,7 +98,6 @@ class Scan {
   readonly segments: SegmentFile[] = [];
   state = new LogState();
   nextSequence = 1;
-  /** What follows the last frame. */
   tail: Tail = { lastFrameOffset: 0, lastFrameBytes: 0, tornBytes: 0 };
   readonly #options: RecoveryOptions;
 
@@ -158,7 +156,7 @@ class Scan {
     }
   }
 
-  /** What was complete once is there. */
+  /** Every frame up to the end mark must be present. */
   checkEnd(proven: number): void {
     if (proven < this.nextSequence) return;
     const newest = this.segments.at(-1);
@@ -179,7 +177,7 @@ class Scan {
     }
   }
 
-  /** A segment goes on where the one before it ended. The oldest says itself where it goes on. */
+  /** A segment must continue its predecessor. The oldest takes its starting state from its header. */
   #checkChain(path: string, header: ReadHeader, previous: SegmentFile | undefined): void {
     if (previous === undefined) {
       this.state = new LogState(header.hardState, header.snapshot, header.lastIndex);

@@ -33,7 +33,7 @@ export interface SegmentFile {
   readonly capacity: number;
   readonly recycled: boolean;
   readonly headerBytes: number;
-  /** What the checksums of its frames start from. */
+  /** The initial value of the frames' checksums. */
   readonly seed: number;
   /** Where the next frame goes. */
   end: number;

@@ -1,5 +1,5 @@
 /**
- * What a segment file opens with (pure): whose it is, the salt of its checksums, and the state of the log at the moment it began,
+ * The header of a segment file (pure): its group and number, the salt of its checksums, and the state of the log at the moment it began,
  * so that the segments before it can be dropped. Little-endian; the first 20 bytes keep their place in every version:
  *
  *     8 bytes magic, u32 version, u32 header length, u32 CRC-32 of the rest seeded with that of the 16 bytes before
@@ -24,7 +24,7 @@ const HEADER_BYTES_MAX = 1024 * 1024;
 const PREFIX_BYTES = 20;
 const FIXED_BYTES = 76;
 const FLAG_RECYCLED = 1;
-/** The number and the salt: what the checksums of the segment's frames start from. */
+/** The range of the number and the salt, from which the checksum seed is computed. */
 const SEED_FROM = 32;
 const SEED_TO = 48;
 
@@ -36,7 +36,7 @@ export interface SegmentHeader {
   readonly salt: readonly [number, number];
   /** Bytes of the file, this header included. */
   readonly capacity: number;
-  /** The file was another segment before: what lies behind the last frame means nothing. */
+  /** The file was another segment before: the bytes after the last frame are stale. */
   readonly recycled: boolean;
   /** Sequence of the first frame that this segment holds or will hold. */
   readonly firstSequence: number;

@@ -42,7 +42,7 @@ const MIB = 1024 * 1024;
 const SEGMENT_BYTES_MIN = 4096;
 const SEGMENT_BYTES_MAX = 1024 * MIB;
 const CACHE_BYTES_MAX = 32 * MIB;
-/** The log's end is written down when nothing was appended for so long, or after so many times that. */
+/** The end mark is written after this long without an append, or after `END_RESTS_MAX` such periods. */
 const END_REST_MS = 100;
 const END_RESTS_MAX = 10;
 /** The body's length is 32 bits wide; nothing near it makes sense. */
@@ -58,14 +58,14 @@ export class SegmentLog implements LogStore {
   #segments: SegmentFile[] = [];
   #state = new LogState();
   #nextSequence = 1;
-  /** Whoever appends waits for the one before. */
+  /** Serialises appends and compactions. */
   #turn: Promise<void> = Promise.resolve();
   /** Dropping of old segments: one after the other, oldest first, beside the appends. */
   #dropping: Promise<void> = Promise.resolve();
   #failure: ClusterError | null = null;
   /** `null` where writes are left to the operating system: nothing is known to be on the disk then. */
   #endMark: EndMark | null = null;
-  #isProving = false;
+  #isMarkingEnd = false;
   #isClosed = false;
 
   constructor(options: SegmentLogOptions) {
@@ -90,10 +90,10 @@ export class SegmentLog implements LogStore {
       await this.#pool.adopt(found.spareNames);
       if (this.#segments.length === 0) await this.#roll(0);
       if (durability === "fsync") this.#endMark = await EndMark.open(this.#disk, dir, found.hasEndMark);
-      this.#proveSoon();
+      this.#markEndSoon();
     } catch (error) {
       const opened = this.#segments;
-      // Closed here, and not once more by whoever closes what did not open: the numbers may be other files' by then.
+      // A later `close` must not close these again: their descriptors may belong to other files by then.
       this.#segments = [];
       for (const segment of opened) await segment.file.close().catch(() => undefined);
       throw toDiskError(error, `opening the log in ${dir}`);
@@ -136,7 +136,7 @@ export class SegmentLog implements LogStore {
     return entries;
   }
 
-  /** Adds what memory has let go of; false when the budget did not allow all. Throws `log_corrupt`, `disk_failed`. */
+  /** Reads uncached entries from disk; false when the budget did not allow all. Throws `log_corrupt`, `disk_failed`. */
   #readOld(
     range: { readonly lo: LogIndex; readonly hi: LogIndex },
     bytesMax: number,
@@ -162,7 +162,7 @@ export class SegmentLog implements LogStore {
       // Entries of an abandoned history may have indexes above the snapshot's: all older segments go.
       if (snapshot !== undefined) void this.#drop(this.#segments.length - 1).catch(() => undefined);
       this.#prepareAhead();
-      this.#proveSoon();
+      this.#markEndSoon();
     });
   }
 
@@ -193,14 +193,14 @@ export class SegmentLog implements LogStore {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#turn;
-    await this.#prove();
+    await this.#markEnd();
     await this.#endMark?.close();
     await this.#dropping.catch(() => undefined);
     await this.#pool.stop();
     for (const segment of this.#segments) await segment.file.close();
   }
 
-  /** Runs `task` when those before it are done. */
+  /** Runs `task` after all earlier tasks. */
   #exclusive(task: () => Promise<void>): Promise<void> {
     const done = this.#turn.then(() => {
       if (this.#failure !== null) throw this.#failure;
@@ -279,22 +279,22 @@ export class SegmentLog implements LogStore {
     return segment;
   }
 
-  /** A quarter of the newest segment is used: time to think of the next. */
+  /** Prepares a spare once a quarter of the newest segment is used. */
   #prepareAhead(): void {
     const newest = this.#segments.at(-1);
     if (newest !== undefined && newest.end > newest.capacity / 4) this.#pool.prepareSoon();
   }
 
-  /** Writes down how far the log is complete, some time from now: behind the appends, and beside them. */
-  #proveSoon(): void {
-    if (this.#isProving || this.#endMark === null) return;
-    this.#isProving = true;
-    void this.#proveAfterRest().finally(() => {
-      this.#isProving = false;
+  /** Schedules a write of the end mark, for which no append waits. */
+  #markEndSoon(): void {
+    if (this.#isMarkingEnd || this.#endMark === null) return;
+    this.#isMarkingEnd = true;
+    void this.#markEndWhenIdle().finally(() => {
+      this.#isMarkingEnd = false;
     });
   }
 
-  async #proveAfterRest(): Promise<void> {
+  async #markEndWhenIdle(): Promise<void> {
     for (let proven = 0; proven < this.#nextSequence - 1; ) {
       let seen = 0;
       for (let rests = 0; rests < END_RESTS_MAX && seen !== this.#nextSequence; rests += 1) {
@@ -303,12 +303,12 @@ export class SegmentLog implements LogStore {
         if (this.#isClosed) return;
       }
       proven = this.#nextSequence - 1;
-      if (!(await this.#prove())) return;
+      if (!(await this.#markEnd())) return;
     }
   }
 
-  /** False when it could not be: what was written down before still holds, and no harm is done. */
-  async #prove(): Promise<boolean> {
+  /** Writes the end mark. A failure returns false and is harmless: the previous mark still holds. */
+  async #markEnd(): Promise<boolean> {
     if (this.#failure !== null || this.#endMark === null) return false;
     return this.#endMark.write(this.#nextSequence - 1).then(
       () => true,

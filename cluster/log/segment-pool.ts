@@ -19,7 +19,7 @@ const PAGE_BYTES = 4096;
 /** Between two MiB of a spare that is filled in the background: appends have the disk for most of the time. */
 const REST_MS = 10;
 
-/** A disk without room for a spare is filled to the brim by every try, and nobody else can write meanwhile. */
+/** Backoff after a failed spare, in segments: each attempt fills a nearly full disk and makes other writes fail. */
 const RESTS_MIN = 16;
 const RESTS_MAX = 1_024;
 
@@ -113,7 +113,7 @@ export class SegmentPool {
       this.#isLate = false;
       this.#failures = 0;
     } catch {
-      // Told when the next segment cannot be made either; until then nothing is lost.
+      // The error surfaces if the next segment cannot be made either.
       this.#failures += 1;
       this.#rests = Math.min(RESTS_MAX, RESTS_MIN * 2 ** (this.#failures - 1));
     }

@@ -1,6 +1,4 @@
-/**
- * The list of contents that makes a snapshot one (pure): JSON with its own checksum, so that a flipped digit is not a fact.
- */
+/** A snapshot's list of files (pure): JSON with its own checksum. */
 import { crc32 } from "node:zlib";
 import { ClusterError } from "../errors.js";
 import type { GroupId, SnapshotMeta } from "../types.js";

@@ -1,6 +1,6 @@
 /**
- * Text form of hard state and snapshot markers where they are written rarely (segment headers, markers, manifests): JSON under
- * somebody else's checksum. Reading gives `null` for anything that is not exactly the shape.
+ * Text form of hard state and snapshot markers where they are written rarely (segment headers, markers, manifests): JSON
+ * under the enclosing format's checksum. Reading gives `null` for anything that is not exactly the shape.
  */
 import type { ConfState, HardState, Member, NodeId, Roster, SnapshotMeta } from "../types.js";
 

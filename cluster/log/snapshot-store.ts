@@ -1,7 +1,7 @@
 /**
- * Port: whole-state snapshots on this node. A snapshot is a small set of named files, written aside, synced,
- * checksummed in a manifest and renamed into place, so that it is there complete or not at all.
- * Implementations: file-snapshot-store.ts (disk), memory-snapshot-store.ts (twin).
+ * Port: whole-state snapshots on this node. A snapshot is a small set of named files, written aside, synced, checksummed in
+ * a manifest and renamed into place, so that it is there complete or not at all. Implementations: file-snapshot-store.ts
+ * (disk), and a memory twin in test/support.
  */
 import type { SnapshotMeta } from "../types.js";
 
@@ -10,9 +10,9 @@ export interface SnapshotSink {
   /** Appends to file `name` (created at the first call). Resolves when the bytes may be reused. */
   write(name: string, bytes: Uint8Array): Promise<void>;
   /**
-   * Takes the first `bytes` bytes of an existing append-only file as file `name`, sharing its blocks where the disk can
-   * (a hard link). The caller promises that those bytes never change. Gives from which byte on they are new: those before were in the
-   * snapshot before this one.
+   * Takes the first `bytes` bytes of an existing append-only file as file `name`, sharing its blocks where the disk can (a
+   * hard link). The caller promises that those bytes never change. Returns how many of them the previous snapshot already
+   * had.
    */
   link(name: string, sourcePath: string, bytes: number): Promise<number>;
 }
@@ -32,21 +32,22 @@ export interface SnapshotSource {
   read(name: string, offset: number, length: number): Promise<Uint8Array>;
   /** Reads every file and compares checksums. Throws `snapshot_corrupt`. */
   verify(): Promise<void>;
-  /** Gives file `name` a second name, sharing its blocks; false where the disk cannot. Nobody may change its bytes after. */
+  /** Gives file `name` a second name, sharing its blocks; false where the disk cannot. The caller must not change the bytes. */
   linkTo(name: string, path: string): Promise<boolean>;
 }
 
-/** The newest snapshot of some moment, which stays readable until it is let go of, whatever comes after it. */
+/** A snapshot that stays readable until `release`, even if a newer one replaces it. */
 export interface HeldSnapshot {
   readonly source: SnapshotSource;
-  /** Once. */
+  /** Call once. */
   release(): void;
 }
 
 export interface SnapshotStore {
   /**
-   * Reads the newest manifest, then removes what an interrupted `create` left behind. Called once, before anything else. Throws
-   * `snapshot_corrupt` when the manifest is damaged, `log_version` when it is of a newer format; nothing is removed then.
+   * Reads the newest manifest, then removes the leftovers of an interrupted `create`. Called once, before anything else.
+   * Throws `snapshot_corrupt` when the manifest is damaged, `log_version` when it is of a newer format; nothing is removed
+   * then.
    */
   open(): Promise<void>;
 

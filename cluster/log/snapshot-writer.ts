@@ -1,6 +1,7 @@
 /**
- * The files of one snapshot while it is taken, in a directory aside. Checksums are computed as the bytes pass, MiB by MiB; those of
- * linked files go on from the previous snapshot's where it had the same file, so that only what was added is read.
+ * The files of one snapshot while it is taken, in a directory aside. Checksums are computed as the bytes pass, MiB by MiB;
+ * those of linked files go on from the previous snapshot's where it had the same file, so that only the added bytes are
+ * read.
  */
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
@@ -23,7 +24,7 @@ export async function tryLink(disk: Disk, from: string, to: string): Promise<boo
   }
 }
 
-/** What a disk says that cannot give a file a second name. */
+/** The error codes of file systems without hard links. */
 const CANNOT_LINK = new Set([
   "EXDEV",
   "EPERM",
@@ -41,7 +42,7 @@ export interface PreviousSnapshot {
   readonly files: readonly SnapshotFile[];
 }
 
-/** What is written is synced in steps: gigabytes that go to the disk at the end, all at once, would stand in the way of every log on it. */
+/** Files are synced in steps: one sync of gigabytes would stall the log's appends on the same disk. */
 const SYNC_STEP_BYTES = 4 * CHUNK_BYTES;
 
 interface Growing {
@@ -77,7 +78,7 @@ export class SnapshotWriter implements SnapshotSink {
   readonly #previous: PreviousSnapshot | null;
   readonly #growing = new Map<string, Growing>();
   readonly #linked = new Map<string, SnapshotFile>();
-  /** Calls take turns, whoever makes them. */
+  /** Serialises the calls. */
   #turn: Promise<void> = Promise.resolve();
 
   constructor(disk: Disk, directory: string, previous: PreviousSnapshot | null) {
@@ -127,7 +128,7 @@ export class SnapshotWriter implements SnapshotSink {
     });
   }
 
-  /** Syncs and closes what was written; gives all files, by name. */
+  /** Syncs and closes the written files; returns all files, sorted by name. */
   async finish(): Promise<SnapshotFile[]> {
     await this.#turn;
     const files = [...this.#linked.values()];
@@ -139,7 +140,6 @@ export class SnapshotWriter implements SnapshotSink {
     return files.sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 
-  /** Closes what is open. */
   async close(): Promise<void> {
     await this.#turn;
     for (const { file } of this.#growing.values()) await file.close().catch(() => undefined);
@@ -187,7 +187,7 @@ export class SnapshotWriter implements SnapshotSink {
     }
   }
 
-  /** What the previous snapshot knows of the very same file: its bytes never change, so its checksum still holds. */
+  /** The previous snapshot's record of the same file. Those bytes never change, so their checksum still holds. */
   async #knownPart(name: string, path: string, bytes: number): Promise<SnapshotFile | undefined> {
     const known = this.#previous?.files.find((file) => file.name === name);
     if (this.#previous === null || known === undefined || known.bytes > bytes) return undefined;

@@ -1,7 +1,8 @@
 /**
- * The end of the newest segment after a crash: what an unfinished write left there is cleared, and what was read is made durable.
+ * Repairs the newest segment after a crash: clears the bytes of an unfinished write and makes the recovered frames durable.
  * The last good frame is written once more: a process that died between a write and its sync, or that was told that the sync
- * failed, may have left a frame that is in the page cache and not on the disk (the cache then calls it clean, and a sync does nothing).
+ * failed, may have left a frame that is in the page cache and not on the disk (the cache then calls it clean, and a sync
+ * does nothing).
  */
 import { type Disk, readFully, writeFully, zeroFill } from "../../common/disk.js";
 import type { FrameReader } from "./frame-reader.js";
@@ -17,8 +18,8 @@ export interface Tail {
 }
 
 /**
- * Looks behind the last good frame. In a file of zeros everything there was torn; in a recycled file it may be of an older life, and
- * only a header that checks tells of an unfinished frame (without one there is nothing to tell it by, and it does no harm).
+ * Measures the torn bytes after the last good frame. In a zeroed file all content there is torn. A recycled file has
+ * harmless stale bytes there, so only a valid header marks an unfinished frame.
  */
 export function tailOf(
   segment: SegmentFile,

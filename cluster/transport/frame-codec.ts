@@ -8,8 +8,8 @@
  *       handshake:          JSON (handshake.ts)
  *       ping, pong:         nothing
  *
- * Which version of the format both sides speak is agreed in the handshake; a kind that it does not have ends the connection. What is
- * large is never copied on the way out (a frame is a list of parts) and at most once on the way in: a frame that came in one chunk is
+ * Which version of the format both sides speak is agreed in the handshake; a kind that it does not have ends the connection. A large
+ * payload is never copied on the way out (a frame is a list of parts) and at most once on the way in: a frame that came in one chunk is
  * a view of it.
  */
 import { crc32 } from "node:zlib";
@@ -25,7 +25,7 @@ export const PROTOCOL_VERSION_OLDEST = 1;
 /** Ceiling on a body from a proven peer. The largest legitimate one is an append of some 16 MiB, so this is generous. */
 export const BODY_BYTES_MAX = 64 * 1024 * 1024;
 
-/** Ceiling before the other side has proved who it is: a hello with the longest of everything is half of it. */
+/** Ceiling before authentication: twice the longest possible hello. */
 export const HANDSHAKE_BODY_BYTES_MAX = 4 * 1024;
 
 /** Kinds of bodies. A number is never used again for something else. */
@@ -62,7 +62,7 @@ export interface EncodedFrame {
 export interface WireFrame {
   readonly kind: WireKind;
   readonly group: GroupId;
-  /** A view that nobody writes to any more. */
+  /** A view whose bytes no longer change. */
   readonly content: Buffer;
 }
 
@@ -92,7 +92,7 @@ export function encodeLinkFrame(kind: WireKind, content: Uint8Array): Buffer {
   return bytes;
 }
 
-/** Decodes what a peer sent for this node; `null` for a frame of the link itself. Throws `peer_frame`. */
+/** Decodes a peer's frame; `null` for a frame of the link itself. Throws `peer_frame`. */
 export function decodeFrame({ kind, group, content }: WireFrame): PeerFrame | null {
   switch (kind) {
     case WireKind.Raft:
@@ -266,12 +266,15 @@ export class FrameDecoder {
     return body;
   }
 
-  /** The buffer of a body of `length` bytes with room for `needed`: it grows with what has come, not with what was promised. */
+  /**
+   * The buffer of a body of `length` bytes with room for `needed`: it grows with the bytes received, not with the announced
+   * length.
+   */
   #roomFor(needed: number, length: number): Buffer {
     const body = this.#body;
     if (body !== null && body.byteLength >= needed) return body;
     const roomy = Math.max(needed, BODY_BEGIN_BYTES, 2 * (body?.byteLength ?? 0));
-    // Of its own, not of the pool: it is large, and a receiver may keep views of it for long.
+    // Not from the pool: the body is large, and a receiver may keep views of it for long.
     const larger = Buffer.allocUnsafeSlow(Math.min(length, roomy));
     body?.copy(larger, 0, 0, this.#bodyBytes);
     this.#body = larger;

@@ -1,13 +1,13 @@
 /**
- * How two nodes prove to each other who they are, before the first frame. No sockets and no time here: bodies in, bodies out.
+ * The mutual authentication of two nodes, before the first frame. No sockets and no time here: bodies in, bodies out.
  *
- *     dialer   -> HELLO      protocol versions, who it is, whom it looks for, which lane, a nonce
- *     acceptor -> CHALLENGE  its versions, who it is, a nonce, and a MAC over everything so far
+ *     dialer   -> HELLO      protocol versions, its identity, the id it dials, the lane, a nonce
+ *     acceptor -> CHALLENGE  its versions, its identity, a nonce, and a MAC over everything so far
  *     dialer   -> PROOF      a MAC over everything so far
  *     acceptor -> VERDICT    "" for welcome or the code of a refusal, a text, and a MAC over everything and that code
  *
  * A MAC is HMAC-SHA256 with the cluster's secret over a role's name, HELLO and CHALLENGE as they went over the wire. Both nonces are
- * in it, so an old proof proves nothing, and each role has its own name, so none can be sent back to who made it. Without a secret the key
+ * in it, so an old proof proves nothing, and each role has its own name, so none can be reflected to its sender. Without a secret the key
  * is empty and the path the same: then it only keeps honest nodes of different clusters apart.
  *
  * Inside TLS each MAC also covers the connection's binding (peer-tls.ts). An acceptor with TLS says so in its CHALLENGE, under the MAC, so a dialer
@@ -18,7 +18,7 @@ import { isNodeId, type NodeId } from "../types.js";
 import { malformedFrame, PROTOCOL_VERSION, PROTOCOL_VERSION_OLDEST, parseFacts } from "./frame-codec.js";
 import type { CallParams, Lane } from "./transport.js";
 
-/** Why a node is not let in. Every one but `peer_unauthorized` is told only to who knows the secret. */
+/** Why a node is not let in. Every one but `peer_unauthorized` is told only to a peer that knows the secret. */
 export type RefusalCode =
   | "peer_unauthorized"
   | "peer_version"
@@ -28,36 +28,36 @@ export type RefusalCode =
   | "member_removed"
   | "member_wiped";
 
-/** What a node says of itself. */
+/** A node's identity as it states it in a handshake. */
 export interface PeerIdentity {
   readonly id: NodeId;
-  /** "" before it belongs to one. */
+  /** "" before the node belongs to a cluster. */
   readonly clusterId: string;
-  /** Of its data directory. */
+  /** The tag of the node's data directory. */
   readonly tag: string;
-  /** `host:port` where it can be dialled. */
+  /** The `host:port` that peers dial. */
   readonly address: string;
 }
 
-/** What both sides of a handshake bring along. */
+/** The local side of a handshake. */
 export interface HandshakeSelf extends PeerIdentity {
   /** The cluster's secret; empty for none. */
   readonly secret: Uint8Array;
-  /** Of the TLS connection; empty or missing for a plain one. */
+  /** The channel binding of a TLS connection; empty or missing for a plain one. */
   readonly binding?: Uint8Array;
   /** The node takes TLS at its peer port. */
   readonly hasTls?: boolean;
 }
 
-/** What an acceptor made of a hello. */
+/** The acceptor's decision on a dialer. */
 export interface Admission {
   readonly peer: PeerIdentity;
   readonly lane: Lane;
-  /** Null when it was let in. */
+  /** `null` when the peer was admitted. */
   readonly refusal: RefusalCode | null;
 }
 
-/** Decides on the membership of who has proved to know the secret: `null` lets it in. */
+/** Checks the membership of a peer that has proved the secret; `null` admits it. */
 export type Admit = (peer: PeerIdentity) => RefusalCode | null;
 
 interface Hello extends PeerIdentity {
@@ -73,7 +73,6 @@ const MAC_BYTES = 32;
 const TEXT_LENGTH_MAX = 300;
 const LANES: ReadonlySet<unknown> = new Set<Lane>(["control", "entries", "bulk"]);
 
-/** What a refused node is told, beside the code. */
 const REFUSAL_TEXTS: Readonly<Record<RefusalCode, string>> = {
   peer_unauthorized:
     "the cluster secrets differ: give all nodes the same --cluster-secret-file, and let no proxy between them end TLS",
@@ -87,12 +86,11 @@ const REFUSAL_TEXTS: Readonly<Record<RefusalCode, string>> = {
     "the id belongs to another data directory: start with that very one, no older copy of it, or remove the member and join with a new --node-id and an empty --data-dir",
 };
 
-/** The text that goes with a refusal's code. */
 export function refusalText(code: RefusalCode): string {
   return REFUSAL_TEXTS[code];
 }
 
-/** A number that nobody can foresee. */
+/** Unpredictable, so that a recorded proof cannot be replayed. */
 export function drawNonce(): Uint8Array {
   return randomBytes(NONCE_BYTES);
 }
@@ -120,7 +118,7 @@ export class DialerHandshake {
     return this.#hello;
   }
 
-  /** The proof to send, and who the acceptor is; `null` when it does not know the secret, and what it says is nobody's word. */
+  /** The proof to send and the acceptor's identity; `null` when the acceptor does not know the secret. */
   answer(
     content: Buffer,
   ): { readonly proof: Uint8Array; readonly peer: PeerIdentity; readonly hasTls: boolean } | null {
@@ -149,7 +147,7 @@ export class DialerHandshake {
   }
 }
 
-/** The accepting side: `challenge` whoever says hello, then `judge` the proof. */
+/** The accepting side: answer the hello with a `challenge`, then `judge` the proof. */
 export class AcceptorHandshake {
   readonly #self: HandshakeSelf;
   readonly #nonce: Uint8Array;
@@ -162,7 +160,7 @@ export class AcceptorHandshake {
     this.#nonce = nonce;
   }
 
-  /** The challenge to send. Throws `peer_frame` for what is no hello. */
+  /** The challenge to send. Throws `peer_frame` for a malformed hello. */
   challenge(content: Buffer): Uint8Array {
     this.#dialer = readHello(content);
     this.#hello = content;
@@ -176,7 +174,7 @@ export class AcceptorHandshake {
     return Buffer.concat([this.#challenge, this.#mac("acceptor")]);
   }
 
-  /** The verdict to send, and whom it is about. A wrong proof is the dialer's last word, whatever else it claims. */
+  /** The verdict to send and the decision behind it. After a wrong proof no other claim of the dialer is examined. */
   judge(proof: Buffer, admit: Admit): { readonly verdict: Uint8Array; readonly admission: Admission } {
     const dialer = this.#dialer;
     if (dialer === null) throw malformedFrame("proof before hello");
@@ -248,7 +246,7 @@ function readHello(content: Buffer): Hello {
   return { ...readIdentity(facts), ...readVersions(facts), to, lane };
 }
 
-/** Whether the versions of both have one in common is the acceptor's to say. */
+/** Only validates the versions: the acceptor decides whether they overlap. */
 function readChallenge(content: Buffer): { readonly peer: PeerIdentity; readonly hasTls: boolean } {
   const facts = parseFacts(content.toString("utf8"));
   readVersions(facts);

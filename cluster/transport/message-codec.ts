@@ -1,5 +1,5 @@
 /**
- * Raft messages as bytes, versioned: what travels between peers. Little-endian; indexes and terms are 64-bit floats, which hold
+ * Raft messages as bytes, versioned, for the links between peers. Little-endian; indexes and terms are 64-bit floats, which hold
  * every safe integer exactly. Pure.
  *
  *     version u8, kind u8, flags u8 (1 reject, 2 snapshot), then term, logTerm, index, commit, rejectHint (f64 each),
@@ -60,7 +60,7 @@ function encode(
   return writeEntries(bytes, at, message.entries, byReferenceBytes);
 }
 
-/** Writes what has a fixed size; gives where it ends. */
+/** Writes the fixed-size fields; returns the offset after them. */
 function writeHead(bytes: Buffer, offset: number, message: PeerMessage): number {
   bytes[offset] = MESSAGE_VERSION;
   bytes[offset + 1] = message.kind;

@@ -1,20 +1,19 @@
 /**
- * A socket that carries frames: what dialer and acceptor have in common. Cuts what comes in into frames, joins what goes out into one
- * write, knows when something was last heard, and tells its end exactly once.
+ * A socket that carries frames, for dialer and acceptor alike. Splits the input into frames, joins the output into one
+ * write, and reports its end exactly once.
  */
 import { ClusterError } from "../errors.js";
 import { FrameDecoder, HANDSHAKE_BODY_BYTES_MAX, type WireFrame } from "./frame-codec.js";
 import type { PeerSocket } from "./peer-sockets.js";
 
-/** Who is told what happens on the connection. */
 export interface ConnectionEvents {
-  /** Something came in, be it part of a frame. */
+  /** Bytes arrived, possibly only part of a frame. */
   onHeard(): void;
   /** May throw `peer_frame`, which ends the connection. */
   onFrame(frame: WireFrame): void;
-  /** All that was written is with the system; write again. */
+  /** The socket's write buffer is empty again. */
   onDrain(): void;
-  /** It is gone, and why; the last event. */
+  /** The connection closed; the last event. */
   onClose(reason: Error): void;
 }
 
@@ -37,17 +36,17 @@ export class PeerConnection {
     });
   }
 
-  /** It failed, was ended or is gone: no frame comes any more. */
+  /** The connection has failed or ended, and delivers no more frames. */
   get isOver(): boolean {
     return this.#isOver;
   }
 
-  /** All that was written so far is with the system. */
+  /** The socket's write buffer is empty. */
   get isIdle(): boolean {
     return this.#socket.writableLength === 0;
   }
 
-  /** The other side has proved who it is: its frames may be this large. */
+  /** Raises the limit on frames once the peer is authenticated. */
   allow(bodyBytesMax: number): void {
     this.#decoder.allow(bodyBytesMax);
   }
@@ -61,10 +60,10 @@ export class PeerConnection {
     return isFree;
   }
 
-  /** Says a last word and closes when it is sent. Takes nothing more in. */
-  end(lastWord: Uint8Array): void {
+  /** Sends the bytes and then closes; further input is ignored. */
+  end(bytes: Uint8Array): void {
     this.#isOver = true;
-    this.#socket.end(lastWord);
+    this.#socket.end(bytes);
   }
 
   /** Closes at once; `onClose` follows. */
@@ -96,7 +95,7 @@ export class PeerConnection {
   }
 }
 
-/** Whether a connection ended because of what the other side sent. */
+/** Whether a connection ended because the other side sent a malformed frame. */
 export function isMalformedFrame(error: unknown): error is ClusterError {
   return error instanceof ClusterError && error.code === "peer_frame";
 }

@@ -1,9 +1,9 @@
 /**
- * The dialing side of one lane to one peer: connects, proves itself, sends what is queued, and begins anew whenever the connection is
- * lost or silent. Frames only go out here; what comes in are the steps of the handshake and pongs.
+ * The dialing side of one lane to one peer: connects, proves itself, sends its queue, and begins anew whenever the connection is
+ * lost or silent. Frames only go out here; only handshake steps and pongs come in.
  *
- * What is sent while there is no connection waits for the attempt under way (or the next) and is dropped when that fails: it was meant
- * for now, and Raft and callers repeat what still matters.
+ * A frame sent while there is no connection waits for the attempt under way (or the next) and is dropped when that fails: it would be
+ * stale, and Raft and the callers of requests retry.
  */
 
 import type { NodeId } from "../types.js";
@@ -32,14 +32,14 @@ import { LANE_BYTES_MAX, type Ticker, type TransportTimings } from "./transport-
 /** Given to the socket at one go; the rest waits here, where it can still be dropped. */
 const WRITE_BYTES = 1024 * 1024;
 
-/** So many attempts have failed when an operator is told, once: some hundred milliseconds, more than a restart takes to listen. */
+/** Failed attempts before the one warning: some hundred milliseconds, more than a restarting peer needs to listen. */
 const FAILURES_TOLD = 6;
 
 const PING = encodeLinkFrame(WireKind.Ping, new Uint8Array(0));
 
 export interface PeerLinkOptions {
   readonly peer: NodeId;
-  /** Each `host:port` where it may be now, the likeliest first. */
+  /** Each `host:port` where the peer may be now, the likeliest first. */
   readonly addresses: () => readonly string[];
   readonly lane: Lane;
   readonly resolve: Resolve;
@@ -51,7 +51,7 @@ export interface PeerLinkOptions {
   readonly nowMs: () => number;
   readonly random: () => number;
   readonly timings: TransportTimings;
-  /** What was sent may be lost. */
+  /** Frames to the peer may have been lost. */
   readonly onUnreachable: () => void;
   readonly onHeard: () => void;
   readonly onMet: (peer: PeerIdentity) => void;
@@ -62,12 +62,12 @@ export interface PeerLinkOptions {
 export class PeerLink {
   readonly #options: PeerLinkOptions;
   readonly #queue: SendQueue;
-  /** Where it was dialled last, and whether it was there. */
+  /** The address dialled last, and whether the link came up there. */
   #address = "";
   #wasThere = false;
   #connection: PeerConnection | null = null;
   #handshake: DialerHandshake | null = null;
-  /** Who proved to be at the other end, before it has let this node in. */
+  /** The acceptor's proven identity, known before its verdict. */
   #acceptor: PeerIdentity | null = null;
   #isConnected = false;
   #isTls = false;
@@ -120,7 +120,7 @@ export class PeerLink {
     }
   }
 
-  /** Drops what is queued; resolves when the socket is gone. */
+  /** Drops the queue; resolves when the socket is gone. */
   close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelRetry?.();
@@ -162,7 +162,7 @@ export class PeerLink {
     });
   }
 
-  /** Where the peer was; else one address after the other: the handshake tells who is there. */
+  /** Keeps an address that worked, else tries each in turn; the handshake verifies the peer's identity. */
   #nextAddress(): string {
     const addresses = this.#options.addresses();
     const last = addresses.indexOf(this.#address);
@@ -179,7 +179,7 @@ export class PeerLink {
     if (this.#isUp) this.#options.onHeard();
   }
 
-  /** One step of the handshake, or a pong. Throws `peer_frame` for what must not come now. */
+  /** One step of the handshake, or a pong. Throws `peer_frame` for a frame out of turn. */
   #receive({ kind, content }: WireFrame): void {
     if (this.#isUp && kind === WireKind.Pong) return;
     const handshake = this.#handshake;
@@ -211,7 +211,7 @@ export class PeerLink {
     this.#options.onRefused(code, text);
   }
 
-  /** The acceptor let this node in; whether this node wants that acceptor is another question. */
+  /** The acceptor admitted this node; now this node checks the acceptor's membership. */
   #welcomed(acceptor: PeerIdentity): void {
     const { peer, admit, lane, onWarning, onMet } = this.#options;
     const objection = acceptor.id === peer ? admit(acceptor) : "wrong_node_id";
@@ -251,7 +251,7 @@ export class PeerLink {
     }
   }
 
-  /** The attempt failed or the connection is lost: drops what waits, tries again later. */
+  /** The attempt failed or the connection is lost: drops the queue and tries again later. */
   #lost(wasUp: boolean): void {
     const { onUnreachable, ticker } = this.#options;
     this.#wasThere = wasUp;
@@ -261,7 +261,7 @@ export class PeerLink {
     this.#failures += 1;
   }
 
-  /** Once for all lanes, and once until the link has held for a while. */
+  /** Warns for one lane only, and not again until the link has held for a while. */
   #tellFailure(reason: Error): void {
     const { peer, lane, onWarning } = this.#options;
     if (lane !== "control" || this.#isRefused || this.#failures !== FAILURES_TOLD) return;
@@ -303,7 +303,7 @@ export class PeerLink {
     this.#flush();
   }
 
-  /** Once until the lane has been empty again. */
+  /** Reports once, until the lane has been empty again. */
   #tellFull(): void {
     if (this.#fullIsTold) return;
     this.#fullIsTold = true;

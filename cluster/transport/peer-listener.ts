@@ -1,8 +1,8 @@
 /**
- * The accepting side: takes connections on the peer port, lets in who proves to be a member, and hands on the frames of each. On these
+ * The accepting side: takes connections on the peer port, admits authenticated members, and hands on the frames of each. On these
  * connections this node only answers the handshake and pings; its own frames go by links that it dials.
  *
- * Whoever cannot prove to know the secret costs a few KiB for a few seconds, and learns nothing of the membership.
+ * A dialer without the secret costs a few KiB for a few seconds, and learns nothing of the membership.
  */
 
 import type { NodeId } from "../types.js";
@@ -38,7 +38,7 @@ export interface PeerListenerOptions {
   /** Monotonic, without the time that this node itself stood still. */
   readonly nowMs: () => number;
   readonly timings: TransportTimings;
-  /** `from` is who proved to be that peer. */
+  /** `from` is the authenticated sender. */
   readonly onFrame: (from: NodeId, frame: PeerFrame) => void;
   readonly onHeard: (from: NodeId) => void;
   readonly onMet: (peer: PeerIdentity) => void;
@@ -50,7 +50,7 @@ export class PeerListener {
   #server: PeerServer | null = null;
   #isClosed = false;
   /** Oldest first. */
-  readonly #strangers = new Set<AcceptedConnection>();
+  readonly #unauthenticated = new Set<AcceptedConnection>();
   /** By peer and lane: a peer that dials anew has lost the connection before. */
   readonly #peers = new Map<string, AcceptedConnection>();
 
@@ -58,7 +58,7 @@ export class PeerListener {
     this.#options = options;
   }
 
-  /** Listens; gives the `host:port` that it is. Rejects with `peer_port_taken` or `peer_listen_failed`. */
+  /** Listens; returns the bound `host:port`. Rejects with `peer_port_taken` or `peer_listen_failed`. */
   async start(): Promise<string> {
     const { host, port, onWarning } = this.#options;
     this.#server = await listenForPeers(
@@ -74,7 +74,7 @@ export class PeerListener {
   /** Closes every connection; resolves when all are gone. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const accepted of [...this.#strangers, ...this.#peers.values()]) accepted.close("this node stops");
+    for (const accepted of [...this.#unauthenticated, ...this.#peers.values()]) accepted.close("this node stops");
     await this.#server?.close();
   }
 
@@ -87,7 +87,7 @@ export class PeerListener {
 
   /** Looks at deadlines; called every `tickMs`. */
   tick(): void {
-    for (const accepted of [...this.#strangers, ...this.#peers.values()]) accepted.tick();
+    for (const accepted of [...this.#unauthenticated, ...this.#peers.values()]) accepted.tick();
   }
 
   #accept(socket: PeerSocket): void {
@@ -95,32 +95,31 @@ export class PeerListener {
       socket.destroy();
       return;
     }
-    const [oldest] = this.#strangers;
-    if (this.#strangers.size >= HANDSHAKES_MAX) {
-      // The oldest: a peer needs milliseconds, so who has been here longest is the least likely to be one.
+    const [oldest] = this.#unauthenticated;
+    if (this.#unauthenticated.size >= HANDSHAKES_MAX) {
+      // A real peer authenticates in milliseconds, so the oldest connection is the least likely to be one.
       oldest?.close("too many connections that prove nothing");
-      if (oldest !== undefined) this.#strangers.delete(oldest);
+      if (oldest !== undefined) this.#unauthenticated.delete(oldest);
     }
     const accepted: AcceptedConnection = new AcceptedConnection(socket, this.#options, {
       onProven: (peer, lane) => this.#proven(accepted, `${peer} ${lane}`),
       onClose: () => this.#gone(accepted),
     });
-    this.#strangers.add(accepted);
+    this.#unauthenticated.add(accepted);
   }
 
   #proven(accepted: AcceptedConnection, key: string): void {
-    this.#strangers.delete(accepted);
+    this.#unauthenticated.delete(accepted);
     this.#peers.get(key)?.close("the peer has dialled anew");
     this.#peers.set(key, accepted);
   }
 
   #gone(accepted: AcceptedConnection): void {
-    this.#strangers.delete(accepted);
+    this.#unauthenticated.delete(accepted);
     for (const [key, other] of this.#peers) if (other === accepted) this.#peers.delete(key);
   }
 }
 
-/** What the listener hears from one of its connections. */
 interface AcceptedEvents {
   onProven(peer: NodeId, lane: Lane): void;
   onClose(): void;
@@ -138,7 +137,7 @@ class AcceptedConnection {
   #peer: NodeId | null = null;
   #heardMs: number;
   readonly #acceptedMs: number;
-  /** Something came that no pong has answered yet. */
+  /** Bytes arrived since the last pong. */
   #owesPong = false;
 
   constructor(socket: PeerSocket, options: PeerListenerOptions, events: AcceptedEvents) {
@@ -163,7 +162,7 @@ class AcceptedConnection {
     });
   }
 
-  /** Who proved to be at the other end; `null` before that. */
+  /** `null` until the peer is authenticated. */
   get peer(): NodeId | null {
     return this.#peer;
   }
@@ -214,7 +213,7 @@ class AcceptedConnection {
     if (refusal !== null) {
       const facts = { code: refusal, peer: peer.id, remote: this.#remote };
       this.#options.onWarning(facts, "a node was refused at the peer port");
-      // It stays among the strangers, with their deadline, until the verdict is read.
+      // The connection keeps the handshake's deadline while the dialer reads the verdict.
       this.#connection?.end(verdict);
       return;
     }

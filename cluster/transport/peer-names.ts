@@ -1,7 +1,7 @@
 /**
- * The addresses of the names that are dialled. The system looks up only a few names at a time, and one that no server answers for keeps
- * its place for many seconds. So each name is looked up once at a time, for whoever dials it meanwhile, and the last answer serves while
- * there is no new one: names that are never answered do not keep this node from peers that it has found before.
+ * Resolves peers' host names. The system runs only a few lookups at a time, and an unanswered one blocks its slot for many
+ * seconds. So each name has one lookup at a time, and the last answer serves meanwhile: dead names cannot cut this node off
+ * from known peers.
  */
 import type { HostAddresses, Resolve } from "./peer-sockets.js";
 
@@ -40,7 +40,7 @@ export class PeerNames {
   }
 }
 
-/** Names cannot be looked up now; not that there is no such name. */
+/** A temporary failure of the resolver, as opposed to an unknown name. */
 function isNoAnswer(error: unknown): boolean {
   return error instanceof Error && "code" in error && error.code === "EAI_AGAIN";
 }

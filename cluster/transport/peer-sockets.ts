@@ -7,7 +7,7 @@ import { ClusterError } from "../errors.js";
 /** A connection between two nodes. */
 export type PeerSocket = Socket;
 
-/** Where others connect to. */
+/** The listening peer port. */
 export interface PeerServer {
   /** `host:port` that is listened on. */
   readonly address: string;
@@ -35,7 +35,7 @@ export type HostAddresses = LookupAddress[];
 /** Looks up the name of a host. */
 export type Resolve = (name: string) => Promise<HostAddresses>;
 
-/** Asks the system. Rejects with `ENOTFOUND` where there is no such name, with `EAI_AGAIN` where nobody answered. */
+/** Asks the system. Rejects with `ENOTFOUND` where there is no such name, with `EAI_AGAIN` where no name server answered. */
 export const resolveName: Resolve = (name) => lookup(name, { all: true });
 
 /** Begins to connect; the socket tells by events how it goes. A host that is an IP address is not looked up. */
@@ -44,7 +44,7 @@ export function connectToPeer(host: string, port: number, resolve: Resolve): Pee
     host,
     port,
     noDelay: true,
-    // So it takes all the addresses that a name has, and tries one after the other.
+    // Tries each address of the name in turn.
     autoSelectFamily: true,
     lookup: (name, _options, done) => {
       resolve(name).then(

@@ -1,6 +1,6 @@
 /**
- * What waits to be sent on one lane, with a ceiling in bytes. Pure. Small parts leave joined into large buffers (a write costs about as
- * much as copying 64 KiB), large ones as they are.
+ * The send queue of one lane, with a ceiling in bytes. Pure. Small parts leave joined into large buffers (a write costs
+ * about as much as copying 64 KiB), large ones as they are.
  */
 import type { EncodedFrame } from "./frame-codec.js";
 
@@ -12,7 +12,7 @@ const JOINED_BYTES = 64 * 1024;
 export class SendQueue {
   readonly #bytesMax: number;
   #parts: Uint8Array[] = [];
-  /** Parts before it are gone. */
+  /** Index of the first part not yet taken. */
   #head = 0;
   #bytes = 0;
 
@@ -24,7 +24,6 @@ export class SendQueue {
     return this.#bytes === 0;
   }
 
-  /** Nothing more fits, whatever it is. */
   get isFull(): boolean {
     return this.#bytes >= this.#bytesMax;
   }
@@ -77,7 +76,7 @@ export class SendQueue {
     return had;
   }
 
-  /** Lets go of what was taken, now and then: each part is moved once at most on average. */
+  /** Drops the taken parts once they fill half of the array, so that a part is moved once at most on average. */
   #compact(): void {
     if (this.#head * 2 < this.#parts.length) return;
     this.#parts = this.#parts.slice(this.#head);

@@ -1,8 +1,8 @@
 /**
- * Transport over TCP. Each node dials each peer on three lanes, and sends on what it dials; what it accepts it only reads. So there are
- * six connections between two nodes, each renewed by its dialer, and no rule is needed for who of two may keep one.
+ * Transport over TCP. Each node dials each peer on three lanes, and sends on these; it only reads accepted connections. So there are
+ * six connections between two nodes, each renewed by its dialer, and no rule is needed for simultaneous dials.
  *
- * No promise is made beyond the port's: frames of a lane arrive in order or not at all, and only from who proved to be that peer.
+ * No promise is made beyond the port's: frames of a lane arrive in order or not at all, and only from the authenticated peer.
  */
 import { assertInvariant } from "../errors.js";
 import type { NodeId } from "../types.js";
@@ -21,7 +21,7 @@ export type { TcpTransportOptions } from "./transport-options.js";
 const LANES: readonly Lane[] = ["control", "entries", "bulk"];
 
 interface Peer {
-  /** Its links look here each time that they dial. */
+  /** The links read this at every dial. */
   addresses: readonly string[];
   /** Empty while the transport is not started. */
   links: ReadonlyMap<Lane, PeerLink>;
@@ -36,7 +36,7 @@ export class TcpTransport implements Transport {
   readonly #peers = new Map<NodeId, Peer>();
   /** When each peer was last heard of, members or not. */
   readonly #heardMs = new Map<NodeId, number>();
-  /** What each peer refused this node for, until it lets it in. */
+  /** Each peer's latest refusal of this node, until the peer admits it. */
   readonly #refusals = new Map<NodeId, RefusalCode>();
   readonly #closing = new Set<Promise<void>>();
   #receiver: (from: NodeId, frame: PeerFrame) => void = () => undefined;
@@ -46,7 +46,7 @@ export class TcpTransport implements Transport {
   #isStopped = false;
   #cancelTicks: () => void = () => undefined;
   #tickedMs = 0;
-  /** How long this node stood still in all: silence in that time is not the peers'. */
+  /** Total time that this node's event loop stalled; it does not count as silence of the peers. */
   #stalledMs = 0;
 
   constructor(options: TcpTransportOptions) {
@@ -158,7 +158,7 @@ export class TcpTransport implements Transport {
 
   #dial(id: NodeId, peer: Peer): void {
     const { admit, onMet, ticker, random, onWarning } = this.#options;
-    // Its own: what is said of one peer is no reason to be silent about another.
+    // One gate per peer, so that warnings about one peer do not suppress those about another.
     const warnings = new WarningGate(ticker, onWarning);
     const shared = {
       peer: id,
@@ -185,7 +185,7 @@ export class TcpTransport implements Transport {
     peer.links = new Map(LANES.map((lane) => [lane, linkOf(lane)]));
   }
 
-  /** Closes what this node dialled. */
+  /** Closes the outgoing links to a peer. */
   #hangUp(id: NodeId): void {
     const links = this.#peers.get(id)?.links.values() ?? [];
     this.#peers.delete(id);
@@ -202,14 +202,14 @@ export class TcpTransport implements Transport {
     this.#listener.closePeer(id);
   }
 
-  /** All lanes are refused alike: told by one of them, or when the reason is new. */
+  /** All lanes get the same refusal: only the control lane reports it, unless the code is new. */
   #refused(peer: NodeId, lane: Lane, code: RefusalCode, text: string): void {
     const isNews = this.#refusals.get(peer) !== code;
     this.#refusals.set(peer, code);
     if (isNews || lane === "control") this.#options.onRefused(peer, code, text);
   }
 
-  /** Never within the call that finds it out. */
+  /** Deferred, so that the listener never runs inside `send`. */
   #tellUnreachable(peer: NodeId): void {
     queueMicrotask(() => {
       if (this.#isRunning) this.#unreachable(peer);
@@ -224,7 +224,7 @@ export class TcpTransport implements Transport {
     const now = this.#options.ticker.monotonicMs();
     const lateMs = now - this.#tickedMs - this.#timings.tickMs;
     this.#tickedMs = now;
-    // What the peers said meanwhile waits to be read: the deadlines have to wait for that too.
+    // After a stall the peers' frames are still unread, so the deadlines move by its length.
     if (lateMs > this.#timings.tickMs) this.#stalledMs += lateMs;
     this.#listener.tick();
     for (const { links } of this.#peers.values()) for (const link of links.values()) link.tick();

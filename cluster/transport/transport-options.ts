@@ -1,13 +1,10 @@
-/**
- * What the TCP transport is made with, and its ceilings: the numbers are here, with their reasons, so that they can be judged side by
- * side.
- */
+/** The options, timings and limits of the TCP transport. */
 import type { NodeId } from "../types.js";
 import type { Admit, PeerIdentity, RefusalCode } from "./handshake.js";
 import type { Resolve } from "./peer-sockets.js";
 import type { Lane } from "./transport.js";
 
-/** Time for the transport; `after` and `every` give what cancels them and need not keep the process alive. */
+/** Time for the transport; `after` and `every` return a function that cancels the timer, which need not keep the process alive. */
 export interface Ticker {
   /** Never goes back; milliseconds. */
   monotonicMs(): number;
@@ -15,11 +12,10 @@ export interface Ticker {
   every(periodMs: number, task: () => void): () => void;
 }
 
-/** How long what may take. */
 export interface TransportTimings {
   /** How often deadlines are looked at. */
   readonly tickMs: number;
-  /** A ping on each link. Five fit into the silence that ends one. */
+  /** Interval of pings on each link; five fit into `silenceMs`. */
   readonly pingMs: number;
   /**
    * A link on which nothing is heard for so long is dialled anew: after a partition TCP's own next attempt may be many seconds away. No
@@ -28,14 +24,14 @@ export interface TransportTimings {
   readonly silenceMs: number;
   /** An accepted connection may be silent longer: it is the dialer's to renew. */
   readonly acceptedSilenceMs: number;
-  /** For the connection alone. */
+  /** Deadline of the TCP connect. */
   readonly connectMs: number;
   /** From the connection to the end of the handshake, as the acceptor grants it. */
   readonly handshakeMs: number;
-  /** Between the beginnings of two attempts: doubling from the first to the second, less up to half by chance. */
+  /** Interval between two attempts: doubles from the minimum to the maximum, less a random part of up to half. */
   readonly backoffMinMs: number;
   readonly backoffMaxMs: number;
-  /** The same after a refusal, which time alone seldom mends. */
+  /** The interval after a refusal, which a quick retry seldom changes. */
   readonly refusedMinMs: number;
   readonly refusedMaxMs: number;
 }
@@ -63,7 +59,7 @@ export const LANE_BYTES_MAX: Readonly<Record<Lane, number>> = Object.freeze({
   bulk: 32 * 1024 * 1024,
 });
 
-/** Connections that have not proved anything yet; past it the oldest goes, so that idle strangers cannot lock a peer out. */
+/** Limit on unauthenticated connections. Beyond it the oldest is closed, so that idle sockets cannot lock a peer out. */
 export const HANDSHAKES_MAX = 64;
 
 export interface TcpTransportOptions {
@@ -74,13 +70,13 @@ export interface TcpTransportOptions {
   readonly port: number;
   /** `host:port` that others are told to dial; `null` for the one that is listened on. */
   readonly advertise: string | null;
-  /** What this node is at present; asked for each handshake, because joining and founding change it. */
+  /** Called for each handshake, because joining and founding change the cluster id. */
   readonly identity: () => { readonly clusterId: string; readonly tag: string };
   /** Shared by all nodes of the cluster; empty for none. */
   readonly secret: Uint8Array;
   /** Whether links are encrypted; by default when there is a secret. Tests play an older release with false. */
   readonly hasTls?: boolean;
-  /** Decides on who has proved to know the secret, dialing or dialled. */
+  /** Applied to every peer that has proved the secret, in both directions. */
   readonly admit: Admit;
   /** After each completed handshake in either direction: six per peer, and more after each reconnect. */
   readonly onMet: (peer: PeerIdentity) => void;

@@ -1,10 +1,10 @@
 /**
- * The replicated commands: the only things that change state. Small frozen values, one discriminating field.
- * They travel in an envelope that says who proposed them, so that a retry is applied once.
+ * The replicated commands: the only things that change state. Small frozen values, one discriminating field. They travel in
+ * an envelope that names their origin, so that a retry is applied once.
  */
 import type { AccessChange, Login } from "../access/model.js";
 
-/** What a publisher gives for one message. Times are milliseconds since 1970. */
+/** A message as its publisher gives it. Times are milliseconds since 1970. */
 export interface OutgoingMessage {
   /** The payload, byte for byte. */
   readonly payload: Uint8Array;
@@ -23,7 +23,6 @@ export interface OutgoingMessage {
   readonly properties: Uint8Array;
 }
 
-/** What a message without MQTT 5 properties has. */
 export const NO_PROPERTIES: Uint8Array = new Uint8Array(0);
 
 /** How long a topic keeps its messages; a missing field means the node's default. 0 bytes or ms is not allowed. */
@@ -42,7 +41,7 @@ export interface PublishCommand {
   readonly autoCreate: boolean;
   /** With a key, a repeat of the same request gives the first answer. `digest` is a hash of the request (hex). */
   readonly idempotency: { readonly key: string; readonly digest: string } | null;
-  /** Number of the session that publishes, for No Local (MQTT 5.0, 3.8.3.1); 0 for who has none. */
+  /** Number of the session that publishes, for No Local (MQTT 5.0, 3.8.3.1); 0 without a session. */
   readonly publisher: number;
   /**
    * QoS 2 of a kept session: appended unless the session has this packet identifier already, which is then remembered until
@@ -74,19 +73,19 @@ export interface DeleteTopicCommand {
   readonly topic: string;
 }
 
-/** Gives the stream its identity; the first one counts, later ones change nothing but the tag that they renew. */
+/** Gives the stream its identity. A later genesis has an effect only if it `renews` the current tag. */
 export interface GenesisCommand {
   readonly kind: "genesis";
   /** Four characters of [a-z0-9], part of every event id. */
   readonly streamTag: string;
-  /** The tag that this one follows, where a node goes on from an older copy of its directory; nothing happens when it is not in force. */
+  /** The tag to replace when a node resumes from an older copy of its directory; no effect unless it is the current tag. */
   readonly renews?: string;
 }
 
 /** Outlives its connection for ever: Session Expiry Interval 0xFFFFFFFF (MQTT 5.0, 3.1.2.11.2), Clean Session 0 of 3.1.1. */
 export const SESSION_NEVER_EXPIRES = 0xffff_ffff;
 
-/** What is published for a client that went without a word (MQTT 5.0, 3.1.2.5). */
+/** The message published for a client that goes without a normal DISCONNECT (MQTT 5.0, 3.1.2.5). */
 export interface Will {
   readonly topic: string;
   readonly payload: Uint8Array;
@@ -97,7 +96,7 @@ export interface Will {
   readonly properties: Uint8Array;
   /** Message expiry from the moment it is published, seconds; 0 for never. */
   readonly expirySeconds: number;
-  /** How long after the end of the connection it is published (3.1.3.2.2); the end of the session comes before that. */
+  /** Delay after the end of the connection (3.1.3.2.2); an earlier end of the session publishes the will at once. */
   readonly delaySeconds: number;
 }
 
@@ -127,14 +126,17 @@ export interface OpenSessionCommand {
   readonly clientId: string;
   /** An existing session is ended first (3.1.2.4). */
   readonly cleanStart: boolean;
-  /** How long it outlives its connection: 0 for not at all, `SESSION_NEVER_EXPIRES`. */
+  /** How long the session outlives its connection: 0 for not at all, `SESSION_NEVER_EXPIRES`. */
   readonly expirySeconds: number;
   readonly will: Will | null;
   /** Missing at an open node. Since behaviour 4. */
   readonly login?: Login;
 }
 
-/** Whose connection speaks. A command with an epoch that is not the session's present one does nothing (`session_displaced`). */
+/**
+ * Identifies the connection behind a command. A command with an epoch that is not the session's present one does nothing
+ * (`session_displaced`).
+ */
 interface OfSession {
   readonly session: number;
   readonly epoch: number;
@@ -145,23 +147,20 @@ export interface CloseSessionCommand extends OfSession {
   readonly kind: "close-session";
   /** False after DISCONNECT with reason 0x00: the will is forgotten (3.1.2.5). */
   readonly withWill: boolean;
-  /** From DISCONNECT; `null` leaves it as it is. */
+  /** From DISCONNECT; `null` keeps the session's interval. */
   readonly expirySeconds: number | null;
-  /**
-   * Up to here the client was sent what it was to get of the live stream at this connection; 0 for nothing. What is above it was not sent, of whatever
-   * QoS.
-   */
+  /** The position up to which this connection was sent the live stream, at any QoS; 0 for none. */
   readonly sentThrough: number;
 }
 
-/** An operator's doing: disconnects the client if it is connected; with `forget` the session ends too. The will is published. */
+/** An operator's command: disconnects the client if it is connected; with `forget` the session ends too. The will is published. */
 export interface DisplaceSessionCommand {
   readonly kind: "displace-session";
   readonly clientId: string;
   readonly forget: boolean;
 }
 
-/** Adds or replaces subscriptions of a kept session, or shared ones of any session. They match what comes after this command. */
+/** Adds or replaces subscriptions of a kept session, or shared ones of any session. They match the messages after this command. */
 export interface SubscribeCommand extends OfSession {
   readonly kind: "subscribe";
   readonly subscriptions: readonly SubscriptionOptions[];
@@ -178,7 +177,7 @@ export interface ReleaseCommand extends OfSession {
   readonly packetId: number;
 }
 
-/** How far one session has come in one of its sources. What is received and done are deliveries of QoS 1 and 2. */
+/** How far one session has come in one of its sources. `received` and `done` list deliveries of QoS 1 and 2. */
 export interface SessionProgress extends OfSession {
   /** 0: the live stream. Else the number of a retained pass or of a share that the session is a member of. */
   readonly source: number;
@@ -212,7 +211,7 @@ export interface OpenExchange {
   readonly received: boolean;
 }
 
-/** What clients of one node acknowledged, gathered. Entries of displaced epochs are passed over. */
+/** The collected acknowledgements of one node's clients. Entries of displaced epochs are ignored. */
 export interface ProgressCommand {
   readonly kind: "progress";
   readonly entries: readonly SessionProgress[];
@@ -232,7 +231,7 @@ export interface NodeDownCommand {
   readonly incarnation: number;
 }
 
-/** Does nothing but bring the time: wills and expiries that are due happen. */
+/** Only advances the log's time, so that due wills and expiries happen. */
 export interface TickCommand {
   readonly kind: "tick";
 }
@@ -252,13 +251,13 @@ export interface EmptyTopic {
   readonly newestPosition: number;
 }
 
-/** Of these topics no message is kept any more: they end, unless something else of them is left or has come since. */
+/** Ends topics whose messages are all gone, unless a topic has other state left or has got a message since. */
 export interface EndTopicsCommand {
   readonly kind: "end-topics";
   readonly topics: readonly EmptyTopic[];
 }
 
-/** What the group's leader does for all. */
+/** The commands that only the leader proposes. */
 export type UpkeepCommand = AdoptBehaviourCommand | EndTopicsCommand;
 
 /** The commands about sessions and about the nodes that serve them. */

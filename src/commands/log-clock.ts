@@ -1,14 +1,14 @@
 /**
- * A clock whose wall is the log's time, as this node knows it: what was last applied, and since then the monotonic clock. It is what a node
- * stamps its envelopes with, so that no wall clock moves the time that sessions, wills and idempotency keys run by. Of wall clocks it
- * takes only what a majority of the group's says (replica/timekeeper.ts), and follows that slowly.
+ * The log's time on this node: the last applied time plus the monotonic time since. Envelopes are stamped with it, so that
+ * no single wall clock moves the expiry of sessions, wills and idempotency keys. It slews towards the time that a majority
+ * of the voters' wall clocks has reached (replica/timekeeper.ts).
  */
 import type { Cancel, Clock } from "../runtime/clock.js";
 
 export interface LogClockOptions {
-  /** The node's own. */
+  /** The node's system clock. */
   readonly clock: Clock;
-  /** Milliseconds since the machine was started, those of a suspension among them; may be coarse. */
+  /** Milliseconds since the machine was started, suspensions included; may be coarse. */
   readonly uptimeMs: () => number;
   /** The log's time, as applied here; 0 before the first envelope. */
   readonly appliedMs: () => number;
@@ -16,19 +16,19 @@ export interface LogClockOptions {
   readonly onJump: (jumpMs: number) => void;
 }
 
-/** How much faster or slower than real time the log's time may run to come nearer to what clocks say. */
+/** The fraction by which the log's time may run fast or slow to approach the wall clocks. */
 export const SLEW = 0.05;
 /** Clocks that differ by less than this agree. */
 const SLACK_MS = 1_000;
 /** How often the clocks are compared. */
 const LOOK_MS = 1_000;
 /**
- * Who has followed another leader for so long needs nobody to say how long the group was down: that leader has seen to it. A leader brings
- * the time into the log once a minute at least (replica/timekeeper.ts); after a longer silence there may have been none.
+ * After following a leader this long, a node assumes that the leader has accounted for the group's downtime. A leader logs
+ * the time at least once a minute (replica/timekeeper.ts), so a longer silence may mean that there was none.
  */
 const FOLLOWED_MS = 120_000;
 const SILENCE_MS = 90_000;
-/** 2025: a log whose time is before this release was written began under a clock that was never set. */
+/** The start of 2025: a log with an earlier time began under a clock that was never set. */
 const PLAUSIBLE_MS = 1_735_689_600_000;
 
 export class LogClock implements Clock {
@@ -37,11 +37,11 @@ export class LogClock implements Clock {
   #timeMs = 0;
   #monotonicMs: number;
   #rate = 1;
-  /** What a majority's clocks say less the monotonic clock, while this node leads; else `null`. */
+  /** The majority's time minus the monotonic clock, while this node leads; else `null`. */
   #agreedOffsetMs: number | null = null;
-  /** No majority was heard in this life, nor a leader that heard one: how long the whole group was down is not known yet. */
+  /** The group's downtime is not accounted for yet, so the log's time may jump forward once. */
   #mayStep = true;
-  /** What was last applied and when that was seen, on the monotonic clock; and since when it goes on like that under another leader. */
+  /** The last applied time; when it was seen; and since when another leader has advanced it (both by the monotonic clock). */
   #heardMs = 0;
   #heardAtMs = Number.NEGATIVE_INFINITY;
   #followsSinceMs = 0;
@@ -87,9 +87,8 @@ export class LogClock implements Clock {
   }
 
   /**
-   * This node leads, and a majority of the voters' clocks say that it is `agreedMs` or later. The first time in a life that may set the
-   * log's time forward, unless another node has led for a while: the group may have been down, and nothing else knows for how long. Gives by
-   * how much it was set, in milliseconds.
+   * Tells a leader that a majority's clocks have reached `agreedMs`. The first call after a start may step the log's time
+   * forward to cover the group's downtime, unless another node has led for a while. Returns the step in milliseconds.
    */
   agreed(agreedMs: number): number {
     this.#advance();
@@ -104,7 +103,7 @@ export class LogClock implements Clock {
     return stepMs;
   }
 
-  /** This node leads no more, or hears no majority: nobody's clock moves the log's time forward. */
+  /** This node leads no more, or hears no majority: no wall clock moves the log's time forward. */
   forgetAgreed(): void {
     this.#agreedOffsetMs = null;
   }
@@ -121,7 +120,7 @@ export class LogClock implements Clock {
     if (this.#mayStep && heardMs !== this.#heardMs) this.#hear(heardMs);
   }
 
-  /** The log's time went on. What this node brings into the log while it leads says nothing new. */
+  /** Notes that the applied time advanced. Advances under this node's own leadership do not count as following. */
   #hear(heardMs: number): void {
     const atMs = this.#monotonicMs;
     const follows = this.#agreedOffsetMs === null && atMs - this.#heardAtMs <= SILENCE_MS;
@@ -131,7 +130,7 @@ export class LogClock implements Clock {
     if (atMs - this.#followsSinceMs >= FOLLOWED_MS) this.#mayStep = false;
   }
 
-  /** What the log's time gains or loses meanwhile on the monotonic clock. It gains no more than brings it to what a majority says. */
+  /** Milliseconds that the log's time gains or loses during `passedMs`. A gain never passes the majority's time. */
   #slewOf(passedMs: number): number {
     const slewMs = passedMs * (this.#rate - 1);
     if (slewMs <= 0) return slewMs;
@@ -140,7 +139,7 @@ export class LogClock implements Clock {
     return Math.max(0, Math.min(slewMs, behindMs));
   }
 
-  /** A suspension is made up for; a wall clock that was set is told of; the rate is chosen anew. */
+  /** Adds the time of a suspension, reports a jump of the wall clock, and chooses the rate. */
   #look(monotonicMs: number): void {
     const { clock, uptimeMs, onJump } = this.#options;
     const wallMs = clock.nowMs();
@@ -158,7 +157,7 @@ export class LogClock implements Clock {
     if (Math.abs(jumpMs) > SLACK_MS) onJump(Math.round(jumpMs));
   }
 
-  /** Only what a majority says makes time run faster; for running slower the own clock is enough, since the others' time counts too. */
+  /** Only a majority can speed the time up. The local clock may slow it down, since other nodes' envelopes still advance it. */
   #rateAt(monotonicMs: number, wallMs: number): number {
     const agreed = this.#agreedOffsetMs;
     const aheadMs = (agreed === null ? wallMs : monotonicMs + agreed) - this.#timeMs;

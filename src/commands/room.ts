@@ -1,12 +1,12 @@
-/** Which commands a node takes though its disk is full: those that make room there, or end something. They cost a line in the log. */
+/** Decides which commands a node refuses while its disk is full. */
 import { addsRule } from "../access/check.js";
 import type { Command } from "./command.js";
 
-/** Whether a command makes what is kept grow. One that deletes, ends or acknowledges does not: without it a full disk would stay full. */
+/** Whether a command adds stored data. Deleting, ending and acknowledging stay allowed, or a full disk would stay full. */
 export function needsRoom(command: Command): boolean {
   switch (command.kind) {
     case "publish":
-      // What deletes a retained message (MQTT 5.0, 3.3.1.3) is a message itself, and an empty one.
+      // An empty retained message deletes the stored one (MQTT 5.0, 3.3.1.3).
       return command.messages.some(({ retain, payload }) => !retain || payload.byteLength > 0);
     case "change-access":
       return command.changes.some(addsRule);

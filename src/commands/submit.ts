@@ -1,8 +1,8 @@
 /**
- * The proposer: gathers the commands of this node into batches, gives each batch its sequence, hands it to Raft and answers the
- * callers when this node has applied it. While one batch is being written to disk the next one fills (group commit), so
- * that a batch is as large as the load makes it. A batch that may be lost (another leader, nothing heard for long) is proposed again as
- * it is, until it is applied: the machine takes each sequence once and in order.
+ * The submitter gathers the commands of this node into batches, gives each batch its sequence, hands it to Raft and answers
+ * the callers when this node has applied it. While one batch is being written to disk the next one fills (group commit), so
+ * that a batch is as large as the load makes it. A batch that may be lost (another leader, nothing heard for long) is
+ * proposed again as it is, until it is applied: the machine takes each sequence once and in order.
  */
 import { ERROR_CODES, type ErrorCode, FatalError } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
@@ -11,7 +11,7 @@ import type { Applied, CommandResult } from "../state-machine/effects.js";
 import { EnvelopeEncoder } from "./codec.js";
 import type { Command } from "./command.js";
 
-/** Called once with what the command gave. */
+/** Called once with the command's result. */
 export type Done = (result: CommandResult) => void;
 
 export interface SubmitterOptions {
@@ -19,13 +19,13 @@ export interface SubmitterOptions {
   readonly origin: string;
   /** A number above that of every earlier start of this node, kept durably by the caller. Asked once, with the first command. */
   readonly incarnation: () => number;
-  /** Hands a batch to Raft; false when it cannot be taken now. What was taken may still be lost on the way to the leader. */
+  /** Hands a batch to Raft; false when it cannot be taken now. An accepted batch may still be lost on the way to the leader. */
   readonly propose: (payload: Uint8Array) => boolean;
-  /** Whether this node leads: what it took is in its own log then, and cannot be lost on the way. */
+  /** Whether this node leads: an accepted batch is then in its own log, and cannot be lost on the way. */
   readonly leads: () => boolean;
   /** A code when a command must be refused now (not ready, disk full, stopping), else `null`. */
   readonly refusal: (command: Command) => ErrorCode | null;
-  /** Its wall is the log's time: envelopes are stamped with it. */
+  /** `nowMs` gives the log's time, with which envelopes are stamped. */
   readonly clock: Clock;
   readonly publishSeconds: Timing;
   readonly limits: {
@@ -34,12 +34,12 @@ export interface SubmitterOptions {
     readonly proposalsInFlightMax: number;
     readonly submitBytesMax: number;
     readonly submitCommandsMax: number;
-    /** A caller is answered after this long, come what may. */
+    /** A caller is answered after this long at the latest, with `outcome_unknown` if need be. */
     readonly submitPatienceMs: number;
   };
 }
 
-/** A closed batch: its bytes are made when it is proposed for the first time and never change after. */
+/** A closed batch. Its payload never changes, so that a repeat is recognised. */
 interface Batch {
   readonly sequence: number;
   readonly payload: Uint8Array;
@@ -48,16 +48,16 @@ interface Batch {
   readonly commands: number;
   readonly bytes: number;
   readonly begunMs: number;
-  /** When Raft took it for the first time. */
+  /** When Raft first accepted the batch. */
   proposedMs: number;
 }
 
 /** How long a refused proposal waits before it is tried again. */
 const RETRY_MS = 20;
 /**
- * Nothing of what is in flight was applied for so long: it may be lost, and is proposed again. Longer each time, and not sooner than twice the time
- * that the last one took: over a slow link copies would only queue before what is not there yet. The maximum is below callers' patience, whatever the
- * last one took: it may have waited for the end of an outage.
+ * Batches in flight are proposed again when none was applied for this long. The delay doubles each time and is at least
+ * twice the last batch's latency, because on a slow link copies only lengthen the queue. The maximum stays below
+ * `submitPatienceMs`, because that latency may include an outage.
  */
 const RESEND_MS = 500;
 const RESEND_MS_MAX = 8_000;
@@ -82,11 +82,11 @@ export class Submitter {
   /** Runs while anything is closed or in flight. */
   #cancelWatch: Cancel | null = null;
   #resendMs = RESEND_MS;
-  /** When something in flight was last applied or proposed again. */
+  /** When a batch in flight was last applied or proposed again. */
   #movedMs = 0;
   #proposedAgainMs = Number.NEGATIVE_INFINITY;
-  /** There was nobody to take all of what is in flight when it was proposed again. */
-  #isLeftOut = false;
+  /** Raft refused a batch in flight when it was proposed again. */
+  #wasResendRefused = false;
   #drained: (() => void)[] = [];
 
   constructor(options: SubmitterOptions) {
@@ -112,7 +112,7 @@ export class Submitter {
     else if (this.#inFlight.length === 0) this.#flushSoon();
   }
 
-  /** Half of what may wait is waiting: edges stop reading from publishers. */
+  /** The queue is more than half full: edges stop reading from publishers. */
   get saturated(): boolean {
     const { submitBytesMax, submitCommandsMax } = this.#options.limits;
     return this.#pendingBytes > submitBytesMax / 2 || this.#pendingCommands > submitCommandsMax / 2;
@@ -147,8 +147,8 @@ export class Submitter {
   }
 
   /**
-   * A snapshot took the place of the entries up to some point: `sequence` of `incarnation` is the last of this origin in it. What of
-   * this submitter's is among them was applied, with results that are not known here.
+   * A snapshot was installed whose last batch of this origin is `sequence` of `incarnation`. The batches up to it were
+   * applied, but their results are unknown here.
    */
   restored(incarnation: number, sequence: number): void {
     if (incarnation !== this.#incarnation) return;
@@ -161,21 +161,21 @@ export class Submitter {
     this.#goOn();
   }
 
-  /** One that went ahead of a lost one came back: once is enough for all of them. */
+  /** A batch arrived ahead of a lost one. Its successors will too, and one resend serves them all. */
   #proposeMissing(): void {
     if (this.#options.clock.monotonicMs() - this.#proposedAgainMs > RETRY_MS) this.proposeAgain();
   }
 
-  /** Another node may lead: what is in flight may be lost, and is proposed again, in order. */
+  /** Proposes the batches in flight again, in order: a change of leader may have lost them. */
   proposeAgain(): void {
     this.#movedMs = this.#options.clock.monotonicMs();
     this.#proposedAgainMs = this.#movedMs;
-    // Where there is nobody now the watch comes back to it.
-    this.#isLeftOut = !this.#inFlight.every(({ payload }) => this.#options.propose(payload));
-    if (!this.#isLeftOut) this.#flush();
+    // After a refusal the watch tries again.
+    this.#wasResendRefused = !this.#inFlight.every(({ payload }) => this.#options.propose(payload));
+    if (!this.#wasResendRefused) this.#flush();
   }
 
-  /** The node is stopping or has failed: everybody who still waits is told; whether their command committed is unknown. */
+  /** Fails all waiting callers when the node stops. Their commands may still have committed. */
   abandon(code: ErrorCode): void {
     this.#cancelFlush?.();
     this.#cancelFlush = null;
@@ -206,7 +206,7 @@ export class Submitter {
     for (const listener of listeners) listener();
   }
 
-  /** After what is readable now was read: commands that arrived together go together. */
+  /** Flushes after the sockets have been read, so that commands that arrived together share a batch. */
   #flushSoon(): void {
     if (this.#cancelFlush !== null) return;
     this.#cancelFlush = this.#options.clock.soon(() => {
@@ -254,7 +254,7 @@ export class Submitter {
     this.#watch();
   }
 
-  /** Takes the oldest batch off what is in flight. */
+  /** Removes the oldest batch in flight, which must have this sequence. */
   #next(sequence: number): Batch {
     const batch = this.#inFlight.shift();
     if (batch?.sequence !== sequence) throw new FatalError("invariant",
@@ -274,20 +274,20 @@ export class Submitter {
     this.#cancelWatch = null;
   }
 
-  /** Looks after what is not applied: proposes it again, and answers callers who have waited too long. */
+  /** Starts the timer that proposes overdue batches again and answers callers that have waited too long. */
   #watch(): void {
     if (this.#cancelWatch !== null) return;
     const { clock, limits } = this.#options;
     this.#movedMs = clock.monotonicMs();
     this.#cancelWatch = clock.every(RESEND_MS / 2, () => {
       const nowMs = clock.monotonicMs();
-      // What waits behind a full flight is closed for its callers' sake: a batch goes on without them.
+      // The open batch is closed so that its callers, too, can be answered below.
       if (this.#waiting.length > 0 && nowMs - this.#begunMs > limits.submitPatienceMs) this.#close();
       for (const batch of [...this.#inFlight, ...this.#closed]) {
         if (nowMs - batch.begunMs > limits.submitPatienceMs) this.#answerUnknown(batch);
       }
       if (this.#inFlight.length === 0 || nowMs - this.#movedMs < this.#resendMs) return;
-      if (this.#options.leads() && !this.#isLeftOut) return;
+      if (this.#options.leads() && !this.#wasResendRefused) return;
       this.#resendMs = Math.min(this.#resendMs * 2, RESEND_MS_MAX);
       this.proposeAgain();
     });

@@ -1,6 +1,6 @@
 /**
- * Bytes coming in, never trusted: every read is checked against the end, every text is valid UTF-8, every number safe.
- * Whatever is wrong is one error, whose code the owner of the format chooses.
+ * Bytes coming in, never trusted: every read is checked against the end, every text is valid UTF-8, every number safe. Every
+ * fault throws the same error, whose code the owner of the format chooses.
  */
 import { FatalError } from "../../errors.js";
 
@@ -18,7 +18,7 @@ export class ByteReader {
   readonly #errorCode: string;
   #at = 0;
 
-  /** Reads `bytes`; what is malformed throws `FatalError` with `errorCode`. */
+  /** Reads `bytes`; malformed input throws `FatalError` with `errorCode`. */
   constructor(bytes: Uint8Array, errorCode: string) {
     this.#bytes =
       bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -74,7 +74,7 @@ export class ByteReader {
     return value;
   }
 
-  /** Length and bytes, as a view of what is being read. */
+  /** Length and bytes, as a view of the input. */
   blob(): Buffer {
     const length = this.#length();
     const start = this.#at;

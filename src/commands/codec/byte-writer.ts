@@ -1,6 +1,6 @@
 /**
- * Bytes going out: numbers as varints (seven bits a byte, low first, up to 2^53 - 1), texts as length and UTF-8.
- * One scratch buffer grows and is used again; what leaves is an exact copy that nobody touches afterwards.
+ * Bytes going out: numbers as varints (seven bits a byte, low first, up to 2^53 - 1), texts as length and UTF-8. One scratch
+ * buffer grows and is used again; `take` returns an exact copy.
  */
 import { FatalError } from "../../errors.js";
 
@@ -32,7 +32,7 @@ export class ByteWriter {
     this.#bytes[this.#length++] = value;
   }
 
-  /** Throws `FatalError` `invalid_command` for what is not a safe integer from 0 up. */
+  /** Throws `FatalError` `invalid_command` unless the value is a safe integer from 0 up. */
   varint(value: number): void {
     this.#reserve(8);
     if (value < 0x80 && value >= 0 && Number.isInteger(value)) {
@@ -101,7 +101,7 @@ export class ByteWriter {
     const taken = Buffer.allocUnsafeSlow(this.#length);
     this.#bytes.copy(taken, 0, 0, this.#length);
     this.#length = 0;
-    // A rare giant must not hold its memory for ever.
+    // One huge envelope must not keep the scratch buffer large for ever.
     if (this.#bytes.length > 8 * this.#capacityHint && taken.length < this.#bytes.length / 8) {
       this.#bytes = Buffer.allocUnsafeSlow(this.#capacityHint);
     }

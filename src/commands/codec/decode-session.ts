@@ -1,4 +1,4 @@
-/** Bytes to commands about sessions, as session-format.ts says. Nothing is believed: no count is larger than the bytes that are left. */
+/** Bytes to commands about sessions, as session-format.ts says. Every count is checked against the bytes that are left. */
 
 import {
   type CloseSessionCommand,
@@ -15,7 +15,7 @@ import * as format from "./format.js";
 import { readExchange, readPacketId } from "./open-exchange.js";
 import * as session from "./session-format.js";
 
-/** The shortest that each can be. */
+/** The smallest encoded size of each item. */
 const SUBSCRIPTION_BYTES_MIN = 2;
 const FILTER_BYTES_MIN = 2;
 const ENTRY_BYTES_MIN = 3;

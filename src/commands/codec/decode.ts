@@ -1,6 +1,6 @@
 /**
- * Bytes to commands. What comes here was written by a node of the group and checked on its way, yet nothing is believed:
- * any byte string gives an envelope or one clear error, in time that grows with its length only.
+ * Bytes to commands. The input is not trusted, although a member wrote it: any byte string gives an envelope or one clear
+ * error, in linear time.
  */
 
 import { FatalError } from "../../errors.js";
@@ -21,13 +21,13 @@ import * as format from "./format.js";
 import { readPacketId } from "./open-exchange.js";
 import { decodeUpkeep } from "./upkeep.js";
 
-/** The shortest command is one byte, the shortest message two: a count beyond that is a lie. */
+/** The shortest command is one byte, the shortest message two: this bounds the counts. */
 const COMMAND_BYTES_MIN = 1;
 const MESSAGE_BYTES_MIN = 2;
 
 /**
- * Decodes what `EnvelopeEncoder` gave. Payloads are views of `bytes`, which must not change afterwards.
- * Throws `FatalError` `invalid_command` for malformed bytes, `command_version` for those of a newer version.
+ * Decodes the output of `EnvelopeEncoder`. Payloads are views of `bytes`, which must not change afterwards. Throws
+ * `FatalError` `invalid_command` for malformed bytes, `command_version` for those of a newer version.
  */
 export function decodeEnvelope(bytes: Uint8Array): Envelope {
   const reader = new ByteReader(bytes, "invalid_command");

@@ -10,7 +10,7 @@
  *     update    topic [ageMs] [bytes]
  *     delete    topic
  *     genesis   streamTag [renews]
- *     session   what is above the kind says which: session-format.ts
+ *     session   the bits above the kind say which: session-format.ts
  *     upkeep    the same: upkeep.ts
  *     access    count change...: access.ts
  *
@@ -22,7 +22,7 @@
 export const FORMAT_VERSION = 5;
 export const FORMAT_VERSION_LISTING = 4;
 export const FORMAT_VERSION_UPKEEP = 3;
-/** What all else is written in. */
+/** The version of an envelope that needs no newer feature. */
 export const FORMAT_VERSION_USUAL = 2;
 
 export const FLAGS_AT = 1;

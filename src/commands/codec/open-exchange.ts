@@ -38,7 +38,7 @@ export function readExchange(reader: ByteReader, source: number): OpenExchange {
 
 const PACKET_ID_MAX = 0xffff;
 
-/** Throws `FatalError` `invalid_command` for what is no packet identifier. */
+/** Throws `FatalError` `invalid_command` outside 1 to 65535 (MQTT 5.0, 2.2.1), so that no decoder meets such a value in the log. */
 export function writePacketId(writer: ByteWriter, packetId: number): void {
   if (!isPacketId(packetId)) throw new FatalError("invalid_command", `not a packet identifier: ${packetId}`);
   writer.varint(packetId);

@@ -1,5 +1,5 @@
 /**
- * The bytes of what the leader does for all, since version 3. The first byte has `KIND_UPKEEP` in its low three bits and one of the commands below
+ * The bytes of the leader's upkeep commands, since version 3. The first byte has `KIND_UPKEEP` in its low three bits and one of the commands below
  * above them; numbers are varints.
  *
  *     adopt   behaviour
@@ -13,7 +13,7 @@ import { KIND_UPKEEP } from "./format.js";
 const SHIFT = 3;
 const ADOPT = 1;
 const END = 2;
-/** The shortest that a topic to end can be. */
+/** The smallest encoded size of a topic to end. */
 const TOPIC_BYTES_MIN = 2;
 
 /** Throws `FatalError` `invalid_command` for a number that is out of range. */

@@ -204,7 +204,7 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       LOOP,
-      "if (ready.entries.length === 0 && ready.snapshot === null && !promises)",
+      "if (ready.entries.length === 0 && ready.snapshot === null && !mustPersist)",
       "if (ready.entries.length === 0 && ready.snapshot === null)",
     ),
     shows: PARTED,

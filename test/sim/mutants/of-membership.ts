@@ -15,7 +15,7 @@ export const MUTANTS_OF_MEMBERSHIP: readonly Mutant[] = [
     name: "a removal is told before its commit is on disk",
     rule: "ARCHITECTURE: who was taken out is not counted with",
     nodes: 1,
-    edits: edit(LOOP, "commit >= (this.#changesBehind[0] ?? Number.POSITIVE_INFINITY)", "false"),
+    edits: edit(LOOP, "commit >= (this.#uncommittedChanges[0] ?? Number.POSITIVE_INFINITY)", "false"),
     conditions: FAREWELLS,
     shows: STUCK,
   }),

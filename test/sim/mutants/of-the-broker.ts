@@ -171,8 +171,8 @@ export const MUTANTS_OF_THE_BROKER: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       "dist/src/commands/submit.js",
-      "this.#isLeftOut = !this.#inFlight.every(",
-      "this.#isLeftOut = !this.#inFlight.slice(1).every(",
+      "this.#wasResendRefused = !this.#inFlight.every(",
+      "this.#wasResendRefused = !this.#inFlight.slice(1).every(",
     ),
     shows: /not within|never answered/,
   }),
