@@ -1,4 +1,5 @@
 /** Requests to peers, each with a deadline: operations of the leader, and snapshot bytes. Only the deadline reveals a lost frame. */
+import { asError } from "../common/errors.js";
 import { ClusterError, type ClusterErrorCode } from "./errors.js";
 import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport/transport.js";
 import type { GroupId, NodeId } from "./types.js";
@@ -142,7 +143,7 @@ export class Calls {
       reply({ ...NOTHING, ...(await handler(from, params)) }, null);
     } catch (error) {
       const code = error instanceof ClusterError ? error.code : "call_failed";
-      reply(NOTHING, { code, text: error instanceof Error ? error.message : String(error) });
+      reply(NOTHING, { code, text: asError(error).message });
     }
   }
 }

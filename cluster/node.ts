@@ -1,4 +1,5 @@
 /** A member of a Raft group: recovers log, snapshots and state machine, connects the core to the peers and runs the Ready loop. */
+import { asError } from "../common/errors.js";
 import { Acquaintances, type Refusal, removedError } from "./acquaintances.js";
 import { Behaviours } from "./behaviours.js";
 import { Calls } from "./calls.js";
@@ -383,6 +384,6 @@ export class RaftNode {
     this.#loop?.stop();
     if (this.#hasFailed) return;
     this.#hasFailed = true;
-    this.#options.onFailed(error instanceof Error ? error : new Error(String(error)));
+    this.#options.onFailed(asError(error));
   }
 }

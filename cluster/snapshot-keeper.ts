@@ -3,6 +3,7 @@
  * holds much deleted data on the disk. Compacts the log, never past the newest snapshot and, within a bound, not past
  * entries that a member needs.
  */
+import { systemCode } from "../common/errors.js";
 import type { CoreStatus } from "./raft-core.js";
 import type { LogIndex, NodeId, SnapshotMeta } from "./types.js";
 import type { ClusterError } from "./errors.js";
@@ -206,7 +207,7 @@ export class SnapshotKeeper {
 
 /** Whether the state machine or one of its stores reported corrupt data. */
 function isDamage(error: unknown): boolean {
-  return error instanceof Error && "code" in error && /^[a-z]+_corrupt$/.test(String(error.code));
+  return /^[a-z]+_corrupt$/.test(systemCode(error));
 }
 
 export interface LogNeeds {

@@ -2,6 +2,7 @@
  * Gets the snapshot that a leader offers: asks for it piece by piece, goes on after a broken link where it stopped, checks every file
  * and puts the whole in place at once. Only then is the core told of the offer.
  */
+import { asError } from "../common/errors.js";
 import { crc32 } from "node:zlib";
 import { pause, type Calls } from "./calls.js";
 import { ClusterError, isSnapshotDamage } from "./errors.js";
@@ -176,7 +177,7 @@ export class SnapshotReceiver {
     const { onWarning } = this.#options;
     if (this.#isStopping) return;
     onWarning(
-      { from: offer.from, reason: error instanceof Error ? error.message : String(error) },
+      { from: offer.from, reason: asError(error).message },
       "a snapshot could not be received",
     );
     void this.#tellFailed(offer.from, { isComplete: false, isDamaged: isSnapshotDamage(error) });

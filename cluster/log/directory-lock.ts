@@ -13,6 +13,7 @@
  *
  * Holds between processes of one machine, containers that share the directory included; not between machines on a network disk.
  */
+import { asError, systemCode } from "../../common/errors.js";
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -21,7 +22,6 @@ import { mkdtemp, open, readdir, rename, rm, symlink, unlink } from "node:fs/pro
 import { createConnection, createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { systemCode } from "../../common/errors.js";
 import { isUnsupported, LOCAL_DISK_REMEDY } from "../../common/node-disk.js";
 import { ClusterError } from "../errors.js";
 
@@ -73,7 +73,7 @@ export async function lockDirectory(directory: string): Promise<DirectoryLock> {
   } catch (error) {
     await release();
     if (error instanceof ClusterError) throw error;
-    const detail = error instanceof Error ? error.message : String(error);
+    const detail = asError(error).message;
     throw new ClusterError("disk_failed", `cannot lock the data directory ${directory}: ${detail}`, {
       cause: error,
     });

@@ -3,6 +3,7 @@
  * seconds. So each name has one lookup at a time, and the last answer serves meanwhile: dead names cannot cut this node off
  * from known peers.
  */
+import { systemCode } from "../../common/errors.js";
 import type { HostAddresses, Resolve } from "./peer-sockets.js";
 
 export class PeerNames {
@@ -42,5 +43,5 @@ export class PeerNames {
 
 /** A temporary failure of the resolver, as opposed to an unknown name. */
 function isNoAnswer(error: unknown): boolean {
-  return error instanceof Error && "code" in error && error.code === "EAI_AGAIN";
+  return systemCode(error) === "EAI_AGAIN";
 }
