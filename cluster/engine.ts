@@ -11,7 +11,7 @@ import engineRawNode from "@coaty/consensus.raft/ported/rawnode.js";
 import engineStorage from "@coaty/consensus.raft/ported/storage.js";
 import engineTracker from "@coaty/consensus.raft/ported/tracker/state.js";
 import engineUtil from "@coaty/consensus.raft/ported/util.js";
-import { assertInvariant, invariantError, ClusterError } from "./errors.js";
+import { assertInvariant, ClusterError, invariantError } from "./errors.js";
 import type { LogStore } from "./log/log-store.js";
 import {
   type ConfState,
@@ -244,22 +244,22 @@ function engineLoggerFor(onWarning: (text: string) => void): ReturnType<typeof e
 export function createEngine(options: EngineOptions, storage: LogStorage, applied: LogIndex): Engine {
   chanceOfNewCore = options.random;
   const engine = engineRawNode.RawNode.NewRawNode(
-      new engineRaft.RaftConfig({
-        id: options.id,
-        electionTick: options.electionTicks,
-        heartbeatTick: options.heartbeatTicks,
-        storage: storage,
-        applied,
-        maxSizePerMsg: options.messageBytesMax,
-        maxCommittedSizePerReady: options.applyBytesMax,
-        maxUncommittedEntriesSize: options.uncommittedBytesMax,
-        maxInflightMsgs: options.inflightMessagesMax,
-        checkQuorum: true,
-        preVote: true,
-        readOnlyOption: engineRaft.ReadOnlyOption.ReadOnlySafe,
-        disableProposalForwarding: true,
-        logger: engineLoggerFor(options.onWarning),
-      }),
+    new engineRaft.RaftConfig({
+      id: options.id,
+      electionTick: options.electionTicks,
+      heartbeatTick: options.heartbeatTicks,
+      storage: storage,
+      applied,
+      maxSizePerMsg: options.messageBytesMax,
+      maxCommittedSizePerReady: options.applyBytesMax,
+      maxUncommittedEntriesSize: options.uncommittedBytesMax,
+      maxInflightMsgs: options.inflightMessagesMax,
+      checkQuorum: true,
+      preVote: true,
+      readOnlyOption: engineRaft.ReadOnlyOption.ReadOnlySafe,
+      disableProposalForwarding: true,
+      logger: engineLoggerFor(options.onWarning),
+    }),
   );
   chanceOfCore.set(engine.raft, options.random);
   return engine;

@@ -2,10 +2,10 @@
  * Membership changes, one at a time: any node takes the request and the leader carries it out. The leader also records the
  * members' tags and addresses, and promotes learners that have caught up.
  */
-import { pause, type Calls } from "./calls.js";
-import type { CoreStatus } from "./raft-core.js";
+import { type Calls, pause } from "./calls.js";
 import { ClusterError } from "./errors.js";
 import type { Membership } from "./membership.js";
+import type { CoreStatus } from "./raft-core.js";
 import type { CallParams } from "./transport/transport.js";
 import { isNodeId, type LogIndex, type Member, type MembershipChange, type NodeId } from "./types.js";
 

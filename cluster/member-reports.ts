@@ -1,8 +1,8 @@
 /** The leader's view of each member, which any node can request. */
 import type { Calls } from "./calls.js";
-import type { CoreStatus } from "./raft-core.js";
 import { ClusterError } from "./errors.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
+import type { CoreStatus } from "./raft-core.js";
 import type { LogIndex, NodeId } from "./types.js";
 
 export interface MemberReport {

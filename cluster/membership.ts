@@ -2,8 +2,18 @@
  * The group's membership by log index. A snapshot at index n needs the membership as of n even when a later change has been
  * applied meanwhile, so the changes since the log's base are remembered.
  */
-import { EMPTY_CONF_STATE, EMPTY_ROSTER, type ConfState, type LogIndex, type MembershipChange, type NodeId, type PeerMessage, type Roster } from "./types.js";
+
 import { assertInvariant } from "./errors.js";
+import {
+  type ConfState,
+  EMPTY_CONF_STATE,
+  EMPTY_ROSTER,
+  type LogIndex,
+  type MembershipChange,
+  type NodeId,
+  type PeerMessage,
+  type Roster,
+} from "./types.js";
 
 /** The membership from one entry on. */
 interface Moment {

@@ -1,7 +1,8 @@
 /** The options and the status of a `RaftNode`. */
-import type { CoreStatus } from "./raft-core.js";
+
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
+import type { CoreStatus } from "./raft-core.js";
 import type { CrashPoint } from "./ready-loop.js";
 import type { StateMachine } from "./state-machine.js";
 import type { Transport } from "./transport/transport.js";

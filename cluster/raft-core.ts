@@ -18,11 +18,45 @@
  * 8. Give the engine the real log as its storage, and never answer "snapshot temporarily unavailable": it would throw (engine.ts).
  */
 import { changeOf } from "./change-data.js";
-import { checkChange, createEngine, type Engine, type EngineEntry, type EngineOptions, type EngineReady, fromEngineConfState, fromEngineEntry, fromEngineMessage, fromEngineSnapshot, LogStorage, pb, SnapshotFailure, SnapshotFinish, StateFollower, StateLeader, StateSnapshot, safe, toEngineChange, toEngineEntry, toEngineMessage } from "./engine.js";
+import {
+  checkChange,
+  createEngine,
+  type Engine,
+  type EngineEntry,
+  type EngineOptions,
+  type EngineReady,
+  fromEngineConfState,
+  fromEngineEntry,
+  fromEngineMessage,
+  fromEngineSnapshot,
+  LogStorage,
+  pb,
+  SnapshotFailure,
+  SnapshotFinish,
+  StateFollower,
+  StateLeader,
+  StateSnapshot,
+  safe,
+  toEngineChange,
+  toEngineEntry,
+  toEngineMessage,
+} from "./engine.js";
 import { assertInvariant } from "./errors.js";
 import type { LogStore } from "./log/log-store.js";
 import type { Transport } from "./transport/transport.js";
-import { type ConfState, EMPTY_HARD_STATE, type Entry, type GroupId, type HardState, type LogIndex, type MembershipChange, type NodeId, type PeerMessage, type SnapshotMeta, type Term } from "./types.js";
+import {
+  type ConfState,
+  EMPTY_HARD_STATE,
+  type Entry,
+  type GroupId,
+  type HardState,
+  type LogIndex,
+  type MembershipChange,
+  type NodeId,
+  type PeerMessage,
+  type SnapshotMeta,
+  type Term,
+} from "./types.js";
 
 export interface CoreOptions extends EngineOptions {
   readonly group: GroupId;
@@ -142,7 +176,9 @@ export class RaftCore {
       const data = toEngineChange(change);
       checkChange(engine, data);
       const index = raft.raftLog.lastIndex() + 1;
-      return this.#appendEntries([new pb.Entry({ type: pb.EntryType.EntryConfChangeV2, data })]) ? index : null;
+      return this.#appendEntries([new pb.Entry({ type: pb.EntryType.EntryConfChangeV2, data })])
+        ? index
+        : null;
     });
   }
 

@@ -3,10 +3,10 @@
  * asking node reads once it has applied that far. Followers ask by a call, not through the engine (engine rule 5). Reads
  * that arrive during an attempt share the next one.
  */
-import { pause, type Calls } from "./calls.js";
-import type { CoreStatus } from "./raft-core.js";
+import { type Calls, pause } from "./calls.js";
 import { ClusterError } from "./errors.js";
 import { isCount } from "./log/snapshot-meta.js";
+import type { CoreStatus } from "./raft-core.js";
 import type { LogIndex, NodeId } from "./types.js";
 
 export interface ReadsOptions {

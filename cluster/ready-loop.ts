@@ -4,11 +4,11 @@
  * crash points stand where a crash must be harmless. Nothing is applied, and so nothing acknowledged, before it is on disk.
  */
 import { changeOf } from "./change-data.js";
-import type { CoreReady, RaftCore } from "./raft-core.js";
 import { assertInvariant, invariantError } from "./errors.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { Membership } from "./membership.js";
+import type { CoreReady, RaftCore } from "./raft-core.js";
 import type { SnapshotKeeper } from "./snapshot-keeper.js";
 import type { CommittedEntry, StateMachine } from "./state-machine.js";
 import {

@@ -1,12 +1,20 @@
 /** Reconciles log, newest snapshot and state machine at a start. If data is missing, the start fails and names it. */
 import { DAMAGE_REMEDY } from "../common/errors.js";
-import { assertInvariant, ClusterError } from "./errors.js";
 import { changeOf } from "./change-data.js";
+import { assertInvariant, ClusterError } from "./errors.js";
 import type { LogStore, RecoveredLog } from "./log/log-store.js";
-import { EntryKind, type ConfState, type HardState, type LogIndex, type NodeId, type Roster, type SnapshotMeta } from "./types.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { Membership } from "./membership.js";
 import type { StateMachine } from "./state-machine.js";
+import {
+  type ConfState,
+  EntryKind,
+  type HardState,
+  type LogIndex,
+  type NodeId,
+  type Roster,
+  type SnapshotMeta,
+} from "./types.js";
 
 export interface Stores {
   readonly log: LogStore;

@@ -2,9 +2,10 @@
  * Gets the snapshot that a leader offers: asks for it piece by piece, goes on after a broken link where it stopped, checks every file
  * and puts the whole in place at once. Only then is the core told of the offer.
  */
-import { asError } from "../common/errors.js";
+
 import { crc32 } from "node:zlib";
-import { pause, type Calls } from "./calls.js";
+import { asError } from "../common/errors.js";
+import { type Calls, pause } from "./calls.js";
 import { ClusterError, isSnapshotDamage } from "./errors.js";
 import { fieldsOf, isCount, parseMeta } from "./log/snapshot-meta.js";
 import type { SnapshotFile, SnapshotSink, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
@@ -176,10 +177,7 @@ export class SnapshotReceiver {
   #failed(offer: PeerMessage, error: unknown): void {
     const { onWarning } = this.#options;
     if (this.#isStopping) return;
-    onWarning(
-      { from: offer.from, reason: asError(error).message },
-      "a snapshot could not be received",
-    );
+    onWarning({ from: offer.from, reason: asError(error).message }, "a snapshot could not be received");
     void this.#tellFailed(offer.from, { isComplete: false, isDamaged: isSnapshotDamage(error) });
   }
 

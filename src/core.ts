@@ -15,7 +15,6 @@ import { Submitter } from "./commands/submit.js";
 import type { ServeConfig } from "./config.js";
 import type { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
-import { createHousekeeping, createLogClock, createPresence, createTimekeeper, createUpkeep, type Group, type Upkeep } from "./upkeep.js";
 import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
 import { settleCopy } from "./replica/copied-directory.js";
 import type { DataDirectory } from "./replica/data-directory.js";
@@ -38,6 +37,15 @@ import { NEWEST_BEHAVIOUR } from "./state-machine/behaviour.js";
 import { LmdbStateStore } from "./store/lmdb-state-store.js";
 import { SegmentStore } from "./store/segment-store.js";
 import { TopicBrokers } from "./topics/registry.js";
+import {
+  createHousekeeping,
+  createLogClock,
+  createPresence,
+  createTimekeeper,
+  createUpkeep,
+  type Group,
+  type Upkeep,
+} from "./upkeep.js";
 
 /** The one Raft group of today; directories, frames and event ids carry its number. */
 export const GROUP = 0;

@@ -95,7 +95,9 @@ function isolatedTransport(ownId: NodeId): Transport {
       onUnreachable = listener;
     },
     setPeers: (members) => {
-      peers = [...members].flatMap(([id, addresses]) => (id === ownId ? [] : [{ id, addresses, isAlive: false }]));
+      peers = [...members].flatMap(([id, addresses]) =>
+        id === ownId ? [] : [{ id, addresses, isAlive: false }],
+      );
     },
     peers: () => peers,
     start: async () => undefined,

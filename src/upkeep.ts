@@ -2,23 +2,24 @@
  * Wires the periodic tasks: the log's clock and its keeper, presence of nodes, retention, behaviour upgrades, the end of
  * empty topics.
  */
-import { limits } from "./limits.js";
-import { BehaviourKeeper } from "./replica/behaviour-keeper.js";
-import { TopicKeeper } from "./replica/topic-keeper.js";
-import { NEWEST_BEHAVIOUR } from "./state-machine/behaviour.js";
-import type { MessageStore } from "./store/message-store.js";
+
 import type { RaftNode } from "../cluster/node.js";
 import { LogClock } from "./commands/log-clock.js";
 import type { Submitter } from "./commands/submit.js";
 import type { ServeConfig } from "./config.js";
 import type { Lifecycle } from "./lifecycle.js";
+import { limits } from "./limits.js";
+import { BehaviourKeeper } from "./replica/behaviour-keeper.js";
 import { Housekeeping } from "./replica/housekeeping.js";
 import { Presence } from "./replica/presence.js";
 import type { Replica } from "./replica/replica.js";
 import { Timekeeper } from "./replica/timekeeper.js";
+import { TopicKeeper } from "./replica/topic-keeper.js";
 import { systemClock, systemUptimeMs } from "./runtime/clock.js";
 import type { Logger } from "./runtime/logger.js";
 import type { Metrics } from "./runtime/metrics.js";
+import { NEWEST_BEHAVIOUR } from "./state-machine/behaviour.js";
+import type { MessageStore } from "./store/message-store.js";
 
 export interface UpkeepParts {
   readonly config: ServeConfig;

@@ -13,7 +13,7 @@
  *
  * Holds between processes of one machine, containers that share the directory included; not between machines on a network disk.
  */
-import { asError, systemCode } from "../../common/errors.js";
+
 import { spawn } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
@@ -22,6 +22,7 @@ import { mkdtemp, open, readdir, rename, rm, symlink, unlink } from "node:fs/pro
 import { createConnection, createServer, type Server, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
+import { asError, systemCode } from "../../common/errors.js";
 import { isUnsupported, LOCAL_DISK_REMEDY } from "../../common/node-disk.js";
 import { ClusterError } from "../errors.js";
 

@@ -2,7 +2,7 @@
  * The log's state in memory: hard state, base, and term and place of each entry. Recovery and append drive it with the same
  * calls; it does no I/O. The tests' memory log shares the checks.
  */
-import { assertInvariant, invariantError, ClusterError } from "../errors.js";
+import { assertInvariant, ClusterError, invariantError } from "../errors.js";
 import { EMPTY_HARD_STATE, type HardState, type LogIndex, type SnapshotMeta, type Term } from "../types.js";
 import { EntryIndex } from "./entry-index.js";
 import type { LogAppend } from "./log-store.js";
@@ -30,7 +30,8 @@ export function checkAppend(log: LogBounds, batch: LogAppend): void {
     last = first - 1;
     for (const entry of entries) {
       last += 1;
-      if (entry.index !== last) throw invariantError(`entry ${entry.index} is appended where ${last} belongs`);
+      if (entry.index !== last)
+        throw invariantError(`entry ${entry.index} is appended where ${last} belongs`);
     }
   }
   const commit = hardState?.commit ?? log.hardState.commit;

@@ -74,7 +74,8 @@ export class PeerListener {
   /** Closes every connection; resolves when all are gone. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const accepted of [...this.#unauthenticated, ...this.#peers.values()]) accepted.close("this node stops");
+    for (const accepted of [...this.#unauthenticated, ...this.#peers.values()])
+      accepted.close("this node stops");
     await this.#server?.close();
   }
 

@@ -257,9 +257,11 @@ export class Submitter {
   /** Removes the oldest batch in flight, which must have this sequence. */
   #next(sequence: number): Batch {
     const batch = this.#inFlight.shift();
-    if (batch?.sequence !== sequence) throw new FatalError("invariant",
-      `batch ${sequence} was applied out of turn (${batch?.sequence ?? "none"} was next)`,
-    );
+    if (batch?.sequence !== sequence)
+      throw new FatalError(
+        "invariant",
+        `batch ${sequence} was applied out of turn (${batch?.sequence ?? "none"} was next)`,
+      );
     this.#pendingBytes -= batch.bytes;
     this.#pendingCommands -= batch.commands;
     this.#movedMs = this.#options.clock.monotonicMs();

@@ -2,8 +2,8 @@
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { emptyLogImage, MemoryLog } from "../support/memory-log.js";
 import { SegmentLog } from "../../cluster/log/segment-log.js";
+import { emptyLogImage, MemoryLog } from "../support/memory-log.js";
 import { SimulatedDisk, seededRandom } from "../support/simulated-disk.js";
 import { describeLogStore } from "./log-store.contract.js";
 

@@ -3,7 +3,6 @@
  * keeps, and nothing else.
  */
 import type { LogAppend, LogStore } from "../../cluster/log/log-store.js";
-import { MemoryLog } from "../support/memory-log.js";
 import type { CommittedEntry, StateMachine } from "../../cluster/state-machine.js";
 import { EntryKind, type SnapshotMeta } from "../../cluster/types.js";
 import { decodeEnvelope, EnvelopeEncoder } from "../../src/commands/codec.js";
@@ -11,6 +10,7 @@ import type { Replica } from "../../src/replica/replica.js";
 import type { TopicRef } from "../../src/state-machine/effects.js";
 import type { ReadPage, ReadQuery, StoreMark } from "../../src/store/message-store.js";
 import type { StateChange } from "../../src/store/state-store.js";
+import { MemoryLog } from "../support/memory-log.js";
 import { PartialView, type Plant, planted } from "./plant.js";
 import { PLANTS_OF_MANY } from "./plants-of-many.js";
 import type { Proposals } from "./seams.js";

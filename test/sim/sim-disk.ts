@@ -2,9 +2,10 @@
  * The disk under one life of a node: images of what is durable, and the writes that are under way. A crash loses each of those or
  * keeps it whole, as chance has it; the next life gets copies, so that nothing of the dead one can reach it.
  */
+
+import type { StoredMessage } from "../../src/state-machine/effects.js";
 import { emptyLogImage, type MemoryLogImage } from "../support/memory-log.js";
 import type { MemorySnapshotImage } from "../support/memory-snapshot-store.js";
-import type { StoredMessage } from "../../src/state-machine/effects.js";
 import type { MemoryStateImage } from "../support/memory-state-store.js";
 import type { MemoryMessageImage } from "../support/memory-store.js";
 import type { Chance } from "./chance.js";

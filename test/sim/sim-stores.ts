@@ -1,13 +1,13 @@
 /** The memory twins on a disk that takes its time and can lose what it has not finished. */
 
 import type { LogAppend } from "../../cluster/log/log-store.js";
-import { MemoryLog } from "../support/memory-log.js";
-import { MemorySnapshotStore } from "../support/memory-snapshot-store.js";
 import type { SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { SnapshotMeta } from "../../cluster/types.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import type { RetentionOutcome, RetentionPolicy, StoreMark } from "../../src/store/message-store.js";
 import type { StateChange } from "../../src/store/state-store.js";
+import { MemoryLog } from "../support/memory-log.js";
+import { MemorySnapshotStore } from "../support/memory-snapshot-store.js";
 import { MemoryStateStore } from "../support/memory-state-store.js";
 import { type MemoryMessageImage, MemoryMessageStore } from "../support/memory-store.js";
 import type { SimDisk } from "./sim-disk.js";

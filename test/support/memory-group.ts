@@ -2,15 +2,16 @@
  * Members of a Raft group in one process: memory twins below, a ticker that moves when the test says so. `startMember` gives a node with
  * everything that it stands on; `until` lets time pass until something is so.
  */
-import { emptyLogImage, MemoryLog, type MemoryLogImage } from "./memory-log.js";
-import { MemorySnapshotStore } from "./memory-snapshot-store.js";
+
 import { RaftNode } from "../../cluster/node.js";
 import type { Origin, RaftNodeLimits, RaftNodeOptions, Ticker } from "../../cluster/node-options.js";
 import type { PeerIdentity } from "../../cluster/transport/handshake.js";
-import type { MemoryNetwork } from "./memory-transport.js";
 import { EMPTY_CONF_STATE, type NodeId, type Roster } from "../../cluster/types.js";
 import { seededRandom } from "../../src/runtime/random.js";
 import { CountingMachine } from "./counting-machine.js";
+import { emptyLogImage, MemoryLog, type MemoryLogImage } from "./memory-log.js";
+import { MemorySnapshotStore } from "./memory-snapshot-store.js";
+import type { MemoryNetwork } from "./memory-transport.js";
 
 export const TICK_MS = 100;
 

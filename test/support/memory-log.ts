@@ -3,6 +3,9 @@
  * not in it until its sync, which a test or the simulator may hold back or fail.
  */
 import { type ClusterError, toDiskError } from "../../cluster/errors.js";
+import { ByteBudget } from "../../cluster/log/entry-reader.js";
+import { checkAppend, checkCompact, checkRange, checkTerm } from "../../cluster/log/log-state.js";
+import type { LogAppend, LogStore, RecoveredLog } from "../../cluster/log/log-store.js";
 import {
   EMPTY_HARD_STATE,
   type Entry,
@@ -11,9 +14,6 @@ import {
   type SnapshotMeta,
   type Term,
 } from "../../cluster/types.js";
-import { ByteBudget } from "../../cluster/log/entry-reader.js";
-import { checkAppend, checkCompact, checkRange, checkTerm } from "../../cluster/log/log-state.js";
-import type { LogAppend, LogStore, RecoveredLog } from "../../cluster/log/log-store.js";
 
 /** What is durable. `entries` follow the snapshot marker without a hole. */
 export interface MemoryLogImage {

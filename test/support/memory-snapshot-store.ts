@@ -3,7 +3,6 @@
  */
 import { crc32 } from "node:zlib";
 import { assertInvariant, ClusterError } from "../../cluster/errors.js";
-import type { SnapshotMeta } from "../../cluster/types.js";
 import { isFileName } from "../../cluster/log/snapshot-manifest.js";
 import { plainMeta } from "../../cluster/log/snapshot-meta.js";
 import type {
@@ -13,6 +12,7 @@ import type {
   SnapshotSource,
   SnapshotStore,
 } from "../../cluster/log/snapshot-store.js";
+import type { SnapshotMeta } from "../../cluster/types.js";
 
 /** What is durable. */
 export interface MemorySnapshotImage {

@@ -2,8 +2,9 @@
  * Transport within one process: the twin for tests and the simulator. Frames arrive in
  * order, in a later microtask; links can be cut, each way by itself.
  */
-import type { NodeId } from "../../cluster/types.js";
+
 import type { PeerFrame, PeerView, Transport } from "../../cluster/transport/transport.js";
+import type { NodeId } from "../../cluster/types.js";
 
 /** Where memory transports meet. */
 export class MemoryNetwork {

@@ -4,9 +4,9 @@
  *     flags position packetId [subscriptionId]
  */
 import { FatalError } from "../../errors.js";
+import type { OpenExchange } from "../command.js";
 import type { ByteReader } from "./byte-reader.js";
 import type { ByteWriter } from "./byte-writer.js";
-import type { OpenExchange } from "../command.js";
 
 const QOS_2 = 0x01;
 const RECEIVED = 0x02;

@@ -3,11 +3,11 @@
  * our own codes; a read is never answered by what is no index, and nobody leads who is no node.
  */
 import { Calls } from "../../../cluster/calls.js";
-import type { CoreStatus } from "../../../cluster/raft-core.js";
 import { ClusterError } from "../../../cluster/errors.js";
 import { MemberChanges } from "../../../cluster/member-changes.js";
 import { MemberReports } from "../../../cluster/member-reports.js";
 import { Membership } from "../../../cluster/membership.js";
+import type { CoreStatus } from "../../../cluster/raft-core.js";
 import { Reads } from "../../../cluster/reads.js";
 import {
   decodeFrame,

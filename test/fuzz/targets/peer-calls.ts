@@ -3,11 +3,11 @@
  * names nodes by ids, and everything that was proposed can be applied.
  */
 import { Calls } from "../../../cluster/calls.js";
-import type { CoreStatus } from "../../../cluster/raft-core.js";
 import { ClusterError } from "../../../cluster/errors.js";
 import { MemberChanges } from "../../../cluster/member-changes.js";
 import { MemberReports } from "../../../cluster/member-reports.js";
 import { Membership, rosterAfter } from "../../../cluster/membership.js";
+import type { CoreStatus } from "../../../cluster/raft-core.js";
 import {
   decodeFrame,
   encodeFrame,

@@ -4,7 +4,6 @@
  */
 import { Calls } from "../../../cluster/calls.js";
 import { ClusterError } from "../../../cluster/errors.js";
-import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
 import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.js";
 import { parseFacts } from "../../../cluster/transport/frame-codec.js";
@@ -15,6 +14,7 @@ import type {
   ResponseFrame,
 } from "../../../cluster/transport/transport.js";
 import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/types.js";
+import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 import { must, type Target } from "../target.js";
 
 const META: SnapshotMeta = { index: 50, term: 2, confState: { ...EMPTY_CONF_STATE, voters: ["1", "2"] } };

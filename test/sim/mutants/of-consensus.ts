@@ -67,7 +67,11 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
     rule: "engine rule 1: persist, send, apply, advance",
     nodes: 1,
     edits: [
-      ...edit(LOOP, "const ready = withoutMessagesToRemoved(given);", "let ready = withoutMessagesToRemoved(given);"),
+      ...edit(
+        LOOP,
+        "const ready = withoutMessagesToRemoved(given);",
+        "let ready = withoutMessagesToRemoved(given);",
+      ),
       ...edit(
         LOOP,
         "await this.#persist(ready);",
@@ -129,11 +133,7 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
     name: "what became of a snapshot is not reported",
     rule: "engine rule 4",
     nodes: 3,
-    edits: edit(
-      CORE,
-      "engine.reportSnapshot(peer, status)",
-      "void [engine, peer, status]",
-    ),
+    edits: edit(CORE, "engine.reportSnapshot(peer, status)", "void [engine, peer, status]"),
     shows: /come or gone|not within|nobody else/,
     seedsMax: 1_000,
   }),

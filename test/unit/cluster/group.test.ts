@@ -1,8 +1,8 @@
 /** Groups that change while they work: they grow, every member is replaced, the leadership moves, links fail one way. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { ClusterError } from "../../../cluster/errors.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
 import { command, leads, type Member, MemoryGroup, peerOf, tagOf } from "../../support/memory-group.js";
+import { MemoryNetwork } from "../../support/memory-transport.js";
 
 const IDS = ["1", "2", "3"];
 

@@ -1,9 +1,7 @@
 /** The Ready loop over memory twins: one voter, three voters, restarts, snapshots, and the order of disk and apply. */
 import { afterEach, describe, expect, test } from "vitest";
 import type { LogAppend } from "../../../cluster/log/log-store.js";
-import { MemoryLog } from "../../support/memory-log.js";
 import type { CrashPoint } from "../../../cluster/ready-loop.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
 import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/types.js";
 import { CountingMachine } from "../../support/counting-machine.js";
 import {
@@ -14,6 +12,8 @@ import {
   MemoryGroup,
   type Overrides,
 } from "../../support/memory-group.js";
+import { MemoryLog } from "../../support/memory-log.js";
+import { MemoryNetwork } from "../../support/memory-transport.js";
 
 const groups: MemoryGroup[] = [];
 

@@ -22,7 +22,16 @@ async function loadedCore(voters: readonly string[]): Promise<RaftCore> {
   await log.open();
   await log.append({ entries: [], hardState, snapshot: { index: 1, term: 1, confState } });
   const core = new RaftCore({
-    ...{ id: "1", group: 0, log, transport: { send }, random: () => 0, onWarning: vi.fn(), onBroken, onInput },
+    ...{
+      id: "1",
+      group: 0,
+      log,
+      transport: { send },
+      random: () => 0,
+      onWarning: vi.fn(),
+      onBroken,
+      onInput,
+    },
     ...{ electionTicks: 10, heartbeatTicks: 1, inflightMessagesMax: 8 },
     ...{ messageBytesMax: 100, applyBytesMax: 100, uncommittedBytesMax: 4 },
   });

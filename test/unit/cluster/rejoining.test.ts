@@ -1,9 +1,6 @@
 /** Members that were away: across a compaction, while leaders change, over a restart, or that never had what the others began with. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import type { LogAppend } from "../../../cluster/log/log-store.js";
-import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
-import type { MemorySnapshot } from "../../support/memory-snapshot-store.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
 import {
   command,
   LIMITS,
@@ -13,6 +10,9 @@ import {
   type Overrides,
   peerOf,
 } from "../../support/memory-group.js";
+import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
+import type { MemorySnapshot } from "../../support/memory-snapshot-store.js";
+import { MemoryNetwork } from "../../support/memory-transport.js";
 
 const IDS = ["1", "2", "3"];
 /** Snapshots come soon, and members that are away hold the log back only a little. */

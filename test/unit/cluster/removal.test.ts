@@ -1,10 +1,10 @@
 /** What it means that a member was taken out: the others can do without it, also when all of them have started again since. */
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { changeOf } from "../../../cluster/change-data.js";
-import { emptyLogImage, MemoryLog, type MemoryLogImage } from "../../support/memory-log.js";
-import { MemoryNetwork } from "../../support/memory-transport.js";
 import { EntryKind } from "../../../cluster/types.js";
 import { leads, type Member, MemoryGroup } from "../../support/memory-group.js";
+import { emptyLogImage, MemoryLog, type MemoryLogImage } from "../../support/memory-log.js";
+import { MemoryNetwork } from "../../support/memory-transport.js";
 
 let group: MemoryGroup;
 let again: MemoryGroup;

@@ -1,7 +1,5 @@
 /** What a node makes of what it finds when it starts: every state of log, snapshot and machine that a crash or a loss can leave. */
 import { describe, expect, test, vi } from "vitest";
-import { MemoryLog, type MemoryLogImage } from "../../support/memory-log.js";
-import { type MemorySnapshotImage, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 import { Membership } from "../../../cluster/membership.js";
 import { restart } from "../../../cluster/restart.js";
 import {
@@ -12,6 +10,8 @@ import {
   type SnapshotMeta,
 } from "../../../cluster/types.js";
 import { CountingMachine } from "../../support/counting-machine.js";
+import { MemoryLog, type MemoryLogImage } from "../../support/memory-log.js";
+import { type MemorySnapshotImage, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 
 const conf = (...voters: string[]): ConfState => ({
   ...EMPTY_CONF_STATE,

@@ -1,13 +1,13 @@
 /** When snapshots are taken, and how far the log is cut behind them. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { ClusterError } from "../../../cluster/errors.js";
-import { MemoryLog } from "../../support/memory-log.js";
-import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 import { Membership } from "../../../cluster/membership.js";
 import { SnapshotKeeper, type SnapshotKeeperOptions } from "../../../cluster/snapshot-keeper.js";
 import { EMPTY_CONF_STATE, EntryKind, type SnapshotMeta } from "../../../cluster/types.js";
 import { CountingMachine } from "../../support/counting-machine.js";
 import { turnOfLoop } from "../../support/memory-group.js";
+import { MemoryLog } from "../../support/memory-log.js";
+import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 
 const CONF = { ...EMPTY_CONF_STATE, voters: ["1", "2", "3"] };
 /** Payload of an entry; with its framing it takes a hundred bytes of the log. */
