@@ -1,4 +1,4 @@
-/** Puts the pages that a node serves together in dist/pages, as they are served: part of `npm run build`. */
+/** Assembles the pages that a node serves in dist/pages. Part of `npm run build`. */
 import { cpSync, mkdirSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";

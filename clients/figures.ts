@@ -1,4 +1,4 @@
-/** What GET /metrics says (Prometheus' text format), and what came of it between two looks. Pure. */
+/** Parses GET /metrics (Prometheus text format), and derives rates and quantiles from two samples. Pure. */
 
 /** Sums over all labels but `le`, by name; buckets of histograms by their upper bound. */
 export interface Figures {
@@ -32,7 +32,7 @@ export function sumOf({ sums }: Figures, name: string): number {
   return sums.get(name) ?? 0;
 }
 
-/** How much a counter grew in a second, between two looks. */
+/** A counter's growth per second between two samples. */
 export function rateOf(before: Figures, now: Figures, name: string): number {
   const seconds = (now.atMs - before.atMs) / 1_000;
   // A node that has started again counts from 0.
@@ -40,8 +40,8 @@ export function rateOf(before: Figures, now: Figures, name: string): number {
 }
 
 /**
- * The time, in milliseconds, below which `share` of what a histogram counted between two looks lies, as exact as its buckets are. `null` when nothing
- * was counted.
+ * The `share` quantile of a histogram between two samples, in milliseconds, as exact as its buckets. `null`
+ * without observations.
  */
 export function quantileOf(before: Figures, now: Figures, name: string, share: number): number | null {
   const key = `${name}_bucket`;

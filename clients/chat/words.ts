@@ -1,28 +1,27 @@
 /**
- * How a chat is written down and read, the same for terminal, web page and any program: `chat/ROOM/said` has what is said, as JSON, and
- * `chat/ROOM/here/NAME` is retained while that one is there.
+ * The chat's format for all clients: `chat/ROOM/said` carries the messages as JSON, and `chat/ROOM/here/NAME`
+ * is retained while that user is in the room.
  */
 
-/** Something that was said. `id` tells it from what history gives a second time. */
+/** A chat message. `id` identifies duplicates. */
 export interface Said {
   readonly id: string;
   readonly from: string;
   readonly text: string;
 }
 
-/** Where a room's words are. */
 export const saidTopic = (room: string): string => `chat/${room}/said`;
-/** Retained while somebody of that name is there. Empty: not any more. */
+/** Retained while the user is in the room; an empty payload means that the user has left. */
 export const hereTopic = (room: string, name: string): string => `chat/${room}/here/${name}`;
 
-/** Says that one is there until one takes it back, or a will does. */
+/** Presence that lasts until the client or its will clears it. */
 export const HERE = "here";
-/** Says that one is there for so long, unless it is said again: for those who have no will. */
+/** Presence that expires unless renewed, for clients without a will. */
 export const hereFor = (seconds: number): string => `${HERE} ${seconds}`;
 /** As many digits as a timer can hold. */
 const HERE_FOR = /^here (\d{1,6})$/;
 
-/** Reads what was published as something said; `null` when it is something else: anybody may publish there. */
+/** `null` for a payload that is not a chat message: any client may publish to the topic. */
 export function saidIn(payload: string): Said | null {
   try {
     const { id, from, text }: Readonly<Record<string, unknown>> = { ...JSON.parse(payload) };
@@ -35,11 +34,11 @@ export function saidIn(payload: string): Said | null {
 
 const IDS_MAX = 10_000;
 
-/** Tells what is new from what is delivered a second time, as QoS 1 allows and history does. */
+/** Detects duplicates, which come from QoS 1 and from the overlap with history. */
 export class Seen {
   readonly #ids = new Set<string>();
 
-  /** Whether nothing of that id was asked about before, among the last 10,000. */
+  /** Records the id, and returns whether it was not among the last 10,000. */
   isNew({ id }: Said): boolean {
     if (this.#ids.has(id)) return false;
     this.#ids.add(id);
@@ -49,7 +48,7 @@ export class Seen {
   }
 }
 
-/** Who is in a room. Nobody tells when a retained message expires: whose word has run out is taken off the list here. */
+/** The users in a room. A node does not announce that a retained message expired, so timers here do. */
 export class People {
   readonly #expiries = new Map<string, ReturnType<typeof setTimeout> | undefined>();
   readonly #onChange: (name: string, isHere: boolean) => void;
@@ -58,12 +57,12 @@ export class People {
     this.#onChange = onChange;
   }
 
-  /** In the order of the alphabet. */
+  /** Sorted alphabetically. */
   get names(): readonly string[] {
     return [...this.#expiries.keys()].sort();
   }
 
-  /** Takes what was published at somebody's `hereTopic`. */
+  /** Applies a payload from a user's `hereTopic`. */
   hear(name: string, payload: string): void {
     const isKnown = this.#expiries.has(name);
     clearTimeout(this.#expiries.get(name));
@@ -80,7 +79,7 @@ export class People {
     if (isKnown !== this.#expiries.has(name)) this.#onChange(name, !isKnown);
   }
 
-  /** Nobody is listened to any more. */
+  /** Stops the expiry timers. */
   close(): void {
     for (const expiry of this.#expiries.values()) clearTimeout(expiry);
   }

@@ -1,6 +1,6 @@
-/** The reference page at /docs: what /openapi.json says, to read and to try out on this very node. */
+/** The reference page at /docs: shows /openapi.json and sends trial requests to this node. */
 
-/** Swagger UI comes as a plain script that leaves its one function behind. */
+/** Swagger UI is a plain script that defines this global. */
 declare const SwaggerUIBundle: (options: {
   readonly url: string;
   readonly dom_id: string;

@@ -1,4 +1,4 @@
-/** What nodes answer, for people: lists page by page, an object field by field. */
+/** Reads paged lists from a node, and formats answers for a terminal. */
 import { formatBytes, formatDurationMs } from "../config/units.js";
 import { limits } from "../limits.js";
 import { ClientFailure } from "./failure.js";
@@ -45,7 +45,7 @@ function valueText(name: string, value: unknown): string {
   return typeof value === "string" ? oneLine(value) : JSON.stringify(value);
 }
 
-/** A time of an answer, in milliseconds; what is no time stays a number. */
+/** Formats milliseconds since 1970; a value that is not a valid time stays a number. */
 export function timeText(ms: number): string {
   const time = new Date(ms);
   return Number.isNaN(time.getTime()) ? String(ms) : time.toISOString();

@@ -1,4 +1,4 @@
-/** `jangada bench`: how fast a node takes messages from here. Every one is committed; what was published is deleted at the end. */
+/** `jangada bench`: measures committed publishes from this machine, and deletes its topic at the end. */
 
 import { Agent, type IncomingMessage, request as send } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -26,7 +26,7 @@ const options = {
 
 const DEFAULTS = { clients: 50, time: 5_000, size: 100 } as const;
 const TAG_LENGTH = 8;
-/** Who still waits for the deletion at the end has stopped the node, or this. */
+/** Short, so that a stopped node does not hold up the exit. */
 const DELETE_MS_MAX = 5_000;
 /** Limits count by the second. */
 const LIMITED_WAIT_MS = 1_000;
@@ -63,7 +63,7 @@ export const bench: CliCommand = {
 };
 
 interface Run {
-  /** Ends it early. */
+  /** Ends the run early. */
   readonly signal: AbortSignal;
   readonly clients: number;
   readonly time: number;
@@ -80,7 +80,7 @@ interface Measured {
 async function measure(url: URL, { clients, time, size, signal }: Run): Promise<Measured> {
   const pool = { keepAlive: true, maxSockets: clients, noDelay: true, ...clientTls().options };
   const agent = url.protocol === "https:" ? new (await import("node:https")).Agent(pool) : new Agent(pool);
-  // That breaks off what is under way.
+  // Destroying the agent aborts the requests in flight.
   signal.addEventListener("abort", () => agent.destroy());
   const payload = Buffer.alloc(size, "x");
   const times: number[] = [];
@@ -118,7 +118,7 @@ async function measure(url: URL, { clients, time, size, signal }: Run): Promise<
   return { times, elapsedMs: performance.now() - begunMs };
 }
 
-/** On Node's own request: fetch would be measured more than the node. */
+/** Uses `node:http`: the overhead of `fetch` would dominate the measurement. */
 function publish({ url, headers: login }: Proof, payload: Buffer, agent: Agent): Promise<void> {
   return new Promise((resolve, reject) => {
     const headers = { ...login, "content-length": payload.length };

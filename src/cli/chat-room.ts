@@ -10,10 +10,9 @@ import { clientTls } from "./tls/client-tls.js";
 import { endpointOf } from "./tls/endpoint.js";
 import { tlsCause } from "./tls/tls-failure.js";
 
-/** What a room tells. */
 export interface RoomEvents {
   readonly said: (said: Said) => void;
-  /** What somebody says of being here, for `People`. */
+  /** A user's presence payload, for `People`. */
   readonly here: (name: string, word: string) => void;
   readonly connected: (isConnected: boolean) => void;
 }
@@ -23,15 +22,15 @@ export interface RoomOptions {
   readonly urls: readonly string[];
   readonly room: string;
   readonly name: string;
-  /** That nobody else has. */
+  /** Must be unique. */
   readonly clientId: string;
 }
 
 const SESSION_SECONDS = 3_600;
-/** A node's death takes a second or two: until then whoever was connected to it is still here. */
+/** The will's delay. A failover takes a second or two, during which the user should stay listed. */
 const GONE_AFTER_SECONDS = 10;
 const TRY_AGAIN_MS = 500;
-/** Whoever leaves does not wait for longer until a node takes the last words. */
+/** How long leaving waits for outstanding acknowledgements. */
 const LEAVE_MS_MAX = 2_000;
 
 export class ChatRoom {
@@ -41,7 +40,7 @@ export class ChatRoom {
   readonly #options: RoomOptions;
   readonly #events: RoomEvents;
   #isConnected = true;
-  /** What was said, and no node has taken yet. */
+  /** Publishes that no node has acknowledged yet. */
   readonly #unheard = new Set<Promise<unknown>>();
 
   private constructor(client: MqttClient, options: RoomOptions, events: RoomEvents, refused: Promise<never>) {
@@ -53,7 +52,7 @@ export class ChatRoom {
     client.on("close", this.#lost);
   }
 
-  /** Resolves when one is in: what is said from now on is told. Throws `ClientFailure` when no node takes one. */
+  /** Resolves once the client is subscribed. Throws `ClientFailure` when no node accepts the client. */
   static async enter(options: RoomOptions, events: RoomEvents): Promise<ChatRoom> {
     const client = clientOf(options);
     client.on("message", (topic, payload) => tell(options.room, topic, payload.toString("utf8"), events));
@@ -65,7 +64,7 @@ export class ChatRoom {
     return room;
   }
 
-  /** Resolves when it is committed. What is said while no node is there waits for one; the order stays. */
+  /** Resolves when the message is committed. While the client is disconnected, messages queue in order. */
   async say(said: Said): Promise<void> {
     const topic = saidTopic(this.#options.room);
     const heard = this.#client.publishAsync(topic, JSON.stringify(said), { qos: 1 });
@@ -78,8 +77,8 @@ export class ChatRoom {
   }
 
   /**
-   * Says goodbye and leaves nothing behind, if a node answers soon. Throws `ClientFailure` when something that was said may not have
-   * reached any.
+   * Clears the presence and the session, if a node answers soon. Throws `ClientFailure` if a message is still
+   * unacknowledged.
    */
   async leave(): Promise<void> {
     this.#client.off("connect", this.#found);

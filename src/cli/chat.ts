@@ -1,4 +1,4 @@
-/** `jangada chat`: a room in the terminal. What others say stands above the line on which one types. */
+/** `jangada chat`: a room in the terminal. Messages appear above the input line. */
 
 import { userInfo } from "node:os";
 import { clearLine, createInterface, cursorTo, type Interface } from "node:readline";
@@ -27,7 +27,7 @@ const options = {
 
 const HISTORY_LINES = 20;
 const HISTORY_PAGE = 1_000;
-/** Of a node that hangs nobody wants to hear for long what was said before. */
+/** Short, because the chat works without its history. */
 const HISTORY_SILENCE_MS_MAX = 5_000;
 const ID_LENGTH = 12;
 /** A level of a topic: whole, and no wildcard. */
@@ -72,7 +72,7 @@ export const chat: CliCommand = {
   },
 };
 
-/** Throws `ConfigError` where nobody gave the user a name: containers may run with any number. */
+/** Throws `ConfigError` if the account has no name, as in a container run with an arbitrary uid. */
 function userName(): string {
   try {
     return userInfo().username;
@@ -90,14 +90,14 @@ function mqttUrls(list: string): readonly string[] {
   return urls;
 }
 
-/** What a room has kept, the last page or two of it; nothing where the room is new, or its node does not say. */
+/** The last page or two of a room's history; empty if the room is new or the node does not answer. */
 async function saidBefore(base: URL, room: string): Promise<readonly Said[]> {
   const ask = async (rest: string, after?: string): Promise<Fields> => {
     const url = address(base, topicPath(saidTopic(room), rest), { limit: HISTORY_PAGE, after });
     return fieldsOf(jsonOf(await request(url, {}, HISTORY_SILENCE_MS_MAX)));
   };
   try {
-    // Answered when the node has all that was said until now at any other: history alone does not wait for that.
+    // A linearizable read, so that the node has caught up: the history route does not wait for that.
     await ask("");
     let said: readonly Said[] = [];
     let after: string | undefined;
@@ -114,7 +114,7 @@ async function saidBefore(base: URL, room: string): Promise<readonly Said[]> {
   }
 }
 
-/** Who is here, what was said, and the line on which one types. */
+/** The room's people, its messages and the input line. */
 class Talk {
   readonly #name: string;
   readonly #seen = new Seen();
@@ -127,9 +127,12 @@ class Talk {
     this.#name = name;
   }
 
-  /** Resolves when one has left. Throws `ClientFailure` when one does not get in, or not all that was said got out. */
+  /**
+   * Resolves when the user has left. Throws `ClientFailure` if entering fails or a message was not
+   * acknowledged.
+   */
   async run(options: RoomOptions, history: URL): Promise<void> {
-    // Its library is loaded for whoever talks, not for every command.
+    // Loaded only here, so that other commands start without the MQTT library.
     const { ChatRoom } = await import("./chat-room.js");
     const meanwhile: Said[] = [];
     let hear = (said: Said): void => void meanwhile.push(said);
@@ -139,7 +142,7 @@ class Talk {
       connected: (isConnected) =>
         note(isConnected ? "connected again" : "the node is gone; looking for another one"),
     });
-    // Only now, so that nothing is missing between what was said before and what is said.
+    // Read after subscribing, so that no message falls between history and the live stream.
     const before = (await saidBefore(history, options.room)).filter((said) => this.#seen.isNew(said));
     for (const said of before.slice(-HISTORY_LINES)) this.#tell(said);
     hear = (said) => this.#hear(said);
@@ -148,9 +151,9 @@ class Talk {
     await room.leave();
   }
 
-  /** Says what is typed, until one wants to leave. */
+  /** Publishes typed lines until the user leaves. */
   async #type(room: ChatRoom): Promise<void> {
-    // Only now, and read at once: lines that come before somebody reads them are lost.
+    // Created right before the loop: readline drops lines that arrive before the iteration starts.
     const { stdin, stdout } = process;
     const lines = createInterface({ input: stdin, output: stdin.isTTY ? stdout : undefined, prompt: "> " });
     this.#lines = lines;
@@ -162,7 +165,7 @@ class Talk {
     for await (const line of lines) {
       if (line === "/quit") break;
       if (line === "/who") this.#show(`here: ${this.#people.names.join(", ")}`);
-      // Not waited for: one can leave while no node answers.
+      // Not awaited, so that the user can leave while no node answers.
       else if (line.trim() !== "")
         room
           .say({ id: systemRandom.tag(ID_LENGTH), from: this.#name, text: line })
@@ -180,7 +183,7 @@ class Talk {
     this.#show(`${from}: ${words}`);
   }
 
-  /** Above the line on which one types, which stays as it is. */
+  /** Prints above the input line and preserves it. */
   #show(line: string): void {
     const { stdout } = process;
     if (stdout.isTTY) {

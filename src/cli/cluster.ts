@@ -1,4 +1,4 @@
-/** `jangada cluster`: how the group is doing, who belongs to it and who leads, over HTTP from any node. */
+/** `jangada cluster`: shows and changes the group's members and leader, over HTTP at any node. */
 
 import { checkValue } from "../config/check.js";
 import { nodeNumber, toggle } from "../config/kinds.js";
@@ -48,7 +48,7 @@ export const cluster: CliCommand = {
   },
 };
 
-/** A node's number, as somebody wrote it. Throws `ConfigError`. */
+/** The node id among the arguments. Throws `ConfigError`. */
 function idOf(args: readonly string[]): string {
   return checkValue(nodeNumber(), args[0], "ID");
 }
@@ -61,12 +61,12 @@ async function status(base: URL, _args: readonly string[], given: ClusterOptions
     await print(`${JSON.stringify(group)}\n`);
     return;
   }
-  // How far the others are is known to the leader alone.
+  // Only the leader knows the other members' progress.
   const knowsAll = !isLocal || group["nodeId"] === group["leaderId"];
   await print(`${standing(group)}\n${memberTable(group, knowsAll)}`);
 }
 
-/** Who answers, who leads, and how far the group is, in a line. */
+/** One line: the answering node, the leader, the term and the indexes. */
 export function standing({ nodeId, leaderId, term, commitIndex, appliedIndex }: Fields): string {
   const leader = leaderId === "" ? "no leader" : `leader ${textOf(leaderId)}`;
   const places = `term ${textOf(term)}, commit ${textOf(commitIndex)}, applied here ${textOf(appliedIndex)}`;
@@ -75,14 +75,14 @@ export function standing({ nodeId, leaderId, term, commitIndex, appliedIndex }: 
 
 const COLUMNS = ["id", "role", "peer", "alive", "match", "lag"];
 
-/** The members, a line each. `knowsAll`: who answers knows how far each of them is. Throws `ClientFailure`. */
+/** A line for each member. `knowsAll`: the answer has every member's progress. Throws `ClientFailure`. */
 export function memberTable({ members, commitIndex }: Fields, knowsAll: boolean): string {
   if (!Array.isArray(members)) throw new ClientFailure("bad_answer", "the answer has no members");
   const rows = members.map((member: unknown) => {
     const { id, role, peer, alive, matchIndex } = fieldsOf(member);
     const isNumber = typeof matchIndex === "number" && typeof commitIndex === "number";
     const lag = isNumber ? String(Math.max(0, commitIndex - matchIndex)) : "-";
-    // A leader that is new has not heard from who is gone: that is no empty disk.
+    // A new leader reports index 0 for a member that is down, which must not look like an empty disk.
     const isKnown = knowsAll && (alive === true || matchIndex !== 0);
     const places = isKnown ? [textOf(matchIndex), lag] : ["-", "-"];
     return [textOf(id), textOf(role), textOf(peer), alive === true ? "yes" : "no", ...places];

@@ -1,10 +1,9 @@
-/** What every command of the program is, and how its own flags are read. */
+/** The interface of a command, and the parsing of its flags. */
 import { checkValue } from "../config/check.js";
 import { type Advice, type FlagShape, parseFlags } from "../config/flags.js";
 import type { Kind } from "../config/kinds.js";
 import type { Verbs } from "./verbs.js";
 
-/** One command. */
 export interface CliCommand {
   readonly name: string;
   /** The line after `jangada`, as help shows it. */
@@ -15,9 +14,9 @@ export interface CliCommand {
   readonly options?: Options;
   readonly verbs?: Verbs<never, never>;
   readonly takes?: readonly string[];
-  /** What follows usage and summary in the command's help. */
+  /** The help text after the usage and the summary. */
   details(): string;
-  /** Does it; resolves with the exit code. Throws `ConfigError` (exit 2) and `ClientFailure` (exit 1). */
+  /** Resolves with the exit code. Throws `ConfigError` (exit 2) and `ClientFailure` (exit 1). */
   run(argv: readonly string[]): Promise<number>;
 }
 
@@ -30,7 +29,7 @@ export interface Option<Value> {
 /** The flags of a client command by name. */
 export type Options = Readonly<Record<string, Option<unknown>>>;
 
-/** What was given, checked; a flag that was not given is missing. */
+/** The validated values of the flags that were given. */
 export type Given<Table extends Options> = {
   readonly [Name in keyof Table]?: Table[Name] extends Option<infer Value> ? Value : never;
 };

@@ -64,7 +64,7 @@ function forBash(candidates: readonly string[], line: string, replaced: string):
   return candidates.map((word) => escapedForBash(word.slice(kept.last.length), kept.quote));
 }
 
-/** Made with the list of commands, which it is in itself. */
+/** `commands` is a function because the list includes this command. */
 export function completionOf(commands: () => readonly CliCommand[]): CliCommand {
   const names = [...SCRIPTS.keys()];
   return {

@@ -1,4 +1,4 @@
-/** What `jangada doctor` looks at: each examination finds one thing about this machine good, worth a thought, or in the way. */
+/** The checks of this machine for `jangada doctor`. Each gives findings: good, a warning, or an obstacle. */
 import { mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
 import { totalmem } from "node:os";
@@ -72,7 +72,7 @@ const ports: Examination = async (config) => {
   );
 };
 
-/** `null` when one can listen there, else the system's word for why not. */
+/** `null` if the port can be bound, else the system's error code. */
 function listenTrouble(host: string, port: number): Promise<string | null> {
   return new Promise((done) => {
     const probe = createServer();
@@ -81,7 +81,7 @@ function listenTrouble(host: string, port: number): Promise<string | null> {
   });
 }
 
-/** Of the connections that may be wanted: the files of the node itself are no reason to speak. */
+/** A share of the connection limit, so that the node's own files alone cause no warning. */
 const NEARLY_ALL = 0.9;
 
 const files: Examination = async (config) => {
@@ -97,7 +97,7 @@ const files: Examination = async (config) => {
   ];
 };
 
-/** The nearest thing above that there is: where a new directory would be made. */
+/** The directory or its nearest existing ancestor. */
 async function existing(directory: string): Promise<string> {
   const isThere = await stat(directory).then(
     () => true,
@@ -110,7 +110,7 @@ const room: Examination = async ({ dataDir, retentionBytes, sessionBacklogBytes,
   const directory = await existing(resolve(dataDir));
   const free = (await diskSpace(directory))?.freeBytes;
   if (free === undefined) return [think(`the file system of ${directory} does not report its free space`)];
-  // What is kept, what sessions hold back, and the log while somebody catches up.
+  // Stored messages, the sessions' backlog, and the log while a member catches up.
   const wanted = retentionBytes + sessionBacklogBytes + 8 * snapshotLogBytes;
   const text = `${approximateBytes(free)} free at ${directory}`;
   return [
@@ -171,7 +171,7 @@ async function timedWrites(file: string): Promise<number[]> {
   }
 }
 
-/** A minute of difference is no reason to speak. */
+/** A smaller difference causes no warning. */
 const CLOCK_MS_MAX = 60_000;
 
 const clock: Examination = async ({ dataDir }) => {
@@ -185,5 +185,5 @@ const clock: Examination = async ({ dataDir }) => {
   return [isBehind ? bad(`${text}, but ${dataDir} was written later: set it right`) : good(text)];
 };
 
-/** In the order in which they are told. */
+/** In the order of the output. */
 export const EXAMINATIONS: readonly Examination[] = [program, memory, clock, ports, files, room, disk];

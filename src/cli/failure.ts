@@ -1,6 +1,6 @@
-/** A client command could not do what it was asked: exit code 1 and one line with a stable code. */
+/** The failure of a client command: exit code 1 and one line with a stable code. */
 
-/** Codes after which nobody knows whether the request was done; 502 and 504 without a code are a proxy's. */
+/** Codes that leave the request's outcome unknown; 502 and 504 without a code come from a proxy. */
 const OPEN_OUTCOMES: ReadonlySet<string> = new Set([
   "outcome_unknown",
   "connection_lost",
@@ -17,13 +17,12 @@ const TOO_EARLY: ReadonlySet<string> = new Set([
   "upgrade_pending",
 ]);
 
-/** Why, and whether the same request may be sent again. */
 export class ClientFailure extends Error {
   /** The node's own code, or `unreachable`, `connection_lost`, `no_answer`, `bad_answer`, `input_failed`, `output_unread`, `output_failed`. */
   readonly code: string;
-  /** The node asks to wait, or nobody knows whether it was done: sending the same again may help. */
+  /** The node asks to wait, or the outcome is unknown: a retry may succeed. */
   readonly retryable: boolean;
-  /** What `Retry-After` asks for. */
+  /** From `Retry-After`. */
   readonly retryAfterMs: number | undefined;
 
   constructor(

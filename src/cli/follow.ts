@@ -1,6 +1,6 @@
 /**
- * Follows a stream of events over drops: comes back with the last id it has seen, after a wait with full jitter, for as long
- * as the node can be expected to be there again.
+ * Follows an event stream across disconnections: resumes from the last event id after a backoff, for as long
+ * as the node can be expected to return.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { EventSourceMessage } from "eventsource-parser";
@@ -10,21 +10,20 @@ import { open } from "./http.js";
 import { fullJitterMs, mayComeBack, waitMs } from "./retry.js";
 import { type EventStream, eventStream } from "./sse-events.js";
 
-/** What is followed. */
 export interface FollowRequest {
   readonly url: URL;
   /** Where the first connection starts: `earliest` or an id; `undefined` starts live. */
   readonly from: string | undefined;
   readonly random: Random;
-  /** Ends it: the promise of `follow` resolves. */
+  /** Aborting resolves the promise of `follow`. */
   readonly signal: AbortSignal;
-  /** Takes an event; "end" ends it all. The next event waits. */
+  /** Returning "end" stops following. The next event waits for the promise. */
   readonly onEvent: (event: EventSourceMessage) => Promise<"go on" | "end">;
   /** The connection is gone and will be made again. `lossless`: nothing is missed, since there is an id to resume from. */
   readonly onDrop: (reason: string, lossless: boolean) => void;
 }
 
-/** A server sends a comment every 15 s: after three of them missing it is not there any more. */
+/** A node sends a comment every 15 s; three missed ones mean that the connection is dead. */
 const SILENCE_MS_MAX = 45_000;
 
 /** Runs until the consumer ends it, it is aborted, or the server refuses for good (`ClientFailure`). */
@@ -54,7 +53,7 @@ export async function follow(following: FollowRequest): Promise<void> {
 
 interface State {
   lastId: string | undefined;
-  /** A stream was opened once: what breaks now is a drop, not a wrong address. */
+  /** A stream has opened before, so a failure now is a disconnection and not a wrong address. */
   met: boolean;
   /** Tries since the last event. */
   attempt: number;

@@ -1,4 +1,4 @@
-/** What goes wrong between a client command and a node over HTTP, as a failure with one line and a code. */
+/** Turns HTTP and connection errors into a `ClientFailure`. */
 
 import { NEVER_ARRIVED } from "../../clients/js/src/unreached.js";
 import { ClientFailure } from "./failure.js";
@@ -10,7 +10,7 @@ import { inCommandWords } from "./wording.js";
 /** Codes of Node's HTTP parser. */
 const NOT_HTTP = /^HPE_/;
 
-/** What `fetch` or reading a body threw, as a failure. An abort stays what it is. */
+/** Converts an error of `fetch` or of reading a body. An abort is returned unchanged. */
 export function connectionFailure(thrown: unknown, url: URL): unknown {
   if (!(thrown instanceof Error) || thrown.name === "AbortError") return thrown;
   const cause = thrown.cause instanceof Error ? thrown.cause : thrown;
@@ -40,13 +40,10 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
   });
 }
 
-/**
- * Statuses after which the same may be sent again: 429 and 503 ask for it (RFC 6585, 4; RFC 9110, 15.6.4), 502 and 504 leave open what became
- * of the request; 502 comes from proxies whose node is gone.
- */
+/** 429 and 503 invite a retry (RFC 6585, 4; RFC 9110, 15.6.4); 502 and 504 leave the outcome unknown. */
 const COME_AGAIN: ReadonlySet<number> = new Set([429, 502, 503, 504]);
 
-/** What a node says when it refuses, as a failure with the code that it gave. */
+/** A node's refusal as a failure with the node's code. */
 export async function problemOf(response: Response): Promise<ClientFailure> {
   const retryable = COME_AGAIN.has(response.status);
   const seconds = Number(response.headers.get("retry-after") ?? Number.NaN);

@@ -1,4 +1,4 @@
-/** HTTP to a node, for the client commands: its address, requests with an end to their patience, and answers taken apart. */
+/** HTTP for the client commands: the node's address, requests with timeouts, and parsing of answers. */
 
 import { checkValue } from "../config/check.js";
 import { httpUrl } from "../config/kinds.js";
@@ -10,9 +10,9 @@ import { patiently } from "./retry.js";
 import { clientTls } from "./tls/client-tls.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
-/** A node answers within its own 10 s, and a change of members within 14: one that says nothing for longer hangs. */
+/** Above a node's own deadlines: 10 s for a request, 14 s for a change of members. */
 export const SILENCE_MS_MAX = 15_000;
-/** What is sent may take its time too, on a line of an eighth of a megabit a second. */
+/** Extends the timeout for the upload, assuming 128 kbit/s. */
 const SENT_BYTES_PER_MS = 16;
 
 export const urlOption: Option<string> = {
@@ -59,7 +59,7 @@ export function topicPath(topic: string, rest = ""): string {
   return `topics/${encodeURIComponent(topic)}${rest}`;
 }
 
-/** Headers for `fetch`, which takes a text for its bytes: beyond ASCII they are those of UTF-8. */
+/** `fetch` sends each character as one byte, so the values are encoded as UTF-8 first. */
 export function headersOf(texts: Readonly<Record<string, string>>): Readonly<Record<string, string>> {
   return Object.fromEntries(
     Object.entries(texts).map(([name, text]) => [name, Buffer.from(text).toString("latin1")]),
@@ -106,7 +106,7 @@ export function silenceOf({ origin }: URL): ClientFailure {
   return new ClientFailure("no_answer", said, { retryable: true });
 }
 
-/** Answers of no node, or of one that knows no such path: what proxies and firewalls make of an escaped slash. */
+/** The errors that result when a proxy or firewall refuses or decodes an escaped slash. */
 const LOST_ON_THE_WAY = /^(?:http_40[034]|not_found)$/;
 
 /** The same address with its topic in the query alone; `null` where it has none in the path, or none that a proxy would mind. */
@@ -150,7 +150,10 @@ async function opened(url: URL, init: RequestInit): Promise<Response> {
   throw problem;
 }
 
-/** Redirections of the method and the body too (RFC 9110, 15.4). After others `fetch` would ask with GET, and report the success of that. */
+/**
+ * These preserve the method and the body (RFC 9110, 15.4). After others `fetch` would send a GET and report
+ * its success.
+ */
 const MOVED_AS_IT_IS: ReadonlySet<number> = new Set([307, 308]);
 
 async function fetched({ url, headers: login, isLocal }: Proof, init: RequestInit): Promise<Response> {
@@ -197,7 +200,7 @@ export function jsonOf(answer: string): unknown {
 /** An object of an answer. */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** The object that an answer is. Throws `ClientFailure` `bad_answer` for anything else. */
+/** Throws `ClientFailure` `bad_answer` unless the value is an object. */
 export function fieldsOf(value: unknown): Fields {
   if (typeof value === "object" && value !== null && !Array.isArray(value)) {
     return Object.fromEntries(Object.entries(value));

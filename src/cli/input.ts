@@ -1,4 +1,4 @@
-/** What `jangada pub` reads, standard input or a file: as one payload, or as lines in batches. */
+/** Reads standard input or a file for `jangada pub`: as one payload, or as batches of lines. */
 import { createReadStream, fstatSync, openSync } from "node:fs";
 import { asError } from "../../common/errors.js";
 import { ClientFailure } from "./failure.js";
@@ -6,7 +6,7 @@ import { ClientFailure } from "./failure.js";
 /** Where payloads come from. */
 export interface Input {
   readonly bytes: AsyncIterable<Uint8Array>;
-  /** How many there are; `null` for a pipe or a terminal. */
+  /** Bytes; `null` for a pipe or a terminal. */
   readonly length: number | null;
 }
 
@@ -34,7 +34,7 @@ function opened(path: string): number {
 export interface LineBatch {
   readonly body: Uint8Array;
   readonly lines: number;
-  /** Of the input up to here since the batch before: blank and skipped lines count too. */
+  /** Input consumed since the previous batch, including blank and skipped lines. */
   readonly inputBytes: number;
 }
 
@@ -99,7 +99,7 @@ class LineGatherer {
     if (start < chunk.length) this.#keepPartial(chunk.subarray(start));
   }
 
-  /** What is left when the input has ended, the last line without its line feed too. */
+  /** The remaining batches at the end of the input, including a last line without a line feed. */
   *end(): Generator<LineBatch> {
     if (this.#partialBytes > 0) {
       this.#keepPartial(Uint8Array.of(LINE_FEED));
@@ -167,7 +167,7 @@ export async function* lineBatches(
     }
     if (chunk.done === true) break;
     next = chunks.next();
-    // A failure of the input is met by the await above; until then nobody may call it unhandled.
+    // The await above reports an input error; until then the rejection must not count as unhandled.
     next.catch(() => undefined);
     yield* gatherer.take(chunk.value);
   }

@@ -1,12 +1,12 @@
 #!/usr/bin/env node
-/** The program: finds the command, runs it, and turns what it throws into one line and an exit code. */
+/** The entry point: runs the command, and turns an error into one line and an exit code. */
 import { ConfigError } from "../errors.js";
 import { version } from "../runtime/version.js";
 import { ClientFailure } from "./failure.js";
 import { commandNamed, help, refuseLateCommand } from "./help.js";
 import { endOnBrokenOutput, endWith, note, noteFailure } from "./output.js";
 
-/** 0: done; 1: it failed; 2: it was asked wrongly. */
+/** 0: success; 1: failure; 2: wrong usage. */
 async function main(argv: readonly string[]): Promise<number> {
   const [word = "serve", ...rest] = argv;
   if (word === "--help" || word === "-h") return help([]);

@@ -1,4 +1,7 @@
-/** The configuration that `jangada serve` has with such arguments. What reads it is loaded only here, so that the client commands start quickly. */
+/**
+ * The configuration that `jangada serve` would have. Its reader is loaded lazily, so that client commands
+ * start quickly.
+ */
 import { readFileSync } from "node:fs";
 import type { ServeConfig } from "../config.js";
 

@@ -1,21 +1,21 @@
 /**
- * What the program says, on standard output and standard error: waits for slow readers, also at the end, ends quietly when the
- * reader has gone, and fails when it cannot be written.
+ * Standard output and standard error. Writing waits for a slow reader, also at exit. A closed pipe ends the
+ * program quietly; any other write error is a failure.
  */
 import { once } from "node:events";
 import { ClientFailure } from "./failure.js";
 
 /**
- * How long the end waits for a reader that does not read. Somebody may have it in a pager, or be busy with each line: what is given up
- * is lost, while a program that waits costs nothing.
+ * How long the exit waits for a stalled reader, such as a pager. Long, because giving up loses output and
+ * waiting costs nothing.
  */
 const UNREAD_MS_MAX = 3_600_000;
 
-/** Why standard output takes no more; `undefined` while it does. */
+/** The write error of standard output, if any. */
 let broken: NodeJS.ErrnoException | undefined;
 let outlivesOutput = false;
 
-/** From now on the program ends when standard output takes no more. Notes are for whoever wants to read them. */
+/** Makes a write error on standard output end the program. Errors on standard error are ignored. */
 export function endOnBrokenOutput(): void {
   process.stdout.on("error", (error) => {
     broken = error;
@@ -25,8 +25,7 @@ export function endOnBrokenOutput(): void {
 }
 
 /**
- * From now on output that cannot be written ends the program only when it is done: `jangada pub ... | head -1` has all its lines published, and so
- * has one that writes to a full disk.
+ * Lets the command finish despite a write error, so that `jangada pub ... | head -1` publishes all its lines.
  */
 export function outliveOutput(): void {
   outlivesOutput = true;
@@ -63,9 +62,9 @@ export function noteFailure({ code, message }: ClientFailure): void {
   note(`${code}: ${message}`);
 }
 
-/** Ends the process when all that it said is on its way: `process.exit` alone throws away what a full pipe has not taken. */
+/** Exits after flushing: `process.exit` alone discards output that a full pipe has not taken. */
 export async function endWith(code: number): Promise<never> {
-  // Also the code of a broken pipe from now on: a reader that leaves makes no success of a failure.
+  // Also applies if the pipe breaks now, so that a departing reader cannot turn a failure into success.
   process.exitCode = code;
   const isDone = outlivesOutput && code === 0;
   outlivesOutput = false;
@@ -77,7 +76,7 @@ export async function endWith(code: number): Promise<never> {
   process.exit();
 }
 
-/** Ends the process in `delayMs` milliseconds, as failed, unless it has ended by itself: nobody reads what it still has to say. */
+/** Exits with a failure after `delayMs` milliseconds if unread output still holds the process. */
 export function endWithin(delayMs: number): void {
   setTimeout(() => {
     noteFailure(new ClientFailure("output_unread", "nobody reads the output; the end of it is lost"));

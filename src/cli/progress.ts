@@ -1,20 +1,20 @@
-/** How far a command has come: one line on standard error that is written over, for people alone. */
+/** A progress line on standard error, overwritten in place and shown only on a terminal. */
 import { formatNumber, formatSpan } from "../../clients/format.js";
 import { print } from "./output.js";
 
 const BAR_WIDTH = 20;
 const SHOWN_EVERY_MS = 100;
 const CLEAR_LINE = "\r\u001b[K";
-/** No end is foretold from less. */
+/** The remaining time is not estimated before this. */
 const FORETOLD_AFTER_MS = 1_000;
 
-/** What there is to show: how many are published, and the share of the whole that is done (0 to 1), if the whole is known. */
+/** Messages published, and the finished share of the input (0 to 1) if its size is known. */
 export interface Progress {
   readonly published: number;
   readonly share: number | null;
 }
 
-/** Shows what `progress` gives until `end`; nothing when standard error is no terminal. */
+/** Shows `progress` until `end`, if standard error is a terminal. */
 export class ProgressLine {
   readonly #progress: () => Progress;
   readonly #timer: NodeJS.Timeout | undefined;

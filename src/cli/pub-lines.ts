@@ -1,6 +1,6 @@
 /**
- * `jangada pub` with a message, or a record, on every line: published in order, one request after another. Whatever ends it halfway, whoever
- * typed it is told how many lines are done and how to go on after them.
+ * `jangada pub` with a message or record on each line, published in order, one request at a time. After an
+ * interruption the user is told how many lines are done and how to resume.
  */
 import { constants } from "node:os";
 import { limits } from "../limits.js";
@@ -13,17 +13,17 @@ import { field, type Publisher } from "./publisher.js";
 import { type Post, postOf, type Unfit } from "./records.js";
 import { isUtf8Text, plainLines } from "./saved-lines.js";
 
-/** What the lines of an input are. */
+/** How the input's lines are interpreted. */
 export interface LineKind {
   readonly flag: string;
-  /** So many go in one request. */
+  /** Lines per request. */
   readonly linesMax: number;
   readonly postOf: (lines: Uint8Array) => Post | Unfit;
-  /** What is printed of the answer to a request. */
+  /** The output for one answer. */
   readonly told: (answer: Fields) => string;
 }
 
-/** Lines of one batch: a quarter of what a node takes, so that memory and answers stay small. */
+/** A quarter of a node's limit, so that memory and answers stay small. */
 const BATCH_LINES_MAX = limits.batchMessagesMax / 4;
 const BATCH_BYTES_MAX = limits.payloadBytesMax;
 /** A pipe that pauses gets its lines published after so long. */
@@ -31,7 +31,7 @@ const BATCH_IDLE_MS = 20;
 
 /** Exit codes of shells begin here for processes that a signal has ended. */
 const SIGNALLED = 128;
-/** After the first of them the next one ends the process, as ever. */
+/** A second signal ends the process at once. */
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
 /** Every line is a payload. */
@@ -42,7 +42,7 @@ export const PAYLOADS: LineKind = {
   told: (answer) => `${field(answer, "count")} ${field(answer, "firstId")} ${field(answer, "lastId")}`,
 };
 
-/** Every line is what `jangada topics export` has written. */
+/** Every line is a record from `jangada topics export`. */
 export const RECORDS: LineKind = {
   flag: "records",
   linesMax: 1,
@@ -50,15 +50,14 @@ export const RECORDS: LineKind = {
   told: (answer) => field(answer, "id"),
 };
 
-/** What was asked for. */
 export interface LinesRequest {
   /** The lines are in this file, else on standard input. */
   readonly file?: string;
   /** So many lines at the beginning are done already. Blank ones do not count. */
   readonly skip?: number;
-  /** Each request has it and the number of its first line for an Idempotency-Key. */
+  /** A request's Idempotency-Key is this key plus the number of its first line. */
   readonly key: string;
-  /** The key was given by the user, who may have begun before. */
+  /** The user gave the key, so an earlier run may have used it. */
   readonly isAgain: boolean;
   /** Whole answers are printed. */
   readonly json?: boolean;
@@ -128,9 +127,8 @@ export async function publishLines(
   if (leftOut > 0) throw new ClientFailure("input_failed", `${leftOut} of the lines could not be published`);
 }
 
-/** How far it has come. */
 interface Done {
-  /** Of the input, those that were skipped too. */
+  /** Input lines, including skipped ones. */
   lines: number;
   published: number;
   inputBytes: number;
@@ -143,7 +141,7 @@ function progressOf(done: Readonly<Done>, input: Input): ProgressLine {
   }));
 }
 
-/** What to type to go on after so many lines: the same command from the beginning might publish everything twice. */
+/** Tells the user how to resume: repeating the whole command could publish lines twice. */
 export function wayOn(lines: number, key: string): string {
   return lines === 0
     ? `the same command with --key ${key} publishes nothing twice`

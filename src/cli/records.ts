@@ -6,7 +6,10 @@ import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./ht
 import { note, oneLine } from "./output.js";
 import { isUtf8Text } from "./saved-lines.js";
 
-/** All that a topic has kept, oldest first, page after page. Retention may take messages away meanwhile: that is told. Throws `ClientFailure`. */
+/**
+ * A topic's stored messages, oldest first. Reports messages that retention removes meanwhile. Throws
+ * `ClientFailure`.
+ */
 export async function* recordsOf(base: URL, topic: string): AsyncGenerator<Fields> {
   let after: string | undefined;
   do {
@@ -36,7 +39,6 @@ export function payloadOf({ payload, payloadBase64 }: Fields): Buffer | null {
   return typeof payloadBase64 === "string" ? Buffer.from(payloadBase64, "base64") : null;
 }
 
-/** What is posted to a topic. */
 export interface Post {
   readonly body: Uint8Array;
   readonly headers: Readonly<Record<string, string>>;
@@ -47,13 +49,16 @@ export interface Unfit {
   readonly unfit: string;
 }
 
-/** Of what a node takes, the rest is for the request line, where a topic may be three times as long, and the headers that every request has. */
+/** The node's limit, less the request line (escaping can triple a topic) and the standard headers. */
 const HEADER_BYTES_MAX = limits.headerBytesMax - 3 * limits.topicBytesMax - 1_024;
 
 /** A node takes a body of this type for a batch. */
 export const NDJSON = /^application\/x-ndjson\b/i;
 
-/** The message of a record again: its payload, type and properties. Throws `ClientFailure` `input_failed` for what is no record. */
+/**
+ * The request that republishes a record with its type and properties. Throws `ClientFailure` `input_failed`
+ * for an invalid record.
+ */
 export function postOf(line: Uint8Array): Post | Unfit {
   if (!isUtf8Text(line)) throw notOne("it is not UTF-8; save the input as UTF-8");
   const record = recordIn(Buffer.from(line).toString());
@@ -95,7 +100,7 @@ function textsOf(pair: unknown): readonly [string, string] {
   return [String(name), String(value)];
 }
 
-/** Halves of characters, which a URL cannot have, become U+FFFD. */
+/** Lone surrogates, which a URL cannot hold, become U+FFFD. */
 function escaped(text: string): string {
   return encodeURIComponent(Buffer.from(text).toString());
 }

@@ -1,7 +1,4 @@
-/**
- * Trying again: what is worth it, for how long, and the wait before it, with full jitter so that many clients do not come back
- * together.
- */
+/** The retry policy, with full jitter so that clients do not all return at once. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Clock } from "../runtime/clock.js";
 import { type Random, systemRandom } from "../runtime/random.js";
@@ -16,26 +13,28 @@ export function fullJitterMs(random: Random, attempt: number): number {
   return random.unit() * Math.min(CEILING_MS_MAX, FIRST_CEILING_MS * 2 ** (attempt - 1));
 }
 
-/** The wait that a failure calls for: what the node asked for and some jitter over it, or jitter alone. */
+/** The node's Retry-After, if any, plus jitter. */
 export function waitMs(random: Random, attempt: number, failure: unknown): number {
   const asked = failure instanceof ClientFailure ? (failure.retryAfterMs ?? 0) : 0;
   return Math.min(asked, CEILING_MS_MAX) + fullJitterMs(random, attempt);
 }
 
 /**
- * Whether the same may go well later. `met`: the node has done something for this program before, so that it is away when it cannot be
- * reached, and not another address than was meant.
+ * Whether a retry may succeed. `met`: the node has answered before, so an unreachable node is down and not a
+ * wrong address.
  */
 export function mayComeBack(failure: unknown, met: boolean): failure is ClientFailure {
   if (!(failure instanceof ClientFailure)) return false;
   return failure.retryable || (met && failure.code === "unreachable");
 }
 
-/** Tries that a request is worth in any case. */
+/** Attempts for a node that has not answered yet. */
 const ATTEMPTS_MAX = 5;
-/** How long it is tried again where nobody ever answered: whoever typed a command waits for it. */
+/** The time limit for a node that has never answered; the user is waiting. */
 const TRYING_MS_MAX = 30_000;
-/** How long a node that was met is waited for: a slow restart takes half a minute, and an election may follow. */
+/**
+ * The time limit for a node that has answered before: a slow restart takes 30 s, and an election may follow.
+ */
 const AWAY_MS_MAX = 60_000;
 
 /** Runs any request, and again after the wait that the node asks for. Throws the last failure. */
@@ -52,11 +51,10 @@ export async function patiently<Result>(task: () => Promise<Result>): Promise<Re
   }
 }
 
-/** What waiting needs. */
 export interface RetryPorts {
   readonly random: Random;
   readonly clock: Pick<Clock, "monotonicMs">;
-  /** A node that was met is away for longer than a moment. Called once a request. */
+  /** Called once a request, when a node that has answered before stays unavailable. */
   readonly onAway: (failure: ClientFailure) => void;
 }
 
@@ -70,8 +68,8 @@ export class Retries {
   }
 
   /**
-   * Runs `task` until it succeeds or is not worth another try. Throws its last failure, or the last after which it may have been done: a
-   * later refusal says nothing about the tries before it.
+   * Retries `task` while that may help. Throws the last failure, or the last with an unknown outcome: a later
+   * refusal does not rule out an earlier success.
    */
   async run<Result>(task: () => Promise<Result>): Promise<Result> {
     const { random, clock, onAway } = this.#ports;
@@ -99,7 +97,7 @@ export class Retries {
   }
 }
 
-/** What to tell of several tries: `open` is the last one that may have been done. */
+/** The failure to report; `open` is the last one with an unknown outcome. */
 function outcomeOf(last: unknown, open: ClientFailure | undefined): unknown {
   if (open === undefined || open === last || !(last instanceof ClientFailure)) return last;
   return new ClientFailure(open.code, `${open.message}; the last try: ${last.code}`);

@@ -1,4 +1,4 @@
-/** One node from start to exit code: says ready, and one clear line about whatever ends it. */
+/** Runs one node from start to exit code, and logs the ready line and the reason for the exit. */
 import { readClusterSecret } from "../config/secret-file.js";
 import type { ServeConfig } from "../config.js";
 import { ConfigError, FatalError } from "../errors.js";
@@ -54,7 +54,7 @@ export async function runNode(config: ServeConfig): Promise<number> {
   return 0;
 }
 
-/** Warns of what was chosen and is less than safe. */
+/** Warns of unsafe settings. */
 function warnOfChoices(config: ServeConfig, log: Logger): void {
   if (config.durability === "os") {
     log.warn({ durability: "os" }, "acknowledged messages are lost when the power fails");
@@ -91,7 +91,7 @@ function dieLate(loud: Logger): void {
   process.exit(fatal(loud, late, "the node does not wait any longer"));
 }
 
-/** Rejects with what nobody caught: the state of the process is unknown then, so it must end. */
+/** Rejects with an uncaught error, after which the process's state is unknown and it must end. */
 function dieOnUncaught(loud: Logger): Promise<never> {
   return new Promise((_resolve, reject) => {
     let dying = false;
@@ -109,7 +109,7 @@ function asError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }
 
-/** Tells why in one line: an expected error by its code, another with its stack. Gives the exit code. */
+/** Logs an expected error by its code, any other with its stack. Returns the exit code. */
 function fatal(loud: Logger, thrown: unknown, what: string): number {
   const error = asError(thrown);
   const isExpected = "code" in error && (error.name === "FatalError" || error.name === "ClusterError");

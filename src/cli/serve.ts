@@ -24,7 +24,7 @@ export const serve: CliCommand = {
       process.stdout.write(`${settingsHelp()}\n`);
       return 0;
     }
-    // Part by part: the files of all modules at once are more descriptors than a small limit leaves.
+    // Loaded in parts: opening all modules at once can exceed a small descriptor limit.
     await import("../runtime/metrics.js");
     await import("../edges/mqtt/server.js");
     const { runNode } = await import("./run-node.js");

@@ -67,7 +67,7 @@ function listLine({ clientId, connected, node, endsAt, kept, subscriptions, lag,
   const end = typeof endsAt === "number" ? `offline, ends ${timeText(endsAt)}` : "offline";
   const place = connected === true ? `connected to node ${String(node)}` : end;
   const count = subscriptions === 1 ? "1 subscription" : `${String(subscriptions)} subscriptions`;
-  // What ends with its connection is known to that node alone: `GET /clients` there.
+  // Only its own node knows the subscriptions of a session that is not kept; see `GET /clients` there.
   const follows = kept === true ? count : "not kept";
   const owner = user ? `\tuser ${oneLine(String(user))}` : "";
   return `${oneLine(String(clientId))}\t${place}\t${follows}\tlag ${String(lag)}${owner}\n`;

@@ -3,7 +3,6 @@ import { createParser, type EventSourceMessage, type ParseError } from "eventsou
 import { ClientFailure } from "./failure.js";
 import { chunksOf } from "./http.js";
 
-/** What an answer's body gives. */
 export interface EventStream {
   readonly events: AsyncGenerator<EventSourceMessage>;
   /** The wait before reconnecting that the server asked for with `retry:`, milliseconds. */
@@ -18,7 +17,7 @@ const EVENT_LENGTH_MAX = 64 * 1024 * 1024;
 /** Where an id without an event is looked for. */
 const OPENING_LENGTH_MAX = 1_024;
 
-/** A block of an id alone sets the last event id (9.2.6); the parser, which tells of events, does not tell of it. */
+/** A block with only an id sets the last event id (9.2.6), but the parser does not report it. */
 const ID_ALONE = /(?:^|[\r\n])id: ?([^\r\n\0]+)(?:\r\n|\r|\n){2}/;
 
 function refuseEndless(error: ParseError): void {

@@ -5,10 +5,10 @@ import { type Fields, fieldsOf, jsonOf } from "./http.js";
 import { oneLine } from "./output.js";
 import { payloadOf, recordLine } from "./records.js";
 
-/** Makes what is printed of the record that a stream gives. Throws `ClientFailure` `bad_answer`. */
+/** Formats a stream's record for output. Throws `ClientFailure` `bad_answer`. */
 export type LineOf = (record: string) => string | Uint8Array;
 
-/** What the letters stand for, those of mosquitto_sub where it has them. */
+/** The format letters, the same as mosquitto_sub's where it has them. */
 const LETTERS: Readonly<Record<string, readonly [what: string, of: (record: Fields) => unknown]>> = {
   t: ["topic", ({ topic }) => topic],
   p: ["payload", ({ payload, payloadBase64 }) => payload ?? payloadBase64],
@@ -22,7 +22,10 @@ export const LETTERS_HELP = `  ${Object.entries(LETTERS)
   .map(([letter, [what]]) => `%${letter} ${what}`)
   .join(", ")}, %% a percent sign`;
 
-/** Throws `ConfigError` for what is no format. What goes to a terminal cannot command it: strangers publish here. */
+/**
+ * Throws `ConfigError` for an invalid format. Payloads are untrusted, so their control characters never reach
+ * a terminal.
+ */
 export function linesAs(format: string, isForTerminal: boolean): LineOf {
   if (format === "payload") return isForTerminal ? harmlessPayloadLine : payloadLine;
   if (format === "json") return recordLine;

@@ -1,4 +1,4 @@
-/** `jangada sub`: prints what is published, over drops and restarts, as payloads or as records. */
+/** `jangada sub`: prints messages as payloads or records, across disconnections and restarts. */
 
 import type { EventSourceMessage } from "eventsource-parser";
 import type { Advice } from "../config/flags.js";
@@ -34,7 +34,7 @@ const ADVICE: Advice = [
 /** Event ids begin with a number. */
 const WORD = /^[a-z]+$/i;
 
-/** Whoever stops a subscription does not wait longer than this for its reader to take what was printed. */
+/** How long a stopped subscription waits for its output to be read. */
 const STOP_MS_MAX = 3_000;
 
 export const sub: CliCommand = {
@@ -106,7 +106,7 @@ function streamAddress(base: URL, filters: readonly string[]): URL {
   return url;
 }
 
-/** Prints events until it has had enough. */
+/** Prints events until the requested count is reached. */
 class Printer {
   readonly #lineOf: LineOf;
   #left: number;

@@ -1,4 +1,4 @@
-/** `jangada top`: how the cluster and one of its nodes are doing, again and again, until Ctrl-C. */
+/** `jangada top`: a refreshing view of the cluster and one node, until Ctrl-C. */
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Figures, figuresOf, quantileOf, rateOf, sumOf } from "../../clients/figures.js";

@@ -1,22 +1,22 @@
-/** Commands of several words (`cluster add`, `sessions rm`): finds the word, and holds its arguments and flags against it. */
+/** Subcommands (`cluster add`, `sessions rm`): finds the verb and validates its arguments and flags. */
 import { suggestion } from "../config/nearest.js";
 import { ConfigError } from "../errors.js";
 
-/** One word: its arguments, and what it does with them. `Base` is what it works on: a node's address, or a folder. */
+/** A subcommand. `Base` is its target: a node's address, or a folder. */
 export interface Verb<Given, Base = URL> {
   /** Names of the arguments; a name in brackets may be left out. */
   readonly takes: readonly string[];
   run(base: Base, args: readonly string[], given: Given): Promise<void>;
 }
 
-/** The words of a command, and flags that belong to some of them only. */
+/** A command's verbs, and the flags that only some of them take. */
 export interface Verbs<Given, Base = URL> {
   readonly command: string;
   readonly words: ReadonlyMap<string, Verb<Given, Base>>;
   readonly onlyWith: Readonly<Record<string, readonly string[]>>;
 }
 
-/** The word that was asked for, with its arguments. Throws `ConfigError`. */
+/** The requested verb with its arguments. Throws `ConfigError`. */
 export function askedVerb<Given extends object, Base>(
   { command, words, onlyWith }: Verbs<Given, Base>,
   positionals: readonly string[],

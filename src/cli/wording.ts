@@ -1,6 +1,6 @@
-/** What nodes say to those who speak HTTP, in the words of the command line. */
+/** Rewords a node's HTTP error texts for the command line. */
 
-/** Headers, queries and routes in the texts of errors, and what does the same here. */
+/** Headers, queries and routes in error texts, with their command-line equivalents. */
 const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ["ask for ?consistency=local", "ask with --local"],
   ["use ?from=earliest", "use --from earliest"],
@@ -16,7 +16,7 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ["this Idempotency-Key", "this --key"],
 ];
 
-/** A node's text about an error, for whoever typed a command. `retryAfterMs`: what its `Retry-After` asked for. */
+/** `retryAfterMs` is from the answer's `Retry-After`. */
 export function inCommandWords(text: string, retryAfterMs: number | undefined): string {
   const wait = retryAfterMs === undefined ? "in a moment" : `after ${retryAfterMs / 1_000} s`;
   return COMMAND_WORDS.reduce(

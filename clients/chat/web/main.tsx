@@ -8,10 +8,10 @@ import { messageOf } from "../../dashboard/src/use-polled.js";
 import { leaveRoom, useRoom } from "./use-room.js";
 
 const NAME_KEY = "jangada chat name";
-/** As in a terminal: one level of a topic. */
+/** One topic level, as in `jangada chat`. */
 const ONE_LEVEL = "[^\\/+#]{1,64}";
 
-/** A browser may block what a site keeps: then the name is asked for each time. */
+/** If the browser blocks site storage, the page asks for the name on each visit. */
 function remembered(): string | null {
   try {
     return localStorage.getItem(NAME_KEY);
@@ -24,7 +24,7 @@ function remember(name: string): void {
   try {
     localStorage.setItem(NAME_KEY, name);
   } catch {
-    // It is asked for again.
+    // The next visit asks for the name again.
   }
 }
 

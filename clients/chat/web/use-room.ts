@@ -1,4 +1,4 @@
-/** A hook that is in a room: what was said and is said, who is here, and saying something oneself. */
+/** A hook for one chat room: its history, live messages and people, and a function to post. */
 import { useEffect, useState } from "preact/hooks";
 import { HOME, jangada } from "../../dashboard/src/api.js";
 import { lookAtLogin } from "../../dashboard/src/use-login.js";
@@ -6,7 +6,7 @@ import { messageOf } from "../../dashboard/src/use-polled.js";
 import { hereFor, hereTopic, People, type Said, Seen, saidIn, saidTopic } from "../words.js";
 
 const WORDS_MAX = 500;
-/** A page has no will: its presence ends by itself when it says nothing more. */
+/** A page has no MQTT will, so its presence expires unless the page renews it. */
 const HERE_SECONDS = 90;
 const HERE_EVERY_MS = 30_000;
 
@@ -31,7 +31,7 @@ export function useRoom(room: string, name: string, rights: string): Room {
     const onConnection = ({ state }: { readonly state: string }): void =>
       setTrouble(state === "open" ? null : "reconnecting");
     const listen = async (): Promise<void> => {
-      // Who deletes the topic ends the subscription, not the talk: the topic comes back with the next word.
+      // Deleting the topic ends the subscription, but the next message creates the topic again.
       while (!signal.aborted) {
         const options = { from: "earliest", signal, onConnection };
         for await (const message of jangada.subscribe(saidTopic(room), options)) {
@@ -69,19 +69,19 @@ export function useRoom(room: string, name: string, rights: string): Room {
   return { words, here, trouble, say };
 }
 
-/** For a logout, after which the page may no longer say so. If this fails, the presence expires. */
+/** Runs before a logout, which may take away the right to publish. If this fails, the presence expires. */
 export async function leaveRoom(room: string, name: string): Promise<void> {
   await jangada.publish(hereTopic(room, name), "", { retain: true, timeoutMs: 0 }).catch(() => undefined);
 }
 
-/** Is here until the function that it gives is called, or the page is left. */
+/** Announces the user's presence until the returned function is called or the page is closed. */
 function stay(room: string, name: string): () => void {
   const topic = hereTopic(room, name);
   const announce = (): void => {
     const options = { retain: true, expiresSeconds: HERE_SECONDS };
     jangada.publish(topic, hereFor(HERE_SECONDS), options).catch(() => undefined);
   };
-  // A page that is left can still send a beacon, and nothing else.
+  // A closing page can only send a beacon.
   const leave = (): void => {
     // In the query too, which gets through every proxy.
     const name = encodeURIComponent(topic);

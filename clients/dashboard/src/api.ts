@@ -1,4 +1,4 @@
-/** The node that this page comes from: what operators ask it, beside what the client has. */
+/** The operator routes of the node that serves this page, which `@jangada/client` does not cover. */
 import { Jangada, JangadaError } from "@jangada/client";
 import type { MqttPlace } from "./command-lines.js";
 
@@ -14,7 +14,7 @@ export interface ConnectedClient {
   readonly address: string;
   readonly connectedAt: number;
   readonly subscriptions: readonly string[];
-  /** Messages between where it is and the newest one. */
+  /** Messages between the client's cursor and the newest one. */
   readonly lag: number;
   readonly behind: boolean;
 }
@@ -50,15 +50,15 @@ export interface Cluster {
   readonly members: readonly Member[];
 }
 
-/** The group, and whether who answers knows how far each member is: without a leader nobody does. */
+/** The group, and whether the members' progress is known; only a leader tracks it. */
 export interface ClusterView extends Cluster {
   readonly knowsAll: boolean;
 }
 
-/** So many rows are asked for: who needs more has the command line. */
+/** The command line lists more. */
 export const ROWS_MAX = 1_000;
 
-/** A node answers within its own 10 s, and hands over within 14: one that says nothing for longer hangs. */
+/** Above a node's own deadlines: 10 s for a request, 14 s for a leadership transfer. */
 const SILENCE_MS_MAX = 15_000;
 
 export async function ask(method: string, path: string, body?: object): Promise<Response> {

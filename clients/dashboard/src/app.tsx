@@ -1,4 +1,4 @@
-/** The page: who it talks to, where one can go, and the view that the address names. */
+/** The page's frame: the node's name, the navigation, and the view that the URL selects. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";

@@ -1,7 +1,7 @@
-/** Lines over time, drawn by uPlot; the newest values stand beside their names, for those who do not see lines. */
+/** A time series chart, drawn by uPlot. The legend has the newest values as text, for screen readers. */
 import type { VNode } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-// The page has it from its own script, a third of the module's size, as the global uPlot.
+// The page loads uPlot as a global from its minified script, a third of the module's size.
 import type UPlot from "uplot";
 import { formatClock } from "../../format.js";
 
@@ -16,14 +16,14 @@ interface ChartProps {
   readonly times: readonly number[];
   readonly series: readonly Series[];
   readonly show: (value: number) => string;
-  /** Distances between two marks of values that may be chosen; round decimal ones when left out. */
+  /** Allowed distances between ticks of the value axis; round decimal ones by default. */
   readonly steps?: readonly number[] | undefined;
 }
 
 const HEIGHT = 140;
-/** From edge to edge, also when there are only a few moments yet. */
+/** The least width of the time axis. */
 const SECONDS_MIN = 60;
-/** Of the axis of time: one line of text, so far apart that the next one has room. */
+/** Pixels: the height of one line of text, and the least distance between labels. */
 const TIME_AXIS = { size: 30, space: 80 } as const;
 const COLOURS = ["--line-1", "--line-2", "--line-3"] as const;
 
@@ -45,7 +45,7 @@ export function Chart({ title, times, series, show, steps }: ChartProps): VNode 
       fit.disconnect();
       made.destroy();
     };
-    // The series keep their names; their values come below.
+    // The series never change; the next effect sets their values.
   }, []);
   useEffect(() => {
     plot.current?.setData([[...times], ...series.map(({ values }) => [...values])]);
@@ -70,7 +70,7 @@ function lastOf(values: readonly (number | null)[], show: (value: number) => str
   return last === null ? "-" : show(last);
 }
 
-/** As the browser has worked it out: a canvas knows no variables. Asked at each drawing, since the theme may change. */
+/** A canvas cannot use CSS variables. Resolved at each drawing, since the theme may change. */
 function colour(element: HTMLElement, variable: string): () => string {
   return () => {
     element.style.color = `var(${variable})`;
@@ -106,14 +106,14 @@ function optionsOf(
       ...series.map((_, at) => ({
         stroke: colour(element, COLOURS[at] ?? COLOURS[0]),
         width: 1.5,
-        // Shown while there are few: two moments make the first line.
+        // uPlot shows points while there are few; a line needs two samples.
         points: { size: 5 },
       })),
     ],
   };
 }
 
-/** What uPlot would show of a single moment is years. */
+/** uPlot's own range for a single sample spans years. */
 function windowOf(moments: ArrayLike<number>): [first: number, last: number] {
   const last = moments[moments.length - 1] ?? 0;
   return [Math.min(moments[0] ?? last, last - SECONDS_MIN), last];

@@ -1,4 +1,4 @@
-/** The nodes: who leads, who follows how closely, who is gone; and handing over. */
+/** The members with their roles and lag, and the transfer of leadership. */
 import type { VNode } from "preact";
 import { formatNumber } from "../../format.js";
 import { type ClusterView, type Member, node } from "./api.js";
@@ -50,7 +50,7 @@ function columnsOf(
   { commitIndex, knowsAll, nodeId }: ClusterView,
   lead: (id: string) => unknown,
 ): readonly Column<Member>[] {
-  // A leader that is new has not heard from who is gone.
+  // A new leader does not know the progress of a member that is down.
   const known = ({ alive, matchIndex }: Member, entries: number): string =>
     knowsAll && (alive || matchIndex !== 0) ? formatNumber(entries) : "-";
   return [

@@ -1,4 +1,4 @@
-/** The same from a terminal or a page: lines to copy for whatever is on screen. Pure. */
+/** Commands and snippets that reproduce the current view, for the user to copy. Pure. */
 import { quoted } from "../../format.js";
 
 export interface CommandLine {
@@ -45,7 +45,7 @@ function curl(user: string | null): string {
   return user === null ? "curl" : `curl -u ${quoted(user)}`;
 }
 
-/** What a topic has, with the topic in the query: proxies leave that as it is, and people can read it. `home` ends with a slash. */
+/** The topic is in the query, which is readable and which proxies leave unchanged. `home` ends with a slash. */
 function topicUrl(home: URL, what: "messages" | "stream", topic: string, options: string): URL {
   const name = encodeURIComponent(topic).replaceAll("%2F", "/");
   return new URL(`topic/${what}?topic=${name}${options}`, home);
@@ -81,7 +81,7 @@ export interface Draft {
   readonly qos: 0 | 1 | 2;
 }
 
-/** For publishing what stands in the form. */
+/** For publishing the form's content. */
 export function publishLines(
   home: URL,
   { topic, payload, retain, qos }: Draft,

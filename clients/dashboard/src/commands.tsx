@@ -1,4 +1,4 @@
-/** Lines for a terminal or a page that do what is on screen, each with a button that copies it. */
+/** Shows commands that reproduce the current view, each with a copy button. */
 import type { VNode } from "preact";
 import type { CommandLine } from "./command-lines.js";
 import { useDoing } from "./notice.js";
@@ -30,7 +30,7 @@ export function Commands({ lines }: { readonly lines: readonly CommandLine[] }):
   );
 }
 
-/** Pages on plain http have no clipboard, but they may copy what is selected. */
+/** Pages on plain HTTP have no Clipboard API, but may copy the selection. */
 export async function copy(text: string): Promise<void> {
   if (navigator.clipboard !== undefined) return navigator.clipboard.writeText(text);
   const area = Object.assign(document.createElement("textarea"), { value: text });

@@ -1,4 +1,4 @@
-/** Who is connected to this node, the slowest first. */
+/** The clients connected to this node, the slowest first. */
 import type { VNode } from "preact";
 import { formatNumber, formatSpan } from "../../format.js";
 import { type ConnectedClient, node, ROWS_MAX } from "./api.js";

@@ -1,4 +1,4 @@
-/** Puts the page together. */
+/** The dashboard's entry point. */
 import { render } from "preact";
 import { App } from "./app.js";
 

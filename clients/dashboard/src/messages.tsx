@@ -20,7 +20,8 @@ export function Messages({
   from,
   identity,
 }: Pick<Followed, "topic" | "from"> & { readonly identity: Identity }): VNode {
-  // Asking for the same again changes no address, and begins again all the same: the topic may have been deleted.
+  // Following the same topic again leaves the URL unchanged but must resubscribe: the topic may have been
+  // deleted.
   const [round, setRound] = useState(0);
   const again = (): void => setRound((before) => before + 1);
   const { answer: place } = usePolled(node.mqttPlace, 10_000);

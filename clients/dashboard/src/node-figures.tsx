@@ -12,7 +12,7 @@ const LOOKS_MAX = 150;
 /** 1 MiB to 1 TiB. */
 const MEMORY_STEPS = Array.from({ length: 21 }, (_, power) => 2 ** (20 + power));
 
-/** What came of two looks. */
+/** The figures derived from two successive samples of the metrics. */
 interface Moment {
   readonly at: number;
   readonly received: number;
@@ -42,7 +42,6 @@ function momentOf(before: Figures, now: Figures): Moment {
   };
 }
 
-/** The looks so far, as moments. */
 function useMoments(): { readonly moments: readonly Moment[]; readonly failure: string | null } {
   const { answer, failure } = usePolled(look, LOOK_EVERY_MS);
   const [{ moments }, setLooks] = useState<{ last: Figures | null; moments: readonly Moment[] }>({

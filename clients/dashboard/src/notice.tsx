@@ -1,4 +1,4 @@
-/** One line at the foot of the page that says what has just been done, or why it could not be; read out to who cannot see it. */
+/** A status line at the foot of the page with the result of the last action. Screen readers announce it. */
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useLayoutEffect, useState } from "preact/hooks";
 import { messageOf } from "./use-polled.js";
@@ -8,12 +8,11 @@ interface Word {
   readonly isFailure: boolean;
 }
 
-/** Does something and tells how it went: `done` when it went well. Resolves with whether it did. */
+/** Runs a task and shows `done` or the failure. Resolves with whether the task succeeded. */
 export type Doing = (task: () => Promise<unknown>, done: string) => Promise<boolean>;
 
 const DoingContext = createContext<Doing>(async () => false);
 
-/** How the views do things. */
 export const useDoing = (): Doing => useContext(DoingContext);
 
 interface NoticeProps {

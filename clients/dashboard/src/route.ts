@@ -1,4 +1,4 @@
-/** What the page shows stands in its address, behind the #, so that it can be sent to somebody and come back after a reload. Pure. */
+/** The current view is kept in the URL's fragment, so that it survives a reload and can be shared. Pure. */
 
 export const VIEWS = ["messages", "topics", "connections", "sessions", "cluster", "node", "access"] as const;
 export type View = (typeof VIEWS)[number];
@@ -10,7 +10,7 @@ export interface Route {
   readonly view: View;
   /** Topic or filter that is followed. */
   readonly topic: string;
-  /** Where it begins: "" for what comes, `earliest`, or an event id. */
+  /** The start of the stream: "" for live, `earliest`, or an event id. */
   readonly from: string;
   readonly part: AccessPart | undefined;
 }

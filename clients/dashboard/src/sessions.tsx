@@ -1,4 +1,4 @@
-/** Sessions of the whole group, those that are furthest behind first. */
+/** Sessions of the whole group, the furthest behind first. */
 import type { VNode } from "preact";
 import { formatNumber, formatSpan } from "../../format.js";
 import { node, ROWS_MAX, type Session } from "./api.js";

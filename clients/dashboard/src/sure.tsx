@@ -1,11 +1,11 @@
-/** A button for what cannot be taken back: it asks first. */
+/** A button that asks for confirmation before an irreversible action. */
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
 
 interface SureProps {
-  /** On the button, and on the one that does it. */
+  /** On the button and on the confirming button. */
   readonly label: string;
-  /** What will be gone. */
+  /** Names the data that will be lost. */
   readonly question: string;
   readonly onSure: () => unknown;
 }

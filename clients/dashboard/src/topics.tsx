@@ -1,4 +1,4 @@
-/** The topics: what each has, how long it is kept, and a way into its history. */
+/** The topics with their sizes and retention, and links to their history. */
 import type { Retention, Topic } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
@@ -118,7 +118,7 @@ interface KeepProps {
   readonly onKeep: (retention: { ageMs: number | null; bytes: number | null }) => void;
 }
 
-/** Empty fields go back to what the node says. */
+/** An empty field restores the node's default. */
 function Keep({ name, retention: { ageMs, bytes }, onKeep }: KeepProps): VNode {
   const [isOpen, setIsOpen] = useState(false);
   const keep = (event: Event): void => {
@@ -153,7 +153,7 @@ interface AmountProps {
   readonly label: string;
   readonly name: string;
   readonly value: number | undefined;
-  /** What one of the field is in `value`. */
+  /** The field's unit, in units of `value`. */
   readonly unit: number;
 }
 

@@ -1,4 +1,4 @@
-/** A hook that asks again and again while somebody looks: what came last, and what went wrong last. */
+/** A hook that polls while the page is visible, and returns the last answer and the last failure. */
 import { JangadaError } from "@jangada/client";
 import { useCallback, useEffect, useState } from "preact/hooks";
 
@@ -42,7 +42,6 @@ export function usePolled<Answer>(load: () => Promise<Answer>, everyMs = 2_000):
   return { answer, failure, refresh };
 }
 
-/** What went wrong, in words. */
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }

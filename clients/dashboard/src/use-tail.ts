@@ -8,7 +8,7 @@ import { messageOf } from "./use-polled.js";
 const LINES_MAX = 200;
 const SHOW_EVERY_MS = 150;
 
-/** What stands in the tail: a message, or what is missing between two. */
+/** A message, or a gap between two messages. */
 export type TailLine =
   | { readonly key: string; readonly message: TopicMessage }
   | { readonly key: string; readonly gap: Gap };
@@ -16,7 +16,7 @@ export type TailLine =
 export interface Tail {
   /** Newest first. */
   readonly lines: readonly TailLine[];
-  /** How many came in all. */
+  /** Messages received in total. */
   readonly count: number;
   readonly connection: ConnectionState["state"] | "connecting";
   readonly failure: string | null;
@@ -24,7 +24,7 @@ export interface Tail {
 
 const EMPTY: Tail = { lines: [], count: 0, connection: "connecting", failure: null };
 
-/** While `isPaused`, the last lines stay; what comes meanwhile is shown afterwards. */
+/** While `isPaused` the lines are frozen; messages that arrive meanwhile appear afterwards. */
 export function useTail(topic: string, from: string, isPaused: boolean): Tail {
   const [tail, setTail] = useState(EMPTY);
   const [shown, setShown] = useState(EMPTY);

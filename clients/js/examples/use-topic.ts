@@ -1,4 +1,4 @@
-/** A React hook: the newest messages of a topic or filter, live, and whether the connection stands. */
+/** A React hook: the newest messages of a topic or filter, and the state of the connection. */
 import { Jangada, type TopicMessage } from "@jangada/client";
 import { useEffect, useState } from "react";
 

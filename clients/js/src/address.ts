@@ -1,4 +1,4 @@
-/** Where things are at a node. */
+/** Builds the URLs of a node's routes. */
 import { JangadaError } from "./errors.js";
 
 /** Names and values of a query; `undefined` and `false` are left out, an array gives a name several times. */
@@ -17,8 +17,8 @@ export function addressAt(node: URL, path: string, query: Query = {}): URL {
 }
 
 /**
- * `topics/NAME` and what follows. A topic with slashes stands in the query too: many proxies decode a path and merge its slashes, and none changes a
- * query. Throws `invalid_request` for the empty name.
+ * `topics/NAME` followed by `rest`. A topic with slashes is repeated in the query, because many proxies
+ * decode a path and merge its slashes. Throws `invalid_request` for the empty name.
  */
 export function topicPath(topic: string, rest = ""): string {
   if (topic === "") throw new JangadaError("invalid_request", "the topic is empty");

@@ -1,4 +1,4 @@
-/** Requests that any node can answer: made at the node in use, then at the next, until one has answered or the time for it is over. */
+/** Sends a request to the current node, then to the others in turn, until one answers or the timeout passes. */
 import { withoutSlashes } from "./address.js";
 import { isPassing, JangadaError } from "./errors.js";
 import { Exchange, type Request } from "./exchange.js";
@@ -10,9 +10,8 @@ const FIRST_WAIT_MS_MAX = 250;
 const USER_LIMITS: ReadonlySet<string> = new Set(["rate_limited", "quota_exceeded"]);
 
 /**
- * The JSON of the first good answer; `undefined` where that has no body. All tries together take `timeoutMs` milliseconds at most, and the
- * length of the last one. Throws the signal's reason when it is called off, else `JangadaError`, whose `mayBeDone` speaks for all tries: a
- * refusal says nothing about those before it.
+ * The JSON of the first successful answer; `undefined` without a body. No attempt starts after `timeoutMs`.
+ * Throws the signal's reason on abort, else `JangadaError`, whose `mayBeDone` covers all attempts.
  */
 export async function ask(nodes: Nodes, request: Request, timeoutMs = TIMEOUT_MS): Promise<unknown> {
   const { signal } = request;
@@ -27,7 +26,7 @@ export async function ask(nodes: Nodes, request: Request, timeoutMs = TIMEOUT_MS
       signal?.throwIfAborted();
       if (!(failure instanceof JangadaError)) throw failure;
       mayBeDone ||= failure.mayBeDone;
-      // What one node asks for is no reason to let the others wait, unless it is about the user's limits.
+      // One node's Retry-After does not delay trying the others, unless it is about the user's limits.
       const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
       const askedMs = isHeeded ? (failure.retryAfterMs ?? 0) : 0;
       const waitMs = askedMs + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
@@ -38,7 +37,7 @@ export async function ask(nodes: Nodes, request: Request, timeoutMs = TIMEOUT_MS
   }
 }
 
-/** Answers of no node, or of one that knows no such path: what proxies and firewalls make of an escaped slash. */
+/** The errors that result when a proxy or firewall refuses or decodes an escaped slash. */
 const LOST_ON_THE_WAY = /^(?:http_40[034]|not_found)$/;
 
 async function askAt(node: URL, request: Request): Promise<unknown> {

@@ -1,4 +1,4 @@
-/** A client of one Jangada, of one node or many: publishes, follows topics over the death of nodes, reads what is kept. */
+/** The client of a node or cluster: publishes, subscribes and reads history, with failover between nodes. */
 import { topicPath } from "./address.js";
 import { ask } from "./ask.js";
 import { type Credentials, checkedCredentials, type Token, usesCookie } from "./credentials.js";
@@ -27,8 +27,8 @@ export interface ClientOptions extends Credentials {}
 
 export interface SubscribeOptions {
   /**
-   * `earliest`, or the id of the last message that was dealt with: what was published after it comes first. Else what is published from now on.
-   * Not the id of one that `isRetained`: that is where it was published, which may be long ago.
+   * `earliest`, or the id of the last message processed; by default the subscription starts live. Do not pass
+   * the id of a message that `isRetained`: its position may be far in the past.
    */
   readonly from?: string;
   /** Matching retained messages come first, marked `isRetained`; once more when the connection is lost among them. */
@@ -36,8 +36,9 @@ export interface SubscribeOptions {
   /** Ends the subscription, as `break` does. */
   readonly signal?: AbortSignal;
   /**
-   * In web pages, the site's tabs share one connection for the same filters (true). What others have had already, and retained messages, come
-   * over a connection of one's own, which is closed some seconds later. Not with a password, or a `token` that is a function.
+   * Whether a site's tabs share one connection for the same filters (true). Older and retained messages come
+   * over a separate connection, which closes some seconds later. Ignored with a password, or a `token` that
+   * is a function.
    */
   readonly isShared?: boolean;
   /** Instead of the client's own login. */
@@ -48,16 +49,16 @@ export interface SubscribeOptions {
   readonly onConnection?: (state: ConnectionState) => void;
 }
 
-/** Where a message is. */
+/** The position of a published message. */
 export interface Published {
   readonly topic: string;
   readonly id: string;
   readonly offset: number;
-  /** When it was committed, milliseconds since 1970. */
+  /** Commit time, milliseconds since 1970. */
   readonly timestamp: number;
 }
 
-/** Where several are that were committed together. */
+/** The positions of messages that were committed together. */
 export interface PublishedBatch {
   readonly topic: string;
   readonly count: number;
@@ -102,8 +103,8 @@ export class Jangada {
   }
 
   /**
-   * Publishes a message. Resolves once it is committed: on the disks of a majority. Safe over failures: it is published once, however often
-   * it had to be tried. Throws `JangadaError`.
+   * Publishes a message, and resolves once it is on the disks of a majority. Retries never publish it twice.
+   * Throws `JangadaError`.
    */
   async publish(topic: string, payload: Payload, options: PublishOptions = {}): Promise<Published> {
     const request = { ...(await publishOne(payload, options)), path: topicPath(topic, "/messages") };
@@ -119,8 +120,8 @@ export class Jangada {
   }
 
   /**
-   * Publishes up to 10,000 payloads that are committed together: all of them or none, one after the other. Each is one line of text, or
-   * anything that JSON can say. Throws `JangadaError`.
+   * Publishes up to 10,000 payloads atomically and in order. Each is one line of text or a JSON value. Throws
+   * `JangadaError`.
    */
   async publishBatch(
     topic: string,
@@ -142,9 +143,9 @@ export class Jangada {
   }
 
   /**
-   * Messages as they are published, of one topic or filter (`+` for one level, `#` for all below) or of several. Goes on over lost
-   * connections and dead nodes, with nothing missed and nothing twice. `break` and `signal` end it, and so does the deletion of its only
-   * topic. Throws `JangadaError` when it is refused for good.
+   * The messages of one or more topics or filters (`+` for one level, `#` for all below). The subscription
+   * survives lost connections and dead nodes without gaps or duplicates. It ends with `break`, `signal`, or
+   * the deletion of its only topic. Throws `JangadaError` for a permanent refusal.
    */
   async *subscribe(
     filters: string | readonly string[],
@@ -156,7 +157,10 @@ export class Jangada {
     }
   }
 
-  /** What a topic has kept, oldest first, up to now; `after` an event id, or all of it. Throws `topic_not_found`, `invalid_cursor`. */
+  /**
+   * A topic's stored messages, oldest first, optionally `after` an event id. Throws `topic_not_found`,
+   * `invalid_cursor`.
+   */
   async *history(
     topic: string,
     { after, signal, onGap }: Pick<SubscribeOptions, "signal" | "onGap"> & { readonly after?: string } = {},

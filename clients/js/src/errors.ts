@@ -1,19 +1,18 @@
-/** What can go wrong between a program and its nodes: one class with a stable code each. */
+/** The client's error class, with a stable code for each kind of failure. */
 
-/** Codes of failures that no node has told of. All others are the node's own, listed in docs/errors.md. */
+/** Codes that the client itself produces. All others come from a node and are listed in docs/errors.md. */
 export type ClientErrorCode =
   /** No node answers, or the connection broke. */
   | "unreachable"
-  /** A node takes connections and says nothing. */
+  /** A node accepts the connection but does not answer. */
   | "no_answer"
-  /** What answered is not a Jangada node, or a proxy has changed the answer. */
+  /** The server is not a Jangada node, or a proxy has changed the answer. */
   | "bad_answer"
   /** The browser did not keep the cookie of a login. */
   | "cookie_refused"
-  /** What was asked for cannot be asked of any node. */
+  /** The arguments cannot be sent as a request. */
   | "invalid_request";
 
-/** More about a failure. */
 export interface JangadaErrorDetails {
   readonly status?: number | undefined;
   readonly retryAfterMs?: number | undefined;
@@ -28,7 +27,10 @@ export class JangadaError extends Error {
   readonly status: number | undefined;
   /** How long the node asked to wait before the next try, milliseconds. */
   readonly retryAfterMs: number | undefined;
-  /** Whether what was asked for may have been done all the same. A publish with the same `idempotencyKey` is safe to repeat. */
+  /**
+   * Whether the request may have taken effect anyway. A publish with the same `idempotencyKey` is safe to
+   * repeat.
+   */
   readonly mayBeDone: boolean;
 
   constructor(code: string, message: string, details: JangadaErrorDetails = {}) {
@@ -42,12 +44,12 @@ export class JangadaError extends Error {
 }
 
 /**
- * Statuses after which the same may go well later, or elsewhere: 429 and 503 say so (RFC 6585, 4; RFC 9110, 15.6.4), 502 and 504 come from
- * proxies whose node is gone, 504 from nodes that do not know what became of a write.
+ * 429 and 503 invite a retry (RFC 6585, 4; RFC 9110, 15.6.4). 502 and 504 come from a proxy whose node is
+ * gone, and 504 also from a node that does not know the outcome of a write.
  */
 const PASSING: ReadonlySet<number> = new Set([429, 502, 503, 504]);
 
-/** Whether another try, at this node or the next, is worth it. */
+/** Whether a retry, at this node or the next, may succeed. */
 export function isPassing(failure: unknown): failure is JangadaError {
   if (!(failure instanceof JangadaError)) return false;
   if (failure.status !== undefined) return PASSING.has(failure.status);

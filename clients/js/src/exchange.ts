@@ -1,6 +1,6 @@
 /**
- * One request to one node and its answer, as it comes. Whatever ends it early is a `JangadaError`: a refusal of the node's, a broken
- * connection, and one on which nothing is heard any more.
+ * One request to one node, with a streamed answer. A refusal, a broken connection and a timeout each become a
+ * `JangadaError`.
  */
 import { addressAt, type Query } from "./address.js";
 import { basic, bearer, type Credentials } from "./credentials.js";
@@ -16,19 +16,19 @@ export interface Request {
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
   readonly credentials?: Credentials;
-  /** Calls it off. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A node answers within its own 10 s: one that says nothing for longer hangs. */
+/** Above a node's own deadline of 10 s. */
 const ANSWER_MS_MAX = 12_000;
-/** What is sent takes its time too, on a line of an eighth of a megabit a second. */
+/** Extends the timeout for the upload, assuming 128 kbit/s. */
 const SENT_BYTES_PER_MS = 16;
 
 export class Exchange {
   readonly #node: URL;
   readonly #request: Request;
-  // Not AbortSignal.any: some releases of Node and of browsers keep what it made for as long as the caller's signal lives.
+  // Not AbortSignal.any: in some versions of Node and browsers its result leaks while the caller's signal
+  // lives.
   readonly #connection = new AbortController();
   #isSilent = false;
 
@@ -71,7 +71,7 @@ export class Exchange {
     throw problemOf(response, await this.hear(response.text()), this.#isWrite);
   }
 
-  /** What the node says next, if it says it within `silenceMsMax` milliseconds. Throws `JangadaError`. */
+  /** Awaits the node's next data for at most `silenceMsMax` milliseconds. Throws `JangadaError`. */
   async hear<Heard>(listening: Promise<Heard>, silenceMsMax = ANSWER_MS_MAX): Promise<Heard> {
     const patience = setTimeout(() => {
       this.#isSilent = true;
@@ -86,7 +86,7 @@ export class Exchange {
     }
   }
 
-  /** The text of an answer, part by part as it comes: only silence says that the node is gone. Throws `JangadaError`. */
+  /** The answer's text in chunks. The timeout applies between chunks. Throws `JangadaError`. */
   async *textOf({ body }: Response, silenceMsMax?: number): AsyncGenerator<string, void, void> {
     const reader = body?.getReader();
     const decoder = new TextDecoder();
@@ -106,7 +106,7 @@ export class Exchange {
 
   readonly #cut = (): void => this.#connection.abort();
 
-  /** What the function gives. It may well ask somebody over the network: its failures and its silence pass like those of nodes. */
+  /** The token function may use the network, so its failures and timeouts are retried like a node's. */
   #given(token: () => string | Promise<string>): Promise<string> {
     const { signal } = this.#connection;
     return new Promise((resolve, reject) => {
@@ -137,7 +137,7 @@ export class Exchange {
   }
 }
 
-/** Whether a request that failed reached nobody. Node says so; browsers never say why. */
+/** Whether a failed request certainly reached no server. Node reports the cause; browsers do not. */
 function neverArrived(failure: unknown): boolean {
   const cause = failure instanceof Error ? failure.cause : undefined;
   return cause instanceof Error && "code" in cause && NEVER_ARRIVED.has(String(cause.code));
@@ -149,7 +149,7 @@ function problemOf({ status, headers }: Response, text: string, isWrite: boolean
   return new JangadaError(code, detail, {
     status,
     retryAfterMs: seconds >= 0 ? seconds * 1_000 : undefined,
-    // Neither a gateway that lost its node nor a node that lost its leader knows what became of a write.
+    // A gateway that lost its node, or a node that lost its leader, does not know the outcome of a write.
     mayBeDone: isWrite && (status === 502 || status === 504),
   });
 }

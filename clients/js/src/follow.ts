@@ -1,14 +1,13 @@
-/** A stream over drops: comes back with the id of the last event, to the same node or the next, until there is nothing more to read. */
+/** Follows a stream across disconnections: resumes from the last event id, at the same node or the next. */
 import { isPassing, JangadaError } from "./errors.js";
 import type { Nodes } from "./nodes.js";
 import { readStream, type StreamRequest } from "./read-stream.js";
 import type { Cursor, StreamItem } from "./stream-item.js";
 import { fullJitterMs, pause } from "./waiting.js";
 
-/** What a stream's connection is doing. */
 export type ConnectionState =
   | { readonly state: "open"; readonly node: string }
-  /** It is lost, or could not be made, for a reason and its code. The next try comes in `retryInMs` milliseconds. */
+  /** The connection was lost or could not be made. The next attempt is in `retryInMs` milliseconds. */
   | { readonly state: "lost"; readonly code: string; readonly reason: string; readonly retryInMs: number };
 
 const FIRST_WAIT_MS_MAX = 1_000;

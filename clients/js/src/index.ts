@@ -1,4 +1,4 @@
-/** Everything that programs use. */
+/** The public API of `@jangada/client`. */
 export {
   type ClientOptions,
   Jangada,

@@ -17,12 +17,12 @@ export interface MessageRecord {
 
 /** A message. Its payload is bytes; `text()` and `json()` read them. */
 export class TopicMessage {
-  /** Its place in everything that was ever published: opaque, good for `from` at every node. */
+  /** The event id: opaque, and valid as `from` at every node. */
   readonly id: string;
   readonly topic: string;
-  /** Its place in the topic: 0, 1, 2 and so on, without holes. */
+  /** The message's number in its topic: 0, 1, 2 and so on, without holes. */
   readonly offset: number;
-  /** When it was committed. */
+  /** The commit time. */
   readonly publishedAt: Date;
   /** Media type, where the publisher gave one. */
   readonly contentType: string | undefined;
@@ -30,9 +30,9 @@ export class TopicMessage {
   readonly userProperties: readonly (readonly [name: string, value: string])[];
   /** Where an answer is expected (MQTT 5.0, 3.3.2.3.5). */
   readonly responseTopic: string | undefined;
-  /** What an answer carries back (MQTT 5.0, 3.3.2.3.6). */
+  /** Data for the response to carry back (MQTT 5.0, 3.3.2.3.6). */
   readonly correlationData: Uint8Array<ArrayBuffer> | undefined;
-  /** It was kept as its topic's last word, and is not news. */
+  /** The message was sent as its topic's retained message, not as a new one. */
   readonly isRetained: boolean;
   readonly #text: string | undefined;
   readonly #base64: string;
@@ -57,12 +57,15 @@ export class TopicMessage {
     return this.#text === undefined ? bytesOf(this.#base64) : new TextEncoder().encode(this.#text);
   }
 
-  /** The payload as text; what is not UTF-8 in it becomes U+FFFD. */
+  /** The payload as text; invalid UTF-8 becomes U+FFFD. */
   text(): string {
     return this.#text ?? new TextDecoder().decode(this.bytes());
   }
 
-  /** The payload parsed as JSON. Throws `SyntaxError`, which names the message, when it is not: anybody may publish anything. */
+  /**
+   * The payload parsed as JSON. Throws a `SyntaxError` that names the message: nodes do not validate
+   * payloads.
+   */
   json(): unknown {
     try {
       return JSON.parse(this.text());
@@ -76,18 +79,18 @@ function bytesOf(base64: string): Uint8Array<ArrayBuffer> {
   return Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
 }
 
-/** The object that an event's data is. Throws `bad_answer`. */
+/** Parses an event's data. Throws `bad_answer`. */
 export function objectIn(data: string): Readonly<Record<string, unknown>> {
   try {
     const value: unknown = JSON.parse(data);
     if (typeof value === "object" && value !== null) return { ...value };
   } catch {
-    // Said below, as of everything that is no object.
+    // Reported below, like any data that is not an object.
   }
   throw new JangadaError("bad_answer", "an event is not what a Jangada node sends");
 }
 
-/** What a node gave as a record, if it has what every record has. Throws `bad_answer`. */
+/** Checks the required fields of a record. Throws `bad_answer`. */
 export function checkedRecord(value: unknown): MessageRecord {
   if (isRecord(value)) return value;
   throw new JangadaError("bad_answer", "a message is not what a Jangada node sends");

@@ -5,10 +5,7 @@ export class Nodes {
   readonly #urls: readonly URL[];
   #place: number;
 
-  /**
-   * Takes the nodes' HTTP addresses and begins with any one, so that clients spread over them. Throws `invalid_request` for an address that
-   * is none.
-   */
+  /** Starts at a random node, so that clients spread out. Throws `invalid_request` for an invalid address. */
   constructor(addresses: readonly (string | URL)[]) {
     if (addresses.length === 0) throw new JangadaError("invalid_request", "there is no node's address");
     this.#urls = addresses.map(nodeUrl);
@@ -26,7 +23,7 @@ export class Nodes {
     return this.#urls.length;
   }
 
-  /** Goes on to the next node, if `failed` is still the one in use: of many that notice the same failure only the first one moves. */
+  /** Moves to the next node if `failed` is still current, so that concurrent failures move only one step. */
   leave(failed: URL): void {
     if (failed === this.current) this.#place = (this.#place + 1) % this.#urls.length;
   }

@@ -1,4 +1,4 @@
-/** What a web page has and Node has not, as far as it is used here; everything may be missing. */
+/** The browser globals that the client uses. Each may be missing. */
 
 /** The part of the Web Locks API that is used (W3C Web Locks, 3.2). */
 export interface Locks {

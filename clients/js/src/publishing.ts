@@ -1,15 +1,14 @@
-/** A publish as a request: what a payload becomes, and how its options are written. Pure, but for reading files. */
+/** Turns a payload and its options into a request. Pure, except for reading files. */
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
 
-/** What can be published: text, bytes and files as they are, anything else as JSON (`application/json`). */
+/** Text, bytes and files are sent unchanged, anything else as JSON (`application/json`). */
 export type Payload = string | number | boolean | object | null;
 
-/** How a message is published. */
 export interface PublishOptions {
-  /** It is kept as the topic's last word, for whoever subscribes later; an empty payload deletes that. */
+  /** Keeps the message for later subscribers; an empty payload deletes the topic's retained message. */
   readonly retain?: boolean;
-  /** Seconds after which it is not delivered any more. */
+  /** Seconds after which the message is no longer delivered. */
   readonly expiresSeconds?: number;
   /** The QoS that MQTT subscribers see at most (1). */
   readonly qos?: 0 | 1 | 2;
@@ -19,21 +18,21 @@ export interface PublishOptions {
    */
   readonly contentType?: string;
   readonly userProperties?: readonly (readonly [name: string, value: string])[];
-  /** Where an answer is expected, and what it should carry back. */
+  /** The topic for a response, which should carry `correlationData` back. */
   readonly responseTopic?: string;
   readonly correlationData?: Uint8Array;
   /**
-   * A repeat with the same key publishes nothing new. Every call has one of its own, so that it is safely tried again at another node; give
-   * one to be as safe over several calls.
+   * A repeat with the same key publishes nothing. Each call generates a key for its own retries; pass one to
+   * make separate calls idempotent too.
    */
   readonly idempotencyKey?: string;
-  /** Calls it off; it may be published all the same. */
+  /** Aborts the call; the message may be published anyway. */
   readonly signal?: AbortSignal;
-  /** How long it is tried, milliseconds (60,000). */
+  /** How long the client retries, milliseconds (60,000). */
   readonly timeoutMs?: number;
 }
 
-/** How several are published together. They have no media type: each is a line of text. */
+/** A batch has no media type: each payload is a line of text. */
 export type BatchOptions = Omit<PublishOptions, "contentType">;
 
 /** A request that lacks only its path. */
@@ -44,7 +43,7 @@ const LINES_TYPE = "application/x-ndjson";
 /** A line of its own that nodes do not leave out as blank. */
 const ONE_LINE = /^(?=.*[^ \t])[^\n]*[^\r\n]$/;
 
-/** Publishes one payload. Throws `invalid_request` for what JSON cannot say, and for the media type of batches. */
+/** Throws `invalid_request` for a value that JSON cannot represent, and for the media type of batches. */
 export async function publishOne(payload: Payload, options: PublishOptions): Promise<Publish> {
   const { bytes, type } = await written(payload);
   const contentType = options.contentType ?? type;
@@ -99,7 +98,7 @@ function publish(
 
 interface Written {
   readonly bytes: Uint8Array<ArrayBuffer>;
-  /** The media type that it has by itself. */
+  /** The payload's default media type. */
   readonly type?: string;
 }
 
@@ -111,7 +110,7 @@ async function written(payload: Payload): Promise<Written> {
   return bytes === undefined ? { bytes: asBytes(jsonOf(payload)), type: "application/json" } : { bytes };
 }
 
-/** The bytes of text and of whatever is bytes already. */
+/** `undefined` unless the payload is text or bytes. */
 function bytesOf(payload: Payload): Uint8Array<ArrayBuffer> | undefined {
   if (typeof payload === "string") return asBytes(payload);
   if (payload instanceof ArrayBuffer) return new Uint8Array(payload);
@@ -124,14 +123,14 @@ function asBytes(text: string): Uint8Array<ArrayBuffer> {
 }
 
 function jsonOf(payload: Payload): string {
-  // Of bytes and files it says something too, and loses them.
+  // JSON.stringify accepts bytes and files but loses their content.
   const isSaid = bytesOf(payload) === undefined && !(payload instanceof Blob);
   let cause: unknown;
   try {
     const json: string | undefined = isSaid ? JSON.stringify(payload) : undefined;
     if (json !== undefined) return json;
   } catch (error) {
-    // A circle, or a bigint.
+    // A circular structure, or a bigint.
     cause = error;
   }
   const message = "a payload is neither text nor anything that JSON can say";
@@ -142,7 +141,10 @@ function base64Of(bytes: Uint8Array): string {
   return btoa(String.fromCharCode(...bytes));
 }
 
-/** `fetch` takes a header's text for its bytes: beyond ASCII they are those of UTF-8. Throws `invalid_request` for what no header can have. */
+/**
+ * `fetch` sends each character as one byte, so the text is encoded as UTF-8 first. Throws `invalid_request`
+ * for characters that a header cannot carry.
+ */
 function headerOf(text: string): string {
   if (/\p{Cc}/u.test(text)) {
     throw new JangadaError(

@@ -1,4 +1,4 @@
-/** One connection to one node's stream (WHATWG HTML, 9.2), read as fast as what it tells is taken. */
+/** One connection to a node's event stream (WHATWG HTML, 9.2), read at the consumer's pace. */
 import { createParser, type EventSourceMessage, type ParseError } from "eventsource-parser";
 import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
@@ -6,18 +6,16 @@ import { Exchange, type Request } from "./exchange.js";
 import { checkedRecord, objectIn } from "./message.js";
 import type { Cursor, StreamItem } from "./stream-item.js";
 
-/** What is read. */
 export interface StreamRequest {
   /** Topics, or filters with `+` and `#`. */
   readonly filters: readonly string[];
   /** Whether matching retained messages come first. */
   readonly retained: boolean;
   readonly credentials: Credentials;
-  /** Ends it. */
   readonly signal: AbortSignal | undefined;
 }
 
-/** A node sends a comment every 15 s: after three of them missing it is not there any more. */
+/** A node sends a comment every 15 s; three missed ones mean that the connection is dead. */
 const SILENCE_MS_MAX = 45_000;
 /** The largest payload there can be, escaped as JSON in the worst way. */
 const EVENT_LENGTH_MAX = 64 * 1024 * 1024;
@@ -33,7 +31,8 @@ export async function* readStream(
   const parser = createParser({
     maxBufferSize: EVENT_LENGTH_MAX,
     onError: refuseEndless,
-    // The first one opens the stream and is empty; others come when there is nothing to send, retained messages neither.
+    // The opening comment is empty. Later ones mean that the node has nothing to send, retained messages
+    // included.
     onComment: (upTo) => {
       if (upTo !== "") ready.push({ kind: "idle", upTo });
     },
@@ -52,24 +51,29 @@ export async function* readStream(
   }
 }
 
-/** The cursor stands in the query: a header would make browsers ask for leave first, at every connection to another origin. */
+/** The cursor is in the query: a header would cost a CORS preflight for every cross-origin connection. */
 function httpRequest({ filters, retained, credentials, signal }: StreamRequest, cursor: Cursor): Request {
   const from = typeof cursor === "object" ? cursor.after : cursor === "earliest" ? cursor : undefined;
   return {
     method: "GET",
     path: "stream",
     query: { topic: filters, format: "json", retained, from },
-    // The second for refusals that may pass: who takes events alone, as an EventSource does, is not told of them.
+    // A node reports temporary refusals only to clients that accept the second type, unlike EventSource.
     headers: { accept: "text/event-stream, application/problem+json" },
     credentials,
     signal,
   };
 }
 
-/** As nodes mark the id of a place whose retained messages are still to come: those published behind it come in the stream, and not twice. */
+/**
+ * The suffix of an event id whose retained messages are pending. Those published after the id come in the
+ * stream instead, so none comes twice.
+ */
 const STILL_TO_COME = "~retained";
 
-/** A live stream begins at the newest message that its node has, and says so: one that is lost before its first event resumes there. */
+/**
+ * A node announces where a live stream begins, so that a stream lost before its first event can resume there.
+ */
 function startOf(
   { retained }: StreamRequest,
   cursor: Cursor,
@@ -90,7 +94,7 @@ function itemsOf({ event = "message", id, data }: EventSourceMessage): StreamIte
     case "deleted":
       return [{ kind: "deleted" }];
     default:
-      // Of a newer node: readers ignore the events that they do not know, as EventSource does.
+      // Unknown events from a newer node are ignored, as EventSource does.
       return [];
   }
 }

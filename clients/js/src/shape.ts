@@ -1,12 +1,12 @@
-/** Checks that an answer is what a node gives, so that programs do not find `undefined` much later. */
+/** Validates the fields of an answer, so that a program does not meet `undefined` much later. */
 import { JangadaError } from "./errors.js";
 
 type Kind<Value> = Value extends string ? "string" : Value extends number ? "number" : "object" | "any";
 
-/** Which type each field has; `any` for those that may be null. */
+/** The type of each field; `any` for a field that may be null. */
 export type Shape<Result> = { readonly [Name in keyof Result]: Kind<Result[Name]> };
 
-/** The value as what it is said to be. Throws `bad_answer` when a field is missing or of another type. */
+/** Throws `bad_answer` when a field is missing or of another type. */
 export function shaped<Result extends object>(value: unknown, shape: Shape<Result>): Result {
   if (hasShape<Result>(value, shape)) return value;
   throw new JangadaError("bad_answer", "the answer is not what a Jangada node gives");

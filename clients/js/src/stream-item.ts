@@ -1,4 +1,4 @@
-/** What a stream tells, in its order. */
+/** The items of a stream, and positions in it. */
 import type { MessageRecord } from "./message.js";
 
 /** Messages that were trimmed before they could be read: those above `after` and below `resumedAt`, both event ids. */
@@ -7,7 +7,7 @@ export interface Gap {
   readonly resumedAt: string;
 }
 
-/** One thing that a stream tells. `id` is where its reader goes on after it; without one that does not change. Can be cloned and sent. */
+/** `id`, if present, is the reader's cursor after the item. Items can be posted to other tabs. */
 export type StreamItem =
   /** A node serves the stream, from here on. */
   | { readonly kind: "open"; readonly id: string | undefined }
@@ -18,10 +18,10 @@ export type StreamItem =
   /** The stream's only topic was deleted: nothing follows. */
   | { readonly kind: "deleted"; readonly id?: undefined };
 
-/** How far along the stream an event id is; the earliest message comes after 0. `NaN` when that is not said, so that nothing compares. */
+/** The position in an event id; `earliest` is 0. `NaN` if unknown, so that every comparison is false. */
 export function positionIn(id: string): number {
   return id === "earliest" ? 0 : Number.parseInt(id, 10);
 }
 
-/** Where a reader begins: with what is published next, with the first message that is kept, or after an event id. */
+/** Where a reader begins: at the next message published, at the oldest stored one, or after an event id. */
 export type Cursor = "live" | "earliest" | { readonly after: string };

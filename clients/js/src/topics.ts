@@ -1,4 +1,4 @@
-/** Topics as things: what there is, how long it is kept. They appear by themselves when somebody publishes or subscribes. */
+/** Lists, creates, changes and deletes topics. Publishing or subscribing also creates a topic. */
 import { topicPath } from "./address.js";
 import { ask } from "./ask.js";
 import type { Credentials } from "./credentials.js";
@@ -13,10 +13,9 @@ export interface Retention {
   readonly bytes?: number;
 }
 
-/** A change of a retention: `null` goes back to what the nodes are set to, what is left out stays. */
+/** `null` restores the nodes' default; an omitted field stays unchanged. */
 export type RetentionChange = { readonly [Limit in keyof Retention]: number | null };
 
-/** A topic. */
 export interface Topic {
   readonly name: string;
   /** How many messages are kept, and their bytes. */
@@ -41,7 +40,6 @@ const TOPIC: Shape<Topic> = {
   retention: "object",
 };
 
-/** What calls a request off. */
 export interface Cancellable {
   readonly signal?: AbortSignal | undefined;
 }
@@ -82,7 +80,7 @@ export class Topics {
       return shaped(await this.#ask({ method: "POST", path: "topics", body, signal }), TOPIC);
     } catch (failure) {
       if (!isOutcomeOfOwn(failure, "topic_exists")) throw failure;
-      // An earlier try whose answer was lost may have made it: then it is as it was asked for.
+      // An earlier attempt whose answer was lost may have created the topic, with this retention.
       const topic = await this.get(name, { signal });
       if (topic.retention.ageMs === retention.ageMs && topic.retention.bytes === retention.bytes)
         return topic;
@@ -96,7 +94,7 @@ export class Topics {
     return shaped(await this.#ask({ method: "PATCH", path: topicPath(name), body, signal }), TOPIC);
   }
 
-  /** Deletes a topic with its messages. Whoever follows it is told, and ends. Throws `topic_not_found`. */
+  /** Deletes a topic with its messages, and ends subscriptions to it. Throws `topic_not_found`. */
   async delete(name: string, { signal }: Cancellable = {}): Promise<void> {
     try {
       await this.#ask({ method: "DELETE", path: topicPath(name), signal });
@@ -111,7 +109,7 @@ export class Topics {
   }
 }
 
-/** Whether a refusal may only say what an earlier try of the same request has done. */
+/** Whether an earlier attempt of the same request may have caused this refusal. */
 function isOutcomeOfOwn(failure: unknown, code: string): boolean {
   return failure instanceof JangadaError && failure.code === code && failure.mayBeDone;
 }

@@ -1,4 +1,4 @@
-/** Codes of the system for failures before which nothing can have reached a node: there was no connection to send it over. */
+/** System error codes which mean that no connection was made, so the request reached no node. */
 export const NEVER_ARRIVED: ReadonlySet<string> = new Set([
   "ECONNREFUSED",
   "ENOTFOUND",

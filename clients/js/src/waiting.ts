@@ -1,4 +1,4 @@
-/** Waiting that can be called off, and how long to wait between tries: full jitter, so that many clients do not come back together. */
+/** Abortable waits, and backoff with full jitter so that clients do not all return at once. */
 
 const CEILING_MS_MAX = 10_000;
 

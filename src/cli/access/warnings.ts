@@ -1,4 +1,4 @@
-/** Changes that are valid but probably not what the administrator meant. */
+/** Warnings about changes that are valid but probably unintended. */
 import { covers, expand, overlap } from "../../access/filters.js";
 import { ADMINS, ANONYMOUS, EVERYONE, type Right, USERS } from "../../access/model.js";
 import { suggestion } from "../../config/nearest.js";

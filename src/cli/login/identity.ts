@@ -1,4 +1,4 @@
-/** The login of this run of the program: what it shows to a node over HTTP and MQTT, and the remedy when a node refuses it. */
+/** The login of this run: its credentials for HTTP and MQTT, and the remedy when a node refuses them. */
 
 import { resolve } from "node:path";
 import querystring from "node:querystring";
@@ -89,7 +89,7 @@ function remedyOf(code: string): string {
 const BAD_PASSWORD = 0x86;
 const NOT_AUTHORIZED = 0x87;
 
-/** The failure for a CONNACK or a SUBACK with such a code. `what` names what the client asked for. */
+/** The failure for a CONNACK or a SUBACK with such a code. `what` describes the client's request. */
 export function mqttRefusal(
   packet: Packet,
   what: string,

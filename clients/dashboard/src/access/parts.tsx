@@ -1,4 +1,4 @@
-/** What the tables of the Access page share: search, pages, and changes that are told and shown at once. */
+/** Shared parts of the Access page's tables: search, paging, and reporting and refreshing after a change. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatNumber } from "../../../format.js";
@@ -11,9 +11,9 @@ import { PAGE_ROWS } from "./api.js";
 export const WHOLE_LIST_MS = 30_000;
 
 export interface Changes {
-  /** For a button: a failure is told at the foot of the page. */
+  /** For a button: a failure appears at the foot of the page. */
   readonly act: (task: () => Promise<unknown>, done: string) => Promise<void>;
-  /** For a form, which tells its own failures. */
+  /** For a form, which shows its own failures. */
   readonly tell: (done: string) => Promise<void>;
 }
 

@@ -1,13 +1,13 @@
-/** Lets several wait for news, each until it is called off. */
+/** A condition variable whose waits can be aborted. */
 export class Bell {
   readonly #waiting = new Set<() => void>();
 
-  /** Wakes everybody who waits now. */
+  /** Wakes all current waiters. */
   ring(): void {
     for (const wake of this.#waiting) wake();
   }
 
-  /** Resolves at the next ring, or when `signal` is aborted. */
+  /** Resolves at the next `notify`, or when `signal` is aborted. */
   heard(signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {

@@ -1,7 +1,8 @@
 /**
- * One stream that all tabs of a site read: browsers give a site six connections over HTTP/1.1, and every stream holds one. The tab that holds
- * the lock reads from a node and passes on what it gets; when it goes, the next one goes on from there. A reader is a cursor: what is not at
- * hand here it reads from a node itself, until it has come to where the others are. So sharing can save connections and lose nothing.
+ * One stream for all tabs of a site, since browsers allow a site only six HTTP/1.1 connections. The tab that
+ * holds the lock leads: it reads from a node and broadcasts the items, which every tab keeps in a `Tail`.
+ * When it closes, the next tab takes over. A reader whose cursor is outside the tail uses its own connection
+ * until it has caught up, so sharing loses nothing.
  */
 import type { ConnectionState } from "../follow.js";
 import type { Channel, Locks } from "../page.js";
@@ -10,11 +11,10 @@ import { Bell } from "./bell.js";
 import { type Mark, Tail } from "./tail.js";
 import { Turns } from "./turns.js";
 
-/** What tabs tell each other. */
 type Word =
-  /** Somebody is new. */
+  /** A tab has joined. */
   | { readonly kind: "hello" }
-  /** Everything at hand, for who is new. */
+  /** The leading tab's tail, in answer to `hello`. */
   | {
       readonly kind: "content";
       readonly begins: Mark;
@@ -24,7 +24,7 @@ type Word =
     }
   | { readonly kind: "item"; readonly after: Mark; readonly item: StreamItem }
   | { readonly kind: "state"; readonly state: ConnectionState }
-  /** The reading tab is well: nothing came after `after`, up to the present. It speaks every 15 s at least. */
+  /** The leading tab's heartbeat, at least every 15 s: no item has followed `after`. */
   | { readonly kind: "idle"; readonly after: Mark; readonly upTo: Mark };
 
 /** Reads the stream from a node; with `retained`, matching retained messages come first. */
@@ -35,28 +35,26 @@ export type ReadFrom = (
   retained?: boolean,
 ) => AsyncGenerator<StreamItem, void, void>;
 
-/** What tabs share their streams by. */
 export interface TabPorts {
   readonly locks: Locks;
-  /** Joins the channel of that name; `hear` is called with what others post to it. */
+  /** Joins the named channel; `receive` gets the messages of the other tabs. */
   readonly channel: (name: string, hear: (word: unknown) => void) => Channel;
 }
 
-/** How long the reading tab may take to answer; who has waited so long reads by itself. */
+/** A reader that waits longer for the leading tab opens its own connection. */
 const HELLO_MS_MAX = 1_000;
-/** A reading tab that says nothing for so long is frozen: another takes over. */
+/** A leading tab that is silent for this long is frozen, and another takes over. */
 const SILENCE_MS_MAX = 40_000;
 const SILENCE_CHECK_MS = 5_000;
 
 /** A reader of this tab. */
 interface Reader {
-  /** `live` until it has got something, or is where others are. */
+  /** `live` until the reader gets an item or joins the tail. */
   cursor: Cursor;
   /** Retained messages are still to come: each reader gets them from a node itself. */
   retained: boolean;
-  /** What is at hand here; or from a node, over a connection of its own. */
   reads: "nothing yet" | "along" | "alone";
-  /** It cannot go on. */
+  /** The error that ends this reader. */
   refusal?: unknown;
   readonly onConnection: (state: ConnectionState) => void;
   /** Gets the place at which a `live` reader begins, so that it can move to another stream before its first message. */
@@ -75,10 +73,13 @@ export class SharedStream {
   #tail: Tail | undefined;
   #state: ConnectionState | undefined;
   #heardAtMs = performance.now();
-  /** Since somebody here needs it: being the tab that reads for all, or waiting for that. */
+  /** Set once this tab leads or is queued for the lock. */
   #turn: Promise<void> | undefined;
 
-  /** `name` is the same in all tabs for the same stream. `onEnd`: it takes no new readers, since the last one has gone or the stream has ended. */
+  /**
+   * `name` identifies the stream across tabs. After `onEnd` the stream takes no new readers: the last one has
+   * left, or the stream has ended.
+   */
   constructor(name: string, { locks, channel }: TabPorts, readFrom: ReadFrom, onEnd: () => void) {
     this.#readFrom = readFrom;
     this.#onEnd = onEnd;
@@ -88,7 +89,7 @@ export class SharedStream {
     this.#channel.postMessage({ kind: "hello" } satisfies Word);
   }
 
-  /** As `ReadFrom`, out of what the tabs share as far as that goes. */
+  /** Like `ReadFrom`, but served from the tail where possible. */
   async *read(
     cursor: Cursor,
     signal: AbortSignal,
@@ -117,7 +118,7 @@ export class SharedStream {
     }
   }
 
-  /** Waits until something is at hand here, unless it is another tab that keeps us waiting. */
+  /** If another tab leads, the wait ends after `HELLO_MS_MAX`. */
   async #beginning(reader: Reader, signal: AbortSignal): Promise<void> {
     this.#turn ??= this.#turns.take(this.#over.signal);
     let isOver = false;
@@ -132,19 +133,19 @@ export class SharedStream {
     clearTimeout(patience);
   }
 
-  /** Where it goes on in what is at hand here; `undefined` when it has to read from a node first. */
+  /** The reader's place in the tail; `undefined` when the reader must first catch up from a node. */
   #placeOf(reader: Reader): number | undefined {
     if (this.#tail === undefined || reader.retained) return undefined;
     if (reader.cursor === "live") {
       if (!this.#tail.isPresent) return undefined;
-      // From here on it is behind something, and misses nothing should it lose its place.
+      // With a definite cursor the reader misses nothing if it later falls out of the tail.
       reader.cursor = cursorAt(this.#tail.ends);
       reader.onStart?.(reader.cursor);
     }
     return this.#tail.placeAfter(markOf(reader.cursor));
   }
 
-  /** From a node, until it can go on with the others. */
+  /** Reads over the reader's own connection until the reader can join the tail. */
   async *#readAlone(reader: Reader, signal: AbortSignal): AsyncGenerator<StreamItem, void, void> {
     reader.reads = "alone";
     for await (const item of this.#readFrom(reader.cursor, signal, reader.onConnection, reader.retained)) {
@@ -162,14 +163,14 @@ export class SharedStream {
   }
 
   /**
-   * Whether one who reads alone has come to something that is at hand here. Or has had the retained messages, and nobody here stands in line
-   * to read for all: then it does.
+   * Whether the tail contains `id`. Also true if this tab has not queued for the lock yet: the reader has had
+   * its retained messages and now queues.
    */
   #meetsAfter(id: Mark): boolean {
     return this.#turn === undefined || this.#tail?.placeAfter(id) !== undefined;
   }
 
-  /** The same for one who has everything up to `upTo`, and had nothing after its cursor: it is anywhere between the two. */
+  /** The same for an idle reader, which may join anywhere between its cursor and `upTo`. */
   #meetsAtRest(reader: Reader, upTo: Mark): boolean {
     if (this.#turn === undefined) {
       if (reader.cursor === "live") reader.cursor = cursorAt(upTo);
@@ -181,7 +182,7 @@ export class SharedStream {
     return true;
   }
 
-  /** From what is at hand here, until its place is lost or the stream is refused. */
+  /** Reads until the reader falls out of the tail or the stream is refused. */
   async *#readAlong(
     reader: Reader,
     from: number,
@@ -196,21 +197,21 @@ export class SharedStream {
     }
   }
 
-  /** Reads from a node for all tabs, from where they are; at first, from where a reader of this one begins. */
+  /** Reads from a node for all tabs: from the tail's end or, without a tail, from a local reader's cursor. */
   async #lead(signal: AbortSignal): Promise<void> {
     for (const first of this.#readers) {
       try {
         await this.#leadFrom(this.#tail === undefined ? first.cursor : cursorAt(this.#tail.ends), signal);
         return;
       } catch (refusal) {
-        // Until there is something for all, it is but one reader's cursor that was refused.
+        // Without a tail, the refusal concerns only this reader's cursor.
         this.#refuse(refusal, this.#tail === undefined ? [first] : [...this.#readers]);
       }
     }
   }
 
   async #leadFrom(start: Cursor, signal: AbortSignal): Promise<void> {
-    // Not what the tail says later: a tab that was frozen may still say things that are long past.
+    // Tracked apart from the tail, since a tab that was frozen may still broadcast stale items.
     let after = markOf(start);
     const items = this.#readFrom(start, signal, (state) => this.#tell({ kind: "state", state }));
     for await (const item of items) {
@@ -241,7 +242,7 @@ export class SharedStream {
     this.#news.ring();
   }
 
-  /** Says something to all tabs, this one too. */
+  /** Sends to all tabs, including this one. */
   #tell(word: Word): void {
     if (this.#over.signal.aborted) return;
     this.#channel.postMessage(word);
@@ -275,12 +276,12 @@ export class SharedStream {
   #show(state: ConnectionState): void {
     this.#state = state;
     for (const { onConnection, reads } of this.#readers) {
-      // Who has no place yet may have to read alone: for that one nothing is open.
+      // A reader outside the tail may need its own connection, so it is not told "open".
       if (reads === "along" || (reads === "nothing yet" && state.state === "lost")) onConnection(state);
     }
   }
 
-  /** Gives everything at hand to those who have nothing yet. */
+  /** Sends the tail to tabs that have none yet. */
   #welcome(): void {
     if (!this.#turns.isOurs || this.#tail === undefined) return;
     const { begins, items, isPresent } = this.#tail;

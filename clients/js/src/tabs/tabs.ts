@@ -17,7 +17,7 @@ export class Tabs {
     this.#ports = ports;
   }
 
-  /** As `readFrom`, shared with whoever reads the stream of that name, here and in other tabs. */
+  /** Like `readFrom`, but shared among all readers of the named stream in all tabs. */
   read(
     name: string,
     readFrom: ReadFrom,
@@ -33,8 +33,8 @@ export class Tabs {
 }
 
 /**
- * Those of this page; `undefined` outside pages, and in those that have no locks, as on plain http that is not localhost, or no channels, as
- * where a browser blocks what a site keeps.
+ * `undefined` outside a browser, without Web Locks (plain HTTP except on localhost), and without
+ * BroadcastChannel (site storage is blocked).
  */
 export const tabs = ofPage();
 

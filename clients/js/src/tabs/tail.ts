@@ -1,16 +1,16 @@
 /**
- * The newest part of a stream, for several readers: each reads at its own pace from its own place, and one that falls too far behind has
- * lost it and reads from a node again. So no reader holds up another, and nothing is kept without bound.
+ * A bounded buffer of a stream's newest items. Each reader has its own place in it, and a reader that falls
+ * out goes back to a node, so that no reader holds up another.
  */
 
 import { positionIn, type StreamItem } from "../stream-item.js";
 import { Bell } from "./bell.js";
 
-/** What is kept at most: items, and characters of their payloads. */
+/** The buffer's bounds: items, and characters of their payloads. */
 const ITEMS_MAX = 1_000;
 const CHARACTERS_MAX = 1_000_000;
 
-/** What something in a stream follows: an event id; `earliest` for the first of all; `live` where its node did not say. */
+/** A point in a stream: an event id, `earliest` for the start, or `live` if the node gave no id. */
 export type Mark = string;
 
 export class Tail {
@@ -20,7 +20,7 @@ export class Tail {
   #characters = 0;
   #begins: Mark;
   #ends: Mark;
-  /** Nothing is known to come between the end and this. */
+  /** The stream has no item between the tail's end and this mark. */
   #quietUpTo: Mark;
   #isPresent: boolean;
   readonly #news = new Bell();
@@ -39,17 +39,17 @@ export class Tail {
     return this.#ends;
   }
 
-  /** Whether it has come to the present. Before that, what it takes may be old. */
+  /** Whether the tail has caught up with the live stream. */
   get isPresent(): boolean {
     return this.#isPresent;
   }
 
-  /** The place behind everything there is. */
+  /** The place after the last item. */
   get end(): number {
     return this.#first + this.#items.length;
   }
 
-  /** What the first item that is kept follows. */
+  /** The mark before the first buffered item. */
   get begins(): Mark {
     return this.#begins;
   }
@@ -58,14 +58,17 @@ export class Tail {
     return this.#items;
   }
 
-  /** The place of a reader who has read up to `mark`; `undefined` when that is not here. */
+  /** The place of a reader that has read up to `mark`; `undefined` if the mark is outside the tail. */
   placeAfter(mark: Mark): number | undefined {
     const index = this.#items.findLastIndex(({ id }) => id === mark);
     if (index !== -1) return this.#first + index + 1;
     return mark === this.#begins ? this.#first : undefined;
   }
 
-  /** Takes an item that comes after `mark`, unless it has it. When something between is missing, what was there before is gone, and so are its readers' places. */
+  /**
+   * Adds the item that follows `mark`, unless it is a duplicate. After a hole the tail starts over, and all
+   * readers lose their places.
+   */
   append(mark: Mark, item: StreamItem): void {
     if (item.id !== undefined && this.placeAfter(item.id) !== undefined) return;
     if (mark !== this.#ends) this.#restart(mark);
@@ -77,37 +80,38 @@ export class Tail {
     this.#news.ring();
   }
 
-  /** Nothing came after `mark`, up to the present; an event id says how far that is. */
+  /** Records that the stream has no item between `mark` and the present, which is `upTo`. */
   rest(mark: Mark, upTo: Mark): void {
     if (mark !== this.#ends) return;
     this.#isPresent = true;
     if (positionIn(upTo) > positionIn(mark)) this.#quietUpTo = upTo;
   }
 
-  /** Whether its end lies after an event id. */
   endsAfter(id: Mark): boolean {
     return positionIn(this.#ends) > positionIn(id);
   }
 
-  /** Whether nothing comes between its end and `mark`; `live` is the present. */
+  /** Whether the stream has no item between the tail's end and `mark`; `live` is the present. */
   isQuietAfter(mark: Mark): boolean {
     return mark === "live" ? this.#isPresent : positionIn(mark) <= positionIn(this.#quietUpTo);
   }
 
-  /** The item at a place, as soon as there is one; `undefined` when the place is gone, `signal` is aborted or nothing comes any more. */
+  /**
+   * Waits for the item at `place`. `undefined` if it was dropped, `signal` is aborted or the tail is closed.
+   */
   async at(place: number, signal: AbortSignal): Promise<StreamItem | undefined> {
     while (place === this.end && !signal.aborted && !this.#isClosed) await this.#news.heard(signal);
     return signal.aborted ? undefined : this.#items[place - this.#first];
   }
 
-  /** Nothing comes any more: wakes those who wait for it. */
+  /** Wakes the waiting readers. */
   close(): void {
     this.#isClosed = true;
     this.#news.ring();
   }
 
   #restart(begins: Mark): void {
-    // One place is left out: whoever waits at the end has lost its place like all others.
+    // Skips one place, so that readers waiting at the end lose theirs too.
     this.#first = this.end + 1;
     this.#items = [];
     this.#characters = 0;

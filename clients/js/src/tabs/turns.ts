@@ -1,4 +1,4 @@
-/** Being the one tab that does something: each waits for its turn, and takes it from one that is frozen (W3C Web Locks, 2.4). */
+/** Elects one tab by a lock: tabs queue for it, and can steal it from a frozen tab (W3C Web Locks, 2.4). */
 import type { Locks } from "../page.js";
 
 export class Turns {
@@ -39,7 +39,7 @@ export class Turns {
         await this.#work(turn.signal);
         isDone = !turn.signal.aborted;
       };
-      // It rejects when the waiting is called off, and when another tab has taken the turn over.
+      // The request rejects when it is aborted, and when another tab steals the lock.
       await this.#locks.request(this.#name, how, work).catch(() => undefined);
       signal.removeEventListener("abort", end);
       turn.abort();
@@ -49,7 +49,7 @@ export class Turns {
     }
   }
 
-  /** Takes the turn now, whoever has it. */
+  /** Steals the lock from its holder. */
   takeOver(): void {
     this.#stealsNext = true;
     this.#queue.abort();
