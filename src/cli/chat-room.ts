@@ -41,7 +41,7 @@ export class ChatRoom {
   readonly #events: RoomEvents;
   #isConnected = true;
   /** Publishes that no node has acknowledged yet. */
-  readonly #unheard = new Set<Promise<unknown>>();
+  readonly #unacknowledged = new Set<Promise<unknown>>();
 
   private constructor(client: MqttClient, options: RoomOptions, events: RoomEvents, refused: Promise<never>) {
     this.refused = refused;
@@ -68,11 +68,11 @@ export class ChatRoom {
   async say(said: Said): Promise<void> {
     const topic = saidTopic(this.#options.room);
     const heard = this.#client.publishAsync(topic, JSON.stringify(said), { qos: 1 });
-    this.#unheard.add(heard);
+    this.#unacknowledged.add(heard);
     try {
       await heard;
     } finally {
-      this.#unheard.delete(heard);
+      this.#unacknowledged.delete(heard);
     }
   }
 
@@ -84,13 +84,13 @@ export class ChatRoom {
     this.#client.off("connect", this.#found);
     this.#client.off("close", this.#lost);
     await Promise.race([this.#goodbye(), pause(LEAVE_MS_MAX)]);
-    if (this.#unheard.size > 0) {
+    if (this.#unacknowledged.size > 0) {
       throw new ClientFailure("no_answer", "no node has answered: what was said last may be lost");
     }
   }
 
   async #goodbye(): Promise<void> {
-    await Promise.allSettled(this.#unheard);
+    await Promise.allSettled(this.#unacknowledged);
     await this.#announce("");
     await this.#client.endAsync(false, { properties: { sessionExpiryInterval: 0 } });
   }

@@ -67,7 +67,7 @@ export const chat: CliCommand = {
       [base.href, ...urls].some((url) => /^(https|mqtts):/.test(url)),
     );
     const clientId = `chat-${name}-${systemRandom.tag(ID_LENGTH)}`;
-    await new Talk(name).run({ urls, room, name, clientId }, base);
+    await new ChatTerminal(name).run({ urls, room, name, clientId }, base);
     return 0;
   },
 };
@@ -115,7 +115,7 @@ async function saidBefore(base: URL, room: string): Promise<readonly Said[]> {
 }
 
 /** The room's people, its messages and the input line. */
-class Talk {
+class ChatTerminal {
   readonly #name: string;
   readonly #seen = new Seen();
   readonly #people = new People((name, isHere) => {

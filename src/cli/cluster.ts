@@ -63,11 +63,11 @@ async function status(base: URL, _args: readonly string[], given: ClusterOptions
   }
   // Only the leader knows the other members' progress.
   const knowsAll = !isLocal || group["nodeId"] === group["leaderId"];
-  await print(`${standing(group)}\n${memberTable(group, knowsAll)}`);
+  await print(`${leaderLine(group)}\n${memberTable(group, knowsAll)}`);
 }
 
 /** One line: the answering node, the leader, the term and the indexes. */
-export function standing({ nodeId, leaderId, term, commitIndex, appliedIndex }: Fields): string {
+export function leaderLine({ nodeId, leaderId, term, commitIndex, appliedIndex }: Fields): string {
   const leader = leaderId === "" ? "no leader" : `leader ${textOf(leaderId)}`;
   const places = `term ${textOf(term)}, commit ${textOf(commitIndex)}, applied here ${textOf(appliedIndex)}`;
   return `node ${textOf(nodeId)} answers: ${leader}, ${places}`;

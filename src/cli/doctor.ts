@@ -19,7 +19,7 @@ import { serve } from "./serve.js";
 import { caFile, tlsOptions } from "./tls/client-tls.js";
 import { endpointOf } from "./tls/endpoint.js";
 
-const SIGNS: Readonly<Record<Finding["verdict"], string>> = { good: "ok  ", think: "hm  ", bad: "bad " };
+const SIGNS: Readonly<Record<Finding["verdict"], string>> = { good: "ok  ", warning: "hm  ", bad: "bad " };
 /** Another program on the port may never answer. */
 const PROBE_MS_MAX = 3_000;
 

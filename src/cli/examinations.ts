@@ -14,7 +14,7 @@ import { openFilesMax, socketsWithin } from "../runtime/open-files.js";
 import { diskSpace } from "../store/file-system.js";
 
 export interface Finding {
-  readonly verdict: "good" | "think" | "bad";
+  readonly verdict: "good" | "warning" | "bad";
   /** One line. */
   readonly text: string;
 }
@@ -22,7 +22,7 @@ export interface Finding {
 export type Examination = (config: ServeConfig) => Promise<readonly Finding[]>;
 
 export const good = (text: string): Finding => ({ verdict: "good", text });
-export const think = (text: string): Finding => ({ verdict: "think", text });
+export const warning = (text: string): Finding => ({ verdict: "warning", text });
 export const bad = (text: string): Finding => ({ verdict: "bad", text });
 
 const MIB = 1024 * 1024;
@@ -41,7 +41,7 @@ const memory: Examination = async () => {
   const bytes = totalmem();
   const text = `${approximateBytes(bytes)} of memory`;
   return [
-    bytes < MEMORY_BYTES_MIN ? think(`${text}: a node with some thousand clients takes more`) : good(text),
+    bytes < MEMORY_BYTES_MIN ? warning(`${text}: a node with some thousand clients takes more`) : good(text),
   ];
 };
 
@@ -93,7 +93,7 @@ const files: Examination = async (config) => {
   return [
     isEnough
       ? good(text)
-      : think(`${text}, fewer than --max-connections ${config.connectionsMax}; see ulimit -n`),
+      : warning(`${text}, fewer than --max-connections ${config.connectionsMax}; see ulimit -n`),
   ];
 };
 
@@ -109,12 +109,12 @@ async function existing(directory: string): Promise<string> {
 const room: Examination = async ({ dataDir, retentionBytes, sessionBacklogBytes, snapshotLogBytes }) => {
   const directory = await existing(resolve(dataDir));
   const free = (await diskSpace(directory))?.freeBytes;
-  if (free === undefined) return [think(`the file system of ${directory} does not report its free space`)];
+  if (free === undefined) return [warning(`the file system of ${directory} does not report its free space`)];
   // Stored messages, the sessions' backlog, and the log while a member catches up.
   const wanted = retentionBytes + sessionBacklogBytes + 8 * snapshotLogBytes;
   const text = `${approximateBytes(free)} free at ${directory}`;
   return [
-    free >= wanted ? good(text) : think(`${text}: messages and log may take ${approximateBytes(wanted)}`),
+    free >= wanted ? good(text) : warning(`${text}: messages and log may take ${approximateBytes(wanted)}`),
   ];
 };
 
@@ -135,7 +135,7 @@ const disk: Examination = async ({ dataDir, nodeId }) => {
   try {
     const { warnings, unlock } = await openDataDirectory(scratch, nodeId, 0, Date.now());
     await unlock();
-    return [...warnings.map(think), speedOf(await timedWrites(join(scratch, "writes")))];
+    return [...warnings.map(warning), speedOf(await timedWrites(join(scratch, "writes")))];
   } catch (error) {
     return [bad(asError(error).message.replaceAll(scratch, () => directory))];
   } finally {
@@ -149,7 +149,7 @@ function speedOf(times: number[]): Finding {
   const text = `a write is on disk after ${median.toFixed(1)} ms, the slowest of ${WRITES} after ${slowest.toFixed(1)}`;
   if (median <= QUICK_MS) return good(text);
   return median <= SLOW_MS
-    ? think(`${text}: each publish waits for one`)
+    ? warning(`${text}: each publish waits for one`)
     : bad(`${text}: too slow for a broker`);
 }
 

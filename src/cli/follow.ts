@@ -7,7 +7,7 @@ import type { EventSourceMessage } from "eventsource-parser";
 import type { Random } from "../runtime/random.js";
 import { ClientFailure } from "./failure.js";
 import { open } from "./http.js";
-import { fullJitterMs, mayComeBack, waitMs } from "./retry.js";
+import { fullJitterMs, isWorthRetrying, waitMs } from "./retry.js";
 import { type EventStream, eventStream } from "./sse-events.js";
 
 export interface FollowRequest {
@@ -29,7 +29,7 @@ const SILENCE_MS_MAX = 45_000;
 /** Runs until the consumer ends it, it is aborted, or the server refuses for good (`ClientFailure`). */
 export async function follow(following: FollowRequest): Promise<void> {
   const { random, signal } = following;
-  const state: State = { lastId: undefined, met: false, attempt: 0, retryMs: undefined };
+  const state: State = { lastId: undefined, hasAnswered: false, attempt: 0, retryMs: undefined };
   while (!signal.aborted) {
     let dropped: unknown = new ClientFailure("connection_lost", "the node ended the stream", {
       retryable: true,
@@ -38,7 +38,7 @@ export async function follow(following: FollowRequest): Promise<void> {
       if ((await connectOnce(following, state)) === "end") return;
     } catch (error) {
       if (signal.aborted) return;
-      if (!mayComeBack(error, state.met)) throw error;
+      if (!isWorthRetrying(error, state.hasAnswered)) throw error;
       dropped = error;
     }
     state.attempt += 1;
@@ -54,7 +54,7 @@ export async function follow(following: FollowRequest): Promise<void> {
 interface State {
   lastId: string | undefined;
   /** A stream has opened before, so a failure now is a disconnection and not a wrong address. */
-  met: boolean;
+  hasAnswered: boolean;
   /** Tries since the last event. */
   attempt: number;
   retryMs: number | undefined;
@@ -71,7 +71,7 @@ async function connectOnce(following: FollowRequest, state: State): Promise<"end
   try {
     const signal = AbortSignal.any([following.signal, silence.signal]);
     const response = await open(url, { headers, signal });
-    state.met = true;
+    state.hasAnswered = true;
     stream = eventStream(response, () => watchdog.refresh());
     for await (const event of stream.events) {
       state.attempt = 0;

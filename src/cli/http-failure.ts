@@ -41,22 +41,22 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
 }
 
 /** 429 and 503 invite a retry (RFC 6585, 4; RFC 9110, 15.6.4); 502 and 504 leave the outcome unknown. */
-const COME_AGAIN: ReadonlySet<number> = new Set([429, 502, 503, 504]);
+const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([429, 502, 503, 504]);
 
 /** A node's refusal as a failure with the node's code. */
 export async function problemOf(response: Response): Promise<ClientFailure> {
-  const retryable = COME_AGAIN.has(response.status);
+  const retryable = RETRYABLE_STATUSES.has(response.status);
   const seconds = Number(response.headers.get("retry-after") ?? Number.NaN);
   const retryAfterMs = Number.isFinite(seconds) && seconds >= 0 ? seconds * 1_000 : undefined;
   const text = await response.text().catch(() => "");
-  const { code, detail = plainly(response) } = problemIn(text);
+  const { code, detail = statusDetail(response) } = problemIn(text);
   const message = oneLine(inCommandWords(detail, retryAfterMs));
   return withRemedy(
     new ClientFailure(code ?? `http_${response.status}`, message, { retryable, retryAfterMs }),
   );
 }
 
-function plainly({ status, statusText, headers }: Response): string {
+function statusDetail({ status, statusText, headers }: Response): string {
   const place = headers.get("location");
   return `the node answered ${status} ${statusText}${place === null ? "" : `: it is at ${place}`}`;
 }

@@ -6,7 +6,7 @@ import type { Option } from "./command.js";
 import { ClientFailure } from "./failure.js";
 import { connectionFailure, problemOf } from "./http-failure.js";
 import { type Proof, proofFor } from "./login/identity.js";
-import { patiently } from "./retry.js";
+import { withRetryAfter } from "./retry.js";
 import { clientTls } from "./tls/client-tls.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
@@ -69,7 +69,7 @@ export function headersOf(texts: Readonly<Record<string, string>>): Readonly<Rec
 /** As `requestOnce`, but waits while the node asks for that. A caller with a time limit of its own does not wait. */
 export function request(url: URL, init: RequestInit = {}, silenceMsMax?: number): Promise<string> {
   return silenceMsMax === undefined
-    ? patiently(() => requestOnce(url, init))
+    ? withRetryAfter(() => requestOnce(url, init))
     : requestOnce(url, init, silenceMsMax);
 }
 
@@ -107,7 +107,7 @@ export function silenceOf({ origin }: URL): ClientFailure {
 }
 
 /** The errors that result when a proxy or firewall refuses or decodes an escaped slash. */
-const LOST_ON_THE_WAY = /^(?:http_40[034]|not_found)$/;
+const ESCAPED_SLASH_ERRORS = /^(?:http_40[034]|not_found)$/;
 
 /** The same address with its topic in the query alone; `null` where it has none in the path, or none that a proxy would mind. */
 function withoutTopicInPath(url: URL): URL | null {
@@ -128,7 +128,7 @@ export async function open(
     return await opened(url, init);
   } catch (failure) {
     const other = withoutTopicInPath(url);
-    const isLost = failure instanceof ClientFailure && LOST_ON_THE_WAY.test(failure.code);
+    const isLost = failure instanceof ClientFailure && ESCAPED_SLASH_ERRORS.test(failure.code);
     if (!isLost || other === null) throw failure;
     return await opened(other, init);
   }
@@ -154,7 +154,7 @@ async function opened(url: URL, init: RequestInit): Promise<Response> {
  * These preserve the method and the body (RFC 9110, 15.4). After others `fetch` would send a GET and report
  * its success.
  */
-const MOVED_AS_IT_IS: ReadonlySet<number> = new Set([307, 308]);
+const SAME_METHOD_REDIRECTS: ReadonlySet<number> = new Set([307, 308]);
 
 async function fetched({ url, headers: login, isLocal }: Proof, init: RequestInit): Promise<Response> {
   const headers = { ...Object.fromEntries(new Headers(init.headers)), ...login };
@@ -163,7 +163,7 @@ async function fetched({ url, headers: login, isLocal }: Proof, init: RequestIni
   // `fetch` itself keeps a login from other origins. The local secret follows no redirection at all.
   if (isGet && !isLocal) return await fetch(url, { ...init, headers });
   const response = await fetch(url, { ...init, headers, redirect: "manual" });
-  const isMoved = isGet ? Math.floor(response.status / 100) === 3 : MOVED_AS_IT_IS.has(response.status);
+  const isMoved = isGet ? Math.floor(response.status / 100) === 3 : SAME_METHOD_REDIRECTS.has(response.status);
   const place = isMoved ? response.headers.get("location") : null;
   if (place === null) return response;
   const next = new URL(place, url);

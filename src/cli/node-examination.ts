@@ -49,7 +49,7 @@ function judged(
   isWell: boolean,
   text: string,
   advice: string,
-  verdict: Finding["verdict"] = "think",
+  verdict: Finding["verdict"] = "warning",
 ): Finding {
   return isWell ? { verdict: "good", text } : { verdict, text: `${text}: ${advice}` };
 }
@@ -68,17 +68,17 @@ function groupFindings({ leaderId, members, commitIndex, appliedIndex }: Fields)
   const voters = all.filter(({ role }) => role !== "learner");
   const heard = voters.filter(({ alive }) => alive === true).length;
   const spare = heard - (Math.floor(voters.length / 2) + 1);
-  const standing = `${leaderId === "" ? "no leader" : `node ${String(leaderId)} leads`}, voters in reach: ${heard} of ${voters.length}`;
+  const leaderLine = `${leaderId === "" ? "no leader" : `node ${String(leaderId)} leads`}, voters in reach: ${heard} of ${voters.length}`;
   const lag = Math.max(0, Number(commitIndex) - Number(appliedIndex));
   return [
     leaderId === ""
-      ? { verdict: "bad", text: `${standing}: writes are refused until a majority has elected a leader` }
-      : judged(spare > 0 || voters.length === 1, standing, "one more failure stops the writes"),
+      ? { verdict: "bad", text: `${leaderLine}: writes are refused until a majority has elected a leader` }
+      : judged(spare > 0 || voters.length === 1, leaderLine, "one more failure stops the writes"),
     ...all
       .filter(({ alive }) => alive !== true)
       .map(
         ({ id, peer }): Finding => ({
-          verdict: "think",
+          verdict: "warning",
           text: `node ${String(id)} at ${String(peer)} does not answer: start it, or check the network`,
         }),
       ),
@@ -108,7 +108,7 @@ function storageFindings({ diskFull, durability }: Fields, figures: Figures): re
     ),
   ];
   if (durability === "os")
-    findings.push({ verdict: "think", text: "--durability os: a power cut loses acknowledged messages" });
+    findings.push({ verdict: "warning", text: "--durability os: a power cut loses acknowledged messages" });
   return findings;
 }
 

@@ -13,13 +13,13 @@ const UNREAD_MS_MAX = 3_600_000;
 
 /** The write error of standard output, if any. */
 let broken: NodeJS.ErrnoException | undefined;
-let outlivesOutput = false;
+let defersOutputErrors = false;
 
 /** Makes a write error on standard output end the program. Errors on standard error are ignored. */
 export function endOnBrokenOutput(): void {
   process.stdout.on("error", (error) => {
     broken = error;
-    if (!outlivesOutput) endBroken(error);
+    if (!defersOutputErrors) endBroken(error);
   });
   process.stderr.on("error", () => undefined);
 }
@@ -27,8 +27,8 @@ export function endOnBrokenOutput(): void {
 /**
  * Lets the command finish despite a write error, so that `jangada pub ... | head -1` publishes all its lines.
  */
-export function outliveOutput(): void {
-  outlivesOutput = true;
+export function deferOutputErrors(): void {
+  defersOutputErrors = true;
 }
 
 /** `jangada sub ... | head -1` closes the pipe: that is an end, not an error. Anything else, as a full disk, is a failure. */
@@ -43,7 +43,7 @@ function endBroken(error: NodeJS.ErrnoException, isDone = false): never {
 export async function print(bytes: string | Uint8Array): Promise<void> {
   if (broken !== undefined || process.stdout.write(bytes)) return;
   await once(process.stdout, "drain").catch((error: unknown) => {
-    if (!outlivesOutput) throw error;
+    if (!defersOutputErrors) throw error;
   });
 }
 
@@ -66,8 +66,8 @@ export function noteFailure({ code, message }: ClientFailure): void {
 export async function endWith(code: number): Promise<never> {
   // Also applies if the pipe breaks now, so that a departing reader cannot turn a failure into success.
   process.exitCode = code;
-  const isDone = outlivesOutput && code === 0;
-  outlivesOutput = false;
+  const isDone = defersOutputErrors && code === 0;
+  defersOutputErrors = false;
   endWithin(UNREAD_MS_MAX);
   await Promise.all([process.stdout, process.stderr].map(written));
   // The event may be still to come.

@@ -6,7 +6,7 @@ const BAR_WIDTH = 20;
 const SHOWN_EVERY_MS = 100;
 const CLEAR_LINE = "\r\u001b[K";
 /** The remaining time is not estimated before this. */
-const FORETOLD_AFTER_MS = 1_000;
+const ESTIMATE_AFTER_MS = 1_000;
 
 /** Messages published, and the finished share of the input (0 to 1) if its size is known. */
 export interface Progress {
@@ -54,6 +54,6 @@ export function progressText({ published, share }: Progress, elapsedMs: number):
   if (share === null) return done;
   const filled = Math.min(BAR_WIDTH, Math.round(share * BAR_WIDTH));
   const bar = `[${"#".repeat(filled)}${" ".repeat(BAR_WIDTH - filled)}]`;
-  if (share === 0 || share >= 1 || elapsedMs < FORETOLD_AFTER_MS) return `${bar} ${done}`;
+  if (share === 0 || share >= 1 || elapsedMs < ESTIMATE_AFTER_MS) return `${bar} ${done}`;
   return `${bar} ${done}, ${formatSpan((elapsedMs / share) * (1 - share))} to go`;
 }

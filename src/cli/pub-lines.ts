@@ -10,7 +10,7 @@ import { type Input, inputOf, lineBatches } from "./input.js";
 import { note } from "./output.js";
 import { ProgressLine } from "./progress.js";
 import { field, type Publisher } from "./publisher.js";
-import { type Post, postOf, type Unfit } from "./records.js";
+import { type Post, postOf, type Unpublishable } from "./records.js";
 import { isUtf8Text, plainLines } from "./saved-lines.js";
 
 /** How the input's lines are interpreted. */
@@ -18,9 +18,9 @@ export interface LineKind {
   readonly flag: string;
   /** Lines per request. */
   readonly linesMax: number;
-  readonly postOf: (lines: Uint8Array) => Post | Unfit;
+  readonly postOf: (lines: Uint8Array) => Post | Unpublishable;
   /** The output for one answer. */
-  readonly told: (answer: Fields) => string;
+  readonly output: (answer: Fields) => string;
 }
 
 /** A quarter of a node's limit, so that memory and answers stay small. */
@@ -39,7 +39,7 @@ export const PAYLOADS: LineKind = {
   flag: "ndjson",
   linesMax: BATCH_LINES_MAX,
   postOf: (body) => ({ body, headers: { "content-type": "application/x-ndjson" } }),
-  told: (answer) => `${field(answer, "count")} ${field(answer, "firstId")} ${field(answer, "lastId")}`,
+  output: (answer) => `${field(answer, "count")} ${field(answer, "firstId")} ${field(answer, "lastId")}`,
 };
 
 /** Every line is a record from `jangada topics export`. */
@@ -47,7 +47,7 @@ export const RECORDS: LineKind = {
   flag: "records",
   linesMax: 1,
   postOf,
-  told: (answer) => field(answer, "id"),
+  output: (answer) => field(answer, "id"),
 };
 
 export interface LinesRequest {
@@ -85,7 +85,7 @@ export async function publishLines(
   const progress = progressOf(done, plain);
   const stop = (signal: NodeJS.Signals): void => {
     progress.end();
-    note(`stopped: ${wayOn(done.lines, key)}`);
+    note(`stopped: ${resumeAdvice(done.lines, key)}`);
     process.kill(process.pid, signal);
     // The first process of a container is not ended by a signal that it does not handle.
     process.exit(SIGNALLED + constants.signals[signal]);
@@ -106,7 +106,7 @@ export async function publishLines(
       } else {
         const answer = await publisher.post(post, `${key}-${done.lines + 1}`);
         done.published += lines;
-        await progress.printAbove(`${json ? JSON.stringify(answer) : kind.told(answer)}\n`);
+        await progress.printAbove(`${json ? JSON.stringify(answer) : kind.output(answer)}\n`);
       }
       underWay = 0;
       done.lines += lines;
@@ -118,7 +118,7 @@ export async function publishLines(
     const refused = isRefused
       ? `; line ${done.lines + 1} is what was refused, --skip ${done.lines + 1} leaves it out`
       : "";
-    throw new ClientFailure(failure.code, `${failure.message}; ${wayOn(done.lines, key)}${refused}`);
+    throw new ClientFailure(failure.code, `${failure.message}; ${resumeAdvice(done.lines, key)}${refused}`);
   } finally {
     progress.end();
     for (const signal of SIGNALS) process.off(signal, stop);
@@ -142,7 +142,7 @@ function progressOf(done: Readonly<Done>, input: Input): ProgressLine {
 }
 
 /** Tells the user how to resume: repeating the whole command could publish lines twice. */
-export function wayOn(lines: number, key: string): string {
+export function resumeAdvice(lines: number, key: string): string {
   return lines === 0
     ? `the same command with --key ${key} publishes nothing twice`
     : `${lines} lines are done; the same command with --skip ${lines} --key ${key} publishes nothing twice`;

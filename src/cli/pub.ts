@@ -10,8 +10,8 @@ import { ClientFailure } from "./failure.js";
 import { address, topicPath } from "./http.js";
 import { inputOf, readAll } from "./input.js";
 import { logIn, nodeOptions } from "./login/log-in.js";
-import { outliveOutput, print } from "./output.js";
-import { type LineKind, PAYLOADS, publishLines, RECORDS, wayOn } from "./pub-lines.js";
+import { deferOutputErrors, print } from "./output.js";
+import { type LineKind, PAYLOADS, publishLines, RECORDS, resumeAdvice } from "./pub-lines.js";
 import { field, Publisher } from "./publisher.js";
 import { NDJSON, type Post } from "./records.js";
 
@@ -79,7 +79,7 @@ export const pub: CliCommand = {
       throw new ConfigError(`flag --${lines.flag}: reads standard input or --file, so there is no MESSAGE`);
     const publisher = new Publisher(targetOf(await logIn(given), topic, given));
     const key = given.key ?? systemRandom.tag(KEY_LENGTH);
-    outliveOutput();
+    deferOutputErrors();
     if (lines !== null)
       await publishLines(publisher, lines, { ...given, key, isAgain: given.key !== undefined });
     else await publishOne(publisher, await payloadOf(message, given.file), key, given);
@@ -122,7 +122,7 @@ async function publishOne(
   const headers: Post["headers"] = type === undefined ? {} : { "content-type": type };
   const answer = await publisher.post({ body: payload, headers }, key).catch((failure: unknown) => {
     if (!(failure instanceof ClientFailure && failure.mayBeDone)) throw failure;
-    throw new ClientFailure(failure.code, `${failure.message}; ${wayOn(0, key)}`);
+    throw new ClientFailure(failure.code, `${failure.message}; ${resumeAdvice(0, key)}`);
   });
   await print(`${given.json === true ? JSON.stringify(answer) : field(answer, "id")}\n`);
 }

@@ -45,7 +45,7 @@ export interface Post {
 }
 
 /** A record that HTTP cannot publish, though MQTT could, and why. */
-export interface Unfit {
+export interface Unpublishable {
   readonly unfit: string;
 }
 
@@ -59,7 +59,7 @@ export const NDJSON = /^application\/x-ndjson\b/i;
  * The request that republishes a record with its type and properties. Throws `ClientFailure` `input_failed`
  * for an invalid record.
  */
-export function postOf(line: Uint8Array): Post | Unfit {
+export function postOf(line: Uint8Array): Post | Unpublishable {
   if (!isUtf8Text(line)) throw notOne("it is not UTF-8; save the input as UTF-8");
   const record = recordIn(Buffer.from(line).toString());
   const body = payloadOf(record);

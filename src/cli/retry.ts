@@ -20,12 +20,12 @@ export function waitMs(random: Random, attempt: number, failure: unknown): numbe
 }
 
 /**
- * Whether a retry may succeed. `met`: the node has answered before, so an unreachable node is down and not a
+ * Whether a retry may succeed. `hasAnswered`: the node has answered before, so an unreachable node is down and not a
  * wrong address.
  */
-export function mayComeBack(failure: unknown, met: boolean): failure is ClientFailure {
+export function isWorthRetrying(failure: unknown, hasAnswered: boolean): failure is ClientFailure {
   if (!(failure instanceof ClientFailure)) return false;
-  return failure.retryable || (met && failure.code === "unreachable");
+  return failure.retryable || (hasAnswered && failure.code === "unreachable");
 }
 
 /** Attempts for a node that has not answered yet. */
@@ -38,7 +38,7 @@ const TRYING_MS_MAX = 30_000;
 const AWAY_MS_MAX = 60_000;
 
 /** Runs any request, and again after the wait that the node asks for. Throws the last failure. */
-export async function patiently<Result>(task: () => Promise<Result>): Promise<Result> {
+export async function withRetryAfter<Result>(task: () => Promise<Result>): Promise<Result> {
   for (let attempt = 1; ; attempt += 1) {
     try {
       return await task();
@@ -61,7 +61,7 @@ export interface RetryPorts {
 /** Runs idempotent requests to one node, and runs them again after failures that may pass. */
 export class Retries {
   readonly #ports: RetryPorts;
-  #met = false;
+  #hasAnswered = false;
 
   constructor(ports: RetryPorts) {
     this.#ports = ports;
@@ -78,7 +78,7 @@ export class Retries {
     for (let attempt = 1; ; attempt += 1) {
       try {
         const result = await task();
-        this.#met = true;
+        this.#hasAnswered = true;
         return result;
       } catch (failure) {
         if (failure instanceof ClientFailure && failure.mayBeDone) open = failure;
@@ -86,11 +86,11 @@ export class Retries {
         if (failure instanceof ClientFailure && failure.code === "rate_limited") firstFailureMs = undefined;
         firstFailureMs ??= clock.monotonicMs();
         const tryingMs = clock.monotonicMs() - firstFailureMs;
-        const isWorthIt = this.#met
+        const isWorthIt = this.#hasAnswered
           ? tryingMs < AWAY_MS_MAX
           : attempt < ATTEMPTS_MAX && tryingMs < TRYING_MS_MAX;
-        if (!mayComeBack(failure, this.#met) || !isWorthIt) throw outcomeOf(failure, open);
-        if (this.#met && attempt === 2) onAway(failure);
+        if (!isWorthRetrying(failure, this.#hasAnswered) || !isWorthIt) throw outcomeOf(failure, open);
+        if (this.#hasAnswered && attempt === 2) onAway(failure);
         await sleep(waitMs(random, attempt, failure));
       }
     }

@@ -53,10 +53,10 @@ function payloadLine(record: string): Uint8Array {
 }
 
 /** Control characters but for tabs and line feeds. */
-const COMMANDS_OF_TERMINALS = /(?![\t\n])\p{Cc}/gu;
+const TERMINAL_CONTROLS = /(?![\t\n])\p{Cc}/gu;
 
 function harmlessPayloadLine(record: string): string {
-  return `${bytesOf(record).toString().replace(COMMANDS_OF_TERMINALS, "\u{fffd}")}\n`;
+  return `${bytesOf(record).toString().replace(TERMINAL_CONTROLS, "\u{fffd}")}\n`;
 }
 
 function bytesOf(record: string): Buffer {

@@ -5,7 +5,7 @@ import { type Figures, figuresOf, quantileOf, rateOf, sumOf } from "../../client
 import { formatBytes, formatNumber, formatSpan } from "../../clients/format.js";
 import { count, duration } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
-import { memberTable, standing } from "./cluster.js";
+import { memberTable, leaderLine } from "./cluster.js";
 import { type CliCommand, optionsHelp, readArguments } from "./command.js";
 import { address, fieldsOf, jsonOf, request } from "./http.js";
 import { logIn, nodeOptions } from "./login/log-in.js";
@@ -35,7 +35,7 @@ export const top: CliCommand = {
     for (let looks = given.count ?? Number.POSITIVE_INFINITY; looks > 0; looks -= 1) {
       await sleep(given.every ?? EVERY_MS);
       const now = await look(base);
-      await print(`${process.stdout.isTTY ? HOME_AND_CLEAR : ""}${await picture(base, before, now)}\n`);
+      await print(`${process.stdout.isTTY ? HOME_AND_CLEAR : ""}${await screenText(base, before, now)}\n`);
       before = now;
     }
     return 0;
@@ -46,12 +46,12 @@ async function look(base: URL): Promise<Figures> {
   return figuresOf(await request(address(base, "metrics")), Date.now());
 }
 
-async function picture(base: URL, before: Figures, now: Figures): Promise<string> {
+async function screenText(base: URL, before: Figures, now: Figures): Promise<string> {
   const group = fieldsOf(jsonOf(await request(address(base, "cluster", { consistency: "local" }))));
   const lines = rowsOf(before, now).map(
     ([name, ...values]) => `${name.padEnd(NAME_WIDTH)}${values.join("   ")}\n`,
   );
-  return `${standing(group)}\n\n${lines.join("")}\n${memberTable(group, group["nodeId"] === group["leaderId"])}`;
+  return `${leaderLine(group)}\n\n${lines.join("")}\n${memberTable(group, group["nodeId"] === group["leaderId"])}`;
 }
 
 const NAME_WIDTH = 16;

@@ -60,17 +60,17 @@ it.each<[{ group?: object; facts?: object; metrics?: string }, RegExp]>([
   [{ group: { leaderId: "" } }, /^bad no leader/],
   [
     { group: { members: members(true, true, false) } },
-    /^think .*2 of 3.*one more failure.*\nthink node 3 at n3:7000/,
+    /^warning .*2 of 3.*one more failure.*\nwarning node 3 at n3:7000/,
   ],
-  [{ group: { commitIndex: 20_000 } }, /^think .*behind/],
+  [{ group: { commitIndex: 20_000 } }, /^warning .*behind/],
   [{ facts: { diskFull: true } }, /^bad .*disk is full/],
-  [{ facts: { durability: "os" } }, /^think .*power cut/],
-  [{ metrics: 'jangada_log_append_seconds_bucket{le="1"} 9' }, /^think .*log writes/],
-  [{ metrics: "jangada_session_messages_lost_total 3" }, /^think 3 messages/],
-  [{ metrics: "jangada_subscriptions_behind 2" }, /^think .*catching up/],
-  [{ metrics: "nodejs_eventloop_lag_p99_seconds 1" }, /^think .*CPU/],
-  [{ metrics: "jangada_wall_clock_offset_seconds -9" }, /^think its clock is 9 s/],
-  [{ metrics: "process_open_fds 9\nprocess_max_fds 10" }, /^think .*ulimit/],
+  [{ facts: { durability: "os" } }, /^warning .*power cut/],
+  [{ metrics: 'jangada_log_append_seconds_bucket{le="1"} 9' }, /^warning .*log writes/],
+  [{ metrics: "jangada_session_messages_lost_total 3" }, /^warning 3 messages/],
+  [{ metrics: "jangada_subscriptions_behind 2" }, /^warning .*catching up/],
+  [{ metrics: "nodejs_eventloop_lag_p99_seconds 1" }, /^warning .*CPU/],
+  [{ metrics: "jangada_wall_clock_offset_seconds -9" }, /^warning its clock is 9 s/],
+  [{ metrics: "process_open_fds 9\nprocess_max_fds 10" }, /^warning .*ulimit/],
 ])("judges %j", async ({ group, facts, metrics }, expected) => {
   const { url } = await node((request, response) => {
     if (request.url === "/metrics") response.end(metrics);

@@ -2,7 +2,7 @@
 import { JangadaError } from "../../clients/js/src/errors.js";
 import type { Locks } from "../../clients/js/src/page.js";
 import type { StreamItem } from "../../clients/js/src/stream-item.js";
-import { Bell } from "../../clients/js/src/tabs/bell.js";
+import { Condition } from "../../clients/js/src/tabs/condition.js";
 import type { ReadFrom } from "../../clients/js/src/tabs/shared-stream.js";
 import { Tabs } from "../../clients/js/src/tabs/tabs.js";
 
@@ -21,7 +21,7 @@ interface Request {
 /** A stream of messages whose ids and offsets are 1, 2, 3 and so on, and the tabs that read it. What others publish takes numbers too. */
 export class PlayedSite {
   readonly tabs = new Set<PlayedTab>();
-  readonly news = new Bell();
+  readonly news = new Condition();
   /** Everything up to here is published. */
   head = 0;
   /** Numbers that are not in the stream. */
@@ -37,7 +37,7 @@ export class PlayedSite {
 
   publish(): void {
     this.head += 1;
-    this.news.ring();
+    this.news.notify();
   }
 
   publishElsewhere(): void {
@@ -138,7 +138,7 @@ export class PlayedTab {
 
   catchUp(): void {
     this.#nodeHead = Number.POSITIVE_INFINITY;
-    this.#site.news.ring();
+    this.#site.news.notify();
   }
 
   /** Its node knows of everything and can read none of it. */
@@ -148,7 +148,7 @@ export class PlayedTab {
 
   goOn(): void {
     this.#isStalled = false;
-    this.#site.news.ring();
+    this.#site.news.notify();
   }
 
   /** Reads the stream from a node. */
@@ -164,7 +164,7 @@ export class PlayedTab {
       await Promise.resolve();
       if (Number.isNaN(read)) throw new JangadaError("invalid_cursor", "not of this stream", { status: 400 });
       // A node that does not know an id yet catches up before it answers.
-      while (read > head() && !signal.aborted) await site.news.heard(signal);
+      while (read > head() && !signal.aborted) await site.news.wait(signal);
       onConnection({ state: "open", node: "n" });
       yield { kind: "open", id: cursor === "earliest" ? undefined : String(read) };
       if (retained === true) yield { ...item(0), id: undefined };
@@ -175,8 +175,8 @@ export class PlayedTab {
         const next = site.after(read);
         const isNews = next <= head() && !this.#isStalled;
         if (this.#missed !== null || (!isNews && silentMs < COMMENT_PERIOD_MS)) {
-          const comment = setTimeout(() => site.news.ring(), Math.max(1_000, COMMENT_PERIOD_MS - silentMs));
-          await Promise.race([site.news.heard(signal), this.#thawed()]);
+          const comment = setTimeout(() => site.news.notify(), Math.max(1_000, COMMENT_PERIOD_MS - silentMs));
+          await Promise.race([site.news.wait(signal), this.#thawed()]);
           clearTimeout(comment);
           continue;
         }

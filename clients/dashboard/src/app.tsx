@@ -66,7 +66,7 @@ export function App(): VNode {
 function Views({ identity, current }: { readonly identity: Identity; readonly current: View }): VNode {
   return (
     <>
-      {mayMonitor(identity) && <Whom />}
+      {mayMonitor(identity) && <NodeName />}
       <nav aria-label="Views">
         {VIEWS.filter((view) => mayView(identity, view)).map((view) => (
           <a key={view} href={hashOf(view)} aria-current={view === current ? "page" : undefined}>
@@ -114,7 +114,7 @@ function viewOf({ view, topic, from, part = "users" }: Route, identity: Identity
 }
 
 /** Which node this is, and whether it leads. */
-function Whom(): VNode {
+function NodeName(): VNode {
   const { answer, failure } = usePolled(node.cluster, 5_000);
   if (failure !== null) return <p class="failure">{failure}</p>;
   if (answer === null) return <p>…</p>;

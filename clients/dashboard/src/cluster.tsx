@@ -3,14 +3,14 @@ import type { VNode } from "preact";
 import { formatNumber } from "../../format.js";
 import { type ClusterView, type Member, node } from "./api.js";
 import { type Column, columnsFor, Grid } from "./grid.js";
-import { useDoing } from "./notice.js";
+import { useRunAction } from "./notice.js";
 import { usePolled } from "./use-polled.js";
 
 export function Cluster({ mayAct }: { readonly mayAct: boolean }): VNode {
-  const doing = useDoing();
+  const runAction = useRunAction();
   const { answer, failure, refresh } = usePolled(node.cluster, 1_000);
   const lead = async (id: string): Promise<void> => {
-    if (await doing(() => node.lead(id), `node ${id} leads`)) refresh();
+    if (await runAction(() => node.lead(id), `node ${id} leads`)) refresh();
   };
   return (
     <section aria-labelledby="cluster">

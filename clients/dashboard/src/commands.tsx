@@ -1,10 +1,10 @@
 /** Shows commands that reproduce the current view, each with a copy button. */
 import type { VNode } from "preact";
 import type { CommandLine } from "./command-lines.js";
-import { useDoing } from "./notice.js";
+import { useRunAction } from "./notice.js";
 
 export function Commands({ lines }: { readonly lines: readonly CommandLine[] }): VNode {
-  const doing = useDoing();
+  const runAction = useRunAction();
   return (
     <details class="commands">
       <summary>The same as a command</summary>
@@ -15,7 +15,7 @@ export function Commands({ lines }: { readonly lines: readonly CommandLine[] }):
             <code>{line}</code>
             <button
               type="button"
-              onClick={() => doing(() => copy(line), `copied: ${what}`)}
+              onClick={() => runAction(() => copy(line), `copied: ${what}`)}
               aria-label={`Copy ${what}`}
             >
               Copy

@@ -3,8 +3,8 @@ import type { VNode } from "preact";
 import { formatNumber, formatSpan } from "../../format.js";
 import { type ConnectedClient, node, ROWS_MAX } from "./api.js";
 import { type Column, columnsFor, Grid } from "./grid.js";
-import { useDoing } from "./notice.js";
-import { Sure } from "./sure.js";
+import { useRunAction } from "./notice.js";
+import { ConfirmButton } from "./confirm-button.js";
 import { usePolled } from "./use-polled.js";
 
 const slowestFirst = async (): Promise<readonly ConnectedClient[]> =>
@@ -13,10 +13,10 @@ const slowestFirst = async (): Promise<readonly ConnectedClient[]> =>
   );
 
 export function Connections({ mayAct }: { readonly mayAct: boolean }): VNode {
-  const doing = useDoing();
+  const runAction = useRunAction();
   const { answer, failure, refresh } = usePolled(slowestFirst);
   const disconnect = async (id: string): Promise<void> => {
-    if (await doing(() => node.disconnect(id), `disconnected ${id}`)) refresh();
+    if (await runAction(() => node.disconnect(id), `disconnected ${id}`)) refresh();
   };
   const columns: readonly Column<ConnectedClient>[] = [
     { name: "Client", cell: ({ id }) => id },
@@ -29,7 +29,7 @@ export function Connections({ mayAct }: { readonly mayAct: boolean }): VNode {
     {
       name: "Actions",
       cell: ({ id }) => (
-        <Sure
+        <ConfirmButton
           label="Disconnect"
           question={`Disconnect ${id}? It may come back.`}
           onSure={() => disconnect(id)}

@@ -16,7 +16,7 @@ export interface GridProps<Row> {
   readonly empty: string;
 }
 
-/** Leaves out the actions for a user who may only look. */
+/** Leaves out the actions for a read-only user. */
 export function columnsFor<Row>(mayAct: boolean, columns: readonly Column<Row>[]): readonly Column<Row>[] {
   return columns.filter(({ name }) => mayAct || name !== "Actions");
 }

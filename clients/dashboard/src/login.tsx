@@ -3,7 +3,7 @@ import type { Identity } from "@jangada/client";
 import { Fragment, type VNode } from "preact";
 import { jangada } from "./api.js";
 import { Field, Form } from "./form.js";
-import { useDoing } from "./notice.js";
+import { useRunAction } from "./notice.js";
 import { needsLogin } from "./rights.js";
 import type { Login } from "./use-login.js";
 
@@ -17,7 +17,7 @@ export function Account({
   login: { identity, showsForm, setForm },
   beforeLogout,
 }: AccountProps): VNode | null {
-  const doing = useDoing();
+  const runAction = useRunAction();
   if (identity === null || identity.open || showsForm) return null;
   const logOut = async (): Promise<void> => {
     await beforeLogout?.();
@@ -31,7 +31,7 @@ export function Account({
           Log in
         </button>
       ) : (
-        <button type="button" onClick={() => doing(logOut, "")}>
+        <button type="button" onClick={() => runAction(logOut, "")}>
           Log out
         </button>
       )}

@@ -6,7 +6,7 @@ import { formatNumber, formatTime } from "../../format.js";
 import { HOME, jangada, node } from "./api.js";
 import { type Draft, followLines, type MqttPlace, publishLines } from "./command-lines.js";
 import { Commands } from "./commands.js";
-import { useDoing } from "./notice.js";
+import { useRunAction } from "./notice.js";
 import { mayFollow, topicToWrite } from "./rights.js";
 import { hashOf } from "./route.js";
 import { usePolled } from "./use-polled.js";
@@ -68,14 +68,14 @@ function Closed({
 }
 
 function Publish({ topic, place, user }: Pick<Followed, "topic" | "place" | "user">): VNode {
-  const doing = useDoing();
+  const runAction = useRunAction();
   const [draft, setDraft] = useState<Draft>({ topic, payload: "hello", retain: false, qos: 1 });
   const change = (part: Partial<Draft>): void => setDraft((before) => ({ ...before, ...part }));
   const publish = (event: Event): void => {
     event.preventDefault();
     const { payload, retain, qos } = draft;
     const publishing = jangada.publish(draft.topic, payload, { retain, qos });
-    void doing(() => publishing, `published to ${draft.topic}`);
+    void runAction(() => publishing, `published to ${draft.topic}`);
   };
   return (
     <section aria-labelledby="publish">

@@ -9,11 +9,11 @@ interface Word {
 }
 
 /** Runs a task and shows `done` or the failure. Resolves with whether the task succeeded. */
-export type Doing = (task: () => Promise<unknown>, done: string) => Promise<boolean>;
+export type RunAction = (task: () => Promise<unknown>, done: string) => Promise<boolean>;
 
-const DoingContext = createContext<Doing>(async () => false);
+const RunActionContext = createContext<RunAction>(async () => false);
 
-export const useDoing = (): Doing => useContext(DoingContext);
+export const useRunAction = (): RunAction => useContext(RunActionContext);
 
 interface NoticeProps {
   /** The line is cleared when this user's login ends. */
@@ -24,7 +24,7 @@ interface NoticeProps {
 export function Notice({ user, children }: NoticeProps): VNode {
   const [word, setWord] = useState<Word | null>(null);
   useLayoutEffect(() => (typeof user === "string" ? () => setWord(null) : undefined), [user]);
-  const doing = useCallback<Doing>(async (task, done) => {
+  const runAction = useCallback<RunAction>(async (task, done) => {
     try {
       await task();
       setWord({ text: done, isFailure: false });
@@ -35,11 +35,11 @@ export function Notice({ user, children }: NoticeProps): VNode {
     }
   }, []);
   return (
-    <DoingContext.Provider value={doing}>
+    <RunActionContext.Provider value={runAction}>
       {children}
       <p class={word?.isFailure === true ? "notice failure" : "notice"} role="status">
         {word?.text || null}
       </p>
-    </DoingContext.Provider>
+    </RunActionContext.Provider>
   );
 }

@@ -3,23 +3,23 @@ import type { VNode } from "preact";
 import { formatNumber, formatSpan } from "../../format.js";
 import { node, ROWS_MAX, type Session } from "./api.js";
 import { type Column, columnsFor, Grid } from "./grid.js";
-import { useDoing } from "./notice.js";
-import { Sure } from "./sure.js";
+import { useRunAction } from "./notice.js";
+import { ConfirmButton } from "./confirm-button.js";
 import { usePolled } from "./use-polled.js";
 
 const furthestBehindFirst = async (): Promise<readonly Session[]> =>
   [...(await node.sessions())].sort((one, other) => other.lag - one.lag || one.since - other.since);
 
 export function Sessions({ mayAct }: { readonly mayAct: boolean }): VNode {
-  const doing = useDoing();
+  const runAction = useRunAction();
   const { answer, failure, refresh } = usePolled(furthestBehindFirst);
   const forget = async (id: string): Promise<void> => {
-    if (await doing(() => node.forget(id), `forgot ${id}`)) refresh();
+    if (await runAction(() => node.forget(id), `forgot ${id}`)) refresh();
   };
   const columns: readonly Column<Session>[] = [
     { name: "Client", cell: ({ clientId }) => clientId },
     { name: "User", cell: ({ user }) => user || "-" },
-    { name: "Is", cell: whereabouts },
+    { name: "Is", cell: connectionText },
     { name: "Behind", isNumber: true, cell: ({ lag }) => formatNumber(lag) },
     { name: "On their way", isNumber: true, cell: ({ inFlight }) => formatNumber(inFlight) },
     {
@@ -31,7 +31,7 @@ export function Sessions({ mayAct }: { readonly mayAct: boolean }): VNode {
     {
       name: "Actions",
       cell: ({ clientId }) => (
-        <Sure
+        <ConfirmButton
           label="Forget"
           question={`Forget ${clientId}? Its subscriptions, and what it has not got yet, are gone.`}
           onSure={() => forget(clientId)}
@@ -58,7 +58,7 @@ export function Sessions({ mayAct }: { readonly mayAct: boolean }): VNode {
   );
 }
 
-function whereabouts({ connected, node: at, since }: Session): string {
+function connectionText({ connected, node: at, since }: Session): string {
   const span = formatSpan(Date.now() - since);
   return connected ? `at node ${at} for ${span}` : `away for ${span}`;
 }

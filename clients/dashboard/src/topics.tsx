@@ -5,9 +5,9 @@ import { useCallback, useState } from "preact/hooks";
 import { formatBytes, formatNumber, formatSpan } from "../../format.js";
 import { jangada, ROWS_MAX } from "./api.js";
 import { type Column, Grid } from "./grid.js";
-import { useDoing } from "./notice.js";
+import { useRunAction } from "./notice.js";
 import { hashOf } from "./route.js";
-import { Sure } from "./sure.js";
+import { ConfirmButton } from "./confirm-button.js";
 import { usePolled } from "./use-polled.js";
 
 const HOUR_MS = 3_600_000;
@@ -23,12 +23,12 @@ async function topicsFrom(prefix: string): Promise<readonly Topic[]> {
 }
 
 export function Topics({ mayAct }: { readonly mayAct: boolean }): VNode {
-  const doing = useDoing();
+  const runAction = useRunAction();
   const [prefix, setPrefix] = useState("");
   const load = useCallback(() => topicsFrom(prefix), [prefix]);
   const { answer, failure, refresh } = usePolled(load, 5_000);
   const act = async (task: () => Promise<unknown>, done: string): Promise<void> => {
-    if (await doing(task, done)) refresh();
+    if (await runAction(task, done)) refresh();
   };
   const all = mayAct ? "All topics" : "Topics that you may read";
   const columns: readonly Column<Topic>[] = [
@@ -49,7 +49,7 @@ export function Topics({ mayAct }: { readonly mayAct: boolean }): VNode {
                 name={name}
                 onKeep={(change) => act(() => jangada.topics.retain(name, change), `${name} is kept so`)}
               />
-              <Sure
+              <ConfirmButton
                 label="Delete"
                 question={`Delete ${name} with its ${formatNumber(messages)} messages?`}
                 onSure={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}

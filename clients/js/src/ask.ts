@@ -1,6 +1,6 @@
 /** Sends a request to the current node, then to the others in turn, until one answers or the timeout passes. */
 import { withoutSlashes } from "./address.js";
-import { isPassing, JangadaError } from "./errors.js";
+import { isRetryable, JangadaError } from "./errors.js";
 import { Exchange, type Request } from "./exchange.js";
 import type { Nodes } from "./nodes.js";
 import { fullJitterMs, pause } from "./waiting.js";
@@ -30,7 +30,7 @@ export async function ask(nodes: Nodes, request: Request, timeoutMs = TIMEOUT_MS
       const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
       const askedMs = isHeeded ? (failure.retryAfterMs ?? 0) : 0;
       const waitMs = askedMs + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
-      if (!isPassing(failure) || performance.now() + waitMs >= endsAt) throw withOutcome(failure, mayBeDone);
+      if (!isRetryable(failure) || performance.now() + waitMs >= endsAt) throw withOutcome(failure, mayBeDone);
       nodes.leave(node);
       await pause(waitMs, signal);
     }
@@ -38,14 +38,14 @@ export async function ask(nodes: Nodes, request: Request, timeoutMs = TIMEOUT_MS
 }
 
 /** The errors that result when a proxy or firewall refuses or decodes an escaped slash. */
-const LOST_ON_THE_WAY = /^(?:http_40[034]|not_found)$/;
+const ESCAPED_SLASH_ERRORS = /^(?:http_40[034]|not_found)$/;
 
 async function askAt(node: URL, request: Request): Promise<unknown> {
   try {
     return await answerOf(node, request);
   } catch (failure) {
     const path = withoutSlashes(request.path);
-    const isLost = failure instanceof JangadaError && LOST_ON_THE_WAY.test(failure.code);
+    const isLost = failure instanceof JangadaError && ESCAPED_SLASH_ERRORS.test(failure.code);
     if (!isLost || path === request.path) throw failure;
     return await answerOf(node, { ...request, path });
   }

@@ -47,11 +47,11 @@ export class JangadaError extends Error {
  * 429 and 503 invite a retry (RFC 6585, 4; RFC 9110, 15.6.4). 502 and 504 come from a proxy whose node is
  * gone, and 504 also from a node that does not know the outcome of a write.
  */
-const PASSING: ReadonlySet<number> = new Set([429, 502, 503, 504]);
+const RETRYABLE_STATUSES: ReadonlySet<number> = new Set([429, 502, 503, 504]);
 
 /** Whether a retry, at this node or the next, may succeed. */
-export function isPassing(failure: unknown): failure is JangadaError {
+export function isRetryable(failure: unknown): failure is JangadaError {
   if (!(failure instanceof JangadaError)) return false;
-  if (failure.status !== undefined) return PASSING.has(failure.status);
+  if (failure.status !== undefined) return RETRYABLE_STATUSES.has(failure.status);
   return failure.code === "unreachable" || failure.code === "no_answer";
 }

@@ -66,13 +66,13 @@ export class Exchange {
       ...(credentials?.withCredentials === true ? { credentials: "include" } : {}),
       ...(body === undefined ? {} : { body }),
     });
-    const response = await this.hear(answering, ANSWER_MS_MAX + (body?.length ?? 0) / SENT_BYTES_PER_MS);
+    const response = await this.receive(answering, ANSWER_MS_MAX + (body?.length ?? 0) / SENT_BYTES_PER_MS);
     if (response.ok) return response;
-    throw problemOf(response, await this.hear(response.text()), this.#isWrite);
+    throw problemOf(response, await this.receive(response.text()), this.#isWrite);
   }
 
   /** Awaits the node's next data for at most `silenceMsMax` milliseconds. Throws `JangadaError`. */
-  async hear<Heard>(listening: Promise<Heard>, silenceMsMax = ANSWER_MS_MAX): Promise<Heard> {
+  async receive<Received>(listening: Promise<Received>, silenceMsMax = ANSWER_MS_MAX): Promise<Received> {
     const patience = setTimeout(() => {
       this.#isSilent = true;
       this.#cut();
@@ -91,7 +91,7 @@ export class Exchange {
     const reader = body?.getReader();
     const decoder = new TextDecoder();
     while (reader !== undefined) {
-      const { done, value } = await this.hear(reader.read(), silenceMsMax);
+      const { done, value } = await this.receive(reader.read(), silenceMsMax);
       if (done) break;
       yield decoder.decode(value, { stream: true });
     }

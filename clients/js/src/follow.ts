@@ -1,5 +1,5 @@
 /** Follows a stream across disconnections: resumes from the last event id, at the same node or the next. */
-import { isPassing, JangadaError } from "./errors.js";
+import { isRetryable, JangadaError } from "./errors.js";
 import type { Nodes } from "./nodes.js";
 import { readStream, type StreamRequest } from "./read-stream.js";
 import type { Cursor, StreamItem } from "./stream-item.js";
@@ -42,7 +42,7 @@ export async function* follow(
       }
     } catch (failure) {
       if (isOver()) return;
-      if (!isPassing(failure)) throw failure;
+      if (!isRetryable(failure)) throw failure;
       reason = failure;
     }
     nodes.leave(node);

@@ -13,8 +13,8 @@ export interface PublishOptions {
   /** The QoS that MQTT subscribers see at most (1). */
   readonly qos?: 0 | 1 | 2;
   /**
-   * Media type; by itself that of a file, and `application/json` for what is sent as JSON. `application/x-ndjson` is refused, since nodes take
-   * it for a batch.
+   * Media type; by default a file's own, or `application/json` for a JSON value. `application/x-ndjson` is
+   * refused, since nodes take it for a batch.
    */
   readonly contentType?: string;
   readonly userProperties?: readonly (readonly [name: string, value: string])[];
@@ -124,10 +124,10 @@ function asBytes(text: string): Uint8Array<ArrayBuffer> {
 
 function jsonOf(payload: Payload): string {
   // JSON.stringify accepts bytes and files but loses their content.
-  const isSaid = bytesOf(payload) === undefined && !(payload instanceof Blob);
+  const isJsonValue = bytesOf(payload) === undefined && !(payload instanceof Blob);
   let cause: unknown;
   try {
-    const json: string | undefined = isSaid ? JSON.stringify(payload) : undefined;
+    const json: string | undefined = isJsonValue ? JSON.stringify(payload) : undefined;
     if (json !== undefined) return json;
   } catch (error) {
     // A circular structure, or a bigint.

@@ -69,7 +69,7 @@ function httpRequest({ filters, retained, credentials, signal }: StreamRequest, 
  * The suffix of an event id whose retained messages are pending. Those published after the id come in the
  * stream instead, so none comes twice.
  */
-const STILL_TO_COME = "~retained";
+const RETAINED_PENDING = "~retained";
 
 /**
  * A node announces where a live stream begins, so that a stream lost before its first event can resume there.
@@ -79,7 +79,7 @@ function startOf(
   cursor: Cursor,
   newest: string | undefined,
 ): string | undefined {
-  if (cursor === "live") return newest === undefined || !retained ? newest : `${newest}${STILL_TO_COME}`;
+  if (cursor === "live") return newest === undefined || !retained ? newest : `${newest}${RETAINED_PENDING}`;
   return cursor === "earliest" ? undefined : cursor.after;
 }
 

@@ -79,7 +79,7 @@ export class Topics {
     try {
       return shaped(await this.#ask({ method: "POST", path: "topics", body, signal }), TOPIC);
     } catch (failure) {
-      if (!isOutcomeOfOwn(failure, "topic_exists")) throw failure;
+      if (!mayFollowOwnAttempt(failure, "topic_exists")) throw failure;
       // An earlier attempt whose answer was lost may have created the topic, with this retention.
       const topic = await this.get(name, { signal });
       if (topic.retention.ageMs === retention.ageMs && topic.retention.bytes === retention.bytes)
@@ -99,7 +99,7 @@ export class Topics {
     try {
       await this.#ask({ method: "DELETE", path: topicPath(name), signal });
     } catch (failure) {
-      if (!isOutcomeOfOwn(failure, "topic_not_found")) throw failure;
+      if (!mayFollowOwnAttempt(failure, "topic_not_found")) throw failure;
     }
   }
 
@@ -110,6 +110,6 @@ export class Topics {
 }
 
 /** Whether an earlier attempt of the same request may have caused this refusal. */
-function isOutcomeOfOwn(failure: unknown, code: string): boolean {
+function mayFollowOwnAttempt(failure: unknown, code: string): boolean {
   return failure instanceof JangadaError && failure.code === code && failure.mayBeDone;
 }

@@ -12,7 +12,7 @@ import {
   readTlsFile,
 } from "../../security/certificate-files.js";
 import { namesIn } from "../certs/names.js";
-import { bad, type Finding, good, think } from "../examinations.js";
+import { bad, type Finding, good, warning } from "../examinations.js";
 import { clientContext } from "./client-files.js";
 import { clientTls } from "./client-tls.js";
 import { type Endpoint, endpointOf } from "./endpoint.js";
@@ -46,11 +46,11 @@ export async function* examineFiles(
     const keyFile = tlsKey ?? tlsCert;
     yield good(`the key in ${keyFile} belongs to the certificate in ${tlsCert}`);
     if ((await stat(keyFile)).mode & 0o004)
-      yield think(`${keyFile} is readable for all accounts: use chmod o-r`);
+      yield warning(`${keyFile} is readable for all accounts: use chmod o-r`);
     const seen = await handshakeWith(pair, { secureContext });
     yield namesFinding(seen.chain[0]);
     const mayBePrivate = ca === undefined && isUnknownAuthority(seen.refusal);
-    yield mayBePrivate ? think(chainFinding(seen).text) : chainFinding(seen);
+    yield mayBePrivate ? warning(chainFinding(seen).text) : chainFinding(seen);
     yield* datesFindings(seen);
     for (const port of [config.mqttsPort, config.httpsPort])
       if (running !== undefined && port !== 0) yield await portFinding({ host: running, port }, pair);
@@ -59,7 +59,7 @@ export async function* examineFiles(
       const authority = new X509Certificate(pem);
       const { verdict, text } = dateFinding(`the clients' CA ${shortName(authority.subject)}`, authority);
       // The file may keep an old CA beside its successor.
-      yield verdict === "good" ? good(text) : think(text);
+      yield verdict === "good" ? good(text) : warning(text);
     }
   } catch (error) {
     const { message } = asError(error);
@@ -74,11 +74,11 @@ async function portFinding(endpoint: Endpoint, { chain: [leaf] }: CertificatePai
   try {
     return (await handshakeAt(endpoint, {})).chain[0].raw.equals(leaf.raw)
       ? good(`${port} serves this certificate`)
-      : think(`${port} serves another certificate: if that lasts, see the node's log and its --tls-cert`);
+      : warning(`${port} serves another certificate: if that lasts, see the node's log and its --tls-cert`);
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     return code === "ECONNREFUSED"
-      ? think(`${port} is closed: the node is still starting, or needs a restart with these flags`)
+      ? warning(`${port} is closed: the node is still starting, or needs a restart with these flags`)
       : bad(`${port} is taken and gives no TLS handshake (${code ?? message}): choose another`);
   }
 }
@@ -89,7 +89,7 @@ function namesFinding(leaf: X509Certificate, host?: string): Finding {
   if (mismatch !== undefined) return bad(`${host} is not certified: ${tlsCause(mismatch)}`);
   return names.length > 0
     ? good(`the certificate is for ${names.join(", ")}`)
-    : think(
+    : warning(
         "the certificate has no subjectAltName, so browsers and Go refuse it: issue it with its names there",
       );
 }
@@ -113,10 +113,10 @@ function datesFindings({ chain: [leaf, ...issuers] }: Handshake): readonly Findi
   return [
     dateFinding("the certificate", leaf),
     // A client may have another path; the finding about the chain decides.
-    ...ofIssuers.flatMap(({ verdict, text }) => (verdict === "good" ? [] : think(text))),
+    ...ofIssuers.flatMap(({ verdict, text }) => (verdict === "good" ? [] : warning(text))),
     ...(isLong
       ? [
-          think(
+          warning(
             `Apple's systems refuse a certificate of more than ${APPLE_DAYS_MAX} days: issue a shorter one`,
           ),
         ]
@@ -131,5 +131,5 @@ function dateFinding(what: string, { validFrom, validTo }: X509Certificate): Fin
   if (from.getTime() > Date.now())
     return bad(`${what} is not valid before ${from.toISOString()}: check the clock`);
   const text = `${what} has ${days} ${days === 1 ? "day" : "days"} left, until ${to.toISOString().slice(0, 10)}`;
-  return days < DAYS_LEFT_MIN ? think(`${text}: renew it`) : good(text);
+  return days < DAYS_LEFT_MIN ? warning(`${text}: renew it`) : good(text);
 }

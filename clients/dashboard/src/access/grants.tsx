@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { Dialog, FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import type { Column } from "../grid.js";
-import { Sure } from "../sure.js";
+import { ConfirmButton } from "../confirm-button.js";
 import { usePolled } from "../use-polled.js";
 import { access, type Grant, type User } from "./api.js";
 import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.js";
@@ -29,7 +29,7 @@ export function Grants(): VNode {
   const revoke = (grant: Grant): VNode => {
     const words = `${grant.right} on ${grant.filter} from ${grant.to}`;
     return (
-      <Sure
+      <ConfirmButton
         label="Revoke"
         question={`Revoke ${words}?`}
         onSure={() => act(() => access.revoke(grant), `revoked ${words}`)}

@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import { type Column, Grid } from "../grid.js";
-import { Sure } from "../sure.js";
+import { ConfirmButton } from "../confirm-button.js";
 import { usePolled } from "../use-polled.js";
 import { access, type Issuer } from "./api.js";
 import { keysIn, wordsIn } from "./input.js";
@@ -42,7 +42,7 @@ export function Issuers(): VNode {
     {
       name: "Actions",
       cell: ({ name }) => (
-        <Sure
+        <ConfirmButton
           label="Remove"
           question={`Remove ${name}? Connections with its tokens end.`}
           onSure={() => act(() => access.removeIssuer(name), `removed ${name}`)}

@@ -5,7 +5,7 @@ import { formatBytes, formatNumber } from "../../../format.js";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import type { Column } from "../grid.js";
-import { Sure } from "../sure.js";
+import { ConfirmButton } from "../confirm-button.js";
 import { type Polled, usePolled } from "../use-polled.js";
 import { access, type LimitName, type Limits, type LimitsTo, type Usage } from "./api.js";
 import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.js";
@@ -60,7 +60,7 @@ export function UserLimits(): VNode {
         <p class="hint">An empty field sets no limit.</p>
         <Amounts limits={limits} />
       </FormButton>
-      <Sure
+      <ConfirmButton
         label="Remove"
         question={`Remove the limits of ${to}?`}
         onSure={() => act(() => access.limit(to, NONE), `removed the limits of ${to}`)}

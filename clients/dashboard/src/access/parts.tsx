@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatNumber } from "../../../format.js";
 import { Grid, type GridProps } from "../grid.js";
-import { useDoing } from "../notice.js";
+import { useRunAction } from "../notice.js";
 import { lookAtLogin } from "../use-login.js";
 import { PAGE_ROWS } from "./api.js";
 
@@ -18,9 +18,9 @@ export interface Changes {
 }
 
 export function useChanges(refresh: () => void): Changes {
-  const doing = useDoing();
+  const runAction = useRunAction();
   const act: Changes["act"] = async (task, done) => {
-    await doing(task, done);
+    await runAction(task, done);
     refresh();
     // The change may concern the administrator's own user.
     lookAtLogin();

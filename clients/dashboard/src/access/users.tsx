@@ -5,7 +5,7 @@ import { jangada } from "../api.js";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import { type Column, Grid } from "../grid.js";
-import { Sure } from "../sure.js";
+import { ConfirmButton } from "../confirm-button.js";
 import { usePolled } from "../use-polled.js";
 import { access, type ChangedUser, type User } from "./api.js";
 import { RightsOf } from "./grants.js";
@@ -141,13 +141,13 @@ function Actions({
           Unblock
         </button>
       ) : (
-        <Sure
+        <ConfirmButton
           label="Block"
           question={`Block ${name}? All connections of this user end.${warning}`}
           onSure={toggle}
         />
       )}
-      <Sure
+      <ConfirmButton
         label="Remove"
         question={`Remove ${name}, with grants, limits and sessions?${warning}`}
         onSure={() => act(() => access.removeUser(name), `removed ${name}`)}

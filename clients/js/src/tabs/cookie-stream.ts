@@ -2,7 +2,7 @@
  * A subscription of a page whose cookie may change under it. Tabs share a stream only if the node sees the same identity in them, and that is checked
  * before each connection. After a change the subscription goes on from its cursor, with the rights of the new login.
  */
-import { isPassing } from "../errors.js";
+import { isRetryable } from "../errors.js";
 import { type ConnectionState, follow } from "../follow.js";
 import { identityAt } from "../login.js";
 import { Nodes } from "../nodes.js";
@@ -75,7 +75,7 @@ async function* underOneLogin(
     const request = { ...stream, signal, retained };
     return follow(nodes, request, cursor, onState, async (node) => {
       const now = await keyAt(node, request).catch((failure: unknown) => {
-        if (identity !== undefined && isPassing(failure)) throw failure;
+        if (identity !== undefined && isRetryable(failure)) throw failure;
       });
       if (now !== identity) throw new IdentityChanged();
     });

@@ -7,11 +7,11 @@
 import type { ConnectionState } from "../follow.js";
 import type { Channel, Locks } from "../page.js";
 import type { Cursor, StreamItem } from "../stream-item.js";
-import { Bell } from "./bell.js";
+import { Condition } from "./condition.js";
 import { type Mark, Tail } from "./tail.js";
 import { Turns } from "./turns.js";
 
-type Word =
+type TabMessage =
   /** A tab has joined. */
   | { readonly kind: "hello" }
   /** The leading tab's tail, in answer to `hello`. */
@@ -38,7 +38,7 @@ export type ReadFrom = (
 export interface TabPorts {
   readonly locks: Locks;
   /** Joins the named channel; `receive` gets the messages of the other tabs. */
-  readonly channel: (name: string, hear: (word: unknown) => void) => Channel;
+  readonly channel: (name: string, receive: (message: unknown) => void) => Channel;
 }
 
 /** A reader that waits longer for the leading tab opens its own connection. */
@@ -53,7 +53,7 @@ interface Reader {
   cursor: Cursor;
   /** Retained messages are still to come: each reader gets them from a node itself. */
   retained: boolean;
-  reads: "nothing yet" | "along" | "alone";
+  reads: "nothing yet" | "tail" | "node";
   /** The error that ends this reader. */
   refusal?: unknown;
   readonly onConnection: (state: ConnectionState) => void;
@@ -67,7 +67,7 @@ export class SharedStream {
   readonly #turns: Turns;
   readonly #onEnd: () => void;
   readonly #readers = new Set<Reader>();
-  readonly #news = new Bell();
+  readonly #changed = new Condition();
   readonly #over = new AbortController();
   readonly #watch: ReturnType<typeof setInterval>;
   #tail: Tail | undefined;
@@ -83,10 +83,10 @@ export class SharedStream {
   constructor(name: string, { locks, channel }: TabPorts, readFrom: ReadFrom, onEnd: () => void) {
     this.#readFrom = readFrom;
     this.#onEnd = onEnd;
-    this.#channel = channel(name, (word) => this.#hear(word as Word));
+    this.#channel = channel(name, (message) => this.#receive(message as TabMessage));
     this.#turns = new Turns(locks, name, (signal) => this.#lead(signal));
     this.#watch = setInterval(() => this.#replaceFrozen(), SILENCE_CHECK_MS);
-    this.#channel.postMessage({ kind: "hello" } satisfies Word);
+    this.#channel.postMessage({ kind: "hello" } satisfies TabMessage);
   }
 
   /** Like `ReadFrom`, but served from the tail where possible. */
@@ -101,11 +101,11 @@ export class SharedStream {
     this.#readers.add(reader);
     try {
       while (!signal.aborted) {
-        if (!reader.retained) await this.#beginning(reader, signal);
+        if (!reader.retained) await this.#awaitTail(reader, signal);
         if (reader.refusal !== undefined) throw reader.refusal;
         const place = this.#placeOf(reader);
         const items =
-          place === undefined ? this.#readAlone(reader, signal) : this.#readAlong(reader, place, signal);
+          place === undefined ? this.#readFromNode(reader, signal) : this.#readFromTail(reader, place, signal);
         for await (const item of items) {
           if (item.id !== undefined) reader.cursor = { after: item.id };
           yield item;
@@ -119,18 +119,18 @@ export class SharedStream {
   }
 
   /** If another tab leads, the wait ends after `HELLO_MS_MAX`. */
-  async #beginning(reader: Reader, signal: AbortSignal): Promise<void> {
+  async #awaitTail(reader: Reader, signal: AbortSignal): Promise<void> {
     this.#turn ??= this.#turns.take(this.#over.signal);
     let isOver = false;
-    const patience = setTimeout(() => {
+    const timeout = setTimeout(() => {
       isOver = true;
-      this.#news.ring();
+      this.#changed.notify();
     }, HELLO_MS_MAX);
     const isLate = (): boolean => !this.#turns.isOurs && isOver;
     while (this.#tail === undefined && reader.refusal === undefined && !signal.aborted && !isLate()) {
-      await this.#news.heard(signal);
+      await this.#changed.wait(signal);
     }
-    clearTimeout(patience);
+    clearTimeout(timeout);
   }
 
   /** The reader's place in the tail; `undefined` when the reader must first catch up from a node. */
@@ -146,16 +146,16 @@ export class SharedStream {
   }
 
   /** Reads over the reader's own connection until the reader can join the tail. */
-  async *#readAlone(reader: Reader, signal: AbortSignal): AsyncGenerator<StreamItem, void, void> {
-    reader.reads = "alone";
+  async *#readFromNode(reader: Reader, signal: AbortSignal): AsyncGenerator<StreamItem, void, void> {
+    reader.reads = "node";
     for await (const item of this.#readFrom(reader.cursor, signal, reader.onConnection, reader.retained)) {
       if (item.kind === "idle") {
-        if (this.#meetsAtRest(reader, item.upTo)) break;
+        if (this.#joinWhenIdle(reader, item.upTo)) break;
       } else if (item.kind === "open") {
         if (item.id !== undefined) reader.onStart?.({ after: item.id });
       } else {
         yield item;
-        if (item.id !== undefined && this.#meetsAfter(item.id)) break;
+        if (item.id !== undefined && this.#canJoinAfter(item.id)) break;
       }
     }
     reader.reads = "nothing yet";
@@ -166,12 +166,12 @@ export class SharedStream {
    * Whether the tail contains `id`. Also true if this tab has not queued for the lock yet: the reader has had
    * its retained messages and now queues.
    */
-  #meetsAfter(id: Mark): boolean {
+  #canJoinAfter(id: Mark): boolean {
     return this.#turn === undefined || this.#tail?.placeAfter(id) !== undefined;
   }
 
   /** The same for an idle reader, which may join anywhere between its cursor and `upTo`. */
-  #meetsAtRest(reader: Reader, upTo: Mark): boolean {
+  #joinWhenIdle(reader: Reader, upTo: Mark): boolean {
     if (this.#turn === undefined) {
       if (reader.cursor === "live") reader.cursor = cursorAt(upTo);
       return true;
@@ -183,12 +183,12 @@ export class SharedStream {
   }
 
   /** Reads until the reader falls out of the tail or the stream is refused. */
-  async *#readAlong(
+  async *#readFromTail(
     reader: Reader,
     from: number,
     signal: AbortSignal,
   ): AsyncGenerator<StreamItem, void, void> {
-    reader.reads = "along";
+    reader.reads = "tail";
     if (this.#state !== undefined) reader.onConnection(this.#state);
     for (let place = from; ; place += 1) {
       const item = await this.#tail?.at(place, signal);
@@ -213,14 +213,14 @@ export class SharedStream {
   async #leadFrom(start: Cursor, signal: AbortSignal): Promise<void> {
     // Tracked apart from the tail, since a tab that was frozen may still broadcast stale items.
     let after = markOf(start);
-    const items = this.#readFrom(start, signal, (state) => this.#tell({ kind: "state", state }));
+    const items = this.#readFrom(start, signal, (state) => this.#broadcast({ kind: "state", state }));
     for await (const item of items) {
-      if (item.kind === "idle") this.#tell({ kind: "idle", after, upTo: item.upTo });
-      else if (item.kind !== "open") this.#tell({ kind: "item", after, item });
+      if (item.kind === "idle") this.#broadcast({ kind: "idle", after, upTo: item.upTo });
+      else if (item.kind !== "open") this.#broadcast({ kind: "item", after, item });
       after = item.id ?? after;
       if (item.kind === "open" && this.#tail === undefined) {
         this.#begin(new Tail(after, [], start === "live"));
-        this.#welcome();
+        this.#sendTail();
       }
     }
   }
@@ -230,7 +230,7 @@ export class SharedStream {
       reader.refusal = refusal;
       this.#readers.delete(reader);
     }
-    this.#news.ring();
+    this.#changed.notify();
     if (this.#readers.size > 0) return;
     this.#tail?.close();
     this.#end();
@@ -239,37 +239,37 @@ export class SharedStream {
   #begin(tail: Tail): void {
     if (this.#tail !== undefined) return;
     this.#tail = tail;
-    this.#news.ring();
+    this.#changed.notify();
   }
 
   /** Sends to all tabs, including this one. */
-  #tell(word: Word): void {
+  #broadcast(message: TabMessage): void {
     if (this.#over.signal.aborted) return;
-    this.#channel.postMessage(word);
-    this.#hear(word);
+    this.#channel.postMessage(message);
+    this.#receive(message);
   }
 
-  #hear(word: Word): void {
-    if (word.kind !== "hello") this.#heardAtMs = performance.now();
-    switch (word.kind) {
+  #receive(message: TabMessage): void {
+    if (message.kind !== "hello") this.#heardAtMs = performance.now();
+    switch (message.kind) {
       case "hello":
-        this.#welcome();
+        this.#sendTail();
         break;
       case "content":
         if (this.#tail !== undefined) break;
-        if (word.state !== undefined) this.#show(word.state);
-        this.#begin(new Tail(word.begins, word.items, word.isPresent));
+        if (message.state !== undefined) this.#show(message.state);
+        this.#begin(new Tail(message.begins, message.items, message.isPresent));
         break;
       case "item":
-        this.#begin(new Tail(word.after));
-        this.#tail?.append(word.after, word.item);
-        if (word.item.kind === "deleted") this.#end();
+        this.#begin(new Tail(message.after));
+        this.#tail?.append(message.after, message.item);
+        if (message.item.kind === "deleted") this.#end();
         break;
       case "state":
-        this.#show(word.state);
+        this.#show(message.state);
         break;
       case "idle":
-        this.#tail?.rest(word.after, word.upTo);
+        this.#tail?.rest(message.after, message.upTo);
     }
   }
 
@@ -277,16 +277,16 @@ export class SharedStream {
     this.#state = state;
     for (const { onConnection, reads } of this.#readers) {
       // A reader outside the tail may need its own connection, so it is not told "open".
-      if (reads === "along" || (reads === "nothing yet" && state.state === "lost")) onConnection(state);
+      if (reads === "tail" || (reads === "nothing yet" && state.state === "lost")) onConnection(state);
     }
   }
 
   /** Sends the tail to tabs that have none yet. */
-  #welcome(): void {
+  #sendTail(): void {
     if (!this.#turns.isOurs || this.#tail === undefined) return;
     const { begins, items, isPresent } = this.#tail;
-    const word: Word = { kind: "content", begins, items, isPresent, state: this.#state };
-    this.#channel.postMessage(word);
+    const message: TabMessage = { kind: "content", begins, items, isPresent, state: this.#state };
+    this.#channel.postMessage(message);
   }
 
   #replaceFrozen(): void {

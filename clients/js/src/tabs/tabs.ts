@@ -38,9 +38,9 @@ export class Tabs {
  */
 export const tabs = ofPage();
 
-export function channel(name: string, hear: (word: unknown) => void): Channel {
+export function channel(name: string, receive: (message: unknown) => void): Channel {
   const joined = new BroadcastChannel(name);
-  joined.onmessage = ({ data }: { readonly data: unknown }) => hear(data);
+  joined.onmessage = ({ data }: { readonly data: unknown }) => receive(data);
   return joined;
 }
 

@@ -4,7 +4,7 @@
  */
 
 import { positionIn, type StreamItem } from "../stream-item.js";
-import { Bell } from "./bell.js";
+import { Condition } from "./condition.js";
 
 /** The buffer's bounds: items, and characters of their payloads. */
 const ITEMS_MAX = 1_000;
@@ -23,7 +23,7 @@ export class Tail {
   /** The stream has no item between the tail's end and this mark. */
   #quietUpTo: Mark;
   #isPresent: boolean;
-  readonly #news = new Bell();
+  readonly #changed = new Condition();
   #isClosed = false;
 
   constructor(begins: Mark, items: readonly StreamItem[] = [], isPresent = false) {
@@ -77,7 +77,7 @@ export class Tail {
     this.#ends = item.id ?? this.#ends;
     this.#quietUpTo = this.#ends;
     while (this.#items.length > ITEMS_MAX || this.#characters > CHARACTERS_MAX) this.#dropFirst();
-    this.#news.ring();
+    this.#changed.notify();
   }
 
   /** Records that the stream has no item between `mark` and the present, which is `upTo`. */
@@ -100,14 +100,14 @@ export class Tail {
    * Waits for the item at `place`. `undefined` if it was dropped, `signal` is aborted or the tail is closed.
    */
   async at(place: number, signal: AbortSignal): Promise<StreamItem | undefined> {
-    while (place === this.end && !signal.aborted && !this.#isClosed) await this.#news.heard(signal);
+    while (place === this.end && !signal.aborted && !this.#isClosed) await this.#changed.wait(signal);
     return signal.aborted ? undefined : this.#items[place - this.#first];
   }
 
   /** Wakes the waiting readers. */
   close(): void {
     this.#isClosed = true;
-    this.#news.ring();
+    this.#changed.notify();
   }
 
   #restart(begins: Mark): void {

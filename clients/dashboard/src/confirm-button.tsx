@@ -2,7 +2,7 @@
 import type { VNode } from "preact";
 import { useRef } from "preact/hooks";
 
-interface SureProps {
+interface ConfirmButtonProps {
   /** On the button and on the confirming button. */
   readonly label: string;
   /** Names the data that will be lost. */
@@ -10,7 +10,7 @@ interface SureProps {
   readonly onSure: () => unknown;
 }
 
-export function Sure({ label, question, onSure }: SureProps): VNode {
+export function ConfirmButton({ label, question, onSure }: ConfirmButtonProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const act = (): void => {
     dialog.current?.close();

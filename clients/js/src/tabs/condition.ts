@@ -1,14 +1,14 @@
 /** A condition variable whose waits can be aborted. */
-export class Bell {
+export class Condition {
   readonly #waiting = new Set<() => void>();
 
   /** Wakes all current waiters. */
-  ring(): void {
+  notify(): void {
     for (const wake of this.#waiting) wake();
   }
 
   /** Resolves at the next `notify`, or when `signal` is aborted. */
-  heard(signal: AbortSignal): Promise<void> {
+  wait(signal: AbortSignal): Promise<void> {
     return new Promise((resolve) => {
       const wake = (): void => {
         this.#waiting.delete(wake);
