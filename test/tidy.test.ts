@@ -166,12 +166,8 @@ describe("docs/errors.md", () => {
       ...thrownCodes(core),
     ]);
     expect(codes.size).toBeGreaterThan(Object.keys(ERROR_CODES).length);
-    const sections = readText("docs/errors.md").split(/^## /m);
-    for (const section of sections) {
-      const documented = documentedCodes(section);
-      expect(documented, "once in a section").toEqual([...new Set(documented)]);
-    }
-    expect([...new Set(sections.flatMap(documentedCodes))].sort()).toEqual([...codes].sort());
+    const documented = documentedCodes(readText("docs/errors.md") + readText("docs/node-errors.md"));
+    expect(documented.sort()).toEqual([...codes].sort());
   });
 });
 

@@ -1,4 +1,4 @@
-/** The commands of docs/access.md in one shell, in their order, beside a real node. */
+/** The commands of docs/access.md and docs/access-files.md in one shell, in their order, beside a real node. */
 import { execFile, execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { startTestNode } from "../support/test-node.js";
 import { readText } from "../tidy/source.js";
 import { commandsIn } from "./doc-commands.js";
 
-const PAGE = readText("docs/access.md");
+const PAGE = readText("docs/access.md") + readText("docs/access-files.md");
 
 it("do what the page says", { timeout: 120_000 }, async (context) => {
   for (const program of ["mosquitto_pub", "mosquitto_passwd", "curl"])

@@ -1,4 +1,4 @@
-/** The pages lead to files, headings and scripts that exist, and README stays short and leads to every page. */
+/** The pages lead to files, headings and scripts that exist, and stay short; README leads to every page. */
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
@@ -7,7 +7,8 @@ import { readText } from "../tidy/source.js";
 const pagesIn = (directory: string): string[] =>
   readdirSync(directory).flatMap((name) => (name.endsWith(".md") ? [join(directory, name)] : []));
 
-const PAGES = [".", "docs", "docker", "clients/js", "clients/chat"].flatMap(pagesIn);
+const PAGES = [".", "docs", "docker", "clients/js", "clients/chat", "clients/dashboard"].flatMap(pagesIn);
+const GENERATED = ["docs/configuration.md", "docs/demo.md"];
 
 const proseOf = (page: string): string => readText(page).replace(/^```[\s\S]*?^```/gm, "");
 
@@ -41,6 +42,19 @@ it("every script that a page names exists", () => {
   const named = PAGES.flatMap((page) => readText(page).match(/(?<=npm run )\w[\w:-]*/g) ?? []);
   expect(named).toContain("sim");
   expect(named.filter((name) => !scripts.includes(name))).toEqual([]);
+});
+
+it.each(PAGES.filter((page) => !GENERATED.includes(page)))("%s has at most 150 short lines", (page) => {
+  expect(readText(page).trimEnd().split("\n").length).toBeLessThanOrEqual(150);
+  // Table rows and commands cannot be wrapped.
+  expect(proseOf(page).match(/^(?!\|| {4}).{121,}$/gm)).toBeNull();
+});
+
+it.each(["ARCHITECTURE.md", "docs/internals.md"])("every path that %s names exists", (page) => {
+  const code = [...proseOf(page).matchAll(/`([^`]+)`/g)].map(([, text = ""]) => text);
+  const paths = code.filter((text) => /^[\w.-]+(\/\S*|\.[jt]sx?)$/.test(text));
+  expect(paths.length).toBeGreaterThan(5);
+  expect(paths.filter((path) => !existsSync(path))).toEqual([]);
 });
 
 it("README has at most 80 lines of 100 characters", () => {

@@ -28,7 +28,7 @@ const PAGES = ALL_PAGES.filter((page) => !hasOwnTest(page));
 /** What needs more than Node, or is this test itself. */
 const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm ci && npm start$/, "test/deploy/fresh-clone.test.ts (npm run test:deploy)"],
-  [/^npm ci && npm test$/, "whoever runs this test has done it"],
+  [/^npm ci && npm test$/, "this test run"],
   [/^npm run build$/, "`npm test` has done it"],
   [/^npm run check$/, ".ci/run"],
   [/^npm run (?!build|cluster)/, "test/deploy/campaigns.test.ts (npm run test:deploy)"],
@@ -72,10 +72,11 @@ const CHAPTERS: readonly Chapter[] = [
   },
   {
     page: "docs/operations.md",
-    sections: ["How long messages are kept", "What to watch", "Backups"],
+    sections: ["How long messages are kept", "What to watch"],
     begins: "with one node",
   },
-  { page: "docs/operations.md", sections: ["Replacing a node"], begins: "with three machines" },
+  { page: "docs/maintenance.md", sections: ["Backups"], begins: "with one node" },
+  { page: "docs/failures.md", sections: ["Replacing a node"], begins: "with three machines" },
   {
     page: "docs/tutorial.md",
     sections: ["A message", "Thermometers", "Coming back"],
@@ -84,7 +85,7 @@ const CHAPTERS: readonly Chapter[] = [
   { page: "docs/tutorial.md", sections: ["A page"], begins: "with nothing" },
   { page: "docs/tutorial.md", sections: ["Three nodes"], begins: "with nothing" },
   { page: "clients/chat/README.md", sections: ["Chat"], begins: "with one node" },
-  { page: "docs/recipes.md", sections: ["Behind nginx or Caddy"], begins: "with nothing" },
+  { page: "docs/proxies.md", sections: ["Behind nginx or Caddy"], begins: "with nothing" },
   {
     page: "docs/recipes.md",
     sections: ["A queue for workers", "The last value of everything"],

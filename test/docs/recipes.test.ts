@@ -26,7 +26,7 @@ function outerAddresses(): readonly string[] {
 
 /** The commands for one of the two programs that stand in front of nodes. */
 const inFront = (program: string): readonly string[] =>
-  commandsOf(readText("docs/recipes.md"), "Behind nginx or Caddy").filter((text) => text.startsWith(program));
+  commandsOf(readText("docs/proxies.md"), "Behind nginx or Caddy").filter((text) => text.startsWith(program));
 
 let terminal: Terminal | undefined;
 afterEach(() => terminal?.close());
@@ -93,7 +93,7 @@ describe("a mosquitto at the edge", () => {
       );
       expect(more).toEqual([]);
       await terminal.type(["npx jangada serve", bridge ?? ""]);
-      // It ends with its first line, and nobody but the bridge publishes there.
+      // It ends with its first line, and only the bridge publishes there.
       let isHeard = false;
       const heard = terminal.type([listen ?? ""]).then(() => {
         isHeard = true;

@@ -22,7 +22,7 @@ export function useTopic(filter: string, { from = "earliest", keep = 100 } = {})
       for await (const message of jangada.subscribe(filter, { from, signal: ending.signal, onConnection })) {
         change(({ messages }) => ({ messages: [...messages, message].slice(-keep) }));
       }
-      // Subscribing again would make the topic anew.
+      // Without an abort, a subscription ends only when its topic is deleted.
       change(() => ({ isOpen: false, failure: new Error("the topic was deleted") }));
     };
     change(() => ({ messages: [], isOpen: false, failure: null }));

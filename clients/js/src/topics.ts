@@ -1,4 +1,4 @@
-/** Lists, creates, changes and deletes topics. Publishing or subscribing also creates a topic. */
+/** Lists, creates, changes and deletes topics. The first publish also creates a topic. */
 import { topicPath } from "./address.js";
 import { ask } from "./ask.js";
 import type { Credentials } from "./credentials.js";
