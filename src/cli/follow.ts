@@ -2,8 +2,10 @@
  * Follows an event stream across disconnections: resumes from the last event id after a backoff, for as long
  * as the node can be expected to return.
  */
+
 import { setTimeout as sleep } from "node:timers/promises";
 import type { EventSourceMessage } from "eventsource-parser";
+import { asError } from "../../common/errors.js";
 import type { Random } from "../runtime/random.js";
 import { ClientFailure } from "./failure.js";
 import { open } from "./http.js";
@@ -43,7 +45,7 @@ export async function follow(following: FollowRequest): Promise<void> {
     }
     state.attempt += 1;
     const lossless = state.lastId !== undefined || following.from !== undefined;
-    following.onDrop(dropped instanceof Error ? dropped.message : String(dropped), lossless);
+    following.onDrop(asError(dropped).message, lossless);
     const asked = state.retryMs === undefined ? 0 : fullJitterMs(random, 1) + state.retryMs;
     await sleep(Math.max(asked, waitMs(random, state.attempt, dropped)), undefined, { signal }).catch(
       () => undefined,

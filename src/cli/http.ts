@@ -163,7 +163,9 @@ async function fetched({ url, headers: login, isLocal }: Proof, init: RequestIni
   // `fetch` itself keeps a login from other origins. The local secret follows no redirection at all.
   if (isGet && !isLocal) return await fetch(url, { ...init, headers });
   const response = await fetch(url, { ...init, headers, redirect: "manual" });
-  const isMoved = isGet ? Math.floor(response.status / 100) === 3 : SAME_METHOD_REDIRECTS.has(response.status);
+  const isMoved = isGet
+    ? Math.floor(response.status / 100) === 3
+    : SAME_METHOD_REDIRECTS.has(response.status);
   const place = isMoved ? response.headers.get("location") : null;
   if (place === null) return response;
   const next = new URL(place, url);

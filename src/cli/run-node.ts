@@ -1,4 +1,5 @@
 /** Runs one node from start to exit code, and logs the ready line and the reason for the exit. */
+import { asError } from "../../common/errors.js";
 import { readClusterSecret } from "../config/secret-file.js";
 import type { ServeConfig } from "../config.js";
 import { ConfigError, FatalError } from "../errors.js";
@@ -103,10 +104,6 @@ function dieOnUncaught(loud: Logger): Promise<never> {
     process.on("uncaughtException", die);
     process.on("unhandledRejection", die);
   });
-}
-
-function asError(thrown: unknown): Error {
-  return thrown instanceof Error ? thrown : new Error(String(thrown));
 }
 
 /** Logs an expected error by its code, any other with its stack. Returns the exit code. */

@@ -5,7 +5,7 @@ import { type Figures, figuresOf, quantileOf, rateOf, sumOf } from "../../client
 import { formatBytes, formatNumber, formatSpan } from "../../clients/format.js";
 import { count, duration } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
-import { memberTable, leaderLine } from "./cluster.js";
+import { leaderLine, memberTable } from "./cluster.js";
 import { type CliCommand, optionsHelp, readArguments } from "./command.js";
 import { address, fieldsOf, jsonOf, request } from "./http.js";
 import { logIn, nodeOptions } from "./login/log-in.js";

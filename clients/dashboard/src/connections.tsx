@@ -2,9 +2,9 @@
 import type { VNode } from "preact";
 import { formatNumber, formatSpan } from "../../format.js";
 import { type ConnectedClient, node, ROWS_MAX } from "./api.js";
+import { ConfirmButton } from "./confirm-button.js";
 import { type Column, columnsFor, Grid } from "./grid.js";
 import { useRunAction } from "./notice.js";
-import { ConfirmButton } from "./confirm-button.js";
 import { usePolled } from "./use-polled.js";
 
 const slowestFirst = async (): Promise<readonly ConnectedClient[]> =>

@@ -4,10 +4,10 @@ import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { formatBytes, formatNumber, formatSpan } from "../../format.js";
 import { jangada, ROWS_MAX } from "./api.js";
+import { ConfirmButton } from "./confirm-button.js";
 import { type Column, Grid } from "./grid.js";
 import { useRunAction } from "./notice.js";
 import { hashOf } from "./route.js";
-import { ConfirmButton } from "./confirm-button.js";
 import { usePolled } from "./use-polled.js";
 
 const HOUR_MS = 3_600_000;

@@ -30,7 +30,8 @@ export async function ask(nodes: Nodes, request: Request, timeoutMs = TIMEOUT_MS
       const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
       const askedMs = isHeeded ? (failure.retryAfterMs ?? 0) : 0;
       const waitMs = askedMs + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
-      if (!isRetryable(failure) || performance.now() + waitMs >= endsAt) throw withOutcome(failure, mayBeDone);
+      if (!isRetryable(failure) || performance.now() + waitMs >= endsAt)
+        throw withOutcome(failure, mayBeDone);
       nodes.leave(node);
       await pause(waitMs, signal);
     }

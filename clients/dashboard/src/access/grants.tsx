@@ -1,10 +1,10 @@
 /** The grants: all of them, and those that hold for one user. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
+import { ConfirmButton } from "../confirm-button.js";
 import { Dialog, FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import type { Column } from "../grid.js";
-import { ConfirmButton } from "../confirm-button.js";
 import { usePolled } from "../use-polled.js";
 import { access, type Grant, type User } from "./api.js";
 import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.js";

@@ -1,9 +1,9 @@
 /** The issuers whose tokens the nodes accept. */
 import type { VNode } from "preact";
+import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import { type Column, Grid } from "../grid.js";
-import { ConfirmButton } from "../confirm-button.js";
 import { usePolled } from "../use-polled.js";
 import { access, type Issuer } from "./api.js";
 import { keysIn, wordsIn } from "./input.js";

@@ -2,10 +2,10 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { formatBytes, formatNumber } from "../../../format.js";
+import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import type { Column } from "../grid.js";
-import { ConfirmButton } from "../confirm-button.js";
 import { type Polled, usePolled } from "../use-polled.js";
 import { access, type LimitName, type Limits, type LimitsTo, type Usage } from "./api.js";
 import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.js";

@@ -2,10 +2,10 @@
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { jangada } from "../api.js";
+import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import { type Column, Grid } from "../grid.js";
-import { ConfirmButton } from "../confirm-button.js";
 import { usePolled } from "../use-polled.js";
 import { access, type ChangedUser, type User } from "./api.js";
 import { RightsOf } from "./grants.js";

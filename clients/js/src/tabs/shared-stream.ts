@@ -105,7 +105,9 @@ export class SharedStream {
         if (reader.refusal !== undefined) throw reader.refusal;
         const place = this.#placeOf(reader);
         const items =
-          place === undefined ? this.#readFromNode(reader, signal) : this.#readFromTail(reader, place, signal);
+          place === undefined
+            ? this.#readFromNode(reader, signal)
+            : this.#readFromTail(reader, place, signal);
         for await (const item of items) {
           if (item.id !== undefined) reader.cursor = { after: item.id };
           yield item;
