@@ -3,7 +3,7 @@
  * MQTT reason codes; docs/errors.md lists them (a test compares).
  */
 
-/** What may be told to a client, by code. The text says what to do; the code never changes. */
+/** The errors that clients may see. The text gives the remedy; the code never changes. */
 export const ERROR_CODES = {
   invalid_topic:
     "the topic name is not valid: 1 to 1024 bytes of UTF-8 without control characters, '+' or '#', at most 128 levels, not beginning with '$'",
@@ -99,10 +99,7 @@ export class FatalError extends Error {
   }
 }
 
-/**
- * Stays on in production: a broken rule stops the node rather than let it lie.
- * Throws `FatalError` with code `invariant`.
- */
+/** Stays on in production: stopping is safer than serving wrong data. Throws `FatalError` with code `invariant`. */
 export function assertInvariant(condition: boolean, message: string): asserts condition {
   if (!condition) throw new FatalError("invariant", message);
 }

@@ -1,7 +1,6 @@
 /**
- * Every ceiling, with its reason, in one place: those of an area in limits/ (login.ts is imported by itself), the others here. The relations between them are
- * asserted when the module loads.
- * What an operator may change is a flag (config.ts) whose default comes from here.
+ * Every limit, with its reason: by area in limits/ (login.ts is imported separately), the rest here. Relations between limits are asserted at
+ * load. A limit that operators may change is a setting whose default comes from here.
  */
 
 import { assertInvariant } from "./errors.js";
@@ -47,15 +46,15 @@ export const limits = Object.freeze({
   /** How long there may be no leader before commands are refused at once and readiness says so: an election fits in. */
   leaderlessMsMax: 2_000,
 
-  /** A node from which nothing came for a second, and then for so long, is gone: its clients count as lost. */
+  /** A node that has been silent for a second plus this time is declared gone, and its clients count as disconnected. */
   nodeGoneAfterMs: 1_000,
 
   /** Connections by edge (`--max-connections`). */
   connectionsMax: 20_000,
-  /** Connections that the operating system may queue while the event loop is busy: those beyond it try again after a second. */
+  /** Connections that the operating system queues while the event loop is busy; further clients retry after a second. */
   acceptBacklog: 4_096,
 
-  /** Payload bytes of one append to a peer; in flight to it are at most this many of them. */
+  /** Payload bytes of one append to a peer, and appends in flight to one peer. */
   raftMessageBytesMax: 1 * MIB,
   raftInflightMessagesMax: 16,
   /** Snapshots on their way to peers, all together: the rest of disk, network and processor belongs to publishers. */
@@ -76,10 +75,10 @@ export const limits = Object.freeze({
   retentionBytes: 1024 * MIB,
   retentionPeriodMs: 10_000,
 
-  /** What kept sessions that are behind may hold back from retention, beyond `retentionBytes`. */
+  /** Bytes that lagging kept sessions may keep from retention, beyond `retentionBytes`. */
   sessionBacklogBytes: 1024 * MIB,
 
-  /** How long the end waits for the group to know that this node's clients are gone: an election fits in. */
+  /** How long a shutdown waits for its clients' `close-session` commands to commit; long enough for an election. */
   sessionsCloseMs: 3_000,
   /** From SIGTERM to exit. */
   shutdownMs: 10_000,

@@ -21,7 +21,7 @@ export interface User {
 export type Right = "read" | "write";
 
 export interface AccessGrant {
-  /** A user, who need not have a record, or a group. */
+  /** A group or a user; the user need not have a record. */
   readonly to: string;
   readonly right: Right;
   /** `%u` stands for the user and `%c` for the client id; `%%` is a percent sign. */
@@ -49,7 +49,7 @@ export interface Issuer {
 
 /** Only `add-user` can fail because of the state; the others may be repeated. */
 export type AccessChange =
-  /** Fails with `user_exists`. The user who closes the cluster joins `@admins`. */
+  /** Fails with `user_exists`. The first user of an open cluster joins `@admins`. */
   | ({ readonly op: "add-user" } & User)
   /** Makes the user if necessary, and leaves missing fields as they are. */
   | ({ readonly op: "set-user"; readonly name: string } & Partial<User>)
@@ -73,9 +73,9 @@ export interface Login {
   readonly user: string;
   /** Conferred by the token or the certificate, with their `@`. */
   readonly groups: readonly string[];
-  /** Of a token; else "". */
+  /** The token's issuer; "" for other proofs. */
   readonly issuer: string;
-  /** Of the rules from which the hash or the keys were read. A later password, block or issuer ends the login. */
+  /** The revision of the rules that the proof was checked against. A later password, block or issuer ends the login. */
   readonly revision: number;
   /** 0 for never. The edges watch it; it is not replicated. */
   readonly expiresAtMs: number;

@@ -90,7 +90,7 @@ export class Rights {
     return [...new Set(this.read.flatMap((granted) => overlap(granted, filter) ?? []))];
   }
 
-  /** The subscription with its readable parts; the same object when they are as it says. */
+  /** The subscription with its readable parts; the same object if they have not changed. */
   narrow<Subscription extends Narrowed>(subscription: Subscription): Subscription {
     const within = this.within(subscription.filter);
     return areSameParts(within, subscription.within) ? subscription : { ...subscription, within };

@@ -1,4 +1,4 @@
-/** Users and their rights. Those of the first block decide a command's result, so they are the same on every node. A part of `limits`. */
+/** Limits of users and rights. The first block decides commands' results, so it must be equal on all nodes. A part of `limits`. */
 export const accessLimits = {
   /** A name of a user, group or issuer, UTF-8 bytes: room for an e-mail address. */
   accessNameBytesMax: 256,
@@ -10,7 +10,7 @@ export const accessLimits = {
   /** The readable parts of all narrowed subscriptions of one session, UTF-8 bytes: each wildcard may stand for every grant. */
   narrowedBytesMax: 4 * 1024 * 1024,
 
-  /** A user with a rate may publish this much of it at once. */
+  /** A user with a rate may publish this time's worth of messages at once. */
   userBurstMs: 1_000,
   /** A user is slowed down up to this wait, and refused beyond it. */
   userWaitMsMax: 5_000,

@@ -1,20 +1,16 @@
-/** What a stranger may bring and take before it is known, and how a connection ends. A part of `limits`. */
+/** Limits of connections before the login, and while they close. A part of `limits`. */
 const KIB = 1024;
 
 export const connectLimits = {
-  /**
-   * MQTT: the largest packet is a payload with its topic, properties and header. CONNECT is smaller: nobody is known before it. So is
-   * what has no payload: acknowledgements, DISCONNECT, AUTH.
-   */
+  /** MQTT: CONNECT, which is buffered before any login; also acknowledgements, DISCONNECT and AUTH. */
   connectPacketBytesMax: 64 * KIB,
   /**
-   * MQTT and HTTP: how long a stranger may take to say what it wants. A modem needs ten seconds and more for the first byte. Over MQTT each part
-   * of a CONNECT that comes gives as long again, so that a slow line does not matter; in all that may take `connectMsMax`: 64 KiB at 220 bytes
-   * a second.
+   * MQTT and HTTP: the time for a new connection's CONNECT or request; a modem may need over ten seconds for the first byte. Each chunk of a
+   * CONNECT restarts it, up to `connectMsMax` in all: 64 KiB at 220 bytes a second.
    */
   connectTimeoutMs: 30_000,
   connectMsMax: 300_000,
-  /** MQTT: the same while more than `handshakesMax` wait. */
+  /** MQTT: replaces `connectTimeoutMs` while more than `handshakesMax` connections are pending. */
   crowdedConnectTimeoutMs: 5_000,
   /** MQTT: a client id is a map key and a log field. The standard asks for 23 at least (MQTT-3.1.3-5). */
   clientIdBytesMax: 256,
@@ -34,6 +30,6 @@ export const connectLimits = {
   tlsTurnMsMax: 5,
   /** The life of a session ticket and of its key, which could decrypt the recorded TLS 1.2 sessions of that time. */
   tlsSessionMs: 24 * 3_600_000,
-  /** Between two looks at the certificate's files. */
+  /** The interval at which the certificate's files are checked for changes. */
   certificateLookMs: 500,
 };

@@ -4,7 +4,7 @@ const MIB = 1024 * KIB;
 const HOUR_MS = 3_600_000;
 
 export const loginLimits = {
-  /** Of a password that is set here. */
+  /** The longest password that can be set. */
   passwordBytesMax: 4 * KIB,
   /** The costs that an imported hash may name: a few seconds, and more than any guideline asks of a server. */
   pbkdf2RoundsMax: 2_000_000,

@@ -1,37 +1,37 @@
-/** What an MQTT client may bring, and how long it may take. A part of `limits`. */
+/** Limits of a connected MQTT client. A part of `limits`. */
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
 export const mqttLimits = {
-  /** Topic filters of one client (`--max-subscriptions`): home automation and gateways bring one for each value of their devices, some ten thousand. */
+  /** Topic filters of one client (`--max-subscriptions`). Gateways use one for each value of each device: tens of thousands. */
   subscriptionsMax: 50_000,
-  /** The same of one session in the replicated state: decides what a command gives, so it is the same on every node. */
+  /** Filters of one session in the replicated state. This decides a command's result, so it must be equal on all nodes. */
   subscriptionsPerSessionMax: 100_000,
-  /** By the rules of the first release: the same, and QoS 2 packet identifiers of one kept session that its client has not released. Now it may use all. */
+  /** The state machine's limits before behaviour `ROOM_SINCE`: a session's filters, and its unreleased QoS 2 packet identifiers. */
   subscriptionsPerConnectionMax: 1_000,
   unreleasedMax: 4_096,
-  /** QoS 1 publishes of one connection waiting for commit: past it its socket is not read. */
+  /** Publishes of one connection that wait for commit; at the limit the connection is not read. */
   publishesInFlightMax: 1_024,
   publishBytesInFlightMax: 4 * MIB,
   /**
-   * MQTT: Receive Maximum of the server, QoS 1 and 2 publishes without their last answer: as many as there are packet identifiers. Widespread
-   * clients send all that they have whatever a server says, and would lose their connection over less. What slows them is that they are not read.
+   * The server's Receive Maximum: all packet identifiers. Widespread clients ignore a lower value and would be disconnected for it, so the
+   * server slows a client by not reading it instead.
    */
   receiveMax: 65_535,
-  /** MQTT 5: topic aliases of one connection: each may keep a topic's name. */
+  /** Topic aliases that a client may define; each holds a topic name. */
   topicAliasesMax: 64,
   /** MQTT: SUBSCRIBEs and UNSUBSCRIBEs of one connection waiting for commit: past it the connection is not read. */
   subscribesInFlightMax: 32,
-  /** MQTT: acknowledgements and answers that a client left unread: past it its socket is not read either. */
+  /** Replies that a client has left unread; above the limit the connection is not read. */
   replyBytesMax: 64 * KIB,
   /**
-   * MQTT: SUBSCRIBE and UNSUBSCRIBE. Libraries that connect again ask for all that they had in one packet: 50,000 filters of 80 bytes. It is one
-   * command of the group, which has to fit where a batch of messages does.
+   * One SUBSCRIBE or UNSUBSCRIBE. A library that reconnects sends all its filters in one packet: 50,000 of 80 bytes. The packet becomes one
+   * command, which must not be larger than a batch of messages.
    */
   subscribePacketBytesMax: 4 * MIB,
-  /** MQTT: filters in one of them; also what `--max-subscriptions` may be raised to. */
+  /** Filters in one such packet; also the upper bound of `--max-subscriptions`. */
   packetFiltersMax: 100_000,
-  /** MQTT: what is kept of a PUBLISH that is too large to be taken: its topic, however long, and the properties that a message may have. */
+  /** The part of an oversized PUBLISH that is kept to refuse it: the longest possible topic and the allowed properties. */
   refusedPublishBytesMax: 130 * KIB,
 
   /** `$SYS` topics are published this often, as mosquitto does. */

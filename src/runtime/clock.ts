@@ -21,12 +21,12 @@ export interface Clock {
   soon(task: () => void): Cancel;
 }
 
-/** The last answer to `systemUptimeMs`, and when that was by the monotonic clock. */
+/** The last reading of the uptime, and its monotonic time. */
 let lastUptime = { uptimeMs: 0, atMs: 0 };
 
 /**
- * Milliseconds since the machine was started; goes on while it is suspended, which the monotonic clock of Linux does not. While the
- * system cannot say (it reads a file, for which no descriptor may be left) the monotonic clock goes on from the last answer.
+ * Milliseconds since boot, including suspension, which the monotonic clock of Linux leaves out. Reading it needs a file descriptor; if that
+ * fails, the last reading is advanced by the monotonic clock.
  */
 export function systemUptimeMs(): number {
   const atMs = performance.now();
@@ -41,13 +41,12 @@ export function systemUptimeMs(): number {
 /** The longest period that a timer can have. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
-/** Keeps the process alive until cancelled: one that only waits for timers of `Clock` would end, and say nothing. */
+/** Keeps the process alive until cancelled. A process that waits only for timers of `Clock` would exit silently. */
 export function keepAlive(): Cancel {
   const timer = setInterval(() => undefined, TIMER_MS_MAX);
   return () => clearInterval(timer);
 }
 
-/** The real clock. */
 export const systemClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),

@@ -1,6 +1,6 @@
-/** Closing several things, none of which may keep another open. */
+/** Closes several resources so that one failure leaves no other open. */
 
-/** Every step, whatever becomes of the others: what cannot be closed keeps nothing else open. Gives the errors. */
+/** Runs the steps in order, even after a failure, and returns the errors. */
 export async function everyStep(steps: readonly (() => unknown)[]): Promise<readonly unknown[]> {
   const errors: unknown[] = [];
   for (const step of steps) {

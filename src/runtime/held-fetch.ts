@@ -1,9 +1,9 @@
 /**
- * Node's fetch, with an end to its waiting and the process kept alive meanwhile: when a connection is closed as soon as it was accepted, fetch
- * neither answers nor fails nor keeps the process (seen in Node 20.20), and a program that only waits for it ends without a word.
+ * `fetch` with a deadline that keeps the process alive. If a connection is closed right after it was accepted, Node's fetch neither settles
+ * nor holds the event loop (seen in Node 20.20), and the program would exit silently.
  */
 
-/** As `fetch`; rejects when not even the head of an answer has come within `headMs` milliseconds. The body may take as long as it likes. */
+/** Rejects if the response's headers take longer than `headMs`. The body has no deadline. */
 export async function heldFetch(url: URL, init: RequestInit, headMs: number): Promise<Response> {
   const late = new AbortController();
   const hold = setTimeout(() => late.abort(new Error(`no answer within ${headMs / 1_000} s`)), headMs);

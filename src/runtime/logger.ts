@@ -1,4 +1,4 @@
-/** Port: what is told to operators. JSON lines by pino, pretty on a terminal; a quiet one for tests. */
+/** Port: the operator's log. JSON lines by pino, pretty on a terminal. */
 import { type DestinationStream, pino } from "pino";
 
 /** Facts first, then the sentence: `log.warn({ peer }, "peer is unreachable")`. */
@@ -23,7 +23,6 @@ export function createLogger(
   return Object.assign(logger, { audit: logger.child({}, { level: level === "silent" ? level : "info" }) });
 }
 
-/** Says nothing. */
 export const silentLogger: Logger = {
   debug: () => undefined,
   info: () => undefined,

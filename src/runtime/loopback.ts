@@ -1,10 +1,7 @@
-/**
- * The two loopback addresses. `localhost` is 127.0.0.1 to some programs and ::1 to others: what serves its own machine listens on both, at
- * one port.
- */
+/** `localhost` is 127.0.0.1 to some programs and ::1 to others, so a loopback server listens on both, at one port. */
 import type { Logger } from "./logger.js";
 
-/** What of a server is needed here; `node:net` has it. */
+/** The part of `net.Server` that is used here. */
 export interface Listening {
   listen(options: { host: string; port: number; backlog: number }, done: () => void): unknown;
   once(event: "error", listener: (error: NodeJS.ErrnoException) => void): unknown;
@@ -12,18 +9,18 @@ export interface Listening {
 }
 
 export interface SecondAddressOptions {
-  /** What the operator asked for: only `localhost` and 127.0.0.1 stand for the machine itself. */
+  /** The configured host. Only `localhost` and 127.0.0.1 get a second address. */
   readonly host: string;
-  /** What is listened on already. */
+  /** The first listener's address. */
   readonly bound: { readonly address: string; readonly port: number };
   readonly backlog: number;
   readonly logger: Pick<Logger, "warn"> | undefined;
 }
 
-/** Codes of a machine without IPv6, where there is nothing to listen on and no program that would try. */
+/** Errors on a machine without IPv6, which deserve no warning. */
 const NO_SUCH_ADDRESS: ReadonlySet<string | undefined> = new Set(["EADDRNOTAVAIL", "EAFNOSUPPORT"]);
 
-/** Listens on the other loopback address as well. Resolves when that is done, or cannot be: the first one is enough to serve. */
+/** Listens on the other loopback address too. Never rejects: the first address is enough to serve. */
 export function listenOnSecondLoopback(
   server: Listening,
   { host, bound, backlog, logger }: SecondAddressOptions,

@@ -1,6 +1,6 @@
 /**
- * Port and real version: the numbers that GET /metrics gives (prom-client). Names are `jangada_` + what + unit, `_total` for
- * counters. Hot paths hold a bound child, so that counting is one addition.
+ * Port and prom-client implementation of the numbers in GET /metrics. A name is `jangada_` + subject + unit, with `_total` for counters. Hot
+ * paths hold a bound child, so that counting is one addition.
  */
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
 
@@ -42,17 +42,17 @@ export interface Metrics {
   readonly snapshots: Count;
   /** Snapshots that peers sent and that were installed. */
   readonly snapshotsInstalled: Count;
-  /** Another leader, or none, as this node sees it. */
+  /** Changes of leader, or to no leader, as this node sees them. */
   readonly leaderChanges: Count;
   /** Messages that retention dropped on this node while a session or a share needed them. */
   readonly sessionMessagesLost: Count;
   /** This node's wall clock was set by more than a second. */
   readonly wallClockJumps: Count;
-  /** Adds a gauge that is read when somebody asks. */
+  /** Adds a gauge that is read at each scrape. */
   gauge(name: string, help: string, read: () => number): void;
-  /** Adds a gauge with one label, read when somebody asks. */
+  /** Adds a gauge with one label that is read at each scrape. */
   gauges(name: string, help: string, label: string, read: () => Iterable<readonly [string, number]>): void;
-  /** Adds a counter with one label that somebody else counts, read when somebody asks. A value below the last is a new beginning. */
+  /** Adds a counter with one label whose totals the caller keeps, read at each scrape. A lower value counts as a reset. */
   totals(name: string, help: string, label: string, read: () => Iterable<readonly [string, number]>): void;
   /** The exposition text and its content type. */
   expose(): Promise<{ readonly text: string; readonly contentType: string }>;
@@ -108,7 +108,7 @@ export function createMetrics(): Metrics {
   };
 }
 
-/** What is read when somebody asks. */
+/** The metrics that are read at each scrape. */
 function readersOf(registers: Registry[]): Pick<Metrics, "gauge" | "gauges" | "totals"> {
   return {
     gauge(name, help, read) {

@@ -1,18 +1,18 @@
-/** How many files the process may open, and how many of them are left for sockets once the node has what it needs itself. */
+/** The process's limit of open files, and the part of it that is left for sockets. */
 import { readFileSync } from "node:fs";
 
-/** Standard streams, event loop, listeners, lock, lmdb, snapshots, what is open for a moment. */
+/** Standard streams, event loop, listeners, lock, lmdb, snapshots and briefly open files. */
 const OWN_FILES = 64;
 /** A segment of messages and its index. */
 const FILES_PER_SEGMENT = 2;
 /** The store keeps 48 open and closes the others (src/store/segment-catalog.ts); some more are being read or written. */
 const SEGMENTS_OPEN_MAX = 64;
-/** The log, all of which is open, grows to so many snapshots' worth while a member takes one over (cluster/snapshot-keeper.ts). */
+/** All log segments are open, and the log grows to this many snapshot intervals while a member receives a snapshot. */
 const LOG_SNAPSHOTS_MAX = 8;
-/** Fewer would be no service at all. */
+/** Allowed even under a very low limit, so that the node can serve at all. */
 const SOCKETS_MIN = 16;
 
-/** What of the configuration says how many files the node itself has open. */
+/** The settings that determine how many files the node itself keeps open. */
 export interface FileNeeds {
   readonly retentionBytes: number;
   readonly messageSegmentBytes: number;

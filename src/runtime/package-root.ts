@@ -1,4 +1,4 @@
-/** Where this program is installed: the directory with its package.json, wherever the build put the file that asks. */
+/** Finds the directory with this program's package.json, however deep the build put this file. */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";

@@ -1,4 +1,4 @@
-/** Port: chance. Everything that needs a random number is handed one of these, so that one seed can decide everything. */
+/** Port: random numbers. They are injected, so that one seed decides a whole simulation. */
 import { randomBytes } from "node:crypto";
 
 export interface Random {
@@ -16,13 +16,13 @@ function tagFrom(unit: () => number, length: number): string {
   return tag;
 }
 
-/** Chance from the operating system. */
+/** From the operating system's secure generator. */
 export const systemRandom: Random = {
   unit: () => randomBytes(6).readUIntBE(0, 6) / 2 ** 48,
   tag: (length) => tagFrom(systemRandom.unit, length),
 };
 
-/** Chance from a seed (mulberry32): the same seed gives the same numbers for ever. */
+/** mulberry32: the same seed always gives the same numbers. */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0;
   const unit = (): number => {

@@ -1,15 +1,15 @@
-/** Log lines about what may happen thousands of times a second: the first of its kind at once, then one a minute with how many there were since. */
+/** A rate-limited log for frequent events: the first of a kind is logged at once, then one line a minute with a count. */
 import type { Clock } from "./clock.js";
 import type { Logger } from "./logger.js";
 
 /** Between two lines of a kind. */
 const PERIOD_MS = 60_000;
-/** Kinds that are told apart at a time; those beyond share a line for each text. */
+/** Further kinds share one line for each text. */
 const KINDS_MAX = 1_000;
 
 /** A kind that was logged within the last period. */
 interface Kind {
-  /** How many came since its last line, and the facts of the last. */
+  /** Events since the last line; `facts` are the latest event's. */
   more: number;
   facts: object;
   readonly text: string;
@@ -25,7 +25,7 @@ export class SparingLog {
     this.#clock = clock;
   }
 
-  /** Warns now, or counts it for the next line of its kind, which has the facts of the last one and `more`. */
+  /** Logs now, or counts the event as `more` in the next line of its kind. */
   warn(kind: string, facts: object, text: string): void {
     const isApart = this.#kinds.has(kind) || this.#kinds.size < KINDS_MAX;
     const key = isApart ? kind : text;

@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { packageRoot } from "./package-root.js";
 
-/** `0.1.0` */
+/** For example `0.1.0`; "unknown" without a package.json. */
 export function version(): string {
   const root = packageRoot();
   if (root === null) return "unknown";
