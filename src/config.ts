@@ -1,10 +1,8 @@
-/**
- * The configuration of `jangada serve`: parsed once from flags, variables and file, checked, frozen. What can be set is the
- * table in config/settings.ts.
- */
+/** The configuration of `jangada serve`: parsed once from flags, variables and file, checked, frozen. config/settings.ts lists the settings. */
+import { systemCode } from "../common/errors.js";
 import { checkTogether, type PlaceOf } from "./config/cross-checks.js";
-import { isLoopback } from "./config/doors.js";
 import { yamlText } from "./config/encoding.js";
+import { isLoopback } from "./config/hosts.js";
 import type { ServeConfig, SettingKey } from "./config/serve-config.js";
 import { SETTINGS, settingKeys } from "./config/settings.js";
 import {
@@ -19,12 +17,11 @@ import { ConfigError } from "./errors.js";
 
 export type { Founder, ServeConfig } from "./config/serve-config.js";
 
-/** What the configuration is made from. */
 export interface ConfigSources {
   /** The command line after `serve`. */
   readonly argv: readonly string[];
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** Gives a file's bytes, or its text; throws what `node:fs` throws. */
+  /** Returns a file's bytes or text; throws the errors of `node:fs`. */
   readonly readFile: (path: string) => Uint8Array | string;
 }
 
@@ -64,12 +61,12 @@ export function loadConfig({ argv, environment, readFile }: ConfigSources): Serv
   });
 }
 
-/** Settings that nobody wrote and whose defaults depend on others. */
+/** Defaults that depend on other settings. */
 function impliedBy(given: ServeConfig, placeOf: PlaceOf): Partial<ServeConfig> {
   const isAlone = given.initialCluster.length === 0 && given.joinUrl === null;
   return {
     ...(placeOf("singleNode") === undefined ? { singleNode: isAlone } : {}),
-    // Nobody here knows the names by which other machines reach this one.
+    // The node cannot know the names by which other machines reach it.
     ...(placeOf("httpHosts") === undefined && !isLoopback(given.host) ? { httpHosts: ["*"] } : {}),
   };
 }
@@ -78,7 +75,7 @@ function textOf({ path, place }: FileChoice, readFile: ConfigSources["readFile"]
   try {
     return yamlText(Buffer.from(readFile(path)));
   } catch (cause) {
-    const code = cause instanceof Error && "code" in cause ? String(cause.code) : "unreadable";
+    const code = systemCode(cause) || "unreadable";
     const reason = code === "ENOENT" ? "there is no such file" : `the file cannot be read (${code})`;
     throw new ConfigError(`${place}: ${reason}: ${JSON.stringify(path)}`);
   }

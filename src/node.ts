@@ -1,6 +1,6 @@
 /** Wires one node together: lock, open, connect, listen; closes in reverse order. Nothing is decided here. */
 import { setTimeout as wait } from "node:timers/promises";
-import { isLoopback } from "./config/doors.js";
+import { isLoopback } from "./config/hosts.js";
 import { readClusterSecret } from "./config/secret-file.js";
 import type { ServeConfig } from "./config.js";
 import { type Core, type CoreParts, closingSteps, GROUP, startCore } from "./core.js";
@@ -9,7 +9,7 @@ import type { NodeFacts } from "./edges/http/context.js";
 import { HttpListener } from "./edges/http/listener.js";
 import { createHttpEdge } from "./edges/http/server.js";
 import { TlsService } from "./edges/listen/tls-service.js";
-import { TLS_MARK } from "./edges/mqtt/connect/farewells.js";
+import { TLS_MARK } from "./edges/mqtt/refusal-notices.js";
 import { createMqttEdge } from "./edges/mqtt/server.js";
 import { SocketBudget } from "./edges/socket-budget.js";
 import { Lifecycle } from "./lifecycle.js";

@@ -162,7 +162,7 @@ describe("docs/errors.md", () => {
       ...Object.keys(ERROR_CODES),
       ...Object.keys(FAILURES),
       ...wordsOfUnion(find("cluster/errors.ts"), "ClusterErrorCode"),
-      ...wordsOfUnion(find("src/edges/mqtt/refusal.ts"), "RefusalCode"),
+      ...wordsOfUnion(find("src/edges/mqtt/packets/refusal.ts"), "RefusalCode"),
       ...thrownCodes(core),
     ]);
     expect(codes.size).toBeGreaterThan(Object.keys(ERROR_CODES).length);

@@ -1,7 +1,7 @@
 /** `jangada doctor`: examines this machine for the settings that `serve` would have, and the node that is running. */
 
-import { plainHost } from "../config/doors.js";
 import { parseFlags } from "../config/flags.js";
+import { plainHost } from "../config/hosts.js";
 import { joinPeer } from "../config/peer-address.js";
 import type { ServeConfig } from "../config.js";
 import { ConfigError } from "../errors.js";

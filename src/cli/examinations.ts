@@ -5,7 +5,7 @@ import { totalmem } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { asError } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
-import { plainHost } from "../config/doors.js";
+import { plainHost } from "../config/hosts.js";
 import { peerSettings } from "../config/peer-address.js";
 import { approximateBytes } from "../config/units.js";
 import type { ServeConfig } from "../config.js";

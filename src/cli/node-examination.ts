@@ -1,7 +1,7 @@
 /** Examines a running node over HTTP for `jangada doctor`. It only reads. The thresholds are those of docker/alerts.yml. */
 import { type Figures, figuresOf, quantileOf, sumOf } from "../../clients/figures.js";
 import { formatBytes, formatNumber, formatSpan } from "../../clients/format.js";
-import { isLoopback } from "../config/doors.js";
+import { isLoopback } from "../config/hosts.js";
 import type { Finding } from "./examinations.js";
 import { ClientFailure } from "./failure.js";
 import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";

@@ -1,17 +1,17 @@
-/** Checks one value that somebody wrote, and complains in one line that says where, why and what was there. */
+/** Checks one value of a setting. The error is one line with the place, the reason and the value. */
 import { ConfigError } from "../errors.js";
 import type { Kind } from "./kinds.js";
 
-/** The longest value that a complaint repeats. */
+/** Longer values are cut in error messages. */
 const SHOWN_LENGTH_MAX = 80;
 
-/** A value as a complaint shows it: one line, quoted, not endless. */
+/** A value for an error message: one line, quoted and cut. */
 export function shown(value: unknown): string {
   const text = JSON.stringify(value) ?? String(value);
   return text.length > SHOWN_LENGTH_MAX ? `${text.slice(0, SHOWN_LENGTH_MAX)}...` : text;
 }
 
-/** The checked value. `place` begins the complaint (`flag --mqtt-port`). Throws `ConfigError`. */
+/** Returns the checked value, or throws a `ConfigError` that begins with `place` (`flag --mqtt-port`). */
 export function checkValue<Value>(kind: Kind<Value>, raw: unknown, place: string): Value {
   const checked = kind.schema.safeParse(raw);
   if (checked.success) return checked.data;

@@ -1,6 +1,6 @@
-/** What no value can be judged by alone: settings that contradict or need one another. The messages say what to add or to change. */
+/** Checks settings that contradict or need one another. Each message names the remedy. */
 import { ConfigError } from "../errors.js";
-import { isLoopback } from "./doors.js";
+import { isLoopback } from "./hosts.js";
 import { isLoopbackPeer, isWildcard, peerSettings } from "./peer-address.js";
 import type { ServeConfig, SettingKey } from "./serve-config.js";
 import { SETTINGS } from "./settings.js";
@@ -9,8 +9,8 @@ import { formatBytes } from "./units.js";
 /** Where a setting was written (`flag --mqtt-port`); `undefined` when it has its default. */
 export type PlaceOf = (key: SettingKey) => string | undefined;
 
-/** Complains about the settings as a whole, in the name of one of them. */
-class Judge {
+/** Throws errors that name the place where a setting was written. */
+class Checker {
   readonly config: ServeConfig;
   readonly #placeOf: PlaceOf;
 
@@ -34,12 +34,12 @@ class Judge {
 
 /** Throws `ConfigError` with one line for the first contradiction. */
 export function checkTogether(config: ServeConfig, placeOf: PlaceOf): void {
-  const judge = new Judge(config, placeOf);
-  checkDoors(judge);
-  checkTls(judge);
-  checkSizes(judge);
-  checkBeginning(judge);
-  checkPeers(judge);
+  const checker = new Checker(config, placeOf);
+  checkListeners(checker);
+  checkTls(checker);
+  checkSizes(checker);
+  checkMembership(checker);
+  checkPeers(checker);
 }
 
 const PORTS = [
@@ -53,35 +53,35 @@ function openPorts({ tlsCert }: ServeConfig): readonly (typeof PORTS)[number][] 
   return tlsCert === null ? PORTS.slice(0, 2) : PORTS;
 }
 
-function checkDoors(judge: Judge): void {
-  const { config } = judge;
+function checkListeners(checker: Checker): void {
+  const { config } = checker;
   const ports = openPorts(config);
   for (const [index, [key]] of ports.entries()) {
     for (const [other, name] of ports.slice(0, index)) {
       const isTaken = config[key] !== 0 && config[key] === config[other];
-      judge.refuse(isTaken, key, `${config[key]} is the ${name} port too (${judge.place(other)})`);
+      checker.refuse(isTaken, key, `${config[key]} is the ${name} port too (${checker.place(other)})`);
     }
   }
 }
 
-function checkTls(judge: Judge): void {
-  const { tlsCert, mqttAdvertise, mqttPort, mqttsPort } = judge.config;
+function checkTls(checker: Checker): void {
+  const { tlsCert, mqttAdvertise, mqttPort, mqttsPort } = checker.config;
   for (const key of ["tlsKey", "tlsClientCa", "mqttsPort", "httpsPort"] as const) {
     // A file that lists every default asks for no TLS.
-    const isAsked = judge.config[key] !== SETTINGS[key].defaultValue && judge.config[key] !== 0;
-    judge.refuse(tlsCert === null && isAsked, key, "needs --tls-cert; `jangada certs init` makes one");
+    const isAsked = checker.config[key] !== SETTINGS[key].defaultValue && checker.config[key] !== 0;
+    checker.refuse(tlsCert === null && isAsked, key, "needs --tls-cert; `jangada certs init` makes one");
   }
-  judge.refuse(
+  checker.refuse(
     tlsCert !== null && mqttAdvertise?.endsWith(`:${mqttPort}`) === true,
     "mqttAdvertise",
     `${mqttPort} is the plain port, which --tls-cert keeps on loopback; name the TLS port (${mqttsPort})`,
   );
 }
 
-function checkSizes(judge: Judge): void {
-  const { messageSegmentBytes, retentionBytes } = judge.config;
+function checkSizes(checker: Checker): void {
+  const { messageSegmentBytes, retentionBytes } = checker.config;
   const above = 2 * messageSegmentBytes;
-  judge.refuse(
+  checker.refuse(
     retentionBytes <= above,
     "retentionBytes",
     `must be more than two message segments (${formatBytes(above)}), not ${formatBytes(retentionBytes)}; ` +
@@ -90,60 +90,64 @@ function checkSizes(judge: Judge): void {
 }
 
 /** How the node comes to its cluster: alone, as a founder, or by joining. */
-function checkBeginning(judge: Judge): void {
-  const { singleNode, initialCluster, joinUrl, isLearner, nodeId, peerPort } = judge.config;
+function checkMembership(checker: Checker): void {
+  const { singleNode, initialCluster, joinUrl, isLearner, nodeId, peerPort } = checker.config;
   const founds = initialCluster.length > 0;
   const joins = joinUrl !== null;
-  judge.refuse(
+  checker.refuse(
     joins && founds,
     "joinUrl",
-    `a node founds a cluster or joins one; leave out --join or --initial-cluster (${judge.place("initialCluster")})`,
+    `a node founds a cluster or joins one; leave out --join or --initial-cluster (${checker.place("initialCluster")})`,
   );
-  judge.refuse(
+  checker.refuse(
     singleNode && (joins || founds),
     "singleNode",
-    `a single node has no others; leave it out, or leave out ${judge.place(joins ? "joinUrl" : "initialCluster")}`,
+    `a single node has no others; leave it out, or leave out ${checker.place(joins ? "joinUrl" : "initialCluster")}`,
   );
-  judge.refuse(
+  checker.refuse(
     !singleNode && !joins && !founds,
     "singleNode",
     "which others? name them with --initial-cluster, or a member with --join",
   );
-  judge.refuse(
+  checker.refuse(
     founds && !initialCluster.some(({ id }) => id === nodeId),
     "initialCluster",
-    `must name this node too, which is ${nodeId} (${judge.place("nodeId")}); add ${nodeId}=HOST:PORT or correct --node-id`,
+    `must name this node too, which is ${nodeId} (${checker.place("nodeId")}); add ${nodeId}=HOST:PORT or correct --node-id`,
   );
-  judge.refuse(isLearner && !joins, "isLearner", "only with --join");
-  judge.refuse(
-    joins && !judge.isGiven("nodeId"),
+  checker.refuse(isLearner && !joins, "isLearner", "only with --join");
+  checker.refuse(
+    joins && !checker.isGiven("nodeId"),
     "joinUrl",
     "needs --node-id with a number that this cluster has never used",
   );
-  judge.refuse(joins && peerPort === null, "joinUrl", "needs --peer-port, where the others reach this node");
+  checker.refuse(
+    joins && peerPort === null,
+    "joinUrl",
+    "needs --peer-port, where the others reach this node",
+  );
 }
 
-/** Where the node is found by its peers, and that strangers are not taken for them. */
-function checkPeers(judge: Judge): void {
-  const { config } = judge;
+/** Peers must be able to dial the node, and a listener that other machines reach needs a secret. */
+function checkPeers(checker: Checker): void {
+  const { config } = checker;
   const listening = peerSettings(config);
   for (const key of ["peerHost", "peerAdvertise"] as const) {
-    judge.refuse(listening === null && judge.isGiven(key), key, "needs --peer-port or --initial-cluster");
+    checker.refuse(listening === null && checker.isGiven(key), key, "needs --peer-port or --initial-cluster");
   }
   if (listening === null) return;
   const { host, port, advertise } = listening;
   const portPlace = config.peerPort === null ? "initialCluster" : "peerPort";
   for (const [key, name] of openPorts(config)) {
     const isTaken = port !== 0 && port === config[key];
-    judge.refuse(isTaken, portPlace, `${port} is this node's ${name} port too (${judge.place(key)})`);
+    checker.refuse(isTaken, portPlace, `${port} is this node's ${name} port too (${checker.place(key)})`);
   }
   const entry = config.initialCluster.find(({ id }) => id === config.nodeId)?.peer;
-  judge.refuse(
+  checker.refuse(
     entry !== undefined && advertise !== entry,
     "peerAdvertise",
-    `the others dial ${String(entry)} (${judge.place("initialCluster")}); correct one of them`,
+    `the others dial ${String(entry)} (${checker.place("initialCluster")}); correct one of them`,
   );
-  judge.refuse(
+  checker.refuse(
     isWildcard(host) && advertise === null,
     "peerHost",
     `nobody can dial ${host}; add --peer-advertise HOST:PORT with the address that other nodes reach`,
@@ -152,17 +156,17 @@ function checkPeers(judge: Judge): void {
     (peer) => peer !== "" && !isLoopbackPeer(peer),
   );
   const open = reachable ?? (isLoopback(host) ? undefined : host);
-  judge.refuse(
+  checker.refuse(
     open !== undefined && config.clusterSecretFile === null,
-    openKey(judge, reachable),
+    openKey(checker, reachable),
     `${String(open)} can be reached from other machines; add --cluster-secret-file with a secret that all nodes share`,
   );
 }
 
 /** The setting that opens the peer listener to other machines. */
-function openKey(judge: Judge, reachable: string | undefined): SettingKey {
+function openKey(checker: Checker, reachable: string | undefined): SettingKey {
   if (reachable === undefined) return "peerHost";
-  return judge.config.initialCluster.some(({ peer }) => peer === reachable)
+  return checker.config.initialCluster.some(({ peer }) => peer === reachable)
     ? "initialCluster"
     : "peerAdvertise";
 }

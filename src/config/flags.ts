@@ -1,12 +1,9 @@
-/**
- * Command lines, for every command: `node:util` splits them into tokens, and what is wrong with one is said in one line
- * with the word that was probably meant.
- */
+/** Parses the command line of every command, on top of `node:util`. An error is one line and suggests the flag that was probably meant. */
 import { parseArgs } from "node:util";
 import { ConfigError } from "../errors.js";
 import { suggestion } from "./nearest.js";
 
-/** What a flag takes: a switch takes nothing (or `=true`, `=false`), another its value. */
+/** A switch takes no value (or `=true`, `=false`); any other flag needs one. */
 export interface FlagShape {
   readonly isSwitch: boolean;
 }

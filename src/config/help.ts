@@ -1,4 +1,4 @@
-/** What people read about the settings: `jangada serve --help` and docs/configuration.md, both from the table. Pure. */
+/** Generates `jangada serve --help` and docs/configuration.md from the table of settings. Pure. */
 import type { SettingKey } from "./serve-config.js";
 import { CONFIG_FILE, SETTINGS, settingKeys, variableOf } from "./settings.js";
 

@@ -1,6 +1,6 @@
 /**
- * The kinds of value that a setting can have: how each is checked (zod), written in help and formatted as a default.
- * Every schema takes text (flags, variables) as well as what YAML makes of it (numbers, booleans, lists).
+ * The kinds of value that a setting can have: how each is checked (zod), written in help and formatted as a default. Every schema accepts text
+ * (flags, variables) and YAML's own types (numbers, booleans, lists).
  */
 import * as z from "zod";
 import { isPrintable, isTopicFilter } from "../topic-names/topic-name.js";
@@ -10,9 +10,9 @@ import { formatBytes, formatDurationMs, parseBytes, parseDurationMs } from "./un
 
 /** One kind of value. */
 export interface Kind<Value> {
-  /** What stands for the value in help: `BYTES`; "" for a switch. */
+  /** Stands for the value in help: `BYTES`; "" for a switch. */
   readonly placeholder: string;
-  /** What is allowed, as it ends the sentence "must be ...". */
+  /** Completes the sentence "must be ...". */
   readonly expected: string;
   readonly schema: z.ZodType<Value>;
   format(value: Value): string;
@@ -49,10 +49,10 @@ export function bytes(least: number, most = Number.MAX_SAFE_INTEGER): Kind<numbe
   return ranged("BYTES", expected, [least, most], parseBytes, formatBytes);
 }
 
-/** The longest time of a timer, in whole days: Node lets one of more than 2^31 - 1 ms run at once. */
+/** The longest timer, in whole days: Node fires a timer of more than 2^31 - 1 ms at once. */
 export const TIMER_MS_MAX = 24 * 86_400_000;
 
-/** A time of at least `leastMs` and at most `mostMs`: `TIMER_MS_MAX` for what becomes a timer. */
+/** A time from `leastMs` to `mostMs`. Pass `TIMER_MS_MAX` for a value that sets a timer. */
 export function duration(leastMs: number, mostMs = Number.MAX_SAFE_INTEGER): Kind<number> {
   const upTo = mostMs === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatDurationMs(mostMs)}`;
   const expected = `a time (milliseconds, or with ms, s, m, h, d), ${formatDurationMs(leastMs)} ${upTo}`;
@@ -66,7 +66,7 @@ const SWITCH_WORDS: ReadonlyMap<unknown, boolean> = new Map<unknown, boolean>([
   ["0", false],
 ]);
 
-/** The opposite of a switch's value as it was written; what is no switch's value stays, and fails its check. */
+/** Negates a switch's raw value. Any other value is returned unchanged, and fails its check later. */
 export function opposite(raw: unknown): unknown {
   const value = SWITCH_WORDS.get(raw) ?? raw;
   return typeof value === "boolean" ? !value : raw;
@@ -120,15 +120,15 @@ const HOSTLESS_ORIGINS: ReadonlySet<string> = new Set(["*", "null"]);
 /** Scheme, host and port, the slash that address bars put behind them, and a `*` for the port: URLs have none. */
 const ORIGIN = /^([a-z][a-z0-9+.-]*:\/\/[^/?#@\s]+?)(:\*)?\/?$/i;
 
-/** An origin as browsers write it, which is how it is compared: in small letters, without the port that goes without saying. */
+/** Normalises an origin to the form that browsers send: lower case, without the default port. */
 function originIn(text: string): string | undefined {
   if (HOSTLESS_ORIGINS.has(text)) return text;
   const [, place = "", anyPort = ""] = ORIGIN.exec(text) ?? [];
   if (!URL.canParse(place)) return undefined;
   const { protocol, host, origin } = new URL(place);
-  // One `*` for names: several would say nothing more.
+  // At most one `*` in the host.
   if (host === "" || host.split("*").length > 2) return undefined;
-  // Those of apps (`capacitor:`, `chrome-extension:`) are opaque to URLs, and written all the same.
+  // `URL` gives app schemes (`capacitor:`, `chrome-extension:`) an opaque origin, but the apps send scheme and host.
   return (origin === "null" ? `${protocol}//${host.toLowerCase()}` : origin) + anyPort;
 }
 
@@ -139,12 +139,12 @@ function splitAtCommas(text: string): string[] {
     .filter((part) => part !== "");
 }
 
-/** Texts separated by commas, or a list of them; each has to be good by itself. */
+/** A comma-separated text or a list; each item is checked separately. */
 function listOf(
   placeholder: string,
   expected: string,
   isGood: (text: string) => boolean,
-  /** How a good one is kept. */
+  /** Normalises a valid item. */
   kept: (text: string) => string = (text) => text,
 ): Kind<readonly string[]> {
   const schema = z.preprocess(
@@ -163,7 +163,7 @@ export function origins(): Kind<readonly string[]> {
   return listOf("ORIGINS", expected, isOrigin, (text) => originIn(text) ?? text);
 }
 
-/** Names by which a machine is asked for. */
+/** Names for the `Host` header. */
 export function hostNames(): Kind<readonly string[]> {
   const isGood = (name: string): boolean => name === "*" || isHost(name);
   return listOf("NAMES", "host names without ports separated by commas, or *", isGood);
@@ -180,7 +180,7 @@ export function topicFilters(): Kind<readonly string[]> {
   return { ...kind, schema: z.unknown().refine(isWhole, must(kind.expected)).pipe(kind.schema) };
 }
 
-/** A kind whose value may be missing: that is the default, and nothing that anybody writes. */
+/** Allows `null` as the default. A user cannot write that value. */
 export function optional<Value>(kind: Kind<Value>): Kind<Value | null> {
   return { ...kind, format: (value) => (value === null ? "none" : kind.format(value)) };
 }

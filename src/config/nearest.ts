@@ -24,13 +24,13 @@ function distance(from: string, to: string): number {
   return previous[to.length] ?? 0;
 }
 
-/** Longer words than this are nobody's typing mistake; comparing them would only cost time. */
+/** A longer word is no typing mistake, and comparing it would only cost time. */
 const WORD_LENGTH_MAX = 64;
 
-/** A shorter beginning than this could be meant for anything. */
+/** A shorter prefix is too ambiguous to suggest a word for. */
 const BEGINNING_LENGTH_MIN = 3;
 
-/** The word of `words` nearest to `word`, if it is near enough to be a slip of the fingers, or the one it begins. */
+/** The nearest of `words` if `word` could be a typo of it; otherwise the first that begins with `word`. */
 export function nearestWord(word: string, words: readonly string[]): string | undefined {
   if (word.length > WORD_LENGTH_MAX) return undefined;
   let best: string | undefined;

@@ -1,14 +1,12 @@
-/**
- * Where nodes meet: `host:port` as it is written, and where this node listens for its peers and what they are told to dial. Pure.
- */
+/** Parses `host:port`, and derives the addresses at which this node listens for peers and is dialled by them. Pure. */
 import { isIP } from "node:net";
-import { isLoopback } from "./doors.js";
+import { isLoopback } from "./hosts.js";
 import type { ServeConfig } from "./serve-config.js";
 
 const PORT_MAX = 65_535;
 const HOST_NAME = /^(?!-)[A-Za-z0-9-]{1,63}(\.[A-Za-z0-9-]{1,63})*$/;
 
-/** Whether it is an IP address (IPv6 without brackets) or a host name. */
+/** True for an IP address (IPv6 without brackets) or a host name. */
 export function isHost(host: string): boolean {
   if (isIP(host) !== 0) return true;
   return HOST_NAME.test(host) && host.length <= 253 && !/^[\d.]+$/.test(host);
@@ -41,7 +39,7 @@ export function isLoopbackPeer(peer: string): boolean {
   return parts !== undefined && isLoopback(parts.host);
 }
 
-/** Whether it means every address of the machine, which nobody can dial. */
+/** A wildcard stands for every address of the machine, and cannot be dialled. */
 export function isWildcard(host: string): boolean {
   return host === "0.0.0.0" || host === "::";
 }
@@ -51,19 +49,19 @@ export interface PeerSettings {
   readonly host: string;
   /** 0: a free one. */
   readonly port: number;
-  /** What the others dial; `null` when that is the address it listens on. */
+  /** The address that peers dial; `null` if it is the listening address. */
   readonly advertise: string | null;
 }
 
-/** What decides about the peer listener. */
+/** The settings that determine the peer listener. */
 export type PeerChoices = Pick<
   ServeConfig,
   "nodeId" | "initialCluster" | "peerHost" | "peerPort" | "peerAdvertise"
 >;
 
 /**
- * Where this node listens for its peers; `null` when it has no peer listener. What is not said comes from this node's own entry in
- * `--initial-cluster`. A machine may not own the address that a name stands for (containers, NAT): a name is listened for everywhere.
+ * `null` for a node without a peer listener. Missing values come from the node's own entry in `--initial-cluster`. For a host name the node
+ * listens on all addresses, because the machine may not own the name's address (containers, NAT).
  */
 export function peerSettings(choices: PeerChoices): PeerSettings | null {
   const { nodeId, initialCluster, peerHost, peerPort, peerAdvertise } = choices;

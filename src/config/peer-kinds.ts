@@ -1,4 +1,4 @@
-/** The kinds of value that name other nodes: a peer address, and the list of those that found a cluster. */
+/** The kinds of value that name other nodes: a peer address, and the list of founders. */
 import * as z from "zod";
 import { type Kind, nodeNumber } from "./kinds.js";
 import { splitPeer } from "./peer-address.js";
@@ -34,7 +34,7 @@ export function founders(): Kind<readonly Founder[]> {
   };
 }
 
-/** What somebody wrote as entries that are then checked; what it cannot be stays, and fails its check. */
+/** Converts any of the three notations to entries. Other input is returned unchanged, and fails its check later. */
 function entriesOf(raw: unknown): unknown {
   if (typeof raw === "string") return raw.split(",").map((part) => entryOf(part.trim()));
   if (Array.isArray(raw))

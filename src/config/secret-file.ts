@@ -1,19 +1,20 @@
-/** The secret that nodes of one cluster share: read from its file, checked, and never repeated in a complaint. */
+/** Reads and checks the secret that the nodes of a cluster share. No message ever quotes it. */
+
 import { closeSync, constants, fstatSync, openSync, readFileSync } from "node:fs";
+import { systemCode } from "../../common/errors.js";
 import { ConfigError } from "../errors.js";
 import { markedEncoding } from "./encoding.js";
 
-/** Shorter secrets could be guessed by whoever has heard one handshake. */
+/** A shorter secret could be found by brute force from one captured handshake. */
 const SECRET_BYTES_MIN = 16;
-/** Larger files were not meant: it is read whole. */
+/** The file is read whole, and a larger one is probably the wrong file. */
 const SECRET_BYTES_MAX = 4_096;
 
-/** What others than the owner may do with a file. */
+/** Permission bits of the group and of other users. */
 const WRITABLE_BY_OTHERS = 0o022;
 const READABLE_BY_OTHERS = 0o044;
-const READABLE_BY_EVERYBODY = 0o004;
+const WORLD_READABLE = 0o004;
 
-/** A secret, and what is less than good about its file. */
 export interface ClusterSecret {
   readonly bytes: Buffer;
   /** One line for the log, or `null`. */
@@ -40,7 +41,7 @@ export function readClusterSecret(path: string): ClusterSecret {
     );
   }
   const warnings: string[] = [];
-  if (isReadByStrangers(mode, isOwn))
+  if (isReadableByOthers(mode, isOwn))
     warnings.push(`others than its owner may read the cluster secret (mode ${octal(mode)}); chmod 600 it`);
   const hidden = hiddenPartOf(bytes);
   if (hidden !== null)
@@ -59,9 +60,9 @@ function hiddenPartOf(secret: Buffer): string | null {
   return /^[ -~]*[!-~]\s+$/.test(text) ? "ends with a space, a CR or a blank line" : null;
 }
 
-/** Whose file it is not reads it as one of its group, which then has to be allowed to: Kubernetes hands secrets over like that. Pure. */
-export function isReadByStrangers(mode: number, isOwn: boolean): boolean {
-  return (mode & (isOwn ? READABLE_BY_OTHERS : READABLE_BY_EVERYBODY)) !== 0;
+/** Group access is fine if the node's user does not own the file, because the node then needs it: Kubernetes mounts secrets that way. */
+export function isReadableByOthers(mode: number, isOwn: boolean): boolean {
+  return (mode & (isOwn ? READABLE_BY_OTHERS : WORLD_READABLE)) !== 0;
 }
 
 function complaint(path: string, reason: string): ConfigError {
@@ -75,7 +76,7 @@ function octal(mode: number): string {
 interface FileRead {
   readonly content: Buffer;
   readonly mode: number;
-  /** Whether it belongs to the user that the node runs as. */
+  /** The file belongs to the user that the node runs as. */
   readonly isOwn: boolean;
 }
 
@@ -85,7 +86,7 @@ function readRegularFile(path: string): FileRead {
   try {
     file = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   } catch (cause) {
-    throw complaint(path, reasonOf(cause));
+    throw complaint(path, whyUnreadable(cause));
   }
   try {
     const { mode, size, uid } = fstatSync(file);
@@ -93,14 +94,14 @@ function readRegularFile(path: string): FileRead {
     if (size > SECRET_BYTES_MAX) throw complaint(path, `it has more than ${SECRET_BYTES_MAX} bytes`);
     return { content: readFileSync(file), mode, isOwn: uid === process.getuid?.() };
   } catch (cause) {
-    throw cause instanceof ConfigError ? cause : complaint(path, reasonOf(cause));
+    throw cause instanceof ConfigError ? cause : complaint(path, whyUnreadable(cause));
   } finally {
     closeSync(file);
   }
 }
 
-function reasonOf(cause: unknown): string {
-  const code = cause instanceof Error && "code" in cause ? String(cause.code) : "unreadable";
+function whyUnreadable(cause: unknown): string {
+  const code = systemCode(cause) || "unreadable";
   return code === "ENOENT" ? "there is no such file" : `the file cannot be read (${code})`;
 }
 

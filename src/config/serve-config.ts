@@ -1,4 +1,4 @@
-/** What `jangada serve` runs with, as a value: made once from flags, variables, file and defaults, then frozen. */
+/** The configuration of `jangada serve` as a value: made once from flags, variables, file and defaults, then frozen. */
 import type { LogLevel } from "../runtime/logger.js";
 
 /** A founding voter and where its peers dial it (`host:port`). */
@@ -7,11 +7,11 @@ export interface Founder {
   readonly peer: string;
 }
 
-/** Everything `jangada serve` can be told. Frozen; parsed once. Each field is one row of settings.ts. */
+/** Each field is one row of settings.ts. */
 export interface ServeConfig {
   /** A positive whole number in decimal digits. */
   readonly nodeId: string;
-  /** One voter, this node: so unless `initialCluster` or `joinUrl` says otherwise. */
+  /** This node is the only voter. True unless `initialCluster` or `joinUrl` is given. */
   readonly singleNode: boolean;
   /** The founding voters by number; empty when this node founds alone or joins. Frozen. */
   readonly initialCluster: readonly Founder[];
@@ -19,7 +19,7 @@ export interface ServeConfig {
   readonly joinUrl: string | null;
   /** With `joinUrl`: never votes. */
   readonly isLearner: boolean;
-  /** What `peerSettings` (peer-address.ts) makes the peer listener of. */
+  /** The inputs of `peerSettings` (peer-address.ts). */
   readonly peerHost: string | null;
   readonly peerPort: number | null;
   readonly peerAdvertise: string | null;
@@ -52,9 +52,9 @@ export interface ServeConfig {
   readonly sessionExpirySecondsMax: number;
   /** The longest keep-alive that a client may have; 5.0 clients are told (Server Keep Alive, 3.2.2.3.14). */
   readonly keepAliveSecondsMax: number;
-  /** What sessions that are behind may hold back from retention, beyond `retentionBytes`. */
+  /** Bytes that lagging sessions may keep from retention, beyond `retentionBytes`. */
   readonly sessionBacklogBytes: number;
-  /** Nobody may subscribe to these topic filters, as they are written. */
+  /** MQTT subscriptions to exactly these filters are refused. */
   readonly denySubscribe: readonly string[];
   /** How often `$SYS` topics are published; 0 for never. */
   readonly sysIntervalMs: number;
@@ -66,7 +66,10 @@ export interface ServeConfig {
   readonly snapshotLogBytes: number;
   /** Origins that browsers may call from (CORS); "*" for any. Empty: none. */
   readonly corsOrigins: readonly string[];
-  /** Names that HTTP answers to besides addresses, `localhost` and those in `corsOrigins`; "*" for any: so unless `host` is loopback. */
+  /**
+   * Names that HTTP answers to besides addresses, `localhost` and the hosts of `corsOrigins`. "*" allows any, and is the default unless `host`
+   * is loopback.
+   */
   readonly httpHosts: readonly string[];
 }
 

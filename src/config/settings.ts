@@ -43,14 +43,14 @@ export type Settings = { readonly [Key in SettingKey]: Setting<ServeConfig[Key]>
 
 /** A segment holds any batch at least twice over (limits.ts), and a header. */
 const SEGMENT_BYTES_MIN = 2 * limits.batchBytesMax + 1024 * 1024;
-/** A segment is the step of retention and of compaction: past this the steps are too coarse to be meant. */
+/** Retention and compaction drop whole segments, so larger ones would be too coarse. */
 const SEGMENT_BYTES_MAX = 1024 ** 3;
 const SNAPSHOT_LOG_BYTES_MIN = 1024 * 1024;
 const RETENTION_AGE_MS_MIN = 1_000;
 const CONNECTIONS_MAX = 1_000_000;
 const PORT_MAX = 65_535;
 
-/** Who and where: the node, its directory, its doors. */
+/** The node, its directory and its listeners. */
 const identity = {
   nodeId: {
     name: "node-id",
@@ -148,7 +148,7 @@ const transport = {
   },
 } satisfies Partial<Settings>;
 
-/** With whom: the cluster that it founds or joins, and where its peers find it. */
+/** The cluster that the node founds or joins, and its peer address. */
 const cluster = {
   initialCluster: {
     name: "initial-cluster",
@@ -194,7 +194,7 @@ const cluster = {
   },
 } satisfies Partial<Settings>;
 
-/** What it does, what it keeps, where it stops. */
+/** Durability, limits and retention. */
 const behaviour = {
   autoCreate: {
     name: "auto-create",
@@ -335,12 +335,12 @@ export function variableOf(name: string): string {
   return VARIABLE_PREFIX + name.toUpperCase().replaceAll("-", "_");
 }
 
-/** Whether a variable is meant for Jangada, well written or not. */
+/** Whether a variable has Jangada's prefix, even if it is misspelled. */
 export function isOurVariable(variable: string): boolean {
   return variable.startsWith(VARIABLE_PREFIX);
 }
 
-/** What one name stands for: a setting, or with `no-` before a switch its opposite. */
+/** The setting that a name selects; `no-` before a switch negates it. */
 export interface NamedSetting {
   readonly key: SettingKey;
   readonly name: string;

@@ -1,6 +1,6 @@
 /**
- * Where settings come from: flags, environment variables and the file. Each source is read into a layer of checked values
- * that remember where they were written, so that every complaint can say so.
+ * The sources of settings: flags, environment variables and the file. Each is read into a layer of checked values that remember where they
+ * were written, for error messages.
  */
 import { parseDocument } from "yaml";
 import { ConfigError } from "../errors.js";
@@ -48,7 +48,7 @@ export class Layer {
   }
 }
 
-/** Which file is to be read, and who said so. */
+/** The configuration file, and the flag or variable that named it. */
 export interface FileChoice {
   readonly path: string;
   readonly place: string;
@@ -81,13 +81,13 @@ export function layerOfFlags({ flags, positionals }: CommandLine): LayerWithFile
   return { layer, file };
 }
 
-/** `JANGADA_SERVICE_PORT`, `JANGADA_PORT_1883_TCP_ADDR`: names of what is said about a Service. */
+/** Variables that describe a Kubernetes Service: `JANGADA_SERVICE_PORT`, `JANGADA_PORT_1883_TCP_ADDR`. */
 const SERVICE_VARIABLE = /_SERVICE_(HOST|PORT)(_.*)?$|_PORT_\d+_(TCP|UDP|SCTP)(_.*)?$/;
 const SERVICE_ADDRESS = /^(tcp|udp|sctp):\/\//;
 
 /**
- * Whether a variable says where a Service is. Kubernetes puts such into every container, for a Service called `jangada` with our prefix; that of
- * `jangada-mqtt` has the name of a setting, and only its value tells.
+ * Kubernetes sets such variables in every container, with our prefix for a Service called `jangada`. For `jangada-mqtt` one even has the name
+ * of a setting, and only its value tells them apart.
  */
 function isOfService(variable: string, value: string): boolean {
   return SERVICE_VARIABLE.test(variable) || (variable.endsWith("_PORT") && SERVICE_ADDRESS.test(value));
@@ -170,7 +170,7 @@ function mappingOf(text: string, path: string): object {
   return content;
 }
 
-/** Resolves aliases; the library refuses the ones that would explode. */
+/** Resolves aliases; the library refuses an exponential expansion. */
 function toValue(document: ReturnType<typeof parseDocument>, path: string): unknown {
   try {
     return document.toJS();

@@ -64,10 +64,10 @@ export function formatBytes(bytes: number): string {
   return inLargestUnit(bytes, SIZES);
 }
 
-/** A size to be looked at: `12 bytes`, `111.2KiB`, one decimal at most. */
+/** A rounded size for display: `12 bytes`, `111.2KiB`, one decimal at most. */
 export function approximateBytes(bytes: number): string {
   for (const [unit, factor] of SIZES) {
-    // What would be rounded up to the next unit is written in that.
+    // A size that rounds up to the next unit is written in that unit.
     if (bytes >= factor * (1 - 1 / 20_480) && bytes >= 1024)
       return `${Math.round((bytes * 10) / factor) / 10}${unit}`;
   }

@@ -1,31 +1,28 @@
-/**
- * Port: enhanced authentication (MQTT 5.0, 4.12), a conversation between a client and a method that both know. The edge carries the bytes; what
- * they mean is the method's.
- */
+/** Port: enhanced authentication (MQTT 5.0, 4.12), an exchange of challenges and responses. The edge carries the bytes, and the method interprets them. */
 
-/** Whom a conversation is about. */
+/** The client that is being authenticated. */
 export interface AuthSubject {
   readonly clientId: string;
   readonly userName: string | null;
-  /** As in CONNECT; `null` for none, and when it is asked again. */
+  /** From CONNECT; `null` for none, and in a re-authentication. */
   readonly password: Uint8Array | null;
-  /** Where it connects from, for people. */
+  /** The client's `host:port`. */
   readonly address: string;
-  /** It is connected and proves itself once more (4.12.1). */
+  /** True in a re-authentication (4.12.1). */
   readonly isAgain: boolean;
 }
 
-/** What the method makes of what the client said. */
+/** The method's response to the client's data. */
 export type AuthStep =
-  /** The client is to answer to `data`. */
+  /** `data` is the next challenge. */
   | { readonly kind: "continue"; readonly data: Uint8Array | null }
   | { readonly kind: "success"; readonly data: Uint8Array | null }
-  /** `detail` is for people; the client is told no more than that it may not. */
+  /** The connection ends with 0x87; `detail` goes into the log and the reason string. */
   | { readonly kind: "failure"; readonly detail: string };
 
-/** One conversation. What it throws counts as failure. */
+/** One authentication. A thrown error counts as failure. */
 export interface AuthConversation {
-  /** What the client says: the authentication data of CONNECT, then of each AUTH; `null` for none. Called again only when it has answered. */
+  /** Takes the Authentication Data of CONNECT, then of each AUTH; `null` for none. Calls never overlap. */
   next(data: Uint8Array | null): AuthStep | Promise<AuthStep>;
 }
 

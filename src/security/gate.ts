@@ -1,4 +1,4 @@
-/** The edges' one way to access control: logging in, the rights of a login, and the news that they may have changed. */
+/** The edges' one way to access control: logins, their rights, and notice of changes. */
 import { type Login, NO_LOGIN, OPEN_LOGIN } from "../access/model.js";
 import { NO_RIGHTS, type Rights } from "../access/rights.js";
 import type { AccessListener, Broker } from "../broker.js";

@@ -18,12 +18,12 @@ import { Recent } from "./recent.js";
 
 /** The work that the thread is given ahead, so that it does not wait for the event loop between cheap hashes. */
 const AHEAD_MS = 50;
-/** Of a longer name the throttle keeps the fingerprint. */
+/** For a longer name the throttle stores a fingerprint. */
 const PLAIN_NAME_LENGTH_MAX = 64;
 
 interface Attempt {
   readonly hash: string;
-  /** Of name, hash and password together. */
+  /** Covers name, hash and password together. */
   readonly fingerprint: string;
   /** The key of name and source in `Guesses`. */
   readonly guesser: string;

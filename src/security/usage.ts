@@ -40,12 +40,12 @@ export class Account {
     this.limits = limits;
   }
 
-  /** Whether so many more fit. A no is counted as a refusal. */
+  /** Whether `more` fit under the limit. False is counted as a refusal. */
   hasRoom(kind: "connections" | "subscriptions", more: number): boolean {
     return this.limits[kind] === 0 || this[kind] + more <= this.limits[kind] || this.#refuse();
   }
 
-  /** False when the user is so far ahead of the rates that slowing down has not helped. A no is counted as a refusal. */
+  /** False, and counted as a refusal, when the user is so far ahead of the rates that slowing down has not helped. */
   mayPublish(): boolean {
     return this.waitMs <= ceilings.userWaitMsMax || this.#refuse();
   }
@@ -87,7 +87,7 @@ export class Usage {
   readonly clock: Clock;
   /** Grows with each change of the rules. */
   revision = 0;
-  /** Of all accounts, forgotten ones too. */
+  /** Totals of all accounts, including forgotten ones. */
   slowed = 0;
   refused = 0;
   readonly #accounts = new Map<string, Account>();

@@ -5,12 +5,7 @@ export const TARGETS: readonly TargetPlace[] = [
   {
     name: "mqtt-packets",
     module: "mqtt-packets",
-    covers: [
-      "src/edges/mqtt/framer",
-      "src/edges/mqtt/packets/",
-      "src/edges/message-properties",
-      "src/topic-names/topic-name",
-    ],
+    covers: ["src/edges/mqtt/packets/", "src/edges/message-properties", "src/topic-names/topic-name"],
   },
   {
     name: "peer-frames",

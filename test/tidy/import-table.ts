@@ -190,14 +190,7 @@ export const IMPORT_TABLE: readonly Row[] = [
   // Bytes and values: pure, so that any bytes can be tried on it.
   {
     files: "src/edges/mqtt/packets/",
-    may: [
-      ...COMMON,
-      "src/commands/command.ts",
-      "src/edges/mqtt/bytes.ts",
-      "src/edges/mqtt/refusal.ts",
-      "src/topic-names/topic-name.ts",
-      "node:buffer",
-    ],
+    may: [...COMMON, "src/commands/command.ts", "src/topic-names/topic-name.ts", "node:buffer"],
   },
 
   // Who may do what: proofs of identity, and the gate that edges ask.

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, test } from "vitest";
 import { joinPeer, type PeerChoices, peerSettings, splitPeer } from "../../src/config/peer-address.js";
-import { isReadByStrangers, readClusterSecret } from "../../src/config/secret-file.js";
+import { isReadableByOthers, readClusterSecret } from "../../src/config/secret-file.js";
 import { loadConfig, type ServeConfig } from "../../src/config.js";
 import { ConfigError } from "../../src/errors.js";
 
@@ -329,7 +329,7 @@ describe("the secret's file", () => {
     [0o440, true, true],
     [0o400, true, false],
   ])("of mode %o, whose owner runs the node: %s, is read by strangers: %s", (mode, isOwn, expected) => {
-    expect(isReadByStrangers(mode, isOwn)).toBe(expected);
+    expect(isReadableByOthers(mode, isOwn)).toBe(expected);
   });
 
   test.each([0o620, 0o602, 0o666, 0o660])("is refused with mode %o", (mode) => {

@@ -1,7 +1,7 @@
 /** The configuration: flag beats variable beats file; what is wrong is one line that says which, where and why. */
 import { describe, expect, it, test } from "vitest";
-import { isLoopback } from "../../src/config/doors.js";
 import { configurationPage, settingsHelp } from "../../src/config/help.js";
+import { isLoopback } from "../../src/config/hosts.js";
 import { nearestWord } from "../../src/config/nearest.js";
 import { SETTINGS, settingKeys, variableOf } from "../../src/config/settings.js";
 import { formatBytes, formatDurationMs, parseBytes, parseDurationMs } from "../../src/config/units.js";
@@ -239,7 +239,7 @@ describe("complaints", () => {
   });
 });
 
-describe("doors", () => {
+describe("hosts", () => {
   test.each([
     ["localhost", true],
     ["LOCALHOST", true],

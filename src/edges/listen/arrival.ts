@@ -13,7 +13,7 @@ import type { HandshakeListener, TlsService } from "./tls-service.js";
 export interface Destination {
   readonly name: string;
   readonly clock: Clock;
-  /** The sockets that the edge has not got. */
+  /** Sockets that have not reached the edge yet. */
   readonly arriving: Set<Socket>;
   /** The answer to plain text on the TLS port. */
   readonly plainAnswer: Uint8Array | string;
@@ -29,12 +29,12 @@ export class Arrival implements HandshakeListener {
   readonly #to: Destination;
   readonly #tls: TlsService | null;
   readonly #dueMs: number;
-  /** A socket that has closed does not tell it any more. */
+  /** Saved, because a closed socket no longer has its address. */
   readonly #peerAddress: string | undefined;
   #step: "header" | "hello" | "queue" | "handshake" | "over";
   #bytes = NOTHING;
   #source: Source | null = null;
-  /** Of the deadline, or of the place in the queue. */
+  /** Cancels the deadline, or the place in the queue. */
   #cancel: Cancel;
 
   constructor(socket: Socket, to: Destination, tls: TlsService | null, isFromProxy: boolean) {
@@ -75,7 +75,7 @@ export class Arrival implements HandshakeListener {
     } else if (this.#step === "queue" && this.#bytes.length > limits.tlsHelloBytesMax) this.#socket.pause();
   };
 
-  /** A balancer's health check connects and leaves without a word, which is no failure. */
+  /** A balancer's health check connects and closes without sending, which is no failure. */
   readonly #left = (): void => {
     if (this.#step === "queue") this.#fail("tls_abandoned", "it waited behind other handshakes");
     else this.#socket.destroy();

@@ -1,7 +1,7 @@
 /** The plain and the TLS port of an edge. Sockets are counted as they are accepted, and reach the edge when they are ready for its protocol. */
 import { once } from "node:events";
 import { type AddressInfo, createServer, type Server, type ServerOpts, type Socket } from "node:net";
-import { plainHost } from "../../config/doors.js";
+import { plainHost } from "../../config/hosts.js";
 import { inNetworks } from "../../config/networks.js";
 import { FatalError } from "../../errors.js";
 import { limits } from "../../limits.js";
@@ -28,7 +28,7 @@ export interface PortsOptions extends TransportOptions, Pick<Destination, "accep
   readonly logger: Logger;
   readonly metrics: Pick<EdgeMetrics, "refused">;
   readonly sockets: SocketBudget;
-  /** Of both ports together. */
+  /** For both ports together. */
   readonly socketsMax: number;
   readonly tcp?: ServerOpts;
 }

@@ -1,66 +1,62 @@
 /**
- * A connected client: what exists between CONNACK and the end of its connection. What outlives that is in the replicated session; this
- * is one connection of it, told from the others by its epoch.
+ * A connected client, from CONNACK to the end of its connection: dispatches each packet and owns the parts that serve the client. State that
+ * outlives the connection is in the replicated session.
  */
-
-import type { SubscriptionOptions } from "../../commands/command.js";
 import { JangadaError } from "../../errors.js";
-import { limits } from "../../limits.js";
+import { hasRates } from "../../security/usage.js";
 import type { DisplacedReason } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/session-view.js";
 import type { ClientView, ConnectedClient } from "../edge.js";
-import { type ClientAccess, REVOKED } from "./client-access.js";
-import type { Authentication } from "./connect/authentication.js";
-import { goodbye } from "./connect/farewells.js";
-import type { Connection } from "./connection.js";
+import { type Authentication, handleAuth } from "./authentication.js";
+import { type Connection, Hold, type PacketHandler } from "./connection.js";
 import type { EdgeContext } from "./context.js";
 import { Delivery } from "./delivery/delivery.js";
-import { handlePacket } from "./handlers/handle-packet.js";
-import { handlePublish } from "./handlers/handle-publish.js";
-import { Hold } from "./hold.js";
 import { KeepAlive } from "./keep-alive.js";
-import { LocalSubscriptions, nameOf } from "./local-subscriptions.js";
+import type { ClientAccess } from "./login.js";
+import { Pacer } from "./pacer.js";
+import { decodeAck } from "./packets/acknowledgement.js";
 import type { ConnectPacket } from "./packets/connect.js";
-import { checkHeader, checkLength, publishBytesMax } from "./packets/fixed-header.js";
-import { PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
-import { PublishWindow } from "./publish-window.js";
-import type { RefusalCode } from "./refusal.js";
-import { answerFailed } from "./refused-message.js";
-import type { Refusal, Speaker } from "./speaker.js";
-import { isSysFilter, type SysWatcher } from "./sys/sys-board.js";
-import { TopicAliases } from "./topic-aliases.js";
+import { decodeDisconnect } from "./packets/disconnect.js";
+import { headerCheck } from "./packets/fixed-header.js";
+import { PacketType, PINGRESP, type ProtocolLevel, packetType } from "./packets/protocol.js";
+import { Reason } from "./packets/reason-codes.js";
+import { PacketRefused, type Refusal, type RefusalCode } from "./packets/refusal.js";
+import { Publisher } from "./publisher.js";
+import { refusalDisconnect } from "./refusal-notices.js";
+import { handleSubscribe, handleUnsubscribe } from "./subscribe.js";
+import { nameOf, Subscriptions } from "./subscriptions.js";
 
-/** What is remembered of CONNECT. Its will is the session's, its password was for once. */
-export type KnownOfClient = Omit<ConnectPacket, "will" | "password">;
+/** The will is stored in the session, and the password is not kept. */
+export type ConnectFields = Omit<ConnectPacket, "will" | "password">;
 
 export interface ClientOptions {
   readonly connection: Connection;
-  readonly connect: KnownOfClient;
-  /** Its own or the assigned one. */
+  readonly connect: ConnectFields;
+  /** From CONNECT, or assigned by the server. */
   readonly id: string;
-  /** As granted. */
+  /** After the server's limit was applied. */
   readonly keepAliveSeconds: number;
   readonly session: Session;
   readonly access: ClientAccess;
 }
 
-/** A connection of a session. */
+/** The epoch tells the connections of one session apart. */
 interface SessionPart {
   readonly number: number;
   readonly epoch: number;
   readonly isKept: boolean;
 }
 
-/** Why the group ended a connection, as it is counted and told. */
+/** The refusal for each reason that the group has to end a connection. */
 const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]>> = {
   taken_over: ["taken_over", "another connection has the same client id"],
   administrative: ["kicked", "disconnected by an operator"],
   node_down: ["node_down", "the group had not heard of this node"],
-  revoked: REVOKED,
+  revoked: ["not_authorized", "the login or a right in use has ended: connect again"],
 };
 
-/** A client is not silent while the server does not listen. It is while it does not take its answers. */
-const NOT_HEARD =
+/** These holds suspend the keep-alive. `Hold.Replies` does not, because the client causes it. */
+const SERVER_HOLDS =
   Hold.Publishes |
   Hold.Saturated |
   Hold.Subscriptions |
@@ -69,33 +65,25 @@ const NOT_HEARD =
   Hold.Resting |
   Hold.Rate;
 
-/** What a change of subscriptions may take without a rest after it, and how much longer than the change that rest is. */
-const CHANGE_MS = 10;
-const REST_FACTOR = 4;
-
-export class Client implements Speaker, SysWatcher, ConnectedClient {
+export class Client implements PacketHandler, ConnectedClient {
   readonly id: string;
   readonly context: EdgeContext;
   readonly connection: Connection;
-  readonly connect: KnownOfClient;
+  readonly connect: ConnectFields;
   readonly level: ProtocolLevel;
-  /** This connection of the session: what every command that speaks for it carries. */
+  /** Commands carry the epoch, so that the state machine can ignore a replaced connection. */
   readonly session: SessionPart;
   readonly access: ClientAccess;
-  readonly publishes: PublishWindow;
-  readonly aliases = new TopicAliases(limits.topicAliasesMax);
-  /** Those of a session that is not kept; they end with the connection. */
-  readonly subscriptions = new LocalSubscriptions();
+  readonly header: PacketHandler["header"];
+  readonly publisher: Publisher;
+  readonly subscriptions: Subscriptions = new Subscriptions(this);
   readonly delivery: Delivery;
-  /** Filters of SUBSCRIBEs that wait for commit. */
-  filtersAsked = 0;
-  /** The client is proving itself once more (MQTT 5.0, 4.12.1). */
+  /** Set during a re-authentication (MQTT 5.0, 4.12.1). */
   reauthentication: Authentication | null = null;
   readonly #keepAlive: KeepAlive;
   readonly #connectedAtMs: number;
-  #receipts: Set<number> | null = null;
-  /** SUBSCRIBEs and UNSUBSCRIBEs that wait for commit. */
-  #unanswered = 0;
+  /** Made for the first publish of a user with rate limits. */
+  #pacer: Pacer | null = null;
   #isPumpAsked = false;
   #isDisplaced = false;
   #isEnded = false;
@@ -114,18 +102,13 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     const { number, epoch, isKept } = session;
     this.session = { number, epoch, isKept };
     this.#connectedAtMs = context.clock.nowMs();
-    this.publishes = new PublishWindow({
-      level: connect.level,
-      publishesMax: limits.publishesInFlightMax,
-      bytesMax: limits.publishBytesInFlightMax,
-      onSettled: () => connection.wake(),
-      onFailed: (message, failed) => answerFailed(this, message, failed),
-    });
+    this.header = headerCheck(connect.level, context.payloadBytesMax);
+    this.publisher = new Publisher(this);
     this.delivery = this.#createDelivery();
     this.#keepAlive = new KeepAlive({
       clock: context.clock,
       keepAliveSeconds,
-      isHeld: () => connection.isHeldBy(NOT_HEARD),
+      isHeld: () => connection.isHeldBy(SERVER_HOLDS),
       onSilent: () => connection.refuse("keep_alive_timeout", "no packet within 1.5 times the keep-alive"),
     });
   }
@@ -138,18 +121,16 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     return this.id;
   }
 
-  /** Packet identifiers of QoS 2 that came in on this connection and are not released. */
-  get receipts(): Set<number> {
-    this.#receipts ??= new Set();
-    return this.#receipts;
+  get isEnded(): boolean {
+    return this.#isEnded;
   }
 
-  get hasRest(): boolean {
-    return this.access.isPacing;
+  get hasUnhandled(): boolean {
+    return this.#pacer?.isWaiting === true;
   }
 
   get isIdle(): boolean {
-    return this.publishes.isEmpty && this.#unanswered === 0;
+    return this.publisher.isIdle && this.subscriptions.isIdle;
   }
 
   view(): ClientView {
@@ -159,78 +140,91 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
       user: this.access.login.user,
       address: this.connection.address,
       connectedAtMs: this.#connectedAtMs,
-      subscriptions: this.#filters(),
+      subscriptions: this.subscriptions.all().map(nameOf).sort(),
       lag: this.delivery.lag,
       behind: this.delivery.isBehind,
     };
   }
 
-  header(first: number, remainingLength: number, lengthBytes: number): void {
-    checkLength(this.level, remainingLength, lengthBytes);
-    const { payloadBytesMax } = this.context;
-    checkHeader(this.level, first, remainingLength, payloadBytesMax);
-    const isTooLarge = remainingLength > publishBytesMax(this.level, payloadBytesMax);
-    if (isTooLarge && packetType(first) === PacketType.Publish) {
-      this.connection.skim(limits.refusedPublishBytesMax);
-    }
-  }
-
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
     const type = packetType(first);
-    const pacer = this.access.pacerFor(this, type);
-    if (pacer !== null) pacer.take(first, bytes.subarray(start, end), skipped);
-    else if (type === PacketType.Publish) handlePublish(this, first, bytes, start, end, skipped);
-    else {
-      // An acknowledgement makes room: more is sent when the chunk is read.
-      this.#isPumpAsked = true;
-      handlePacket(this, type, bytes, start, end);
+    const isPublish = type === PacketType.Publish;
+    if (isPublish && hasRates(this.access.rights.limits)) this.#pacer ??= new Pacer(this);
+    // DISCONNECT must not overtake publishes that wait in the pacer.
+    if (this.#pacer !== null && (isPublish || type === PacketType.Disconnect)) {
+      this.#pacer.take(first, bytes.subarray(start, end), skipped);
+    } else if (isPublish) this.publisher.publish(first, bytes, start, end, skipped);
+    else this.#dispatch(type, bytes, start, end);
+  }
+
+  #dispatch(type: number, bytes: Buffer, start: number, end: number): void {
+    // An acknowledgement frees room in the window: more is sent after the chunk.
+    this.#isPumpAsked = true;
+    switch (type) {
+      case PacketType.Puback:
+      case PacketType.Pubrec:
+      case PacketType.Pubcomp: {
+        const { exchanges } = this.delivery;
+        const { packetId, reason } = decodeAck(this.level, type, bytes, start, end);
+        if (type === PacketType.Puback) exchanges.puback(packetId);
+        else if (type === PacketType.Pubrec) exchanges.pubrec(packetId, reason);
+        else exchanges.pubcomp(packetId);
+        break;
+      }
+      case PacketType.Pubrel:
+        this.publisher.release(bytes, start, end);
+        break;
+      case PacketType.Subscribe:
+        handleSubscribe(this, bytes, start, end);
+        break;
+      case PacketType.Unsubscribe:
+        handleUnsubscribe(this, bytes, start, end);
+        break;
+      case PacketType.Pingreq:
+        // MQTT-3.12.4-1
+        this.connection.reply(PINGRESP);
+        break;
+      case PacketType.Disconnect:
+        this.disconnect(bytes, start, end);
+        break;
+      case PacketType.Auth:
+        handleAuth(this, bytes, start, end);
+        break;
+      default:
+        throw new PacketRefused("protocol_violation", "a second CONNECT (MQTT-3.1.0-2)");
     }
   }
 
-  /** What was heard takes effect once for all packets of a chunk. */
+  /** DISCONNECT (3.14). Only reason 0x00 discards the will (MQTT-3.14.4-3). Throws `PacketRefused`. */
+  disconnect(bytes: Buffer, start: number, end: number): void {
+    const { reason, expirySeconds } = decodeDisconnect(this.level, bytes, start, end);
+    if (expirySeconds !== null && expirySeconds > 0 && this.connect.expirySeconds === 0) {
+      throw new PacketRefused(
+        "protocol_violation",
+        "DISCONNECT keeps a session that was to end (3.14.2.2.2)",
+      );
+    }
+    this.#withWill = reason !== Reason.Success;
+    if (expirySeconds !== null)
+      this.#expirySeconds = Math.min(expirySeconds, this.context.sessionExpirySecondsMax);
+    this.connection.close();
+  }
+
   afterRead(): void {
     this.#keepAlive.heard();
-    this.#takeFilters();
+    this.subscriptions.applyChanges();
     this.#pump();
-  }
-
-  /** Its subscriptions may match more topics now. */
-  rightsChanged(): void {
-    this.#takeFilters();
-    this.#isPumpAsked = true;
-    this.connection.wake();
-    if (this.context.sysBoard.isWatching(this)) this.watchSys([]);
-  }
-
-  /** Tells the user's account how many subscriptions the client has or waits for. */
-  countSubscriptions(): void {
-    if (this.#isEnded) return;
-    this.access.countSubscriptions(this.subscriptions.size + this.#replicated().length + this.filtersAsked);
   }
 
   progressed(): void {
     this.#keepAlive.heard();
   }
 
-  /** Something was submitted: where too much waits for commit, on this connection or on the whole node, no more is read. */
-  slowDown(): void {
-    const { connection, context, publishes } = this;
-    if (publishes.isFull) connection.hold(Hold.Publishes);
-    if (!context.broker.saturated || connection.isHeldBy(Hold.Saturated)) return;
-    connection.hold(Hold.Saturated);
-    context.broker.onceDrained(() => this.release(Hold.Saturated));
-  }
-
   flush(): void {
-    const { acknowledgements, messages, bytes } = this.publishes.flush();
-    if (acknowledgements !== null) this.connection.reply(acknowledgements);
-    if (messages > 0) {
-      this.context.metrics.messagesIn.inc(messages);
-      this.context.metrics.bytesIn.inc(bytes);
-    }
+    this.publisher.acknowledge();
     if (this.#isEnded) return;
     this.#pump();
-    if (this.connection.isHeldBy(Hold.Publishes) && this.publishes.hasRoom) this.release(Hold.Publishes);
+    if (this.connection.isHeldBy(Hold.Publishes) && this.publisher.hasRoom) this.release(Hold.Publishes);
     if (this.isIdle) this.connection.idle();
   }
 
@@ -238,66 +232,69 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     this.delivery.pump();
   }
 
-  /** Answers with a packet that may be too long for the client: then it is left out (MQTT-3.1.2-24, 3.1.2-25). */
+  /** Drops a packet above the client's Maximum Packet Size (MQTT-3.1.2-24, 3.1.2-25). */
   answer(packet: Buffer): void {
     if (packet.length <= this.connect.packetBytesMax) this.connection.reply(packet);
   }
 
-  /** A SUBSCRIBE or UNSUBSCRIBE waits for commit. */
-  awaitAnswer(): void {
-    this.#unanswered += 1;
-    if (this.#unanswered >= limits.subscribesInFlightMax) this.connection.hold(Hold.Subscriptions);
-  }
-
-  /** It was committed, or refused. */
-  answered(): void {
-    this.#unanswered -= 1;
-    this.countSubscriptions();
+  /** Lets the delivery send more at the next flush. */
+  pumpSoon(): void {
     this.#isPumpAsked = true;
     this.connection.wake();
-    if (this.#unanswered <= limits.subscribesInFlightMax / 2) this.release(Hold.Subscriptions);
   }
 
-  /** Its subscriptions to `$SYS` have changed, or are known again; of those in `wanted` it gets what there is now. */
-  watchSys(wanted: readonly SubscriptionOptions[]): void {
-    this.context.sysBoard.watch(this, this.standing().filter(isSysFilter), wanted);
+  /** Releases a hold and restarts the keep-alive: the client's packets were not read meanwhile. */
+  release(hold: Hold): void {
+    this.#keepAlive.heard();
+    this.connection.release(hold);
   }
 
-  announce(...args: Parameters<SysWatcher["announce"]>): void {
-    this.delivery.announce(...args);
+  /** The access rules have changed. A client that lost a topic that it reads is disconnected; a gain widens its subscriptions. */
+  renewRights(): void {
+    const { access, subscriptions } = this;
+    const { gate, clock } = this.context;
+    const before = access.rights;
+    access.rights = gate.rightsOf(access.login, this.id);
+    if (
+      !gate.admits(access.login) ||
+      !subscriptions.all().every(({ filter }) => access.rights.keeps(before, filter))
+    ) {
+      this.connection.refuse(...DISPLACED.revoked);
+      return;
+    }
+    // Reading the account also gives it the new limits.
+    if (access.account.waitMs === 0 && this.hasUnhandled) clock.soon(() => this.#pacer?.resume());
+    subscriptions.narrow(access.rights);
+    subscriptions.applyChanges();
+    this.pumpSoon();
+    subscriptions.refreshSys();
   }
 
-  /** DISCONNECT: only without `withWill` the will is forgotten (MQTT-3.14.4-3). */
-  leave(withWill: boolean, expirySeconds: number | null): void {
-    this.#withWill = withWill;
-    this.#expirySeconds = expirySeconds;
-    this.connection.close();
-  }
-
-  /** The session is another connection's now, or nobody's. */
+  /** The group has taken the session from this connection, so no `close-session` follows. */
   displaced(reason: DisplacedReason): void {
     this.#isDisplaced = true;
     this.connection.refuse(...DISPLACED[reason]);
   }
 
-  /** A command that the client was to be answered for came to nothing, and its protocol has no way to say so. */
+  /** Ends the connection for a failed command that no acknowledgement can report. */
   fail(code: RefusalCode, detail: string): void {
     if (code === "session_displaced") this.displaced("taken_over");
     else this.connection.refuse(code, detail);
   }
 
-  farewell(refusal: Refusal): Buffer | null {
-    return goodbye(this.connection, this.connect, refusal);
+  lastPacket(refusal: Refusal): Buffer | null {
+    return refusalDisconnect(this.connection, this.connect, refusal);
   }
 
   ended(): void {
     this.flush();
     this.#isEnded = true;
     this.#keepAlive.stop();
+    this.#pacer?.stop();
     this.access.end();
     const { sentThrough } = this.delivery.close();
     this.context.clients.remove(this);
-    this.context.sysBoard.leave(this);
+    this.context.sysBoard.leave(this.delivery);
     if (this.#isDisplaced) return;
     const { number: session, epoch } = this.session;
     this.context.closer.close({
@@ -310,52 +307,10 @@ export class Client implements Speaker, SysWatcher, ConnectedClient {
     });
   }
 
-  /**
-   * Takes as long as all subscriptions are many, however few are new. A client that asks for thousands one by one would keep the node from everybody
-   * else: it is not read for some time after each.
-   */
-  #takeFilters(): void {
-    const changes = this.subscriptions.takeChanges();
-    if (changes === null) return;
-    const { clock } = this.context;
-    const startMs = clock.monotonicMs();
-    this.delivery.setFilters(changes.all, changes.wanted);
-    const tookMs = clock.monotonicMs() - startMs;
-    if (tookMs < CHANGE_MS) return;
-    this.connection.hold(Hold.Resting);
-    clock.after(REST_FACTOR * tookMs, () => this.release(Hold.Resting));
-  }
-
   #pump(): void {
     if (!this.#isPumpAsked) return;
     this.#isPumpAsked = false;
     this.delivery.pump();
-  }
-
-  release(hold: Hold): void {
-    this.#keepAlive.heard();
-    this.connection.release(hold);
-  }
-
-  /** The session has a message of QoS 2 under this identifier that is not released (4.3.3). */
-  hasReceived(packetId: number): boolean {
-    const { number, isKept } = this.session;
-    return isKept && this.context.broker.session(number)?.incoming.has(packetId) === true;
-  }
-
-  /** As they were written in SUBSCRIBE. */
-  #filters(): readonly string[] {
-    return this.standing().map(nameOf).sort();
-  }
-
-  /** Its subscriptions, wherever they are. */
-  standing(): readonly SubscriptionOptions[] {
-    return [...this.subscriptions.all(), ...this.#replicated()];
-  }
-
-  #replicated(): readonly SubscriptionOptions[] {
-    const all = this.context.broker.session(this.session.number)?.subscriptions ?? [];
-    return all.filter(({ until }) => until === Number.POSITIVE_INFINITY);
   }
 
   #createDelivery(): Delivery {

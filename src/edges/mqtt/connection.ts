@@ -1,67 +1,110 @@
 /**
- * One stream of bytes, a socket or a WebSocket: cuts it into packets for whoever speaks on it, gathers the answers, and ends it in the
- * protocol's way. Knows no topic and no session.
+ * One byte stream, a socket or a WebSocket: passes its packets to a `PacketHandler`, batches the replies, pauses reading and closes. Knows no
+ * topic and no session.
  */
 import type { Duplex } from "node:stream";
 import { FatalError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { Channel } from "../listen/channel.js";
 import type { EdgeContext } from "./context.js";
-import type { Flushable } from "./flusher.js";
-import { Framer } from "./framer.js";
-import { Hold } from "./hold.js";
-import { meaningOf } from "./packets/error-reasons.js";
+import { type FrameHandler, Framer } from "./packets/framer.js";
 import type { Reason } from "./packets/reason-codes.js";
-import { PacketRefused, type RefusalCode } from "./refusal.js";
-import type { Speaker } from "./speaker.js";
+import { meaningOf, PacketRefused, type Refusal, type RefusalCode } from "./packets/refusal.js";
 
 /**
- * Of a packet that lacks so much every part is a sign of life: over a slow line it may take longer than the keep-alive, and the client cannot ping
- * in the middle of it.
+ * While this much of a packet is missing, each chunk resets the keep-alive: on a slow network the packet may take longer than the keep-alive,
+ * and the client cannot ping in the middle of it.
  */
 const PROGRESS_BYTES_MIN = 1_000;
+
+/**
+ * Reasons to pause reading, as bits that are set and released independently. A hold takes effect after the current packet, even in the middle
+ * of a chunk.
+ */
+export const Hold = {
+  /** Too many of the client's publishes wait for commit. */
+  Publishes: 1,
+  /** Too much waits for commit on the whole node. */
+  Saturated: 2,
+  /** The client does not read its answers. */
+  Replies: 4,
+  /** The edge is stopping. */
+  Stopping: 8,
+  /** Packets behind CONNECT wait until the session is open (MQTT 5.0, 3.1.4). */
+  Opening: 16,
+  /** Too many of the client's SUBSCRIBEs and UNSUBSCRIBEs wait for commit. */
+  Subscriptions: 32,
+  /** An asynchronous authentication step is running. */
+  Authentication: 64,
+  /** A change of subscriptions was slow, so other clients go first. */
+  Resting: 128,
+  /** The pacer's queue is full. */
+  Rate: 256,
+} as const;
+export type Hold = (typeof Hold)[keyof typeof Hold];
+
+/** Handles the packets of a connection: a `Handshake` until CONNACK, then a `Client`. */
+export interface PacketHandler extends FrameHandler {
+  /** `undefined` during the handshake. */
+  readonly clientId: string | undefined;
+  /** No command of this connection waits for commit. */
+  readonly isIdle: boolean;
+  /** Packets were read and wait to be handled: the end of the input does not close the connection yet. */
+  readonly hasUnhandled?: boolean;
+  /** Called once after all packets of a chunk. */
+  afterRead?(): void;
+  /** A part of a long packet arrived. */
+  progressed?(): void;
+  /** Follows `Connection.wake`: the handler replies to the packets that are settled. */
+  flush?(): void;
+  /** The stream has taken everything that was written. */
+  drained?(): void;
+  /** The packet that reports the refusal to the client; `null` for none. */
+  lastPacket(refusal: Refusal): Buffer | null;
+  /** Called once when the connection closes. Replies made during the call are still sent. */
+  ended(): void;
+}
 
 export interface ConnectionOptions {
   readonly context: EdgeContext;
   readonly stream: Duplex;
-  /** Whom it connects, for people. */
+  /** The client's `host:port`. */
   readonly address: string;
   readonly channel: Channel;
-  /** Makes the first speaker. */
-  readonly greet: (connection: Connection) => Speaker;
-  /** The stream has closed, and all that came on it is dealt with. Called once. */
+  readonly createHandler: (connection: Connection) => PacketHandler;
+  /** Called once, when the stream has closed and all its packets are handled. */
   readonly onGone: () => void;
 }
 
-export class Connection implements Flushable {
+export class Connection {
   readonly context: EdgeContext;
   readonly address: string;
   readonly channel: Channel;
   readonly #stream: Duplex;
   readonly #framer: Framer;
   readonly #onGone: () => void;
-  #speaker: Speaker;
+  #handler: PacketHandler;
   #isOpen = true;
   #isClosing = false;
   #isGone = false;
-  /** The other side sends no more. */
+  /** The client has closed its side. */
   #hasInputEnded = false;
   #holds = 0;
-  /** Answers that are written at the end of the chunk, or soon. */
+  /** Written at the end of the chunk, or by the next flush. */
   #replies: Buffer[] = [];
   #isReading = false;
   #isFlushAsked = false;
   /** Answers written since the stream was last empty. */
   #replyBytes = 0;
 
-  constructor({ context, stream, address, channel, greet, onGone }: ConnectionOptions) {
+  constructor({ context, stream, address, channel, createHandler, onGone }: ConnectionOptions) {
     this.context = context;
     this.address = address;
     this.channel = channel;
     this.#stream = stream;
     this.#onGone = onGone;
-    this.#speaker = greet(this);
-    this.#framer = new Framer(this.#speaker);
+    this.#handler = createHandler(this);
+    this.#framer = new Framer(this.#handler);
     stream.on("data", (chunk: Buffer) => this.#read(chunk));
     stream.on("drain", () => this.#drained());
     // A reset is an ordinary end; "close" follows.
@@ -74,25 +117,19 @@ export class Connection implements Flushable {
     return this.address.replace(/:\d+$/, "");
   }
 
-  /** False once it has ended: nothing more is read or written. */
+  /** False after `close`: nothing more is read or written. */
   get isOpen(): boolean {
     return this.#isOpen;
   }
 
-  /** What the other side has not taken. Without end once it has gone, though what it sent may still be read. */
+  /** Bytes that wait to be written. Infinity for a destroyed stream, so that delivery stops while held packets are still handled. */
   get backlogBytes(): number {
     return this.#stream.destroyed ? Number.POSITIVE_INFINITY : this.#stream.writableLength;
   }
 
-  /** From now on packets are for `speaker`. */
-  become(speaker: Speaker): void {
-    this.#speaker = speaker;
-    this.#framer.handler = speaker;
-  }
-
-  /** See `Framer.skim`: for the speaker's `header`. */
-  skim(bytes: number): void {
-    this.#framer.skim(bytes);
+  setHandler(handler: PacketHandler): void {
+    this.#handler = handler;
+    this.#framer.handler = handler;
   }
 
   /** Writes an answer, together with the others of the same chunk or the same turn. */
@@ -102,7 +139,7 @@ export class Connection implements Flushable {
     if (!this.#isReading) this.wake();
   }
 
-  /** Writes deliveries, behind the answers that were given. Whoever sends has looked at `backlogBytes` before. */
+  /** Writes deliveries after the pending replies. The caller must check `backlogBytes` first. */
   send(bytes: Buffer): void {
     if (!this.#isOpen) return;
     this.#writeReplies();
@@ -110,17 +147,17 @@ export class Connection implements Flushable {
     this.#stream.write(bytes);
   }
 
-  /** Asks for one flush, after the code that is running now has returned. */
+  /** Schedules one `flush` for the next tick. */
   wake(): void {
     if (this.#isFlushAsked) return;
     this.#isFlushAsked = true;
     this.context.flusher.add(this);
   }
 
-  /** What was asked for: answers go out, and reading goes on where nothing holds it any more. */
+  /** Writes the replies, and resumes reading if no hold is left. */
   flush(): void {
     this.#isFlushAsked = false;
-    this.attempt(() => this.#speaker.flush());
+    this.attempt(() => this.#handler.flush?.());
     if (!this.#isOpen) return;
     this.#writeReplies();
     if (this.#holds !== 0 || !this.#framer.isHeld) return;
@@ -130,9 +167,9 @@ export class Connection implements Flushable {
     this.closeWhenRead();
   }
 
-  /** Hands on no further packet for a reason, until that reason and all others are released. */
+  /** Pauses reading until this hold and all others are released. */
   hold(hold: Hold): void {
-    // What is ending is read to its end.
+    // A closing connection keeps draining its input.
     if (this.#isClosing) return;
     if (this.#holds === 0) {
       this.#framer.hold();
@@ -147,31 +184,31 @@ export class Connection implements Flushable {
     if (this.#holds === 0) this.wake();
   }
 
-  /** Whether one of these holds (several reasons are joined by `|`). */
+  /** `holds` is a bit mask; true if any of them is set. */
   isHeldBy(holds: number): boolean {
     return (this.#holds & holds) !== 0;
   }
 
-  /** Ends the connection for a reason that is counted, logged and, where the protocol can, told (MQTT 5.0, 4.13). */
+  /** Ends the connection. The refusal is counted, logged and, where the protocol allows, sent to the client (MQTT 5.0, 4.13). */
   refuse(code: RefusalCode, detail: string, reason: Reason | null = meaningOf(code)): void {
     if (this.#isClosing) return;
     const { metrics, logger } = this.context;
-    const { clientId } = this.#speaker;
+    const { clientId } = this.#handler;
     metrics.refused(code);
     const facts = { code, detail, address: this.address, clientId };
-    // Strangers could fill the log.
+    // Debug level before the login, or any port scanner could fill the log.
     if (clientId === undefined) logger.debug(facts, "connection refused");
     else logger.info(facts, "client disconnected");
-    this.close(this.#speaker.farewell({ code, detail, reason }));
+    this.close(this.#handler.lastPacket({ code, detail, reason }));
   }
 
-  /** Ends the connection: what was written is sent; what the client still sends is thrown away, so that it can read to the end. */
-  close(farewell: Buffer | null = null): void {
+  /** Sends the pending output and discards further input: unread input would reset the connection before the client has read the last packet. */
+  close(lastPacket: Buffer | null = null): void {
     if (this.#isClosing) return;
     this.#isClosing = true;
     this.#framer.stop();
-    this.#speaker.ended();
-    if (farewell !== null) this.#replies.push(farewell);
+    this.#handler.ended();
+    if (lastPacket !== null) this.#replies.push(lastPacket);
     this.#writeReplies();
     this.#isOpen = false;
     this.#stream.end();
@@ -186,10 +223,10 @@ export class Connection implements Flushable {
   /** Reads no more and ends as soon as nothing waits for an answer. */
   closeWhenIdle(): void {
     this.hold(Hold.Stopping);
-    if (this.#speaker.isIdle) this.stop();
+    if (this.#handler.isIdle) this.stop();
   }
 
-  /** Nothing waits for an answer. */
+  /** The handler calls this when its last command is answered. */
   idle(): void {
     if (this.isHeldBy(Hold.Stopping)) this.stop();
   }
@@ -198,10 +235,12 @@ export class Connection implements Flushable {
   stop(): void {
     if (this.#isClosing) return;
     const detail = "the node is stopping";
-    this.close(this.#speaker.farewell({ code: "shutting_down", detail, reason: meaningOf("shutting_down") }));
+    this.close(
+      this.#handler.lastPacket({ code: "shutting_down", detail, reason: meaningOf("shutting_down") }),
+    );
   }
 
-  /** Runs what is done for this connection while others wait their turn: when it goes wrong, it costs the connection. */
+  /** Runs `task` so that an error in it ends this connection only. */
   attempt(task: () => void): void {
     try {
       task();
@@ -210,16 +249,16 @@ export class Connection implements Flushable {
     }
   }
 
-  /** What was sent before the end counts all the same: it may be held, and end in a goodbye that calls the will off (MQTT-3.14.4-3). */
+  /** Held packets are still handled after the input ends: the last may be a DISCONNECT that discards the will (MQTT-3.14.4-3). */
   #endInput(): void {
     this.#hasInputEnded = true;
-    // Nobody is left to read answers.
+    // A destroyed stream never drains.
     if (this.#stream.destroyed) this.release(Hold.Replies);
     this.closeWhenRead();
     this.#leave();
   }
 
-  /** Both have to be over: what was held may outlive its stream. */
+  /** Waits for both `close` and the stream, because held packets may outlive the stream. */
   #leave(): void {
     if (this.#isGone || !this.#isClosing || !this.#stream.closed) return;
     this.#isGone = true;
@@ -227,7 +266,8 @@ export class Connection implements Flushable {
   }
 
   closeWhenRead(): void {
-    if (this.#hasInputEnded && !this.#framer.hasRest && this.#speaker.hasRest !== true) this.close();
+    if (this.#hasInputEnded && !this.#framer.hasUnhandled && this.#handler.hasUnhandled !== true)
+      this.close();
   }
 
   #read(chunk: Buffer): void {
@@ -235,16 +275,16 @@ export class Connection implements Flushable {
     if (this.#isOpen) this.#handle(chunk);
   }
 
-  /** The packets of a chunk, or (`null`) of what a hold left of one. */
+  /** Handles the packets of a chunk, or with `null` the packets that a hold kept back. */
   #handle(chunk: Buffer | null): void {
     const frames = this.#framer.frames;
     this.#isReading = true;
     try {
-      if (chunk === null) this.#framer.goOn();
+      if (chunk === null) this.#framer.resume();
       else this.#framer.push(chunk);
       const isHeard = this.#framer.frames !== frames;
-      if (isHeard && this.#isOpen) this.#speaker.afterRead();
-      if (!isHeard && this.#framer.missingBytes >= PROGRESS_BYTES_MIN) this.#speaker.progressed();
+      if (isHeard && this.#isOpen) this.#handler.afterRead?.();
+      if (!isHeard && this.#framer.missingBytes >= PROGRESS_BYTES_MIN) this.#handler.progressed?.();
     } catch (error) {
       this.#failed(error);
     }
@@ -252,7 +292,7 @@ export class Connection implements Flushable {
     this.#writeReplies();
   }
 
-  /** Answers that are not read stop the reading, so that they cannot pile up. */
+  /** Pauses reading when the client leaves too many replies unread. */
   #writeReplies(): void {
     const [first] = this.#replies;
     if (first === undefined) return;
@@ -267,7 +307,7 @@ export class Connection implements Flushable {
   #drained(): void {
     this.#replyBytes = 0;
     this.release(Hold.Replies);
-    if (this.#isOpen) this.#speaker.drained();
+    if (this.#isOpen) this.#handler.drained?.();
   }
 
   #failed(error: unknown): void {
@@ -275,9 +315,26 @@ export class Connection implements Flushable {
       this.refuse(error.code, error.message, error.reason);
       return;
     }
-    // A broken rule stops the node; anything else costs one connection.
+    // A broken invariant stops the node; any other error ends this connection only.
     if (error instanceof FatalError) throw error;
     this.context.logger.error({ err: error, address: this.address }, "a packet could not be handled");
     this.refuse("internal", "a packet could not be handled");
+  }
+}
+
+/** Flushes connections on the next tick, so that all replies that one log entry settles for a connection share one write. */
+export class Flusher {
+  #waiting: Connection[] = [];
+
+  /** The caller must not add a connection again before its flush. */
+  add(connection: Connection): void {
+    this.#waiting.push(connection);
+    if (this.#waiting.length === 1) process.nextTick(() => this.#flush());
+  }
+
+  #flush(): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const connection of waiting) connection.flush();
   }
 }

@@ -1,24 +1,22 @@
-/** What all connections of one MQTT edge share. */
-
+/** The options and the state that all connections of one MQTT edge share. */
 import type { Broker } from "../../broker.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import type { EdgeMetrics } from "../../runtime/metrics.js";
 import type { Random } from "../../runtime/random.js";
+import type { SparingLog } from "../../runtime/sparing-log.js";
 import type { EnhancedAuthentication } from "../../security/enhanced-auth.js";
 import type { Gate } from "../../security/gate.js";
 import type { TransportOptions } from "../listen/ports.js";
 import type { SocketBudget } from "../socket-budget.js";
-import type { ClientRegistry } from "./client-registry.js";
+import type { Client } from "./client.js";
+import type { Flusher } from "./connection.js";
 import type { DeliveryContext } from "./delivery/context.js";
-import type { Flusher } from "./flusher.js";
-import type { LostOpens } from "./sessions/lost-opens.js";
-import type { SessionCloser } from "./sessions/session-closer.js";
+import type { TopicCache } from "./packets/topic-cache.js";
+import type { LostOpens, SessionCloser } from "./session-closer.js";
 import type { SysBoard } from "./sys/sys-board.js";
-import type { Traffic } from "./sys/tallies.js";
-import type { TopicCache } from "./topic-cache.js";
+import type { Traffic } from "./sys/sys-topics.js";
 
-/** What the node gives the edge. */
 export interface MqttEdgeOptions extends TransportOptions {
   readonly broker: Broker;
   readonly gate: Gate;
@@ -27,7 +25,7 @@ export interface MqttEdgeOptions extends TransportOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly host: string;
-  /** 0 picks a free one; `null`: nobody dials in, only streams that others hand over are served. */
+  /** 0 picks a free port. With `null` the edge does not listen and serves attached streams only. */
   readonly port: number | null;
   readonly payloadBytesMax: number;
   /** Connected clients; a few more sockets may wait for their CONNECT. */
@@ -38,7 +36,7 @@ export interface MqttEdgeOptions extends TransportOptions {
   readonly sockets: SocketBudget;
   /** The longest that a session outlives its connection. */
   readonly sessionExpirySecondsMax: number;
-  /** The longest keep-alive; 65,535 for any, and none. */
+  /** 65,535 means no limit: a client may then also switch its keep-alive off. */
   readonly keepAliveSecondsMax: number;
   /** Topic filters of one client; `limits.subscriptionsMax` when it is left out. */
   readonly subscriptionsMax?: number;
@@ -47,7 +45,7 @@ export interface MqttEdgeOptions extends TransportOptions {
   /** Topic filters that are refused, as they are written. */
   readonly denySubscribe: readonly string[];
   readonly enhancedAuthentication: EnhancedAuthentication;
-  /** `$SYS` topics: how often (0 for never), and the version that they tell. */
+  /** The update interval of the `$SYS` topics (0 disables them), and the version that they report. */
   readonly sys: { readonly intervalMs: number; readonly version: string };
 }
 
@@ -58,6 +56,57 @@ export interface EdgeContext extends MqttEdgeOptions {
   readonly delivery: DeliveryContext;
   readonly closer: SessionCloser;
   readonly lostOpens: LostOpens;
+  /** Shared, so that a client that reconnects does not get a new line each time. */
+  readonly refusalLog: SparingLog;
   readonly traffic: Traffic;
   readonly sysBoard: SysBoard;
+}
+
+/** The connected clients of this node, by client id and by session: one connection each (MQTT-3.1.4-3). */
+export class ClientRegistry {
+  readonly #byId = new Map<string, Client>();
+  readonly #bySession = new Map<number, Client>();
+  /** Clients whose session is being opened. */
+  #opening = 0;
+
+  get size(): number {
+    return this.#byId.size;
+  }
+
+  get(id: string): Client | undefined {
+    return this.#byId.get(id);
+  }
+
+  of(session: number, epoch: number): Client | undefined {
+    const client = this.#bySession.get(session);
+    return client?.session.epoch === epoch ? client : undefined;
+  }
+
+  /** Reserves a place while a session is opened; false when the node is full. A takeover always succeeds. */
+  reserve(id: string, clientsMax: number): boolean {
+    if (!this.#byId.has(id) && this.#byId.size + this.#opening >= clientsMax) return false;
+    this.#opening += 1;
+    return true;
+  }
+
+  /** Ends a reservation, whether or not the session was opened. */
+  unreserve(): void {
+    this.#opening -= 1;
+  }
+
+  add(client: Client): void {
+    this.#byId.set(client.id, client);
+    this.#bySession.set(client.session.number, client);
+  }
+
+  /** Leaves a newer connection with the same id or session in place. */
+  remove(client: Client): void {
+    if (this.#byId.get(client.id) === client) this.#byId.delete(client.id);
+    const { number } = client.session;
+    if (this.#bySession.get(number) === client) this.#bySession.delete(number);
+  }
+
+  all(): readonly Client[] {
+    return [...this.#byId.values()];
+  }
 }

@@ -11,7 +11,7 @@ export interface KeepAliveOptions {
   readonly clock: Clock;
   /** As in CONNECT; 0 switches it off. */
   readonly keepAliveSeconds: number;
-  /** True while the server does not read from the client: what it says then is not heard, so it is not silent. */
+  /** True while the server does not read the connection; that time does not count as silence. */
   readonly isHeld: () => boolean;
   readonly onSilent: () => void;
 }

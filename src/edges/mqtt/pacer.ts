@@ -1,13 +1,11 @@
 /**
- * Slows the publishes of one connection down to its user's rates. They wait here, in order, while pings and acknowledgements behind them are
- * answered: a client that is not read at all would time out and lose its messages of QoS 0.
+ * Slows the publishes of one connection to its user's rates. They queue here while later pings and acknowledgements are still handled: a
+ * client that is not read at all would time out and lose its QoS 0 messages.
  */
 import { limits } from "../../limits.js";
 import type { Cancel } from "../../runtime/clock.js";
 import type { Client } from "./client.js";
-import { handleDisconnect } from "./handlers/handle-disconnect.js";
-import { handlePublish } from "./handlers/handle-publish.js";
-import { Hold } from "./hold.js";
+import { Hold } from "./connection.js";
 import { LEVEL_5, PacketType, packetType } from "./packets/protocol.js";
 
 /** A PUBLISH, or the DISCONNECT behind it. */
@@ -24,7 +22,7 @@ export class Pacer {
   readonly #client: Client;
   readonly #waiting: Packet[] = [];
   #bytes = 0;
-  /** Set while the first packet, which is paid for, waits for its time. */
+  /** Set while the first packet waits; the account has been charged for it already. */
   #cancel: Cancel | null = null;
 
   constructor(client: Client) {
@@ -44,7 +42,7 @@ export class Pacer {
   }
 
   /** Ends the present wait. */
-  goOn(): void {
+  resume(): void {
     if (!this.isWaiting) return;
     const { connection } = this.#client;
     this.stop();
@@ -71,7 +69,7 @@ export class Pacer {
       const isRefused = isPublish && level === LEVEL_5 && !account.mayPublish();
       const waitMs = isPublish && !isRefused ? account.publish(1, next.body.length) : 0;
       if (waitMs > 0) {
-        this.#cancel = context.clock.after(waitMs, () => this.goOn());
+        this.#cancel = context.clock.after(waitMs, () => this.resume());
         return;
       }
       this.#handleFirst(isRefused);
@@ -83,7 +81,7 @@ export class Pacer {
     if (packet === undefined) return;
     const { first, body, skipped } = packet;
     this.#bytes -= body.length + OVERHEAD_BYTES;
-    if (packetType(first) === PacketType.Disconnect) handleDisconnect(this.#client, body, 0, body.length);
-    else handlePublish(this.#client, first, body, 0, body.length, skipped, isOverRate);
+    if (packetType(first) === PacketType.Disconnect) this.#client.disconnect(body, 0, body.length);
+    else this.#client.publisher.publish(first, body, 0, body.length, skipped, isOverRate);
   }
 }

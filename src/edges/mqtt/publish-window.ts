@@ -1,34 +1,46 @@
 /**
- * A client's publishes (and, of a kept session, its PUBRELs) that wait for commit. Acknowledgements go out in the order in which the packets
- * came in (MQTT-4.6.0-2 to 4.6.0-4), gathered into one write: what a log entry settles is settled in one go, so the edge flushes once after it.
+ * A client's publishes, and a kept session's PUBRELs, that wait for commit. Their acknowledgements keep the order of arrival (MQTT-4.6.0-2 to
+ * 4.6.0-4), and all that one log entry settles share one write.
  */
 import type { CommandResult } from "../../state-machine/effects.js";
-import { ACK_BYTES_MAX, type AckType, encodeAckWithWords, writeAck } from "./packets/acknowledgement.js";
+import {
+  ACK_BYTES_MAX,
+  type AckType,
+  encodeAckWithReasonString,
+  writeAck,
+} from "./packets/acknowledgement.js";
 import { PacketType, type ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
-import type { ReceivedMessage } from "./refused-message.js";
+
+/** The facts needed to refuse and log a message. */
+export interface ReceivedMessage {
+  /** The type of its acknowledgement; 0 at QoS 0. */
+  readonly type: AckType | 0;
+  readonly packetId: number;
+  readonly topic: string;
+  readonly payloadBytes: number;
+}
 
 /** How a publish is refused. */
 export interface PublishAnswer {
   readonly reason: Reason;
   /** "" for none. */
-  readonly words: string;
+  readonly reasonString: string;
 }
 
 export interface PublishWindowOptions {
   readonly level: ProtocolLevel;
   readonly publishesMax: number;
   readonly bytesMax: number;
-  /** Something was settled: `flush` wants to be called soon, once for all that is settled until then. */
+  /** A packet was settled: the owner should call `flush` soon. */
   readonly onSettled: () => void;
-  /** What was submitted for a packet came to nothing. Gives what it is answered with; `null` for nothing. */
+  /** A packet's command failed. Returns the answer; `null` for none. */
   readonly onFailed: (
     message: ReceivedMessage,
     failed: Extract<CommandResult, { kind: "failed" }>,
   ) => PublishAnswer | null;
 }
 
-/** What `flush` found. */
 export interface Settled {
   /** PUBACKs, PUBRECs and PUBCOMPs, or `null` when there is none to send. */
   readonly acknowledgements: Buffer | null;
@@ -40,29 +52,28 @@ export interface Settled {
 const OPEN = 0;
 /** Published, and counted. */
 const PUBLISHED = 1;
-/** Answered without a message. */
+/** Acknowledged, but no new message was published. */
 const ANSWERED = 2;
 /** Not answered. */
 const REFUSED = 3;
 
-/** Made with the first publish: most clients do nothing but listen. */
+/** The ring is allocated at the first publish, since most clients only subscribe. */
 const FIRST_SLOTS = 32;
 
 export class PublishWindow {
   readonly #options: PublishWindowOptions;
   /** Ring of the packets from `#flushed` to `#opened`; a power of two long. */
   #packetIds = new Uint16Array(0);
-  /** How each is answered: an `AckType`, or 0 at QoS 0. */
+  /** An `AckType` for each packet, or 0 at QoS 0. */
   #types = new Uint8Array(0);
   #payloadBytes = new Uint32Array(0);
   #outcomes = new Uint8Array(0);
   /** Answers that are not plain success, by sequence. */
   #answers: Map<number, PublishAnswer> | null = null;
-  /** Counts since the beginning: taken in, and handed to `flush`. */
+  /** Running totals of packets added and flushed. */
   #opened = 0;
   #flushed = 0;
   #openBytes = 0;
-  #pubacksDue = 0;
 
   constructor(options: PublishWindowOptions) {
     this.#options = options;
@@ -79,18 +90,13 @@ export class PublishWindow {
     return this.#opened - this.#flushed >= publishesMax || this.#openBytes >= bytesMax;
   }
 
-  /** Half empty again: time to read on. */
+  /** At most half full: reading may resume. */
   get hasRoom(): boolean {
     const { publishesMax, bytesMax } = this.#options;
     return this.#opened - this.#flushed <= publishesMax / 2 && this.#openBytes <= bytesMax / 2;
   }
 
-  /** Publishes of QoS 1 without PUBACK. */
-  get pubacksDue(): number {
-    return this.#pubacksDue;
-  }
-
-  /** Takes a packet in that is answered with `type` (0 at QoS 0); what is given back settles it, once. PUBREL has no topic. */
+  /** Adds a packet to be answered with `type` (0 at QoS 0). Returns the callback for its command. PUBREL has no topic. */
   open(
     type: AckType | 0,
     packetId: number,
@@ -101,7 +107,7 @@ export class PublishWindow {
     return (result) => this.#settle(sequence, topic, result);
   }
 
-  /** Takes a packet in that is answered in its turn without waiting for a commit of its own. */
+  /** Adds a packet that needs no commit; its answer still waits for the earlier ones. */
   answer(type: AckType, packetId: number, answer: PublishAnswer | null = null): void {
     const sequence = this.#take(type, packetId, 0);
     this.#outcomes[sequence & (this.#packetIds.length - 1)] = ANSWERED;
@@ -109,7 +115,7 @@ export class PublishWindow {
     this.#options.onSettled();
   }
 
-  /** Takes out what is settled, up to the oldest that is not. */
+  /** Removes the settled packets before the oldest open one. */
   flush(): Settled {
     const mask = this.#packetIds.length - 1;
     const from = this.#flushed;
@@ -121,7 +127,6 @@ export class PublishWindow {
       const payloadBytes = this.#payloadBytes[to & mask] ?? 0;
       const type = this.#types[to & mask];
       this.#openBytes -= payloadBytes;
-      if (type === PacketType.Puback) this.#pubacksDue -= 1;
       if (type !== 0 && this.#outcomes[to & mask] !== REFUSED) acknowledged += 1;
       if (this.#outcomes[to & mask] !== PUBLISHED) continue;
       messages += 1;
@@ -142,7 +147,6 @@ export class PublishWindow {
     this.#outcomes[slot] = OPEN;
     this.#opened += 1;
     this.#openBytes += payloadBytes;
-    if (type === PacketType.Puback) this.#pubacksDue += 1;
     return sequence;
   }
 
@@ -180,7 +184,7 @@ export class PublishWindow {
     return answer;
   }
 
-  /** For each packet in `[from, to)` that is answered. */
+  /** Encodes the `count` answers of the packets in `[from, to)`. */
   #acknowledgements(from: number, to: number, count: number): Buffer {
     const mask = this.#packetIds.length - 1;
     const { level } = this.#options;
@@ -193,11 +197,14 @@ export class PublishWindow {
       if (type === 0 || this.#outcomes[slot] === REFUSED) continue;
       const packetId = this.#packetIds[slot] ?? 0;
       const answer = this.#takeAnswer(sequence);
-      if (answer === undefined || answer.words === "") {
+      if (answer === undefined || answer.reasonString === "") {
         at = writeAck(bytes, at, level, type, packetId, answer?.reason ?? Reason.Success);
         continue;
       }
-      parts.push(bytes.subarray(0, at), encodeAckWithWords(type, packetId, answer.reason, answer.words));
+      parts.push(
+        bytes.subarray(0, at),
+        encodeAckWithReasonString(type, packetId, answer.reason, answer.reasonString),
+      );
       bytes = bytes.subarray(at);
       at = 0;
     }

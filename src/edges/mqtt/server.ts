@@ -1,38 +1,33 @@
-/**
- * The MQTT edge: its ports, streams that others hand over, their connections, and what the group does to the sessions of those.
- */
+/** The MQTT edge: accepts sockets and attached streams, and routes the group's session events to their clients. */
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { SessionListener } from "../../broker.js";
 import { joinPeer } from "../../config/peer-address.js";
 import { limits } from "../../limits.js";
+import { SparingLog } from "../../runtime/sparing-log.js";
 import type { ConnectedClient, Edge } from "../edge.js";
 import { type Channel, channelOf, PLAIN } from "../listen/channel.js";
 import { Ports } from "../listen/ports.js";
-import { ClientRegistry } from "./client-registry.js";
-import { Lobby } from "./connect/lobby.js";
-import { Stranger } from "./connect/stranger.js";
-import { Connection } from "./connection.js";
-import type { EdgeContext, MqttEdgeOptions } from "./context.js";
+import { PendingConnects } from "./connect-deadline.js";
+import { Connection, Flusher } from "./connection.js";
+import { ClientRegistry, type EdgeContext, type MqttEdgeOptions } from "./context.js";
 import { createDeliveryContext } from "./delivery/context.js";
-import { Flusher } from "./flusher.js";
-import { LostOpens } from "./sessions/lost-opens.js";
-import { SessionCloser } from "./sessions/session-closer.js";
+import { TurnBudget } from "./delivery/turn-budget.js";
+import { Handshake } from "./handshake.js";
+import { TopicCache } from "./packets/topic-cache.js";
+import { LostOpens, SessionCloser } from "./session-closer.js";
 import { SysBoard } from "./sys/sys-board.js";
-import { SysFigures } from "./sys/sys-topics.js";
-import { TalliedMetrics, Traffic } from "./sys/tallies.js";
-import { TopicCache } from "./topic-cache.js";
-import { TurnBudget } from "./turn-budget.js";
+import { SysFigures, TalliedMetrics, Traffic } from "./sys/sys-topics.js";
 
 export type { MqttEdgeOptions } from "./context.js";
 
-/** Finds peers that vanished without a word and asked for no keep-alive. */
+/** Detects dead clients that have switched the MQTT keep-alive off. */
 const TCP_KEEP_ALIVE_MS = 60_000;
 
 export interface MqttEdge extends Edge {
   /**
-   * Serves MQTT on a stream of bytes that somebody else accepted, a WebSocket's; `address` is whom it connects. One above the ceiling is
-   * destroyed. The edge ends the stream; whoever made it counts its socket.
+   * Serves MQTT on a stream accepted elsewhere, such as a WebSocket; `address` is the client's. Above the connection limit the stream is
+   * destroyed. The edge ends the stream, and the caller counts its socket.
    */
   attach(stream: Duplex, address: string, channel?: Channel): void;
   /** `host:port` of the TLS port, after `start`. */
@@ -48,7 +43,7 @@ class MqttServer implements MqttEdge, SessionListener {
   readonly #context: EdgeContext;
   readonly #ports: Ports;
   readonly #connections = new Set<Connection>();
-  readonly #lobby: Lobby;
+  readonly #pending: PendingConnects;
   #isAccepting = false;
   #onAllClosed: (() => void) | null = null;
 
@@ -91,13 +86,14 @@ class MqttServer implements MqttEdge, SessionListener {
         packetIds: options.packetIds,
       }),
       closer,
+      refusalLog: new SparingLog(logger, clock),
       lostOpens: new LostOpens({ broker, clock, clients, closer }),
     };
-    this.#lobby = new Lobby(clock);
+    this.#pending = new PendingConnects(clock);
     broker.listenToSessions(this);
     options.gate.onChange((isTouched) => {
       for (const client of clients.all()) {
-        if (isTouched(client.access.login)) client.connection.attempt(() => client.access.renew(client));
+        if (isTouched(client.access.login)) client.connection.attempt(() => client.renewRights());
       }
     });
     this.#ports = new Ports({
@@ -185,12 +181,13 @@ class MqttServer implements MqttEdge, SessionListener {
   #connect(stream: Duplex, address: string, channel: Channel): void {
     const context = this.#context;
     context.metrics.connections.inc();
-    const greet = (connection: Connection): Stranger => new Stranger(connection, stream, this.#lobby);
+    const createHandler = (connection: Connection): Handshake =>
+      new Handshake(connection, stream, this.#pending);
     const onGone = (): void => {
       this.#connections.delete(connection);
       if (this.#connections.size === 0) this.#onAllClosed?.();
     };
-    const connection = new Connection({ context, stream, address, channel, greet, onGone });
+    const connection = new Connection({ context, stream, address, channel, createHandler, onGone });
     this.#connections.add(connection);
   }
 

@@ -8,12 +8,12 @@ import {
   type MessageProperties,
   readMessageProperties,
 } from "../../../src/edges/message-properties.js";
-import { Framer } from "../../../src/edges/mqtt/framer.js";
 import { decodeConnect, readLevel } from "../../../src/edges/mqtt/packets/connect.js";
 import { checkHeader, checkLength } from "../../../src/edges/mqtt/packets/fixed-header.js";
+import { Framer } from "../../../src/edges/mqtt/packets/framer.js";
 import { PacketType } from "../../../src/edges/mqtt/packets/protocol.js";
 import { readPublish } from "../../../src/edges/mqtt/packets/publish.js";
-import { PacketRefused } from "../../../src/edges/mqtt/refusal.js";
+import { PacketRefused } from "../../../src/edges/mqtt/packets/refusal.js";
 import { decodeSimple } from "../../mqtt/support/decode-simple.js";
 import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.js";
 import { must, type Target } from "../target.js";
@@ -70,6 +70,7 @@ function read(level: Level, chunks: readonly Buffer[]): unknown[] {
     header: (first, length, lengthBytes) => {
       checkHeader(level, first, length, PAYLOAD_BYTES_MAX);
       checkLength(level, length, lengthBytes);
+      return length;
     },
     frame: (first, received, start, end) => {
       found.push(decode(level, first, received, start, end));

@@ -3,8 +3,7 @@ import { type AckType, decodeAck } from "../../../src/edges/mqtt/packets/acknowl
 import { decodeAuth } from "../../../src/edges/mqtt/packets/auth.js";
 import { decodeDisconnect } from "../../../src/edges/mqtt/packets/disconnect.js";
 import { PacketType } from "../../../src/edges/mqtt/packets/protocol.js";
-import { decodeSubscribe } from "../../../src/edges/mqtt/packets/subscribe.js";
-import { decodeUnsubscribe } from "../../../src/edges/mqtt/packets/unsubscribe.js";
+import { decodeSubscribe, decodeUnsubscribe } from "../../../src/edges/mqtt/packets/subscribe.js";
 
 /** The body of a packet of this type lies from `start` to `end`. Throws `PacketRefused`. */
 export function decodeSimple(level: 4 | 5, type: number, chunk: Buffer, start: number, end: number): unknown {

@@ -163,9 +163,9 @@ export const MUTANTS_OF_SESSION_CLIENTS: readonly Mutant[] = [
     rule: "MQTT 5.0, 3.14.2.1",
     nodes: 1,
     edits: edit(
-      `${MQTT}/handlers/handle-disconnect.js`,
-      "client.leave(reason !== Reason.Success, granted);",
-      "client.leave(false, granted);",
+      `${MQTT}/client.js`,
+      "this.#withWill = reason !== Reason.Success;",
+      "this.#withWill = false;",
     ),
     shows: /nobody said goodbye/,
   }),
@@ -173,11 +173,7 @@ export const MUTANTS_OF_SESSION_CLIENTS: readonly Mutant[] = [
     name: "UNSUBSCRIBE is answered and not committed",
     rule: "MQTT-3.10.4-2; ARCHITECTURE: committed before it is said",
     nodes: 1,
-    edits: edit(
-      `${MQTT}/handlers/handle-unsubscribe.js`,
-      "replicated.push({ at, name });",
-      "replicated.splice(0);",
-    ),
+    edits: edit(`${MQTT}/subscribe.js`, "replicated.push({ at, name });", "replicated.splice(0);"),
     shows: /for which it is not subscribed|and had left it/,
   }),
   mutant({

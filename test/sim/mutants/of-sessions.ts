@@ -10,9 +10,9 @@ export const MUTANTS_OF_SESSIONS: readonly Mutant[] = [
     rule: "reliability 1 and 8",
     nodes: 3,
     edits: edit(
-      `${MQTT}/handlers/handle-publish.js`,
-      "if (qos === 2 && isRepeated(client, packetId))\n        return;",
-      "if (qos === 2 && isRepeated(client, packetId))\n        return;\n    if (qos === 2)\n        publishes.answer(PacketType.Pubrec, packetId);",
+      `${MQTT}/publisher.js`,
+      "this.#submit(packet, topic);",
+      "if (qos === 2) this.#window.answer(PacketType.Pubrec, packetId); this.#submit(packet, topic);",
     ),
     shows: /pubrec for/,
   }),

@@ -1,8 +1,8 @@
 /** Packets out of chunks: whatever the cuts, the same packets; nothing is buffered for a header that is refused. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { Framer } from "../../../src/edges/mqtt/framer.js";
-import { PacketRefused } from "../../../src/edges/mqtt/refusal.js";
+import { Framer } from "../../../src/edges/mqtt/packets/framer.js";
+import { PacketRefused } from "../../../src/edges/mqtt/packets/refusal.js";
 import { packet } from "../../mqtt/support/raw-client.js";
 
 interface Log {
@@ -15,6 +15,7 @@ function framerInto(log: Log, ceiling = Number.POSITIVE_INFINITY): Framer {
     header(first, length) {
       log.headers.push([first, length]);
       if (length > ceiling) throw new PacketRefused("packet_too_large", "too large");
+      return length;
     },
     frame(first, bytes, start, end) {
       log.frames.push(`${first.toString(16)} ${bytes.toString("hex", start, end)}`);
@@ -43,7 +44,10 @@ describe("whole packets", () => {
   it("are handed on as ranges of the chunk itself", () => {
     const chunk = Buffer.concat([packet(0xc0), packet(0x30, Buffer.from("abc"))]);
     const seen: Buffer[] = [];
-    const framer = new Framer({ header: () => undefined, frame: (_first, bytes) => seen.push(bytes) });
+    const framer = new Framer({
+      header: (_first, length) => length,
+      frame: (_first, bytes) => seen.push(bytes),
+    });
     framer.push(chunk);
     expect(seen.every((bytes) => bytes === chunk)).toBe(true);
   });
@@ -91,7 +95,7 @@ describe("of a packet whose end is not wanted", () => {
           header: () => {
             const wanted = contents[headers]?.[1] ?? null;
             headers += 1;
-            if (wanted !== null) framer.skim(wanted);
+            return wanted ?? Number.POSITIVE_INFINITY;
           },
           frame: (_first, bytes, start, end, skipped) => {
             frames.push([bytes.toString("hex", start, end), skipped]);
@@ -112,7 +116,7 @@ describe("of a packet whose end is not wanted", () => {
   it("no more than that is held, whatever comes", () => {
     let held = 0;
     const framer: Framer = new Framer({
-      header: () => framer.skim(1_000),
+      header: () => 1_000,
       frame: (_first, bytes) => {
         held = bytes.length;
       },
@@ -150,7 +154,7 @@ describe("a header is refused before anything is buffered", () => {
 it("hands on nothing after it was stopped, not even from the chunk in hand", () => {
   const frames: number[] = [];
   const framer: Framer = new Framer({
-    header: () => undefined,
+    header: (_first, length) => length,
     frame(first) {
       frames.push(first);
       framer.stop();
@@ -172,7 +176,7 @@ describe("held between two packets", () => {
           const frames: string[] = [];
           let isHeld = false;
           const framer: Framer = new Framer({
-            header: () => undefined,
+            header: (_first, length) => length,
             frame(_first, bytes, start, end) {
               expect(isHeld).toBe(false);
               if (holds[frames.length] === true) {
@@ -190,13 +194,13 @@ describe("held between two packets", () => {
             while (isHeld) {
               isHeld = false;
               framer.release();
-              framer.goOn();
+              framer.resume();
             }
           }
           while (isHeld) {
             isHeld = false;
             framer.release();
-            framer.goOn();
+            framer.resume();
           }
           expect(frames).toEqual(bodies.map((body) => Buffer.from(body).toString("hex")));
         },
@@ -207,7 +211,7 @@ describe("held between two packets", () => {
   it("and released before the handler returns, it was not held", () => {
     const frames: number[] = [];
     const framer: Framer = new Framer({
-      header: () => undefined,
+      header: (_first, length) => length,
       frame(first) {
         frames.push(first);
         framer.hold();
@@ -221,7 +225,7 @@ describe("held between two packets", () => {
   it("and stopped, it hands on nothing any more", () => {
     const frames: number[] = [];
     const framer: Framer = new Framer({
-      header: () => undefined,
+      header: (_first, length) => length,
       frame(first) {
         frames.push(first);
         framer.hold();
@@ -230,7 +234,7 @@ describe("held between two packets", () => {
     framer.push(Buffer.concat([packet(0xe0), packet(0xc0)]));
     framer.stop();
     framer.release();
-    framer.goOn();
+    framer.resume();
     expect(frames).toEqual([0xe0]);
   });
 });

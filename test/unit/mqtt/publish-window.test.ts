@@ -118,11 +118,11 @@ describe("of QoS 2", () => {
 
 describe("of MQTT 5", () => {
   it.each<[string, AckType, PublishAnswer, string]>([
-    ["a reason", Puback, { reason: Reason.QuotaExceeded, words: "" }, "4003000997"],
+    ["a reason", Puback, { reason: Reason.QuotaExceeded, reasonString: "" }, "4003000997"],
     [
       "a reason and words",
       Pubrec,
-      { reason: Reason.QuotaExceeded, words: "no" },
+      { reason: Reason.QuotaExceeded, reasonString: "no" },
       "500900099705" + "1f00026e6f",
     ],
   ])("a refused publish is answered with %s, between its neighbours", (_what, type, answer, hex) => {
@@ -134,16 +134,6 @@ describe("of MQTT 5", () => {
     expect(acknowledgements?.toString("hex")).toBe(`40020008${hex}4002000a`);
     expect(messages).toBe(2);
   });
-
-  it("knows how many PUBACKs are due", () => {
-    const { window } = create(10, 1_000, { reason: Reason.QuotaExceeded, words: "" });
-    const settles = ([Puback, Pubrec, Puback] as const).map((type, i) => window.open(type, i + 1, 1));
-    window.open(0, 0, 1);
-    expect(window.pubacksDue).toBe(2);
-    settles[0]?.(FAILED);
-    window.flush();
-    expect(window.pubacksDue).toBe(1);
-  });
 });
 
 it("holds no answer that was given, though a publish is always under way", async () => {
@@ -151,7 +141,7 @@ it("holds no answer that was given, though a publish is always under way", async
   const collect = runInNewContext("gc") as () => void;
   const given: WeakRef<PublishAnswer>[] = [];
   const { window } = create(10, 1_000, () => {
-    const answer = { reason: Reason.QuotaExceeded, words: "" };
+    const answer = { reason: Reason.QuotaExceeded, reasonString: "" };
     given.push(new WeakRef(answer));
     return answer;
   });

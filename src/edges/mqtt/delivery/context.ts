@@ -5,18 +5,17 @@ import type { Clock } from "../../../runtime/clock.js";
 import type { Logger } from "../../../runtime/logger.js";
 import type { EdgeMetrics } from "../../../runtime/metrics.js";
 import type { Session } from "../../../state-machine/session-view.js";
-import type { TurnBudget } from "../turn-budget.js";
 import { PACKET_IDS } from "./packet-id.js";
 import { ProgressGatherer } from "./progress-gatherer.js";
 import { PublishEncoder } from "./publish-encoder.js";
+import type { TurnBudget } from "./turn-budget.js";
 
-/** What it needs of the edge. */
 export interface DeliveryContextOptions {
   readonly broker: Broker;
   readonly metrics: Pick<EdgeMetrics, "messagesOut" | "bytesOut" | "dropped">;
   readonly logger: Logger;
   readonly clock: Clock;
-  /** Looking through all retained messages is done here. */
+  /** Limits the time that scans of retained messages take in one turn. */
   readonly turnBudget: TurnBudget;
   /** How many packet identifiers there are. A simulation has few, so that they collide. */
   readonly packetIds?: number | undefined;
@@ -41,7 +40,7 @@ export function createDeliveryContext(options: DeliveryContextOptions): Delivery
   };
 }
 
-/** Where the bytes go. */
+/** The client's connection. */
 export interface Outlet {
   readonly isOpen: boolean;
   /** Bytes written and not yet taken by the operating system. */
@@ -58,22 +57,22 @@ export interface DeliveryOptions {
   readonly level: 4 | 5;
   readonly session: { readonly number: number; readonly epoch: number; readonly isKept: boolean };
   readonly clientId: string;
-  /** Receive Maximum of CONNECT (MQTT 5.0, 3.1.2.11.3); 65,535 when it does not say. */
+  /** Receive Maximum of CONNECT (MQTT 5.0, 3.1.2.11.3); 65,535 by default. */
   readonly receiveMax: number;
-  /** Maximum Packet Size of CONNECT (3.1.2.11.4); Infinity when it does not say. */
+  /** Maximum Packet Size of CONNECT (3.1.2.11.4); Infinity by default. */
   readonly packetBytesMax: number;
-  /** Topic Alias Maximum of CONNECT (3.1.2.11.5); 0 when it does not say. */
+  /** Topic Alias Maximum of CONNECT (3.1.2.11.5); 0 by default. */
   readonly topicAliasMax: number;
   /** Delivery cannot go on (the store failed, say): the connection is to be closed. */
   readonly onFailed: (error: unknown) => void;
 }
 
-/** The delivery, as a part of it asks for more to be sent. */
+/** Lets a part of the delivery ask for more messages to be sent. */
 export interface Pump {
   pump(): void;
 }
 
-/** The session as it is now, while it is this connection's. */
+/** The current state of the session; `undefined` once it has ended or another connection owns it. */
 export function presentSession({ context, session }: DeliveryOptions): Session | undefined {
   const present = context.broker.session(session.number);
   return present?.epoch === session.epoch ? present : undefined;

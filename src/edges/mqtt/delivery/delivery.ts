@@ -3,7 +3,7 @@
  *
  *     delivery.ts                              which source sends next
  *     live-, retained-, shared-source.ts       the three sources: each finds its next message and offers it
- *     sender.ts                                the one ladder of decisions about an offer
+ *     sender.ts                                whether, when and how an offered message is sent
  *     outbox.ts                                packets to the socket, as far as the client's windows allow
  *     exchanges.ts, progress.ts                acknowledgements, and their way into the replicated state
  *
@@ -39,7 +39,7 @@ export class Delivery implements Pump, LiveOwner {
   /** Made on first use: most clients need neither. */
   #retained: RetainedSource | null = null;
   #shared: SharedSource | null = null;
-  /** As the sources know them. The state has another array after each change. */
+  /** The subscriptions that the sources use. Compared by identity: the state replaces the array at each change. */
   #subscriptions: Session["subscriptions"] | null = null;
   #isRunning = false;
   #isPumpAsked = false;
@@ -106,16 +106,16 @@ export class Delivery implements Pump, LiveOwner {
     if (this.#awaitedCursor !== null && cursor >= this.#awaitedCursor) this.#pumpSoon();
   }
 
-  /** False between the commit of a kept session's SUBSCRIBE or UNSUBSCRIBE and the news of it: the filters may be wrong for the newest messages. */
+  /**
+   * False between the commit of a kept session's SUBSCRIBE or UNSUBSCRIBE and `subscriptionsChanged`: the filters may be wrong for the newest
+   * messages.
+   */
   knowsSubscriptions(): boolean {
     const options = this.#options;
     return !options.session.isKept || presentSession(options)?.subscriptions === this.#subscriptions;
   }
 
-  /**
-   * Of a session that is not kept: from the present head on these are its filters (all of them, without shared ones), and the retained
-   * messages that match `wanted` are sent first.
-   */
+  /** Replaces the local filters of a session that is not kept, from the present head on. Retained messages that match `wanted` are sent first. */
   setFilters(filters: readonly SubscriptionOptions[], wanted: readonly SubscriptionOptions[]): void {
     this.#live.set(filters);
     if (wanted.length > 0) this.#ensureRetained().want(wanted);
@@ -143,7 +143,7 @@ export class Delivery implements Pump, LiveOwner {
     this.#pumpSoon();
   }
 
-  /** Messages of no stream (`$SYS`), at QoS 0: those that `filters` match are sent now, or to a slow client not at all. */
+  /** Sends the `$SYS` messages that `filters` match, at QoS 0. They are dropped if the client is slow. */
   announce(messages: readonly StoredMessage[], filters: FilterSet, isRetained: boolean): void {
     if (!this.#isRunning) return;
     for (const message of messages) {

@@ -1,12 +1,11 @@
 /**
- * The QoS 1 and 2 exchanges that are open with a client, by packet identifier: each in use once at a time (MQTT-2.2.1-4), and as many
- * as the client's window takes. A slot is found by the low bits of the identifier and costs no object: it is touched twice for each message. Two
- * that want one slot are rare, since identifiers of one time are near each other; the second has an object aside.
+ * The open QoS 1 and 2 exchanges of a client, by packet identifier (MQTT-2.2.1-4). The low bits of the identifier select a slot in typed
+ * arrays, so a message allocates nothing. Collisions are rare, because open identifiers are close together; they go into the map `#aside`.
  */
 import type { OpenExchange } from "../../../commands/command.js";
 import { LIVE } from "./progress.js";
 
-/** How far an exchange is. The first two are the QoS of the PUBLISH. */
+/** The values of the first two stages equal the QoS of the PUBLISH. */
 export const Stage = {
   /** PUBLISH at QoS 1 was sent. */
   AwaitsPuback: 1,
@@ -29,10 +28,10 @@ function isInWindow(stage: Stage): boolean {
 
 const SLOTS_MIN = 16;
 
-/** Above all slots: the exchange is one of those aside, and its identifier this much less. */
+/** An exchange in `#aside` has the slot number `ASIDE + id`. */
 const ASIDE = 0x1_0000;
 
-/** What a client has to which nothing was sent at QoS 1 or 2: all of them the same. */
+/** Shared by all tables that have had no exchange yet. */
 const NO_IDS = new Uint16Array(0);
 const NO_POSITIONS = new Float64Array(0);
 const NO_STAGES = new Uint8Array(0);
@@ -46,7 +45,7 @@ export class ExchangeTable {
   #ids = NO_IDS;
   #positions = NO_POSITIONS;
   #stages = NO_STAGES;
-  /** Of the PUBLISH packet, until it is acknowledged. */
+  /** The size of each PUBLISH, until it is acknowledged. */
   #bytes = NO_BYTES;
   #mask = -1;
   #aside = NONE_ASIDE;
@@ -54,11 +53,11 @@ export class ExchangeTable {
   #details = NO_DETAILS;
   #size = 0;
   #inWindow = 0;
-  #unheardBytes = 0;
-  /** The most at a time since it was last empty. */
+  #unackedBytes = 0;
+  /** The largest size since the table was last empty. */
   #sizePeak = 0;
 
-  /** `windowMax` exchanges at most are not over for the client (Receive Maximum: MQTT 5.0, 4.9). */
+  /** `windowMax` limits the exchanges that the client has not completed (Receive Maximum: MQTT 5.0, 4.9). */
   constructor(windowMax: number) {
     this.#windowMax = windowMax;
   }
@@ -73,9 +72,9 @@ export class ExchangeTable {
     return this.#size;
   }
 
-  /** Of PUBLISH packets that are not acknowledged. */
-  get unheardBytes(): number {
-    return this.#unheardBytes;
+  /** The total size of unacknowledged PUBLISH packets. */
+  get unackedBytes(): number {
+    return this.#unackedBytes;
   }
 
   /** Begins an exchange; false when the identifier is in use. */
@@ -86,7 +85,7 @@ export class ExchangeTable {
     return true;
   }
 
-  /** The same for a live message whose PUBLISH of so many bytes is sent now. */
+  /** Like `open`, without details: for a live message whose PUBLISH is sent now. */
   openLive(id: number, position: number, stage: Stage, bytes: number): boolean {
     if (this.#size > this.#mask) this.#resize(Math.max(SLOTS_MIN, 2 * this.#ids.length));
     const slot = id & this.#mask;
@@ -94,14 +93,14 @@ export class ExchangeTable {
     if (taken === id || (this.#aside.size > 0 && this.#aside.has(id))) return false;
     if (taken === 0) this.#put(slot, id, position, stage, bytes);
     else this.#putAside(id, position, stage, bytes);
-    this.#unheardBytes += bytes;
+    this.#unackedBytes += bytes;
     this.#size += 1;
     if (isInWindow(stage)) this.#inWindow += 1;
     if (this.#size > this.#sizePeak) this.#sizePeak = this.#size;
     return true;
   }
 
-  /** Where the exchange of this identifier is, until the next change of the table; -1 when there is none. */
+  /** The slot of an identifier, valid until the table changes; -1 for none. */
   find(id: number): number {
     if (id === 0 || this.#size === 0) return -1;
     const slot = id & this.#mask;
@@ -113,7 +112,7 @@ export class ExchangeTable {
   sent(id: number, bytes: number): void {
     const slot = this.find(id);
     this.advance(slot, this.#details.get(id)?.qos ?? Stage.AwaitsPuback);
-    this.#unheardBytes += bytes;
+    this.#unackedBytes += bytes;
     const aside = slot < ASIDE ? undefined : this.#aside.get(id);
     if (aside === undefined) this.#bytes[slot] = bytes;
     else aside.bytes = bytes;
@@ -169,14 +168,14 @@ export class ExchangeTable {
     if (this.#size === 0) this.#emptied();
   }
 
-  /** The client has it, or will not get it. */
+  /** Stops counting the PUBLISH as unacknowledged. */
   #heard(slot: number): void {
     const aside = slot < ASIDE ? undefined : this.#aside.get(slot - ASIDE);
     if (aside === undefined) {
-      this.#unheardBytes -= this.#bytes[slot] ?? 0;
+      this.#unackedBytes -= this.#bytes[slot] ?? 0;
       this.#bytes[slot] = 0;
     } else {
-      this.#unheardBytes -= aside.bytes;
+      this.#unackedBytes -= aside.bytes;
       aside.bytes = 0;
     }
   }
@@ -214,7 +213,7 @@ export class ExchangeTable {
     this.#bytes[slot] = bytes;
   }
 
-  /** What a burst needed is given back bit by bit. */
+  /** Shrinks the arrays step by step after a burst. */
   #emptied(): void {
     if (this.#ids.length > SLOTS_MIN && 8 * this.#sizePeak < this.#ids.length) {
       this.#resize(this.#ids.length / 2);

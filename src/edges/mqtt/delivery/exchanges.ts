@@ -5,14 +5,14 @@ import type { OpenExchange } from "../../../commands/command.js";
 import { limits } from "../../../limits.js";
 import { LISTINGS_SINCE } from "../../../state-machine/behaviour.js";
 import type { Session } from "../../../state-machine/session-view.js";
-import { PacketRefused } from "../refusal.js";
+import { PacketRefused } from "../packets/refusal.js";
 import type { DeliveryOptions, Pump } from "./context.js";
 import { type ExchangeTable, Stage } from "./exchange-table.js";
 import type { Outbox } from "./outbox.js";
 import { packetIdOf } from "./packet-id.js";
 import { LIVE, type Progress, Reporter } from "./progress.js";
 
-/** From here on a reason code says that something was not accepted (MQTT 5.0, 2.4). */
+/** Reason codes from this value up are failures (MQTT 5.0, 2.4). */
 const FAILURE_MIN = 0x80;
 
 export class Exchanges {
@@ -37,7 +37,7 @@ export class Exchanges {
     if (this.#end(packetId, Stage.AwaitsPuback)) this.#outbox.acknowledged(packetId);
   }
 
-  /** PUBREC (MQTT-4.3.3-4); a reason of failure ends the exchange. One that belongs to nothing gets PUBREL 0x92 (MQTT 5.0, 3.6.2.1). */
+  /** PUBREC (MQTT-4.3.3-4); a failure code ends the exchange. An unknown identifier gets PUBREL 0x92 (MQTT 5.0, 3.6.2.1). */
   pubrec(packetId: number, reason: number): void {
     const slot = this.#table.find(packetId);
     const stage = slot < 0 ? Stage.Done : this.#table.stageAt(slot);
@@ -47,7 +47,7 @@ export class Exchanges {
       this.#outbox.acknowledged(packetId);
     } else if (stage === Stage.AwaitsPubcomp) this.#outbox.release(packetId);
     else if (stage === Stage.AwaitsPuback) throw outOfTurn(packetId);
-    // Released now, a message that is about to be sent again would be taken for a new one.
+    // No PUBREL while resuming: the client would take the message that is about to be resent for a new one.
     else if (stage === Stage.Done && reason < FAILURE_MIN && !this.isResuming)
       this.#outbox.releaseUnknown(packetId);
   }
@@ -80,7 +80,7 @@ export class Exchanges {
     return this.reporter.canList;
   }
 
-  /** Lists all that is open, once the group allows it. */
+  /** Lists all open exchanges, once the group's behaviour allows listings. */
   beginListing(): void {
     if (this.reporter.canList || this.#options.context.broker.behaviour < LISTINGS_SINCE) return;
     this.reporter.canList = true;
@@ -97,7 +97,7 @@ export class Exchanges {
     return this.reporter.canList;
   }
 
-  /** Whether one more message can be kept track of. One that may have been sent has its place in the state already. */
+  /** Whether one more message can be tracked. A message that may have been sent (`again`) has its place in the state already. */
   hasPlace(progress: Progress | null, again: boolean): boolean {
     return this.#orReport(this.#table.size < limits.unsettledMax && (again || progress?.isFull !== true));
   }
@@ -111,7 +111,7 @@ export class Exchanges {
     return this.#table.find(packetIdOf(position, this.#options.context.packetIds)) >= 0;
   }
 
-  /** The usual one if it is free. `hasIdentifiers` must hold. */
+  /** Prefers the usual identifier. `hasIdentifiers` must hold. */
   freeIdentifier(position: number): number {
     const { packetIds } = this.#options.context;
     if (!this.isTaken(position)) return packetIdOf(position, packetIds);
@@ -144,7 +144,7 @@ export class Exchanges {
     else this.reporter.later();
   }
 
-  /** The last packet of an exchange that is at `expected`; false when it belongs to nothing. */
+  /** Completes an exchange that is at stage `expected`; false for an identifier that awaits no acknowledgement. */
   #end(packetId: number, expected: Stage): boolean {
     const slot = this.#table.find(packetId);
     const stage = slot < 0 ? Stage.Done : this.#table.stageAt(slot);

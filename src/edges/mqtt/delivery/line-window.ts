@@ -1,28 +1,28 @@
 /**
- * How many bytes of QoS 1 and 2 may be under way to one client. An answer cannot overtake bytes that the system has taken, and over a slow line it waits
- * for all of them: so the window begins small, grows while the acknowledgements follow each other quickly, and shrinks when they do not.
+ * Limits the unacknowledged bytes of QoS 1 and 2 to one client. A reply such as PINGRESP cannot overtake bytes in the socket's buffer, which
+ * takes long on a slow network. So the window starts small, grows while acknowledgements come quickly, and shrinks when they do not.
  */
 import { limits } from "../../../limits.js";
 import type { Cancel, Clock } from "../../../runtime/clock.js";
 import type { ExchangeTable } from "./exchange-table.js";
 
-/** A message whose acknowledgement tells how quick the line is. One at a time: a clock is not read for each. */
+/** A message whose acknowledgement measures the line's speed. There is one at a time, to save clock reads. */
 interface Probe {
   readonly id: number;
-  /** Under way with it. */
+  /** Unacknowledged bytes when the probe was sent. */
   readonly bytes: number;
-  /** When it was sent; then when the next acknowledgement came, which leaves out the way there and back. */
+  /** The time of sending, then of the next acknowledgement, which excludes the round trip. */
   sinceMs: number;
   hasMoved: boolean;
 }
 
-/** So many bytes were under way, and the client took so long for them. */
+/** A measurement: the client took `ms` to acknowledge `bytes`. */
 interface Pace {
   readonly bytes: number;
   readonly ms: number;
 }
 
-/** In one step: a few acknowledgements may come together by chance. */
+/** The largest factor of one step: a few acknowledgements may arrive together by chance. */
 const GROWTH_MAX = 8;
 
 export class LineWindow {
@@ -31,11 +31,11 @@ export class LineWindow {
   readonly #onWider: () => void;
   #bytesMax = limits.lineBytesStart;
   #probe: Probe | null = null;
-  /** The first of the slow ones in a row. */
+  /** The first of a run of slow measurements. */
   #slow: Pace | null = null;
-  /** The client itself takes so long, however little it is sent. */
+  /** The client's own processing time, which does not depend on the bytes sent. */
   #ownMs = 0;
-  /** Since the last probe. */
+  /** The window was full since the last probe. */
   #wasFull = false;
   /** An acknowledgement came since the wait for one began. */
   #hasMoved = false;
@@ -48,14 +48,14 @@ export class LineWindow {
     this.#onWider = onWider;
   }
 
-  /** A message may be begun. The last one may go beyond the window: a large one goes all the same. */
+  /** The last message may exceed the window, so that a large one is never stuck. */
   get isOpen(): boolean {
-    return this.#exchanges.unheardBytes < this.#bytesMax;
+    return this.#exchanges.unackedBytes < this.#bytesMax;
   }
 
   /** A message of QoS 1 or 2 was sent. */
   sent(id: number): void {
-    const bytes = this.#exchanges.unheardBytes;
+    const bytes = this.#exchanges.unackedBytes;
     if (this.#probe === null && 2 * bytes >= Math.min(limits.lineBytesStart, this.#bytesMax))
       this.#probe = { id, bytes, sinceMs: this.#clock.monotonicMs(), hasMoved: false };
     if (bytes < this.#bytesMax) return;
@@ -82,7 +82,7 @@ export class LineWindow {
     this.#cancelSilence?.();
   }
 
-  /** The window becomes as much as the client takes in time, where it was too small or too large. */
+  /** Resizes the window to the bytes that the client acknowledges within the allowed time. */
   #judge(pace: Pace): void {
     const { bytes, ms } = pace;
     const wasFull = this.#wasFull;
@@ -95,18 +95,18 @@ export class LineWindow {
       return;
     }
     this.#slow ??= pace;
-    if (isItsOwn(pace, this.#slow)) {
-      // One job is not as long as another.
+    if (isClientDelay(pace, this.#slow)) {
+      // Doubled, because the client's jobs vary in length.
       this.#ownMs = 2 * ms;
       this.#bytesMax = Number.POSITIVE_INFINITY;
     } else this.#bytesMax = Math.min(this.#bytesMax, Math.max(limits.lineBytesMin, inTime));
   }
 
-  /** A client may acknowledge many messages at once, and wait for more of them: it gets more. */
+  /** Doubles a full window after a silence: the client may acknowledge in batches and be waiting for more messages. */
   #awaitSilence(): void {
     this.#cancelSilence ??= this.#clock.after(limits.lineSilenceMs, () => {
       this.#cancelSilence = null;
-      if (!this.#hasMoved) this.#bytesMax = 2 * Math.max(this.#bytesMax, this.#exchanges.unheardBytes);
+      if (!this.#hasMoved) this.#bytesMax = 2 * Math.max(this.#bytesMax, this.#exchanges.unackedBytes);
       this.#hasMoved = false;
       if (this.isOpen) this.#onWider();
       else this.#awaitSilence();
@@ -115,9 +115,9 @@ export class LineWindow {
 }
 
 /**
- * Whether it is the client that takes its time, and not the line: a quarter of the bytes takes nearly as long. A worker that acknowledges when its job is
- * done would be given ever fewer jobs.
+ * The client is slow, and not the line, if a quarter of the bytes takes nearly as long. Without this test a worker that acknowledges after
+ * each job would get ever fewer jobs.
  */
-function isItsOwn(pace: Pace, before: Pace): boolean {
+function isClientDelay(pace: Pace, before: Pace): boolean {
   return 4 * pace.bytes <= before.bytes && 4 * pace.ms >= 3 * before.ms;
 }

@@ -17,7 +17,7 @@ import { LIVE, Progress } from "./progress.js";
 import { boundaries, filtersAbove, removedThrough, type Stretch, stillOwed, wayOf } from "./schedule.js";
 import type { Offer, Sender } from "./sender.js";
 
-/** The delivery, as the live source asks it. */
+/** The part of `Delivery` that the live source calls. */
 export interface LiveOwner {
   liveCeiling(): number;
   liveMoved(cursor: number): void;
@@ -31,11 +31,11 @@ export class LiveSource implements SubscriberSink {
   readonly #options: DeliveryOptions;
   readonly #sender: Sender;
   readonly #owner: LiveOwner;
-  /** Of a kept session. */
+  /** `null` unless the session is kept. */
   #progress: Progress | null = null;
   #filters = NO_FILTERS;
   #running: Subscription | null = null;
-  /** The cursor while nothing runs. */
+  /** The cursor while no subscription runs. */
   #stoppedAt = 0;
   /** The broker ended the subscription, and it is about to begin again. */
   #isEnded = false;
@@ -44,9 +44,9 @@ export class LiveSource implements SubscriberSink {
   #awaitsWindow = false;
   /** UNSUBSCRIBE gave up messages up to here. Until that is committed, another node could not tell them from sent ones and would send them. */
   #gaveUpThrough = 0;
-  /** Of a session that is not kept: the positions after which filters count that were added while it was behind. */
+  /** For a session that is not kept: the start position of each filter that was added while the client was behind. */
   #addedAt = NONE_ADDED;
-  /** Of a kept session: the position of the last change of filters that is known here. */
+  /** For a kept session: the position of the last known change of filters. */
   #changedAt = 0;
 
   constructor(options: DeliveryOptions, sender: Sender, owner: LiveOwner) {
@@ -60,7 +60,7 @@ export class LiveSource implements SubscriberSink {
     return this.#filters;
   }
 
-  /** Without a subscription it is the head. */
+  /** The head, if there is no subscription. */
   get cursor(): number {
     return this.#running?.cursor ?? (this.#isEnded ? this.#stoppedAt : this.#options.context.broker.head);
   }
@@ -121,7 +121,7 @@ export class LiveSource implements SubscriberSink {
       { clientId, after, resumedAt },
       "a subscriber missed messages that retention dropped",
     );
-    // Another node may still have them.
+    // Another node may still have these messages.
     if (this.#sender.exchanges.canList) this.#gaveUpThrough = Math.max(this.#gaveUpThrough, resumedAt);
   }
 
@@ -141,14 +141,14 @@ export class LiveSource implements SubscriberSink {
     this.#options.onFailed(error);
   }
 
-  /** Asks for the message that had to wait, if it has a chance now. */
+  /** Resumes a blocked subscription if its next message may be sent now. */
   pump(): void {
     const { outbox } = this.#sender;
     if (this.#blockedAt === 0 || !outbox.isWritable || (this.#awaitsWindow && outbox.room <= 0)) return;
     if (this.#blockedAt <= this.#owner.liveCeiling()) this.#unblock();
   }
 
-  /** Of a kept session: goes on from its committed state. */
+  /** Continues a kept session from its committed state. */
   resume({ subscriptions, live: state, sentThrough, openedAt, closedAt }: Session): Progress {
     const sent = Math.max(state.through, sentThrough);
     this.#progress = new Progress(LIVE, {
@@ -171,7 +171,7 @@ export class LiveSource implements SubscriberSink {
     return this.#progress;
   }
 
-  /** Of a kept session: the state has other subscriptions now. */
+  /** The replicated subscriptions of a kept session have changed. */
   changed({ subscriptions, live, sentThrough }: Session): void {
     const first = this.#firstChange(subscriptions);
     if (first === undefined) return;
@@ -191,8 +191,8 @@ export class LiveSource implements SubscriberSink {
   }
 
   /**
-   * Of a session that is not kept: these and no others, new ones from the present head on. A client that is behind gets no more of earlier messages by
-   * filters that it took out (MQTT 5.0, 3.10.4).
+   * Replaces the filters of a session that is not kept; new ones start at the present head. A client that is behind gets no backlog for a
+   * removed filter (MQTT 5.0, 3.10.4).
    */
   set(filters: readonly Filter[]): void {
     const before = this.#filters;
@@ -276,7 +276,7 @@ export class LiveSource implements SubscriberSink {
     });
   }
 
-  /** `#addedAt` as it is now that `before` was replaced. */
+  /** The new value of `#addedAt`, after the filters `before` were replaced. */
   #addedSince(before: FilterSet): ReadonlyMap<string, number> {
     const { head } = this.#options.context.broker;
     const known = new Set(before.asked.map(({ filter }) => filter));
@@ -284,7 +284,7 @@ export class LiveSource implements SubscriberSink {
     return new Map(this.#filters.asked.map(({ filter }) => [filter, sinceOf(filter)]));
   }
 
-  /** The lowest position above which other filters are in force than is known here. It may be that of the last change. */
+  /** The lowest position above which the state's filters differ from `#filters`; may equal `#changedAt`. */
   #firstChange(subscriptions: Session["subscriptions"]): number | undefined {
     const { key } = filtersAbove(subscriptions, this.#changedAt, this.#options.session.number);
     return key === this.#filters.key ? boundaries(subscriptions, this.#changedAt)[0] : this.#changedAt;

@@ -1,12 +1,9 @@
-/** What a session missed while nobody served it, because retention could hold it back no longer. */
+/** Counts the messages that retention dropped before an offline session got them. */
 import type { Broker } from "../../../broker.js";
 import type { Session, SessionSubscription } from "../../../state-machine/session-view.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 
-/**
- * Positions in which retention dropped something that the session was to get at QoS 1 or 2: it lost this many messages at most (positions
- * count all topics), 0 for none. To be asked before the session is resumed.
- */
+/** An upper bound on the lost messages of QoS 1 and 2, since positions count all topics; 0 for none. Must be called before the session is resumed. */
 export function lostMessages(broker: Pick<Broker, "trimmedThrough">, session: Session): number {
   let lostAbove = Number.POSITIVE_INFINITY;
   let lostThrough = 0;
@@ -19,7 +16,7 @@ export function lostMessages(broker: Pick<Broker, "trimmedThrough">, session: Se
   return Math.max(0, lostThrough - lostAbove);
 }
 
-/** The session's own subscriptions, by the position above which it has not got what they match. */
+/** The session's unshared subscriptions, grouped by the position above which their messages are undelivered. */
 function byStart({ subscriptions, live }: Session): ReadonlyMap<number, readonly SessionSubscription[]> {
   const groups = new Map<number, SessionSubscription[]>();
   for (const subscription of subscriptions) {

@@ -71,13 +71,12 @@ export class Outbox {
     return !this.#isClosed && this.#options.outlet.isOpen;
   }
 
-  /** It takes another packet. */
   get isWritable(): boolean {
     const { bytesMax } = this.#stream;
     return this.isOpen && this.#options.outlet.backlogBytes < bytesMax && this.#heldBytes < bytesMax;
   }
 
-  /** How many more messages of QoS 1 and 2 it takes; not above 0 when the client has to acknowledge something first. */
+  /** How many more messages of QoS 1 and 2 fit; 0 or less when the client has to acknowledge first. */
   get room(): number {
     return this.#window - this.#held.length;
   }
@@ -97,7 +96,7 @@ export class Outbox {
     let head = this.encoder.head(message, match, retain, alias, packetId);
     if (alias !== null) {
       if (head.length <= headBytesMax) this.#aliases?.sent(topic.name, alias);
-      // An alias takes three bytes: more than it saves the first time, and always more than a name of one or two.
+      // Retry without the alias: its three bytes lengthen the first packet of a topic, and every packet of a very short name.
       else head = this.encoder.head(message, match, retain, null, packetId);
     }
     if (head.length <= headBytesMax) return { head, payload, length: head.length + payload.length };
@@ -147,7 +146,7 @@ export class Outbox {
     this.#releases.push(packetId);
   }
 
-  /** Answers a PUBREC that belongs to nothing (MQTT 5.0, 3.6.2.1). */
+  /** Answers a PUBREC with an unknown identifier (MQTT 5.0, 3.6.2.1). */
   releaseUnknown(packetId: number): void {
     const { outlet, level } = this.#options;
     if (this.isOpen)

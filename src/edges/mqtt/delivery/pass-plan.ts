@@ -1,19 +1,19 @@
 /**
- * What a pass over retained messages goes through, in position order: names of topics and no payloads, with what is to be known of a message
- * that may be gone when its turn comes.
+ * The retained messages of one pass, in position order. The plan holds no payloads: only topic, position and whether the QoS was 2, which
+ * matters if a message is gone when its turn comes.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 
 export class PassPlan {
   readonly #filters: FilterSet;
-  /** `null` for what was gone before the plan was made. */
+  /** `null` for a message that was gone before the plan was made. */
   readonly #topics: (string | null)[] = [];
   readonly #positions: Float64Array;
-  /** Whether it was published at QoS 2, and not by a client that wants nothing of its own. */
+  /** 1 for a message that was published at QoS 2, unless No Local rules that QoS out. */
   readonly #mayBeAtTwo: Uint8Array;
 
-  /** `messages` and `gone`, positions at which there was something for QoS 2, are both in position order. */
+  /** `gone` has the positions of removed QoS 2 messages. Both lists are in position order. */
   constructor(filters: FilterSet, messages: readonly StoredMessage[], gone: readonly number[]) {
     const size = messages.length + gone.length;
     this.#filters = filters;
@@ -42,7 +42,7 @@ export class PassPlan {
     return this.#positions[index] ?? 0;
   }
 
-  /** Whether it was to go at QoS 2. Known without the message, and looked for only when that is gone: filters may be many. */
+  /** Whether the message would have been sent at QoS 2. Computed only for a message that is gone, because there may be many filters. */
   wasForTwo(index: number): boolean {
     if (this.#mayBeAtTwo[index] !== 1) return false;
     const topic = this.topicAt(index);

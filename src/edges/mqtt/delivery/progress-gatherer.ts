@@ -1,17 +1,18 @@
 /**
- * Gathers what the clients of this node acknowledged into few commands: what a client waits for (PUBREL after PUBREC) at the end of the turn,
- * what only lets the state forget after a moment, the cursors of idle sessions now and then. A client has one report on its way at a time.
+ * Batches the progress reports of this node's clients into few commands. A report that a client waits for (PUBREL after PUBREC) goes at the
+ * end of the turn, other reports after a short delay, and the cursors of idle sessions periodically. A client has one report in flight at
+ * most.
  */
 import type { Broker } from "../../../broker.js";
 import type { SessionProgress } from "../../../commands/command.js";
 import { limits } from "../../../limits.js";
 import type { Cancel, Clock } from "../../../runtime/clock.js";
 
-/** One client's connection, as the gatherer asks it. */
+/** The source of one connection's reports. */
 export interface ProgressReporter {
-  /** All news that are not committed. After a refusal the gatherer asks again; after an empty answer no call follows. */
+  /** All uncommitted progress. The gatherer asks again after a refusal; no `progressApplied` follows an empty result. */
   takeProgress(): readonly SessionProgress[];
-  /** It is committed, and applied here. */
+  /** The report is committed, and applied on this node. */
   progressApplied(): void;
 }
 
@@ -23,25 +24,25 @@ export interface ProgressGathererOptions {
 /** A refused command is not proposed again before this. */
 const RETRY_MS = 200;
 
-/** Commands on their way at a time, all clients together: more would only split up what the log takes in one piece. */
+/** Commands in flight for all clients together; more would only make each smaller. */
 const UNDER_WAY_MAX = 4;
 
-/** Entries and positions in one command, give or take one client's: it is applied in one go. */
+/** Soft limits of one command, which is applied without a pause. One client's report may exceed them. */
 const ENTRIES_MAX = 1_024;
 const POSITIONS_MAX = 16_384;
 
-/** The cursors of idle sessions are told a few at a time: 20,000 at once hold up the node for 50 ms, and again at the checkpoint. */
+/** Idle sessions report a few at a time: 20,000 at once block the node for 50 ms, and again at the checkpoint. */
 const SWEEP_STEP = 64;
 const SWEEP_STEP_MS = 5;
 
 export class ProgressGatherer {
   readonly #options: ProgressGathererOptions;
-  /** Connections whose cursor is told now and then. */
+  /** Reporters whose cursor is reported periodically. */
   readonly #members = new Set<ProgressReporter>();
-  /** Connections with news, and of them those whose client waits. */
+  /** Reporters with uncommitted progress; `#urgent` is the subset whose client waits. */
   #waiting = new Set<ProgressReporter>();
   #urgent = new Set<ProgressReporter>();
-  /** Their report is on its way. */
+  /** Reporters with a report in flight. */
   readonly #reporting = new Set<ProgressReporter>();
   #commands = 0;
   #cancelSoon: Cancel | null = null;
@@ -53,34 +54,34 @@ export class ProgressGatherer {
     this.#options = options;
   }
 
-  /** From now on its cursor is told now and then, whether it asks or not. */
+  /** Includes the reporter in the periodic sweep. */
   join(reporter: ProgressReporter): void {
     this.#members.add(reporter);
     this.#cancelSweep ??= this.#options.clock.every(limits.cursorPeriodMs, () => this.#sweep());
   }
 
-  /** Its connection is over: its news are submitted at once. No call to it follows. */
+  /** Submits the last progress of a closed connection at once. The reporter is not called again. */
   leave(reporter: ProgressReporter): void {
     const entries = reporter.takeProgress();
     this.#members.delete(reporter);
     this.#waiting.delete(reporter);
     this.#urgent.delete(reporter);
     this.#reporting.delete(reporter);
-    // Whatever the answer: the next connection begins with what was committed.
+    // A failure is harmless: the next connection starts from the committed progress.
     if (entries.length > 0) this.#options.broker.submit({ kind: "progress", entries }, () => undefined);
     if (this.#members.size > 0) return;
     this.#cancelSweep?.();
     this.#cancelSweep = null;
   }
 
-  /** A client waits for its news to be committed. */
+  /** Reports at the end of the turn, because the client waits for the commit. */
   soon(reporter: ProgressReporter): void {
     this.#waiting.add(reporter);
     this.#urgent.add(reporter);
     if (!this.#reporting.has(reporter)) this.#askSoon();
   }
 
-  /** It has news that can wait a moment, for others to come along. */
+  /** Reports after a short delay, together with other clients. */
   later(reporter: ProgressReporter): void {
     this.#waiting.add(reporter);
     this.#askLater(limits.progressPeriodMs);
@@ -114,7 +115,7 @@ export class ProgressGatherer {
     }
     const command = new Gathered();
     for (const reporter of [...this.#waiting]) {
-      // It waits until its report, or one of the others, has come back.
+      // The reporter stays queued until a command in flight is answered.
       if (this.#reporting.has(reporter) || this.#commands === UNDER_WAY_MAX) continue;
       this.#waiting.delete(reporter);
       this.#urgent.delete(reporter);

@@ -1,6 +1,6 @@
 /**
- * The way of acknowledgements into the replicated state. A `Reporter` takes those of one connection; a `Progress` knows how far the session is with
- * one source: the part that earlier connections dealt with, and the news that the state lacks.
+ * Carries acknowledgements into the replicated state. A `Reporter` serves one connection; a `Progress` knows how far the session is with
+ * one source: the part that earlier connections dealt with, and the part that is still to be reported.
  *
  *     cursor        the source has offered every message up to here
  *     sentThrough   the client may have been sent messages up to here
@@ -18,7 +18,7 @@ import type { ProgressReporter } from "./progress-gatherer.js";
 /** The number of the live stream among the sources of a session. */
 export const LIVE = 0;
 
-/** A source that is read in position order: the live stream, or a pass over retained messages. A share is none. */
+/** A source that is read in position order: the live stream or a pass over retained messages, but not a share. */
 export interface Reading {
   /** As committed when the connection began. */
   readonly state: DeliveryState;
@@ -75,7 +75,7 @@ export class Reporter implements ProgressReporter {
     const { table } = this.#outbox;
     const { session, context } = this.#options;
     const source = table.sourceAt(slot);
-    // Of a session that is not kept the state knows only the shares.
+    // For a session that is not kept, the state tracks shares only.
     if (session.isKept || source !== LIVE) {
       if (this.progressOf(source).done(table.positionAt(slot))) context.progress.soon(this);
       else if (this.#uncommitted.length === 0) this.later();
@@ -115,7 +115,7 @@ export class Reporter implements ProgressReporter {
     this.#options.context.progress.soon(this);
   }
 
-  /** The last news are reported at once. */
+  /** Reports the remaining progress at once. */
   close(): void {
     this.#options.context.progress.leave(this);
   }
@@ -137,7 +137,7 @@ export class Reporter implements ProgressReporter {
   }
 
   progressApplied(): void {
-    // The state has passed over the report of a displaced connection.
+    // The state machine has ignored the report of a displaced connection.
     if (presentSession(this.#options) === undefined) return;
     const { table } = this.#outbox;
     for (const progress of this.#progress?.values() ?? []) progress.commit();
@@ -159,18 +159,18 @@ export class Reporter implements ProgressReporter {
 
 export class Progress {
   readonly source: number;
-  /** By this connection; only the live source says it. */
+  /** The last position that this connection sent; only the live source sets it. */
   sentThrough = 0;
   /** `null` for a share. */
   readonly #reading: Reading | null;
-  /** Earlier connections dealt with these, but for the listed exchanges that are still to be sent again. */
+  /** Positions that earlier connections completed, except for the listed exchanges in `#toResend`. */
   readonly #doneThrough: number;
   readonly #doneAbove: ReadonlySet<number> | null;
   readonly #newAbove: number;
   #toResend: Map<number, OpenExchange[]> | null = null;
-  /** An earlier connection had no more under way, wherever `sentThrough` stands: after the death of a node that is the head. */
+  /** An earlier connection had at most this many exchanges open. `sentThrough` alone is no bound: after a node dies it is the head. */
   #resendsLeft = limits.unsettledMax;
-  /** News: they stay until a report with them is committed. */
+  /** Positions to report; they stay until their report is committed. */
   readonly #received: number[] = [];
   readonly #done: number[] = [];
   #listingsAsked = 0;
@@ -179,7 +179,7 @@ export class Progress {
   #listedThrough: number;
   #hasListed = false;
   #doneInState: readonly number[];
-  /** The last report, and how many news it took. */
+  /** The last report, and how many items of each list it covers. */
   #reported: { entry: SessionProgress; received: number; done: number; listings: number } | null = null;
 
   constructor(source: number, reading: Reading | null) {
@@ -207,7 +207,7 @@ export class Progress {
     return this.#reading?.offlineAbove ?? 0;
   }
 
-  /** The state has as many single positions as it may. Only a session that cannot list stays so. */
+  /** The state holds its maximum of single positions. That lasts only for a session that cannot list. */
   get isFull(): boolean {
     return this.#doneInState.length + this.#done.length >= limits.unsettledMax;
   }
@@ -262,7 +262,7 @@ export class Progress {
     this.#received.push(position);
   }
 
-  /** An exchange is over, or a message will never be sent. Returns whether so many are that the report should not wait. */
+  /** An exchange is over, or a message will never be sent. Returns true when enough have piled up to report at once. */
   done(position: number): boolean {
     const max = this.#reading === null ? limits.sharedOutstandingMax : limits.unsettledMax;
     return this.#done.push(position) % (max / 4) === 0;
@@ -273,7 +273,7 @@ export class Progress {
     this.#listingsAsked += 1;
   }
 
-  /** All news that are not committed; `null` for none. `open` has the source's exchanges that are not over. */
+  /** All uncommitted progress; `null` for none. `open` has the source's open exchanges. */
   report(
     { number, epoch }: Connection,
     open: readonly OpenExchange[],
@@ -281,7 +281,7 @@ export class Progress {
   ): SessionProgress | null {
     const cursor = Math.max(this.#reading?.cursor() ?? 0, this.committed);
     const through = open.reduce((lowest, { position }) => Math.min(lowest, position - 1), cursor);
-    if (!this.#hasNews && through <= this.#through) return null;
+    if (!this.#hasUnreported && through <= this.#through) return null;
     if (canList && this.#reading !== null && this.#hasManyDoneAbove(through)) this.list();
     const listedThrough = this.#listingsAsked > 0 ? cursor : this.#listedThrough;
     const isAbove = (position: number): boolean => position > through && position > listedThrough;
@@ -329,7 +329,7 @@ export class Progress {
 
   /** Without an open exchange there is nothing left to report of the source. */
   get isOver(): boolean {
-    return !this.#hasNews && this.#through >= (this.#reading?.end ?? 0);
+    return !this.#hasUnreported && this.#through >= (this.#reading?.end ?? 0);
   }
 
   #hasManyDoneAbove(through: number): boolean {
@@ -337,7 +337,7 @@ export class Progress {
     return this.#doneInState.length + news.length > LISTING_SHARE * limits.unsettledMax;
   }
 
-  get #hasNews(): boolean {
+  get #hasUnreported(): boolean {
     return this.#received.length + this.#done.length + this.#listingsAsked > 0;
   }
 }

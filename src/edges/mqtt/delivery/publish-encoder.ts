@@ -1,6 +1,6 @@
 /**
- * Batches into PUBLISH packets, once for all subscribers of a filter set and protocol level. Packet identifiers come from positions, so the very
- * bytes go to everybody; what a subscriber has to keep of each exchange stands in arrays beside them.
+ * Encodes a batch as PUBLISH packets, once for all subscribers of a filter set and protocol level. Packet identifiers follow from positions,
+ * so all subscribers get the same bytes; parallel arrays describe the exchanges that each has to open.
  */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
@@ -22,9 +22,9 @@ export interface EncodedPublishes {
   readonly positions: Float64Array;
   readonly ids: Uint16Array;
   readonly qos: Uint8Array;
-  /** A message is to go once for each subscription identifier, which these bytes do not do. */
+  /** A message needs one copy for each subscription identifier, so these bytes cannot be used. */
   readonly hasCopies: boolean;
-  /** From then on an expiry in it is wrong, or a message has expired. */
+  /** The time at which an encoded expiry interval becomes wrong, or a message expires. */
   readonly staleAtMs: number;
 }
 
@@ -35,7 +35,7 @@ export function isExpired({ expiresAtMs }: StoredMessage, nowMs: number): boolea
   return expiresAtMs !== 0 && expiresAtMs <= nowMs;
 }
 
-/** The formats of one protocol level. */
+/** One for each protocol level. */
 export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   readonly #level: 4 | 5;
   readonly #nowMs: () => number;
@@ -130,12 +130,12 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   }
 }
 
-/** The batch holds what some filter matches. */
+/** Every message of a batch is known to match a filter. */
 function matchOf(filters: FilterSet, { topic, publisher }: StoredMessage): Match | null {
   return filters.knownMatchOf(topic.name, publisher);
 }
 
-/** The arrays while they are filled. Those about exchanges are made for the first: most batches of QoS 0 have none. */
+/** Builds `EncodedPublishes`. The exchange arrays are made on first use, since a batch of QoS 0 needs none. */
 class Encoding {
   hasCopies = false;
   readonly #bytes: Buffer;

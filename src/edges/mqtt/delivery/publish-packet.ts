@@ -1,7 +1,4 @@
-/**
- * One PUBLISH packet into bytes (MQTT 5.0, 3.3; MQTT 3.1.1, 3.3 is the same without properties): its length is known before it is
- * written, so that a whole batch goes into one buffer.
- */
+/** Encodes one PUBLISH (MQTT 3.1.1 and 5.0, 3.3). Its length is computed first, so that a whole batch fits into one buffer. */
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { Match } from "../../../topics/filter-set.js";
 
@@ -24,7 +21,7 @@ const ALIAS_BYTES = 3;
 const EMPTY_TOPIC = Buffer.alloc(2);
 const NO_IDS: readonly number[] = [];
 
-/** Texts with their length in front, as packets have them; forgotten all at once when there are too many. */
+/** A cache of length-prefixed strings, cleared when full. */
 export class TextFields {
   readonly #known = new Map<string, Buffer>();
 
@@ -45,11 +42,11 @@ const TEXTS_KEPT_MAX = 4_096;
 /** A topic alias in a packet (MQTT 5.0, 3.3.2.3.4). */
 export interface AliasUse {
   readonly alias: number;
-  /** The client knows it already: the topic name is left out. */
+  /** The client knows the alias, so the topic name is left out. */
   readonly isKnown: boolean;
 }
 
-/** What a packet is made of. Reused from packet to packet: `plan` fills it, `write` writes it. */
+/** Reused for every packet: `plan` sets the fields, `write` encodes them. */
 export class PublishPacket {
   readonly #level: 4 | 5;
   readonly #texts: TextFields;
@@ -73,7 +70,7 @@ export class PublishPacket {
     return this.#qos;
   }
 
-  /** Of a message that has not expired. Gives a length that the packet does not exceed. */
+  /** Returns an upper bound on the packet's length. The message must not have expired. */
   plan(
     message: StoredMessage,
     match: Match,
@@ -94,7 +91,7 @@ export class PublishPacket {
     return FIXED_HEADER_BYTES_MAX + this.#remaining;
   }
 
-  /** Writes what was planned; gives where it ends. */
+  /** Writes the planned packet and returns its end. */
   write(bytes: Buffer, start: number, packetId: number): number {
     const at = this.writeHead(bytes, start, packetId);
     const payload = this.#message?.payload ?? [];
@@ -102,7 +99,7 @@ export class PublishPacket {
     return at + payload.length;
   }
 
-  /** The same without the payload. */
+  /** Like `write`, without the payload. */
   writeHead(bytes: Buffer, start: number, packetId: number): number {
     const message = this.#message;
     if (message === null) return start;
@@ -120,7 +117,7 @@ export class PublishPacket {
 
   #planProperties(message: StoredMessage, match: Match, nowMs: number): number {
     this.#contentType = message.contentType === "" ? null : this.#texts.of(message.contentType);
-    // What is left of a second counts as one: 0 would say that it has expired.
+    // Rounded up, because 0 would mean expired.
     this.#expirySeconds = message.expiresAtMs === 0 ? 0 : Math.ceil((message.expiresAtMs - nowMs) / 1000);
     this.#subscriptionIds = match.subscriptionIds;
     let bytes = message.properties.length;
@@ -158,7 +155,7 @@ export class PublishPacket {
   }
 }
 
-/** At which QoS a message goes out: the lower of its own and the granted one (MQTT 5.0, 3.8.4). */
+/** The lower of the message's and the subscription's QoS (MQTT 5.0, 3.8.4). */
 export function qosOf(message: StoredMessage, match: Match): 0 | 1 | 2 {
   return Math.min(message.qos, match.qos) as 0 | 1 | 2;
 }

@@ -29,7 +29,7 @@ interface Pass {
 /** Messages looked up in one turn of the event loop. */
 const LOOKED_UP_PER_TURN = 1_024;
 
-/** Passes of a session that is not kept; past it the newest are made one. */
+/** Pending passes of a session that is not kept; further ones are merged into the newest. */
 const PASSES_MAX = 64;
 
 export class RetainedSource {
@@ -42,7 +42,7 @@ export class RetainedSource {
   /** Oldest first. */
   readonly #passes: Pass[] = [];
   #newestSource = 0;
-  /** It goes on in a later turn. */
+  /** The source continues in a later turn. */
   #isScheduled = false;
 
   constructor(options: DeliveryOptions, sender: Sender, live: LiveSource, delivery: Pump) {
@@ -63,7 +63,7 @@ export class RetainedSource {
     return this.#passes.some(({ progress }) => progress !== null && progress.resendsThrough > 0);
   }
 
-  /** A pass of a session that is not kept. */
+  /** Adds a pass for a session that is not kept. */
   want(wanted: readonly Filter[]): void {
     const joined = this.#passes.length >= PASSES_MAX ? this.#passes.pop() : undefined;
     const filters = new FilterSet([...(joined?.filters.asked ?? []), ...wanted], this.#clientNumber);
@@ -71,7 +71,7 @@ export class RetainedSource {
     this.#passes.push({ asOf, filters, progress: null, plan: null, next: 0, cursor: 0 });
   }
 
-  /** Takes the new ones among the passes of a kept session. An earlier connection may have sent all of one that is resumed. */
+  /** Adds the new passes of a kept session. An earlier connection may have sent all of a resumed pass. */
   add(passes: readonly RetainedPass[], isResumed: boolean): void {
     for (const state of passes) {
       const { source, asOf, subscriptions, through } = state;
@@ -94,7 +94,7 @@ export class RetainedSource {
     }
   }
 
-  /** Offers messages until one has to wait. Those of passes above the head `asOfMax` go only if they are listed. */
+  /** Offers messages until one has to wait. A pass above the head `asOfMax` sends listed messages only. */
   pump(asOfMax: number): void {
     for (let left = LOOKED_UP_PER_TURN; !this.#isScheduled && this.#sender.outbox.isWritable; left -= 1) {
       const pass = this.#passes[0];
@@ -165,7 +165,7 @@ export class RetainedSource {
     return new PassPlan(filters, inOrder, state?.gone.filter(isAhead) ?? []);
   }
 
-  /** Expired or not. */
+  /** Includes expired messages. */
   #lookUp(topic: string): StoredMessage | undefined {
     return this.#options.context.broker.retained(new FilterSet([{ filter: topic, qos: 0 }]), true)[0];
   }

@@ -1,18 +1,18 @@
-/** From the subscriptions of a kept session, each about a part of the stream, to filter sets that follow each other along it. */
+/** Turns the subscriptions of a kept session, each valid for a range of positions, into a sequence of filter sets. */
 import type { SessionSubscription } from "../../../state-machine/session-view.js";
 import { type Filter, FilterSet } from "../../../topics/filter-set.js";
 import type { FilterChange, FilterWay } from "../../../topics/subscriber.js";
 
-/** A subscription and the part of the stream that it is about. */
+/** A subscription and the range of positions that it covers. */
 export type Stretch = Filter & Pick<SessionSubscription, "share" | "since" | "until">;
 
 /**
- * The subscriptions of a session as far as they still count. One that was removed does up to `sentThrough`, since exchanges that may have begun are
- * completed (MQTT-3.10.4-3), and the client gets no other message by it. One that was replaced goes on for all that came before (MQTT-3.8.4-4).
+ * The subscriptions that still deliver. A removed one ends at `sentThrough`, since exchanges that may have begun are completed
+ * (MQTT-3.10.4-3). A replaced one keeps its whole range (MQTT-3.8.4-4).
  */
 export function stillOwed(subscriptions: readonly Stretch[], sentThrough: number): readonly Stretch[] {
   if (subscriptions.every(({ until }) => until === Number.POSITIVE_INFINITY)) return subscriptions;
-  /** By filter: where the oldest part begins that leads to a subscription that stands. */
+  /** By filter: the start of the unbroken chain of ranges that ends in a current subscription. */
   const goesOnAt = new Map<string, number>();
   const newestFirst = [...subscriptions].sort((a, b) => b.since - a.since);
   return newestFirst.flatMap((it) => {
@@ -26,14 +26,14 @@ export function stillOwed(subscriptions: readonly Stretch[], sentThrough: number
   });
 }
 
-/** Up to where there may be messages of subscriptions that were removed, above what was sent; 0 for none. */
+/** The highest position above `sentThrough` that a removed subscription covers; 0 for none. */
 export function removedThrough(subscriptions: readonly Stretch[], sentThrough: number): number {
   const owed = new Set(stillOwed(subscriptions, 0));
   const removed = subscriptions.filter((it) => !owed.has(it) && it.until > sentThrough);
   return Math.max(0, ...removed.map(({ until }) => until));
 }
 
-/** The positions above which other subscriptions of its own are in force, above `after`, ascending. */
+/** The positions above `after` at which an unshared subscription starts or ends, ascending. */
 export function boundaries(subscriptions: readonly Stretch[], after: number): number[] {
   const places = new Set<number>();
   for (const { share, since, until } of subscriptions) {
@@ -44,7 +44,7 @@ export function boundaries(subscriptions: readonly Stretch[], after: number): nu
   return [...places].sort((a, b) => a - b);
 }
 
-/** The filters of the session's own that are in force directly above a position. */
+/** The unshared filters in force directly above a position. */
 export function filtersAbove(
   subscriptions: readonly Stretch[],
   position: number,
@@ -56,14 +56,13 @@ export function filtersAbove(
   );
 }
 
-/** As one of the session's own, directly above a position. */
 function isInForce({ share, since, until }: Stretch, position: number): boolean {
   return share === "" && since <= position && position < until;
 }
 
 /**
- * The way of a session from `after` to the present. Begins further on where nothing is in force at first. `subscriptions` gives those of the moment:
- * they are asked again at each change, because the filters of all changes together may be millions.
+ * A session's filter sets from `after` to the present, skipping a first range without filters. `subscriptions` is called again at each change,
+ * because all sets together may hold millions of filters.
  */
 export function wayOf(subscriptions: () => readonly Stretch[], after: number, session: number): FilterWay {
   const present = subscriptions();
@@ -77,7 +76,7 @@ export function wayOf(subscriptions: () => readonly Stretch[], after: number, se
   };
 }
 
-/** Its filters are made when they are asked for. */
+/** Builds its filter set on demand. */
 class LaterChange implements FilterChange {
   readonly at: number;
   readonly #make: () => FilterSet;
@@ -92,7 +91,7 @@ class LaterChange implements FilterChange {
   }
 }
 
-/** With the fields by name: those of the replicated state are getters. */
+/** Copies the fields by name: in the replicated state they are getters, which a spread would miss. */
 function cutAt(it: Stretch, until: number): Stretch {
   const {
     filter,

@@ -16,12 +16,12 @@ export interface Offer {
   /** `null` when the replicated state keeps nothing of the source. */
   readonly progress: Progress | null;
   readonly position: number;
-  /** `null` when it is gone or no longer wanted; the match then has the QoS at which it would have gone. */
+  /** `null` when the message is gone or no longer wanted; `match` then has the QoS at which it would have been sent. */
   readonly message: StoredMessage | null;
   readonly match: Match;
-  /** It goes as a retained message (MQTT-3.3.1-9). */
+  /** Sent with RETAIN, in answer to a SUBSCRIBE (MQTT-3.3.1-9). */
   readonly isRetained: boolean;
-  /** An earlier connection may have sent it. */
+  /** An earlier connection may have sent the message. */
   readonly again: boolean;
   /** "unusual": a node that resumes the session might send it at another place. "later": another source has to go first. */
   readonly order: "usual" | "unusual" | "later";
@@ -62,8 +62,8 @@ export class Sender {
   }
 
   /**
-   * The short cut for live messages that would all come out of the ladder as usual ones: the bytes that every subscriber gets are written as
-   * they are. Returns how many messages went; the others are to be offered.
+   * The fast path for live messages that are all usual deliveries: writes the bytes that every subscriber shares. Returns how many messages
+   * were sent; the caller offers the rest one by one.
    */
   sendBatch(batch: DeliveryBatch, progress: Progress | null): number {
     const { outbox } = this;

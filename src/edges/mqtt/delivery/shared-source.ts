@@ -40,7 +40,7 @@ export class SharedSource {
     return this.#waiting.some(({ again }) => again);
   }
 
-  /** Listed messages go first: they have their identifiers. Of those that came by `add` meanwhile, the state lacks the ones of QoS 0. */
+  /** Listed messages go first, since they have their identifiers. Items from an earlier `add` are kept if the state lacks them (QoS 0). */
   resume(session: Session): void {
     this.changed(session);
     const { shared } = session;
@@ -69,7 +69,7 @@ export class SharedSource {
     }
   }
 
-  /** Offers messages until one has to wait. Those that were given above the head `asOfMax` go only if they are listed. */
+  /** Offers messages until one has to wait. A message assigned above the head `asOfMax` is sent only if it is listed. */
   pump(asOfMax: number): void {
     for (
       let item = this.#waiting[0];

@@ -1,6 +1,6 @@
 /**
- * How many bytes may wait in a client's stream because the system does not take them. At QoS 0 there is no acknowledgement to tell how quick the client
- * is, only how long its stream takes to drain. An answer waits for all that is in it; a quick client is spared many small writes.
+ * Limits the bytes queued in a client's stream. QoS 0 has no acknowledgements, so the time to drain measures the client's speed. A slow client
+ * gets a small queue, because replies wait behind it; a fast client gets a large one, and so fewer writes.
  */
 import { limits } from "../../../limits.js";
 import type { Clock } from "../../../runtime/clock.js";
@@ -10,7 +10,7 @@ export class StreamWindow {
   readonly #isEncrypted: boolean;
   #peakBytes = 0;
   #bytesMax = limits.backlogBytesStart;
-  /** When it last began to fill; `null` while it is empty. */
+  /** When the stream last began to fill; `null` while it is empty. */
   #filledAtMs: number | null = null;
 
   constructor(clock: Clock, isEncrypted = false) {
@@ -18,7 +18,7 @@ export class StreamWindow {
     this.#clock = clock;
   }
 
-  /** In the stream before the next write, and in one write. */
+  /** The limit both for the queue before a write and for one write. */
   get bytesMax(): number {
     return this.#bytesMax;
   }

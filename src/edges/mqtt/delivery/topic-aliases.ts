@@ -9,7 +9,7 @@ export class TopicAliases {
   readonly #aliasMax: number;
   readonly #known = new Map<string, AliasUse>();
 
-  /** `topicAliasMax`: what the client allows (MQTT-3.1.2-26). */
+  /** `topicAliasMax` is the client's limit (MQTT-3.1.2-26). */
   constructor(topicAliasMax: number) {
     this.#aliasMax = Math.min(topicAliasMax, limits.topicAliasesOutMax);
   }

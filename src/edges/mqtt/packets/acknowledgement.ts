@@ -1,12 +1,11 @@
 /** PUBACK, PUBREC, PUBREL and PUBCOMP (MQTT 3.1.1 and 5.0, 3.4 to 3.7): the same packet four times, in both directions. */
-import { uint16At } from "../bytes.js";
+
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
 import { PacketWriter } from "./packet-writer.js";
 import { PROPERTIES_OF, Property, readProperties } from "./properties.js";
-import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.js";
+import { LEVEL_3_1_1, PacketType, type ProtocolLevel, uint16At } from "./protocol.js";
 import { ALLOWED_REASONS, Reason } from "./reason-codes.js";
 
-/** Type of an acknowledgement. */
 export type AckType =
   | typeof PacketType.Puback
   | typeof PacketType.Pubrec
@@ -15,7 +14,7 @@ export type AckType =
 
 export interface Acknowledgement {
   readonly packetId: number;
-  /** Below 0x80 it is a good one; always 0 in 3.1.1. */
+  /** Below 0x80 means success; always 0 in 3.1.1. */
   readonly reason: number;
 }
 
@@ -30,8 +29,8 @@ const ALLOWED: Readonly<Record<AckType, ReadonlySet<number>>> = {
 export const ACK_BYTES_MAX = 5;
 
 /**
- * An acknowledgement whose fixed header was found good. Throws `PacketRefused`: cut short, packet id 0 (MQTT-2.2.1-3), a reason that the packet
- * does not have (MQTT-3.4.2-1, 3.5.2-1, 3.6.2-1, 3.7.2-1), properties that it may not have.
+ * Expects a checked fixed header. Throws `PacketRefused` for a truncated packet, packet id 0 (MQTT-2.2.1-3), an invalid reason code
+ * (MQTT-3.4.2-1, 3.5.2-1, 3.6.2-1, 3.7.2-1) or invalid properties.
  */
 export function decodeAck(
   level: ProtocolLevel,
@@ -73,7 +72,6 @@ export function writeAck(
   return at + 5;
 }
 
-/** An acknowledgement by itself. */
 export function encodeAck(
   level: ProtocolLevel,
   type: AckType,
@@ -84,8 +82,8 @@ export function encodeAck(
   return bytes.subarray(0, writeAck(bytes, 0, level, type, packetId, reason));
 }
 
-/** An acknowledgement of 5.0 that says in words what is wrong (MQTT-3.4.2-2): only to who wants it and takes so much. */
-export function encodeAckWithWords(
+/** MQTT 5.0 only. The caller checks that the client wants a reason string and accepts its size (MQTT-3.4.2-2). */
+export function encodeAckWithReasonString(
   type: AckType,
   packetId: number,
   reason: Reason,

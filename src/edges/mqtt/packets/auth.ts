@@ -6,7 +6,7 @@ import { PacketType } from "./protocol.js";
 import { ALLOWED_REASONS, type Reason } from "./reason-codes.js";
 
 export interface AuthPacket {
-  /** 0x18 (it goes on) or 0x19 (once more, from the beginning). */
+  /** 0x18 (continue) or 0x19 (re-authenticate). */
   readonly reason: number;
   readonly method: string;
   /** A copy; `null` for none. */

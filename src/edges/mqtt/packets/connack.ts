@@ -1,21 +1,22 @@
-/** CONNACK (MQTT 3.1.1 and 5.0, 3.2): what the server makes of a CONNECT. */
-import { allowedReason, returnCodeOf } from "./error-reasons.js";
+/** Encodes CONNACK (MQTT 3.1.1 and 5.0, 3.2). */
+
 import { PacketWriter } from "./packet-writer.js";
 import { Property } from "./properties.js";
 import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.js";
 import { Reason } from "./reason-codes.js";
+import { allowedReason, returnCodeOf } from "./refusal.js";
 
-/** What is left out is as the standard has it without (3.2.2.3). 3.1.1 has nothing but `sessionPresent` and `reason`. */
+/** An omitted property has the standard's default (3.2.2.3). 3.1.1 uses only `sessionPresent` and `reason`. */
 export interface Connack {
   readonly sessionPresent: boolean;
   readonly reason: Reason;
-  /** When it is another than the client asked for. */
+  /** Set if different from the client's request. */
   readonly expirySeconds?: number | undefined;
   readonly receiveMax?: number | undefined;
   readonly packetBytesMax?: number | undefined;
   readonly assignedClientId?: string | undefined;
   readonly topicAliasMax?: number | undefined;
-  /** When it is another than the client asked for (Server Keep Alive). */
+  /** Server Keep Alive; set if different from the client's request. */
   readonly keepAliveSeconds?: number | undefined;
   readonly responseInformation?: string | undefined;
   readonly serverReference?: string | undefined;
@@ -26,7 +27,7 @@ export interface Connack {
   readonly userProperties?: readonly (readonly [name: string, value: string])[] | undefined;
 }
 
-/** `null` when 3.1.1 has no code for the reason, or the client takes no packet of that length: it is closed without a word (MQTT-3.1.2-24). */
+/** `null` when 3.1.1 has no code for the reason, or the packet is too long for the client (MQTT-3.1.2-24): no CONNACK is sent then. */
 export function encodeConnack(
   level: ProtocolLevel,
   connack: Connack,
@@ -53,7 +54,7 @@ export function encodeConnack(
   );
 }
 
-/** CONNACK for who asks for a level that is not served (MQTT-3.1.2-2; 5.0, 3.1.2.2): in the form of 3.1.1 for the older, of 5.0 for the newer. */
+/** In the format of 3.1.1 for an older level, and of 5.0 for an unknown one (MQTT-3.1.2-2; 5.0, 3.1.2.2). */
 export function unsupportedVersionConnack(level: "older" | "unknown"): Buffer {
   return level === "older" ? Buffer.from([0x20, 2, 0, 1]) : Buffer.from([0x20, 3, 0, 0x84, 0]);
 }

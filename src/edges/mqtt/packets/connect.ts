@@ -1,26 +1,26 @@
-/** CONNECT (MQTT 3.1.1 and 5.0, 3.1): who is there and what it wants. */
+/** Decodes CONNECT (MQTT 3.1.1 and 5.0, 3.1). */
 import { isUtf8 } from "node:buffer";
 import { SESSION_NEVER_EXPIRES, type Will } from "../../../commands/command.js";
 import { limits } from "../../../limits.js";
 import { isPrintable, isTopicName } from "../../../topic-names/topic-name.js";
-import { byteAt, uint16At } from "../bytes.js";
-import { PacketRefused } from "../refusal.js";
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
-import { hasFormatError, readMessageFields } from "./message-fields.js";
 import {
+  hasFormatError,
   NO_PACKET_PROPERTIES,
   PROPERTIES_OF,
   type Properties,
   Property,
+  readMessageFields,
   readProperties,
 } from "./properties.js";
-import { LEVEL_3_1_1, LEVEL_5, type ProtocolLevel } from "./protocol.js";
+import { byteAt, LEVEL_3_1_1, LEVEL_5, type ProtocolLevel, uint16At } from "./protocol.js";
 import { Reason } from "./reason-codes.js";
+import { PacketRefused } from "./refusal.js";
 
-/** What a client says of itself. Nothing in it is a view of the packet. */
+/** All fields are copies, not views of the packet. */
 export interface ConnectPacket {
   readonly level: ProtocolLevel;
-  /** A bridge of 3.1.1 that has said so: see `subscriptionOfBridge`. */
+  /** A 3.1.1 client that set `BRIDGE_BIT`; see `subscriptionOfBridge`. */
   readonly isBridge: boolean;
   /** "" when the server has to assign one (MQTT-3.1.3-6). */
   readonly clientId: string;
@@ -28,9 +28,9 @@ export interface ConnectPacket {
   readonly keepAliveSeconds: number;
   /** 3.1.1: 0 with a clean session, else for ever. */
   readonly expirySeconds: number;
-  /** How many publishes of QoS 1 and 2 may be on their way to it. */
+  /** How many unacknowledged publishes of QoS 1 and 2 the client accepts. */
   readonly receiveMax: number;
-  /** The longest packet that it takes; Infinity when it does not say. */
+  /** The longest packet that the client accepts; Infinity by default. */
   readonly packetBytesMax: number;
   /** 0 for no aliases. */
   readonly topicAliasMax: number;
@@ -52,23 +52,20 @@ const WILL_QOS_SHIFT = 3;
 const WILL_RETAIN_FLAG = 0x20;
 const PASSWORD_FLAG = 0x40;
 const USER_NAME_FLAG = 0x80;
-/** All that says something of the will. */
+/** Will flag, will QoS and will retain. */
 const WILL_FLAGS = 0x3c;
 
-/** Bridges of mosquitto and its relatives set it in the level of 3.1.1 (`try_private`); the standard knows nothing of it. */
+/** Bridges of mosquitto and its relatives set this bit in the level of 3.1.1 (`try_private`). It is not in the standard. */
 const BRIDGE_BIT = 0x80;
 
 const PROTOCOL_NAME = "MQTT";
 /** The name that MQTT 3.1 had. */
 const PROTOCOL_NAME_3_1 = "MQIsdp";
 
-/** What a client that says nothing takes (3.1.2.11.3). */
+/** 3.1.2.11.3 */
 const RECEIVE_MAX_DEFAULT = 0xffff;
 
-/**
- * The level that a CONNECT asks for: one that is served, or that of a version before 3.1.1, or one that is unknown. Throws `PacketRefused` for
- * another protocol (MQTT-3.1.2-1): there is no form to answer it in.
- */
+/** The protocol level of a CONNECT; "older" is before 3.1.1. Throws `PacketRefused` for another protocol (MQTT-3.1.2-1), which gets no answer. */
 export function readLevel(bytes: Buffer, start: number, end: number): ProtocolLevel | "older" | "unknown" {
   const nameEnd = start + 2 + uint16At(bytes, start);
   if (start + 2 > end || nameEnd >= end) {
@@ -116,7 +113,7 @@ export function decodeConnect(
     clientId,
     cleanStart,
     keepAliveSeconds,
-    ...wishes(level, cleanStart, properties),
+    ...connectOptions(level, cleanStart, properties),
     userName,
     password,
     will,
@@ -137,7 +134,7 @@ function willQos(flags: number): number {
   return (flags >> WILL_QOS_SHIFT) & 3;
 }
 
-/** An id that is missing, too long, or no name. */
+/** Throws `PacketRefused` for an id that is too long, unprintable, or missing where one is required. */
 function readClientId(level: ProtocolLevel, reader: FieldReader, cleanStart: boolean): string {
   const bytes = reader.binary();
   if (!isUtf8(bytes) || bytes.includes(0)) {
@@ -154,7 +151,7 @@ function readClientId(level: ProtocolLevel, reader: FieldReader, cleanStart: boo
   return id;
 }
 
-/** Will properties, topic and payload (3.1.3.2 to 3.1.3.4). The payload's ceiling is the caller's to hold. */
+/** Will properties, topic and payload (3.1.3.2 to 3.1.3.4). The caller checks the payload's size. */
 function readWill(level: ProtocolLevel, reader: FieldReader, flags: number): Will | null {
   const found = level === LEVEL_5 ? readProperties(reader, PROPERTIES_OF.will) : NO_PACKET_PROPERTIES;
   const { contentType, expirySeconds, properties } = readMessageFields(found);
@@ -171,19 +168,19 @@ function readWill(level: ProtocolLevel, reader: FieldReader, flags: number): Wil
     qos: qos === 2 ? 2 : qos === 1 ? 1 : 0,
     retain: (flags & WILL_RETAIN_FLAG) !== 0,
     properties: Uint8Array.from(properties),
-    // No expiry is written as 0; the shortest there is comes next.
+    // 0 is stored for "no expiry", so an interval of 0 becomes one second.
     expirySeconds: expirySeconds === null ? 0 : Math.max(expirySeconds, 1),
     delaySeconds: found.number(Property.WillDelayInterval) ?? 0,
   } as const;
   if (hasFormatError(found, payload)) {
     throw new PacketRefused("payload_format_invalid", "a will's payload that is said to be UTF-8 and is not");
   }
-  // Bridges of mosquitto have one at $SYS. As a publish to such a topic it is taken, and goes nowhere (MQTT-4.7.2-1).
+  // Bridges of mosquitto set a will under $SYS. Such a will is accepted and discarded (MQTT-4.7.2-1).
   return isOwn ? null : will;
 }
 
-/** What the properties say (3.1.2.11), or what 3.1.1 means without them. */
-function wishes(level: ProtocolLevel, cleanStart: boolean, properties: Properties) {
+/** The values of the CONNECT properties (3.1.2.11), or their equivalents in 3.1.1. */
+function connectOptions(level: ProtocolLevel, cleanStart: boolean, properties: Properties) {
   const authMethod = properties.text(Property.AuthenticationMethod) ?? null;
   const authData = properties.binary(Property.AuthenticationData);
   if (authMethod === null && authData !== undefined) {

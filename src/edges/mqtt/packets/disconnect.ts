@@ -1,22 +1,22 @@
-/** DISCONNECT (MQTT 3.1.1 and 5.0, 3.14): goodbye, in 5.0 from either side and with a reason. */
-import { PacketRefused } from "../refusal.js";
-import { allowedReason } from "./error-reasons.js";
+/** DISCONNECT (MQTT 3.1.1 and 5.0, 3.14). In 5.0 either side may send it, with a reason. */
+
 import { FieldReader, malformed } from "./field-reader.js";
 import { PacketWriter } from "./packet-writer.js";
 import { PROPERTIES_OF, Property, readProperties } from "./properties.js";
 import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.js";
 import { ALLOWED_REASONS, Reason } from "./reason-codes.js";
+import { allowedReason, PacketRefused } from "./refusal.js";
 
 export interface DisconnectPacket {
   /** 0x00: the will is forgotten (MQTT-3.14.4-3). Any other: it is published. */
   readonly reason: number;
-  /** `null` leaves the session's expiry as it is. That it may not come up from 0 (3.14.2.2.2) is the caller's to hold. */
+  /** `null` keeps the session's expiry. The caller checks that an expiry of 0 is not raised (3.14.2.2.2). */
   readonly expirySeconds: number | null;
   /** "" for none. */
   readonly reasonString: string;
 }
 
-/** Throws `PacketRefused`: a reason that clients do not have (MQTT-3.14.2-1: closed without a word to who has said goodbye), bad properties. */
+/** Throws `PacketRefused` for bad properties, and for a reason that clients may not send (MQTT-3.14.2-1), which gets no answer. */
 export function decodeDisconnect(
   level: ProtocolLevel,
   bytes: Buffer,
@@ -40,10 +40,9 @@ export function decodeDisconnect(
   };
 }
 
-/** What the server may add. */
 export interface DisconnectDetails {
   readonly reasonString?: string | undefined;
-  /** Where to go instead (3.14.2.2.5). */
+  /** Another server for the client to use (3.14.2.2.5). */
   readonly serverReference?: string | undefined;
 }
 

@@ -1,11 +1,8 @@
-/**
- * Reads the fields of a packet one after the other, in the forms of MQTT 5.0, 1.5 (those of 3.1.1 are the same, with fewer of them).
- * Whatever is not there, or not what it has to be, is a malformed packet.
- */
+/** Reads a packet's fields in order (MQTT 5.0, 1.5; 3.1.1 has a subset of the types). A missing or invalid field is a malformed packet. */
 import { isUtf8 } from "node:buffer";
 import { isPrintable } from "../../../topic-names/topic-name.js";
-import { byteAt, uint16At } from "../bytes.js";
-import { PacketRefused } from "../refusal.js";
+import { byteAt, uint16At } from "./protocol.js";
+import { PacketRefused } from "./refusal.js";
 
 const NUL = 0;
 
@@ -76,7 +73,7 @@ export class FieldReader {
     return this.#bytes.toString("utf8", start, this.#at);
   }
 
-  /** Steps over a string, which is judged like every other. */
+  /** Validates a string without decoding it. */
   skipText(): void {
     this.#checkText(this.#prefixed());
   }
@@ -104,7 +101,7 @@ export class FieldReader {
     return this.#move(this.uint16());
   }
 
-  /** Judges the string from `start` to here. Most are short and plain: for those a call into the runtime would cost more. */
+  /** Validates the string from `start` to here. Short ASCII strings are checked in a loop, which is cheaper than a native call. */
   #checkText(start: number): void {
     const end = this.#at;
     if (end - start <= SHORT_TEXT_BYTES) {
@@ -117,7 +114,7 @@ export class FieldReader {
     if (bytes.includes(NUL)) throw malformed("a string with NUL");
   }
 
-  /** Returns where it was. */
+  /** Returns the offset before the move. */
   #move(bytes: number): number {
     const at = this.#at;
     if (at + bytes > this.#end) throw malformed("a field beyond the packet's end");
@@ -126,12 +123,12 @@ export class FieldReader {
   }
 }
 
-/** The packet is not what it claims to be (4.13). */
+/** For a packet that cannot be parsed (4.13). */
 export function malformed(detail: string): PacketRefused {
   return new PacketRefused("malformed_packet", detail);
 }
 
-/** The packet says what it may not (4.13). */
+/** For a packet that parses but breaks a rule of the protocol (4.13). */
 export function protocolError(detail: string): PacketRefused {
   return new PacketRefused("protocol_violation", detail);
 }

@@ -1,12 +1,10 @@
-/**
- * Judges fixed headers (MQTT 5.0, 2.1): which packets a client may send, with which flags and lengths. Nothing of a packet is buffered
- * before its header was found good.
- */
+/** Checks fixed headers (MQTT 5.0, 2.1): the types, flags and lengths that a client may send. The framer buffers no body before this check. */
 import { limits } from "../../../limits.js";
-import { PacketRefused } from "../refusal.js";
 import { malformed, protocolError } from "./field-reader.js";
+import type { FrameHandler } from "./framer.js";
 import { LEVEL_3_1_1, LEVEL_5, PacketType, type ProtocolLevel, packetType, qosBits } from "./protocol.js";
 import { Reason } from "./reason-codes.js";
+import { PacketRefused } from "./refusal.js";
 
 /** The flags of all packets but PUBLISH (MQTT-2.1.3-1). */
 const REQUIRED_FLAGS: Readonly<Record<number, number>> = {
@@ -46,21 +44,32 @@ const SERVER_ONLY: ReadonlySet<number> = new Set([
 /** Topic length, packet id; in 5.0 the longest property length. */
 const PUBLISH_OVERHEAD_BYTES = 4;
 const PROPERTY_LENGTH_BYTES_MAX = 4;
-/** Properties of a message that do not go on as they came: a content type, an expiry, a topic alias, each behind its identifier. */
+/** Properties that are not forwarded verbatim: content type, expiry and topic alias, each with its identifier. */
 const OWN_PROPERTIES_BYTES_MAX = 3 + limits.contentTypeBytesMax + 5 + 3;
 /** Of a variable byte integer (1.5.5). */
 const BITS_PER_BYTE = 7;
 
 /**
- * Maximum Packet Size (3.2.2.3.6), what CONNACK says: the largest packet that MQTT can express. A message above `payloadBytesMax` is refused by itself. Were
- * that the size of a packet, clients would have to be disconnected for it (4.13), and those that keep to it would give up by themselves.
- * It is the most that a remaining length can say (2.1.4): Paho for Python takes a larger one for malformed, though a packet has a header too.
+ * Maximum Packet Size in CONNACK (3.2.2.3.6). It is not `payloadBytesMax`, because a larger packet would then have to end the connection
+ * (4.13), whereas only its message is refused. The value is the largest remaining length (2.1.4), without the header: Paho for Python rejects
+ * a larger one as malformed.
  */
 export const PACKET_BYTES_MAX = 0xfff_ffff;
 
+/** The header check of a connected client. Of an oversized PUBLISH it keeps only enough to refuse the message. */
+export function headerCheck(level: ProtocolLevel, payloadBytesMax: number): FrameHandler["header"] {
+  const bytesMax = publishBytesMax(level, payloadBytesMax);
+  return (first, remainingLength, lengthBytes) => {
+    checkLength(level, remainingLength, lengthBytes);
+    checkHeader(level, first, remainingLength, payloadBytesMax);
+    const isOversized = remainingLength > bytesMax && packetType(first) === PacketType.Publish;
+    return isOversized ? limits.refusedPublishBytesMax : remainingLength;
+  };
+}
+
 /**
- * Judges a fixed header. Throws `PacketRefused`: reserved types and flags (MQTT-2.1.3-1), QoS 3 (MQTT-3.3.1-4), DUP at QoS 0 (MQTT-3.3.1-2),
- * packets that only servers send, and more bytes than the type's ceiling. A PUBLISH of any length is good. Before CONNECT either level will do.
+ * Throws `PacketRefused` for reserved types and flags (MQTT-2.1.3-1), QoS 3 (MQTT-3.3.1-4), DUP at QoS 0 (MQTT-3.3.1-2), packets that only
+ * servers send, and a length above the type's limit. PUBLISH may have any length. Before CONNECT either level will do.
  */
 export function checkHeader(
   level: ProtocolLevel,
@@ -83,7 +92,7 @@ export function checkLength(level: ProtocolLevel, remainingLength: number, lengt
   if (isPadded && level === LEVEL_5) throw malformed("a remaining length in more bytes than it needs");
 }
 
-/** The longest PUBLISH of a message that is taken, without its fixed header. */
+/** The longest remaining length of a PUBLISH whose message can be accepted. */
 export function publishBytesMax(level: ProtocolLevel, payloadBytesMax: number): number {
   const bytes = payloadBytesMax + limits.topicBytesMax + PUBLISH_OVERHEAD_BYTES;
   if (level === LEVEL_3_1_1) return bytes;
@@ -110,11 +119,11 @@ function checkOtherHeader(
   const ceiling = ceilingOf(type, payloadBytesMax);
   if (remainingLength <= ceiling) return;
   const detail = `packet type ${type} with a length of ${remainingLength}, which may be ${ceiling}`;
-  // Within what CONNACK allows, it is another limit that is passed.
+  // Not 0x95: the packet is within the Maximum Packet Size that CONNACK announced.
   throw new PacketRefused("packet_too_large", detail, Reason.QuotaExceeded);
 }
 
-/** Filters may take as much as a message may. */
+/** A list of filters may be as large as a payload. */
 function ceilingOf(type: number, payloadBytesMax: number): number {
   const hasFilters = type === PacketType.Subscribe || type === PacketType.Unsubscribe;
   return hasFilters

@@ -1,6 +1,4 @@
-/**
- * Writes packets field by field (MQTT 5.0, 1.5), for those that are not hot.
- */
+/** Writes packets field by field (MQTT 5.0, 1.5). It allocates for each field, so the hot path does not use it. */
 /** Length prefixes are 16 bits; a unit of UTF-16 makes three bytes of UTF-8 at most. */
 const TEXT_UNITS_MAX = Math.floor(0xffff / 3);
 
@@ -39,7 +37,7 @@ export class PacketWriter {
     return this.uint16(value.length).bytes(value);
   }
 
-  /** What is too long for a string is left out. */
+  /** Truncates a value that might not fit an MQTT string. */
   text(value: string): this {
     return this.binary(Buffer.from(value.slice(0, TEXT_UNITS_MAX)));
   }

@@ -1,11 +1,11 @@
-/**
- * Properties (MQTT 5.0, 2.2.2): one table of what they are and which packet a client sends may have which, one reader that holds
- * packets to it.
- */
+/** Properties (MQTT 5.0, 2.2.2): their types, the client packets that may carry each, and a reader that enforces both. */
+
+import { isUtf8 } from "node:buffer";
 import { NO_PROPERTIES } from "../../../commands/command.js";
+import { limits } from "../../../limits.js";
 import { isWildcard } from "../../../topic-names/topic-name.js";
-import { PacketRefused } from "../refusal.js";
 import { type FieldReader, malformed, protocolError } from "./field-reader.js";
+import { PacketRefused } from "./refusal.js";
 
 /** Property identifiers (2.2.2.2). */
 export const Property = {
@@ -72,7 +72,7 @@ const FORMS: ReadonlyMap<number, Form> = new Map<Property, Form>([
   [Property.SharedSubscriptionAvailable, "byte"],
 ]);
 
-/** What goes on with a message as it came (3.3.2.3); the others are for the server, or have fields of their own. */
+/** Forwarded verbatim with a message (3.3.2.3). The other properties are for the server, or have fields of their own. */
 const FORWARDED: ReadonlySet<number> = new Set([
   Property.PayloadFormatIndicator,
   Property.ResponseTopic,
@@ -80,7 +80,7 @@ const FORWARDED: ReadonlySet<number> = new Set([
   Property.UserProperty,
 ]);
 
-/** Those of which 0 means nothing: 3.1.2.11.3, 3.1.2.11.4, 3.8.2.1.2. */
+/** For these properties 0 is a protocol error: 3.1.2.11.3, 3.1.2.11.4, 3.8.2.1.2. */
 const NEVER_ZERO: ReadonlySet<number> = new Set([
   Property.ReceiveMaximum,
   Property.MaximumPacketSize,
@@ -131,10 +131,9 @@ export const PROPERTIES_OF = {
 
 type Value = number | string | Buffer;
 
-/** The properties that a packet has. */
 export class Properties {
   readonly #values: ReadonlyMap<number, Value>;
-  /** Those that go on with a message, as they came and in their order (MQTT-3.3.2-18): a view of the packet, unless others stood between. */
+  /** The `FORWARDED` properties, encoded and in order (MQTT-3.3.2-18). A view of the packet if they are contiguous. */
   readonly forwarded: Uint8Array;
 
   constructor(values: ReadonlyMap<number, Value>, forwarded: Uint8Array) {
@@ -159,12 +158,11 @@ export class Properties {
   }
 }
 
-/** What a packet without properties has. */
 export const NO_PACKET_PROPERTIES = new Properties(new Map(), NO_PROPERTIES);
 
 /**
- * Property length and properties. Throws `PacketRefused`: what cannot be read, identifiers that are unknown or another packet's (malformed,
- * 2.2.2.2); twice the same (protocol error, as each property's section says); a value that it may not have.
+ * Reads the property length and the properties. Throws `PacketRefused` for an unreadable, unknown or misplaced property (malformed, 2.2.2.2),
+ * and for a duplicate or an invalid value (protocol error).
  */
 export function readProperties(reader: FieldReader, rules: PropertyRules): Properties {
   const length = reader.variableInteger();
@@ -188,7 +186,7 @@ export function readProperties(reader: FieldReader, rules: PropertyRules): Prope
   return new Properties(values, runs.joined());
 }
 
-/** `null` for a pair of strings, which is judged and not kept. */
+/** `null` for a pair of strings, which is validated and not kept. */
 function readValue(section: FieldReader, form: Form): Value | null {
   switch (form) {
     case "flag":
@@ -219,21 +217,21 @@ function checkValue(id: number, form: Form, value: Value): void {
   if (value === 0 && id === Property.TopicAlias) {
     throw new PacketRefused("topic_alias_invalid", "topic alias 0 (MQTT-3.3.2-8)");
   }
-  // A topic name, though messages may never come to be published to it (MQTT-3.3.2-14).
+  // A response topic must be a topic name (MQTT-3.3.2-14); this broker's own limits on names do not apply.
   if (form === "name" && (value === "" || isWildcard(String(value)))) {
     throw protocolError("a response topic that is no topic name");
   }
 }
 
 function misplaced(id: number, rules: PropertyRules): PacketRefused {
-  // PUBLISH has them: it is the client that must not send one.
+  // The property is valid in PUBLISH, but only from a server.
   if (id === Property.SubscriptionIdentifier && rules === PROPERTIES_OF.publish) {
     return protocolError("PUBLISH with a subscription identifier, which servers send (MQTT-3.3.4-6)");
   }
   return malformed(`property ${id}, which this packet may not have`);
 }
 
-/** Gathers the ranges of what is forwarded; ranges that touch are one. */
+/** Collects the byte ranges of forwarded properties, joining adjacent ones. */
 class ForwardedRuns {
   readonly #section: FieldReader;
   readonly #runs: Buffer[] = [];
@@ -262,4 +260,31 @@ class ForwardedRuns {
   #close(): void {
     if (this.#to > this.#from) this.#runs.push(this.#section.view(this.#from, this.#to));
   }
+}
+
+export interface MessageFields {
+  /** "" for none. */
+  readonly contentType: string;
+  /** Message Expiry Interval; `null` for none. */
+  readonly expirySeconds: number | null;
+  /** As in `OutgoingMessage`; may be a view of the packet. */
+  readonly properties: Uint8Array;
+}
+
+/** The fields that PUBLISH and a will share (3.3.2.3, 3.1.3.2). Throws `PacketRefused` `properties_too_large` above the limits. */
+export function readMessageFields(found: Properties): MessageFields {
+  const contentType = found.text(Property.ContentType) ?? "";
+  if (Buffer.byteLength(contentType) > limits.contentTypeBytesMax) {
+    throw new PacketRefused("properties_too_large", "a content type that is too long");
+  }
+  if (found.forwarded.length > limits.messagePropertiesBytesMax) {
+    throw new PacketRefused("properties_too_large", `${found.forwarded.length} bytes of properties`);
+  }
+  const expirySeconds = found.number(Property.MessageExpiryInterval) ?? null;
+  return { contentType, expirySeconds, properties: found.forwarded };
+}
+
+/** Whether the payload is declared as UTF-8 and is not (3.3.2.3.2). A payload may contain NUL. */
+export function hasFormatError(found: Properties, payload: Uint8Array): boolean {
+  return found.number(Property.PayloadFormatIndicator) === 1 && !isUtf8(payload);
 }

@@ -1,4 +1,4 @@
-/** What both versions of MQTT have in common: packet types, protocol levels, and the answer that is always the same bytes. */
+/** Basics of both MQTT versions: packet types, protocol levels, and reading integers. */
 
 /** MQTT Control Packet types (MQTT 5.0, 2.1.2). */
 export const PacketType = {
@@ -16,7 +16,7 @@ export const PacketType = {
   Pingreq: 12,
   Pingresp: 13,
   Disconnect: 14,
-  /** Of 5.0 alone. */
+  /** MQTT 5.0 only. */
   Auth: 15,
 } as const;
 export type PacketType = (typeof PacketType)[keyof typeof PacketType];
@@ -40,3 +40,13 @@ export function qosBits(first: number): number {
 
 /** PINGRESP (3.13). */
 export const PINGRESP: Buffer = Buffer.from([0xd0, 0x00]);
+
+/** Reads 0 past the end: callers check lengths first. */
+export function byteAt(bytes: Uint8Array, at: number): number {
+  return bytes[at] ?? 0;
+}
+
+/** Two bytes, most significant first (MQTT 3.1.1, 1.5.2). */
+export function uint16At(bytes: Uint8Array, at: number): number {
+  return (byteAt(bytes, at) << 8) | byteAt(bytes, at + 1);
+}

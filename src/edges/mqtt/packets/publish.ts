@@ -1,25 +1,24 @@
-/**
- * PUBLISH as clients send it (MQTT 3.1.1 and 5.0, 3.3), by hand and without copies: this is the path that every message takes.
- */
+/** Decodes a client's PUBLISH (MQTT 3.1.1 and 5.0, 3.3) without copies, because every message takes this path. */
 import { NO_PROPERTIES } from "../../../commands/command.js";
 import { limits } from "../../../limits.js";
-import { byteAt, uint16At } from "../bytes.js";
-import { PacketRefused, type RefusalCode } from "../refusal.js";
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
-import { hasFormatError, type MessageFields, readMessageFields } from "./message-fields.js";
 import {
+  hasFormatError,
+  type MessageFields,
   NO_PACKET_PROPERTIES,
   PROPERTIES_OF,
   type Properties,
   Property,
+  readMessageFields,
   readProperties,
 } from "./properties.js";
-import { LEVEL_3_1_1, type ProtocolLevel, qosBits } from "./protocol.js";
+import { byteAt, LEVEL_3_1_1, type ProtocolLevel, qosBits, uint16At } from "./protocol.js";
+import { PacketRefused, type RefusalCode } from "./refusal.js";
 
-/** Why a message is not taken, though its packet is good: the connection goes on. */
+/** Why the message of a valid packet is refused. The connection stays open. */
 export interface MessageFault {
   readonly code: RefusalCode;
-  /** For people. */
+  /** For the log and the reason string. */
   readonly detail: string;
 }
 
@@ -33,7 +32,7 @@ export interface PublishPacket {
   /** The topic name is `bytes[topicStart, topicEnd)`: for `TopicCache`. Empty when the alias stands for it. */
   readonly topicStart: number;
   readonly topicEnd: number;
-  /** 0 for none. Topic Alias Maximum is the caller's to hold. */
+  /** 0 for none. The caller checks Topic Alias Maximum. */
   readonly topicAlias: number;
   readonly payload: Buffer;
   /** "" for none. */
@@ -42,14 +41,14 @@ export interface PublishPacket {
   readonly expirySeconds: number | null;
   /** As in `OutgoingMessage`: a view, unless other properties stood between. */
   readonly properties: Uint8Array;
-  /** What is wrong with its properties; `null` for nothing. */
+  /** Set if the properties make the message unacceptable. */
   readonly fault: MessageFault | null;
 }
 
 const DUP_FLAG = 8;
 const RETAIN_FLAG = 1;
 
-/** They reach beyond what is kept of a packet that is too large. */
+/** For properties that extend beyond the kept part of an oversized packet. */
 const TOO_MANY_PROPERTIES: MessageFault = {
   code: "properties_too_large",
   detail: `more than ${limits.messagePropertiesBytesMax} bytes of properties`,
@@ -64,8 +63,8 @@ const NOT_UTF_8: MessageFault = {
 const NO_PAYLOAD = Buffer.alloc(0);
 
 /**
- * A PUBLISH whose fixed header was found good; `skipped` bytes of it were not kept. Throws `PacketRefused`: cut short, packet id 0 (MQTT-2.2.1-3),
- * neither topic nor alias (3.3.2.3.4), properties that it may not have. The topic name is not judged.
+ * Expects a checked fixed header; the framer discarded `skipped` bytes. Throws `PacketRefused` for a truncated packet, packet id 0
+ * (MQTT-2.2.1-3), neither topic nor alias (3.3.2.3.4), or invalid properties. `TopicCache` checks the topic name.
  */
 export function readPublish(
   level: ProtocolLevel,
@@ -111,7 +110,7 @@ export function readPublish(
   };
 }
 
-/** What comes before the properties. */
+/** The fields before the properties. */
 type Head = Pick<PublishPacket, "qos" | "isDup" | "retain" | "packetId" | "topicStart" | "topicEnd">;
 
 function withProperties(
@@ -154,7 +153,7 @@ function isSectionWhole(bytes: Buffer, start: number, end: number): boolean {
   return reader.at + length <= end;
 }
 
-/** What of them goes on with the message, and what is wrong with them. */
+/** Like `readMessageFields`, but returns a fault instead of throwing. */
 function fieldsOf(
   found: Properties,
   payload: Buffer,

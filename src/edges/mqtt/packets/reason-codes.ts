@@ -52,7 +52,7 @@ export type Reason = (typeof Reason)[keyof typeof Reason];
 const PUBLISH_ANSWERS: readonly Reason[] = [0x00, 0x10, 0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99];
 const RELEASE_ANSWERS: readonly Reason[] = [0x00, 0x92];
 
-/** Which codes a packet may carry, by packet; DISCONNECT and AUTH by who sends them. */
+/** The codes that each packet may carry; for DISCONNECT and AUTH they depend on the sender. */
 export const ALLOWED_REASONS = {
   /** 3.2.2.2 */
   connack: new Set<number>([

@@ -1,15 +1,24 @@
-/** SUBSCRIBE and SUBACK (MQTT 3.1.1 and 5.0, 3.8 and 3.9). */
+/** SUBSCRIBE, UNSUBSCRIBE and their acknowledgements (MQTT 3.1.1 and 5.0, 3.8 to 3.11). */
 import type { SubscriptionOptions } from "../../../commands/command.js";
+import { limits } from "../../../limits.js";
+import { isShareName, isTopicFilter } from "../../../topic-names/topic-name.js";
 import { FieldReader, malformed, protocolError } from "./field-reader.js";
-import { checkCount, readFilter, readHead } from "./filter-list.js";
 import { PacketWriter } from "./packet-writer.js";
-import { PROPERTIES_OF, Property } from "./properties.js";
+import {
+  NO_PACKET_PROPERTIES,
+  PROPERTIES_OF,
+  type Properties,
+  Property,
+  type PropertyRules,
+  readProperties,
+} from "./properties.js";
 import { LEVEL_3_1_1, PacketType, type ProtocolLevel } from "./protocol.js";
 import { Reason } from "./reason-codes.js";
+import { PacketRefused } from "./refusal.js";
 
 export interface SubscribePacket {
   readonly packetId: number;
-  /** One a filter, in their order; `null` for a filter that is well-formed and not accepted (0x8F). */
+  /** In packet order; `null` for a filter that is well-formed but not accepted (0x8F). */
   readonly subscriptions: readonly (SubscriptionOptions | null)[];
 }
 
@@ -70,10 +79,96 @@ function upToTwo(value: number, what: string): 0 | 1 | 2 {
   return value;
 }
 
-/** SUBACK: one code a filter, in their order (MQTT-3.8.4-6): the granted QoS or what forbids it. 3.1.1 knows one failure. */
+/** One code for each filter, in order (MQTT-3.8.4-6): its QoS or a failure. 3.1.1 has a single failure code. */
 export function encodeSuback(level: ProtocolLevel, packetId: number, codes: readonly Reason[]): Buffer {
   const writer = new PacketWriter().uint16(packetId);
   if (level !== LEVEL_3_1_1) writer.variableInteger(0);
   const said = level === LEVEL_3_1_1 ? codes.map((code) => Math.min(code, FAILURE)) : codes;
   return writer.bytes(Uint8Array.from(said)).packet(PacketType.Suback << 4);
 }
+
+export interface UnsubscribePacket {
+  readonly packetId: number;
+  /** In packet order; `null` for a filter that SUBSCRIBE would not accept (0x8F). */
+  readonly filters: readonly (FilterName | null)[];
+}
+
+/** UNSUBSCRIBE. Throws `PacketRefused`: packet id 0 (MQTT-2.2.1-3), no filter (MQTT-3.10.3-2), ill-formed filters, bad properties and strings. */
+export function decodeUnsubscribe(
+  level: ProtocolLevel,
+  bytes: Buffer,
+  start: number,
+  end: number,
+): UnsubscribePacket {
+  const reader = new FieldReader(bytes, start, end);
+  const { packetId } = readHead(level, reader, PROPERTIES_OF.unsubscribe);
+  const filters: (FilterName | null)[] = [];
+  while (!reader.isAtEnd) {
+    filters.push(readFilter(reader));
+    checkCount(filters.length);
+  }
+  return { packetId, filters };
+}
+
+/** UNSUBACK: in 5.0 one code a filter, in their order (MQTT-3.11.3-1). */
+export function encodeUnsuback(level: ProtocolLevel, packetId: number, codes: readonly Reason[]): Buffer {
+  const writer = new PacketWriter().uint16(packetId);
+  if (level !== LEVEL_3_1_1) writer.variableInteger(0).bytes(Uint8Array.from(codes));
+  return writer.packet(PacketType.Unsuback << 4);
+}
+
+/** A topic filter as a session holds it. */
+export interface FilterName {
+  /** Without `$share/name/`. */
+  readonly filter: string;
+  /** "" for none. */
+  readonly share: string;
+}
+
+/** Packet id and properties; at least one filter comes after them. */
+function readHead(
+  level: ProtocolLevel,
+  reader: FieldReader,
+  rules: PropertyRules,
+): { readonly packetId: number; readonly properties: Properties } {
+  const packetId = reader.uint16();
+  if (packetId === 0) throw malformed("packet id 0");
+  const properties = level === LEVEL_3_1_1 ? NO_PACKET_PROPERTIES : readProperties(reader, rules);
+  if (reader.isAtEnd) throw malformed("no topic filter");
+  return { packetId, properties };
+}
+
+/**
+ * One filter; `null` for one that is well-formed and not accepted: too long, too deep, a share without a name or a filter (MQTT-4.8.2-1,
+ * 4.8.2-2). Throws `PacketRefused` for an ill-formed one: empty (MQTT-4.7.3-1), `#` or `+` where they may not be (MQTT-4.7.1-1, 4.7.1-2).
+ */
+function readFilter(reader: FieldReader): FilterName | null {
+  const text = reader.name();
+  const parts = SHARED.exec(text);
+  if (parts === null && text.startsWith(SHARE_PREFIX)) return null;
+  const [, share = "", filter = text] = parts ?? [];
+  if (!isWellFormed(filter))
+    throw malformed("a topic filter that is empty or has a wildcard where none may be");
+  if (parts !== null && !isShareName(share)) return null;
+  return isTopicFilter(filter) ? { filter, share } : null;
+}
+
+/** Throws `PacketRefused` for more filters than any client may have: each costs a microsecond or two, in which no other client is served. */
+function checkCount(filters: number): void {
+  if (filters <= limits.packetFiltersMax) return;
+  throw new PacketRefused(
+    "too_many_subscriptions",
+    `more than ${limits.packetFiltersMax} filters in one packet`,
+  );
+}
+
+const SHARE_PREFIX = "$share/";
+const SHARED = /^\$share\/([^/+#]+)\/(.+)$/s;
+
+/** `#` alone in the last level, `+` alone in its level, not empty (4.7). */
+function isWellFormed(filter: string): boolean {
+  return filter !== "" && !MISPLACED_WILDCARD.test(filter);
+}
+
+/** A `#` or `+` with a neighbour in its level, or a level after `#`. */
+const MISPLACED_WILDCARD = /[^/][#+]|[#+][^/]|#\//;

@@ -17,12 +17,12 @@ export class LoadAverages {
   readonly #averaged = new Map<string, Averaged>();
   #atMs: number;
 
-  /** Counts begin at 0 at `startMs`, of a clock that never goes back. */
+  /** Counts are 0 at `startMs`, a monotonic time. */
   constructor(startMs: number) {
     this.#atMs = startMs;
   }
 
-  /** Takes what everything has come to. */
+  /** `totals` are running totals since the start. */
   sample(totals: Readonly<Record<string, number>>, nowMs: number): void {
     const elapsedMs = nowMs - this.#atMs;
     if (elapsedMs <= 0) return;

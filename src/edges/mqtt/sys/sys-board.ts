@@ -1,20 +1,20 @@
 /**
- * The `$SYS` messages of a node as its clients get them: never replicated or stored, at QoS 0; all that match as retained at SUBSCRIBE, then from
- * time to time those that have changed. Nothing is counted up while nobody looks.
+ * Serves a node's `$SYS` messages at QoS 0, without replicating or storing them: all matching ones as retained at SUBSCRIBE, then the changed
+ * ones at each interval. Payloads are computed only while a client subscribes.
  */
 import { NO_PROPERTIES, type SubscriptionOptions } from "../../../commands/command.js";
 import type { Cancel, Clock } from "../../../runtime/clock.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { FilterSet } from "../../../topics/filter-set.js";
-import type { TurnBudget } from "../turn-budget.js";
+import type { TurnBudget } from "../delivery/turn-budget.js";
 
-/** A client that is told. `isRetained`: as retained messages at a SUBSCRIBE. */
+/** A subscriber's delivery. `isRetained` is true for the messages that answer a SUBSCRIBE. */
 export interface SysWatcher {
   announce(messages: readonly StoredMessage[], filters: FilterSet, isRetained: boolean): void;
 }
 
 export interface SysBoardOptions {
-  /** 0: there are no such topics. */
+  /** 0 disables the `$SYS` topics. */
   readonly intervalMs: number;
   /** Called every interval. */
   readonly sample: () => void;
@@ -24,7 +24,7 @@ export interface SysBoardOptions {
   readonly turnBudget: TurnBudget;
 }
 
-/** Whether a subscription may match what is the server's own. Members of a share never get any of it: it is no stream that could be shared. */
+/** A shared subscription never gets `$SYS` messages, because they are not in the replicated stream. */
 export function isSysFilter({ filter, share }: Pick<SubscriptionOptions, "filter" | "share">): boolean {
   return share === "" && filter.startsWith("$SYS/");
 }
@@ -69,14 +69,14 @@ export class SysBoard {
     this.#cancel = null;
   }
 
-  /** These are the watcher's filters from now on; what matches `wanted` it gets at once. */
+  /** Replaces the watcher's filters, and sends it the messages that match `wanted` at once. */
   watch(
     watcher: SysWatcher,
     filters: readonly SubscriptionOptions[],
     wanted: readonly SubscriptionOptions[],
   ): void {
     if (this.#options.intervalMs === 0) return;
-    // As long as somebody watches, it is as new as the last interval.
+    // Without a watcher the board was not kept up to date.
     if (this.#watchers.size === 0) this.#refresh();
     if (filters.length === 0) this.#watchers.delete(watcher);
     else this.#watchers.set(watcher, new FilterSet(filters));
@@ -103,7 +103,7 @@ export class SysBoard {
     }
   }
 
-  /** Looks at everything; gives what has changed. */
+  /** Recomputes all topics and returns the changed messages. */
   #refresh(): readonly StoredMessage[] {
     const timestampMs = this.#options.clock.nowMs();
     const changed: StoredMessage[] = [];

@@ -1,18 +1,20 @@
 /**
- * What the `$SYS` topics of a node say (MQTT 5.0, 4.7.2: topics that begin with `$` are the server's own). Names are mosquitto's where it has
- * one, so that what reads its topics reads ours. "Messages" are PUBLISH packets.
+ * The values of a node's `$SYS` topics (MQTT 5.0, 4.7.2). The names follow mosquitto's, so that its monitoring tools work here. "Messages" are
+ * PUBLISH packets.
  */
 import type { Broker } from "../../../broker.js";
 import type { Clock } from "../../../runtime/clock.js";
-import type { ClientRegistry } from "../client-registry.js";
+import type { Count, EdgeMetrics } from "../../../runtime/metrics.js";
 import { LoadAverages } from "./load-averages.js";
-import type { TalliedMetrics, Traffic } from "./tallies.js";
 
 export interface SysFiguresOptions {
   readonly version: string;
   readonly broker: Pick<Broker, "figures">;
   readonly heapBytes: () => number;
-  readonly clients: ClientRegistry;
+  readonly clients: {
+    readonly size: number;
+    all(): readonly { readonly subscriptions: { readonly localCount: number } }[];
+  };
   readonly tallies: TalliedMetrics;
   readonly traffic: Traffic;
   readonly clock: Clock;
@@ -32,7 +34,7 @@ export class SysFigures {
     this.#loads = new LoadAverages(this.#startMs);
   }
 
-  /** What has to be looked at again and again, whether anybody asks or not. */
+  /** Runs at every interval, even without subscribers: the maximum and the averages need every sample. */
   sample(): void {
     const { clients, clock } = this.#options;
     this.#connectedMax = Math.max(this.#connectedMax, clients.size);
@@ -47,20 +49,19 @@ export class SysFigures {
       ["version", `jangada version ${version}`],
       ["uptime", `${uptimeSeconds} seconds`],
     ];
-    const counts = { ...this.#standing(), ...this.#totals() };
+    const counts = { ...this.#gauges(), ...this.#totals() };
     for (const [name, value] of Object.entries(counts)) texts.push([name, String(value)]);
     for (const [name, value] of this.#loads.entries())
       texts.push([`load/${name.replace("publish/messages/", "publish/")}`, value]);
     return texts.map(([name, value]) => [PREFIX + name, value]);
   }
 
-  /** What there is now. */
-  #standing(): Readonly<Record<string, number>> {
+  #gauges(): Readonly<Record<string, number>> {
     const { clients, broker, heapBytes } = this.#options;
     const node = broker.figures();
     this.#connectedMax = Math.max(this.#connectedMax, clients.size);
     let subscriptions = node.subscriptions;
-    for (const client of clients.all()) subscriptions += client.subscriptions.size;
+    for (const client of clients.all()) subscriptions += client.subscriptions.localCount;
     return {
       "clients/connected": clients.size,
       "clients/active": clients.size,
@@ -78,7 +79,7 @@ export class SysFigures {
     };
   }
 
-  /** What has come to so much since the start. */
+  /** Running totals since the start. */
   #totals(): Readonly<Record<string, number>> {
     const { tallies, traffic } = this.#options;
     return {
@@ -94,4 +95,53 @@ export class SysFigures {
       connections: tallies.connections.value,
     };
   }
+}
+
+class Tally implements Count {
+  value = 0;
+  readonly #count: Count;
+
+  constructor(count: Count) {
+    this.#count = count;
+  }
+
+  inc(by = 1): void {
+    this.value += by;
+    this.#count.inc(by);
+  }
+}
+
+/** Wraps the edge's metrics, which are write-only, and keeps the sums that `$SYS` reports. */
+export class TalliedMetrics implements EdgeMetrics {
+  readonly messagesIn: Tally;
+  readonly bytesIn: Tally;
+  readonly messagesOut: Tally;
+  readonly bytesOut: Tally;
+  readonly connections: Tally;
+  messagesDropped = 0;
+  readonly #metrics: EdgeMetrics;
+
+  constructor(metrics: EdgeMetrics) {
+    this.#metrics = metrics;
+    this.messagesIn = new Tally(metrics.messagesIn);
+    this.bytesIn = new Tally(metrics.bytesIn);
+    this.messagesOut = new Tally(metrics.messagesOut);
+    this.bytesOut = new Tally(metrics.bytesOut);
+    this.connections = new Tally(metrics.connections);
+  }
+
+  refused(code: string): void {
+    this.#metrics.refused(code);
+  }
+
+  dropped(reason: string, messages: number): void {
+    this.messagesDropped += messages;
+    this.#metrics.dropped(reason, messages);
+  }
+}
+
+/** Bytes of all packets on all connections. */
+export class Traffic {
+  bytesIn = 0;
+  bytesOut = 0;
 }

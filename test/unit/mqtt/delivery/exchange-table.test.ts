@@ -49,8 +49,8 @@ it("has what was opened and not removed, under its identifier, and counts its wi
         }
         const inWindow = [...model.values()].filter(({ stage }) => stage !== Stage.Done).length;
         expect([exchanges.size, exchanges.free]).toEqual([model.size, 10 - inWindow]);
-        const unheardBytes = [...model.values()].reduce((sum, { bytes }) => sum + bytes, 0);
-        expect(exchanges.unheardBytes).toBe(unheardBytes);
+        const unackedBytes = [...model.values()].reduce((sum, { bytes }) => sum + bytes, 0);
+        expect(exchanges.unackedBytes).toBe(unackedBytes);
       }
       const open = [...exchanges.openBySource().values()].flat().map(({ packetId }) => packetId);
       expect(open.sort()).toEqual(

@@ -6,8 +6,7 @@ import { encodeAuth } from "../../../../src/edges/mqtt/packets/auth.js";
 import { encodeConnack } from "../../../../src/edges/mqtt/packets/connack.js";
 import { encodeDisconnect } from "../../../../src/edges/mqtt/packets/disconnect.js";
 import { Reason } from "../../../../src/edges/mqtt/packets/reason-codes.js";
-import { encodeSuback } from "../../../../src/edges/mqtt/packets/subscribe.js";
-import { encodeUnsuback } from "../../../../src/edges/mqtt/packets/unsubscribe.js";
+import { encodeSuback, encodeUnsuback } from "../../../../src/edges/mqtt/packets/subscribe.js";
 
 /** A packet that we wrote, in the hands of the other codec. */
 function theirs(written: Buffer | null, protocolVersion: 4 | 5): Packet {

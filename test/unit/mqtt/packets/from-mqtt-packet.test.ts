@@ -8,8 +8,7 @@ import { decodeAuth } from "../../../../src/edges/mqtt/packets/auth.js";
 import { decodeConnect } from "../../../../src/edges/mqtt/packets/connect.js";
 import { decodeDisconnect } from "../../../../src/edges/mqtt/packets/disconnect.js";
 import { readPublish } from "../../../../src/edges/mqtt/packets/publish.js";
-import { decodeSubscribe } from "../../../../src/edges/mqtt/packets/subscribe.js";
-import { decodeUnsubscribe } from "../../../../src/edges/mqtt/packets/unsubscribe.js";
+import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/edges/mqtt/packets/subscribe.js";
 import type { Decode } from "./outcome.js";
 
 const level = fc.constantFrom(4 as const, 5 as const);

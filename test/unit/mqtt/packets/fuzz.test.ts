@@ -2,9 +2,9 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { readMessageProperties } from "../../../../src/edges/message-properties.js";
-import { Framer } from "../../../../src/edges/mqtt/framer.js";
 import { decodeConnect, readLevel } from "../../../../src/edges/mqtt/packets/connect.js";
 import { checkHeader } from "../../../../src/edges/mqtt/packets/fixed-header.js";
+import { Framer } from "../../../../src/edges/mqtt/packets/framer.js";
 import { PacketType } from "../../../../src/edges/mqtt/packets/protocol.js";
 import { readPublish } from "../../../../src/edges/mqtt/packets/publish.js";
 import { limits } from "../../../../src/limits.js";
@@ -38,7 +38,10 @@ function decode(level: Level, first: number, chunk: Buffer, start: number, end: 
 function read(level: Level, chunk: Buffer): unknown[] {
   const found: unknown[] = [];
   const framer = new Framer({
-    header: (first, length) => checkHeader(level, first, length, 1_000_000),
+    header: (first, length) => {
+      checkHeader(level, first, length, 1_000_000);
+      return length;
+    },
     frame: (first, received, start, end) => {
       found.push(structuredClone(decode(level, first, received, start, end)));
     },

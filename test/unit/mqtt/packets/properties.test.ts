@@ -5,8 +5,7 @@ import { decodeAuth } from "../../../../src/edges/mqtt/packets/auth.js";
 import { decodeConnect } from "../../../../src/edges/mqtt/packets/connect.js";
 import { decodeDisconnect } from "../../../../src/edges/mqtt/packets/disconnect.js";
 import { readPublish } from "../../../../src/edges/mqtt/packets/publish.js";
-import { decodeSubscribe } from "../../../../src/edges/mqtt/packets/subscribe.js";
-import { decodeUnsubscribe } from "../../../../src/edges/mqtt/packets/unsubscribe.js";
+import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/edges/mqtt/packets/subscribe.js";
 import { bytes } from "../../../mqtt/support/raw-client.js";
 import { type Decode, MALFORMED, outcome, PROTOCOL_ERROR, section } from "./outcome.js";
 

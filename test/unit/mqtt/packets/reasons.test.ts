@@ -1,8 +1,13 @@
 /** Reason codes (MQTT 5.0, 2.4) and how our errors are said in them. */
 import { describe, expect, it } from "vitest";
-import { meaningOf, reasonFor, returnCodeOf } from "../../../../src/edges/mqtt/packets/error-reasons.js";
 import { ALLOWED_REASONS, Reason } from "../../../../src/edges/mqtt/packets/reason-codes.js";
-import { PacketRefused, type RefusalCode } from "../../../../src/edges/mqtt/refusal.js";
+import {
+  meaningOf,
+  PacketRefused,
+  type RefusalCode,
+  reasonFor,
+  returnCodeOf,
+} from "../../../../src/edges/mqtt/packets/refusal.js";
 import { ERROR_CODES, type ErrorCode } from "../../../../src/errors.js";
 
 const ANSWERS = ["connack", "puback", "pubrec", "suback", "unsuback", "disconnect"] as const;

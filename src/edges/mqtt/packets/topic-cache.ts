@@ -1,10 +1,10 @@
 /**
- * Topic names that were decoded and judged before, found again by their bytes: publishers name the same few topics over and
- * over, and neither the UTF-8 nor the string need to be made twice. One cache for all connections of an edge.
+ * Validated topic names by their bytes, shared by all connections of an edge. Publishers repeat the same few topics, so this saves validating
+ * and decoding each time.
  */
 import { isUtf8 } from "node:buffer";
-import { isPrintable, isTopicName } from "../../topic-names/topic-name.js";
-import { byteAt } from "./bytes.js";
+import { isPrintable, isTopicName } from "../../../topic-names/topic-name.js";
+import { byteAt } from "./protocol.js";
 import { PacketRefused } from "./refusal.js";
 
 /** Slots; a power of two. Two topics that share a slot displace each other. */
@@ -19,9 +19,9 @@ export class TopicCache {
   readonly #slots: (CachedTopic | undefined)[] = new Array<CachedTopic | undefined>(SLOTS).fill(undefined);
 
   /**
-   * The topic name in `bytes[start, end)`. `null`: well-formed, but not one that messages may be published to here (too long, too
-   * deep, `$`). Throws `PacketRefused` `malformed_packet` for what no PUBLISH may carry: not UTF-8 (MQTT-1.5.3-1), control characters (1.5.3),
-   * empty (MQTT-4.7.3-1) or with a wildcard (MQTT-3.3.2-2).
+   * The topic name in `bytes[start, end)`; `null` if it is well-formed but takes no publishes (too long, too deep, `$`). Throws
+   * `PacketRefused` for a name that is not UTF-8 (MQTT-1.5.3-1), is empty (MQTT-4.7.3-1), or has a control character (1.5.3) or a wildcard
+   * (MQTT-3.3.2-2).
    */
   read(bytes: Buffer, start: number, end: number): string | null {
     let hash = end - start;

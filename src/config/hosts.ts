@@ -1,4 +1,4 @@
-/** Which addresses only this machine can reach: the rule of secure defaults starts from it. Pure. */
+/** Tells loopback hosts from reachable ones; the secure defaults depend on the difference. Pure. */
 import { BlockList, isIP } from "node:net";
 
 const loopback = new BlockList();

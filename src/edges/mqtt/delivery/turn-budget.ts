@@ -1,10 +1,10 @@
 /**
- * Costly work of many clients, one piece after the other: a bounded part of each turn of the event loop goes to it, so that a crowd
- * that subscribes to everything at once delays the others and does not shut them out.
+ * A queue for costly tasks that uses a bounded part of each turn of the event loop, so that many clients subscribing to `#` at once cannot
+ * starve the others.
  */
-import type { Clock } from "../../runtime/clock.js";
+import type { Clock } from "../../../runtime/clock.js";
 
-/** After this much of a turn the rest waits for the next. One piece may take longer by itself. */
+/** After this time the remaining tasks wait for the next turn. A single task may take longer. */
 const TURN_MS = 5;
 
 export class TurnBudget {
@@ -17,7 +17,7 @@ export class TurnBudget {
     this.#clock = clock;
   }
 
-  /** Runs `task` at once if this turn has time left and nobody waits, else in its turn. */
+  /** Runs `task` at once if this turn has time left and the queue is empty; otherwise queues it. */
   run(task: () => void): void {
     this.#waiting.push(task);
     if (this.#waiting.length === 1) this.#serve();

@@ -1,51 +1,56 @@
 /**
- * CONNECT (MQTT 3.1.1 and 5.0, 3.1): who is there, whether it may stay, and the session that it gets. Nothing is said before the group
- * has committed that the session is this connection's; until then what the client sends waits.
+ * From CONNECT to CONNACK (MQTT 3.1.1 and 5.0, 3.1 and 3.2): logs the client in, opens its session and hands the connection to a `Client`.
+ * CONNACK, and all packets behind CONNECT, wait until the group has committed the session.
  */
-
 import type { Duplex } from "node:stream";
-import type { Login } from "../../../access/model.js";
-import { ACCESS_SINCE } from "../../../state-machine/behaviour.js";
-import type { CommandResult, Opened } from "../../../state-machine/effects.js";
-import type { ClientAccess } from "../client-access.js";
-import type { Connection } from "../connection.js";
-import { Hold } from "../hold.js";
-import { decodeAuth } from "../packets/auth.js";
-import { unsupportedVersionConnack } from "../packets/connack.js";
-import { type ConnectPacket, decodeConnect, readLevel } from "../packets/connect.js";
-import { checkHeader, checkLength } from "../packets/fixed-header.js";
-import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "../packets/protocol.js";
-import { Reason } from "../packets/reason-codes.js";
-import { PacketRefused } from "../refusal.js";
-import { logDenied } from "../refused-log.js";
-import type { Refusal, Speaker } from "../speaker.js";
-import { accept } from "./accept.js";
+import type { Login } from "../../access/model.js";
+import { limits } from "../../limits.js";
+import { ACCESS_SINCE } from "../../state-machine/behaviour.js";
+import type { CommandResult, Opened } from "../../state-machine/effects.js";
+import type { Session } from "../../state-machine/session-view.js";
 import { Authentication } from "./authentication.js";
-import { refusalConnack } from "./farewells.js";
-import { type Lobby, Visit } from "./lobby.js";
-import { admit, logIn } from "./log-in.js";
+import { Client } from "./client.js";
+import { ConnectDeadline, type PendingConnects } from "./connect-deadline.js";
+import { type Connection, Hold, type PacketHandler } from "./connection.js";
+import { lostMessages } from "./delivery/lost.js";
+import { admit, type ClientAccess, logIn } from "./login.js";
+import { decodeAuth } from "./packets/auth.js";
+import { type Connack, encodeConnack, unsupportedVersionConnack } from "./packets/connack.js";
+import { type ConnectPacket, decodeConnect, readLevel } from "./packets/connect.js";
+import { checkHeader, checkLength, PACKET_BYTES_MAX } from "./packets/fixed-header.js";
+import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
+import { Reason } from "./packets/reason-codes.js";
+import { PacketRefused, type Refusal } from "./packets/refusal.js";
+import { logDenied, refusalConnack } from "./refusal-notices.js";
+import { isSysFilter } from "./sys/sys-board.js";
 
-/** What follows "jangada-" in an id that the server assigns. */
+/** Random characters after "jangada-" in an assigned client id. */
 const ASSIGNED_ID_CHARACTERS = 20;
+/** User property of CONNACK: an upper bound on the messages that the session lost to retention. */
+const LOST_PROPERTY = "jangada-lost";
+/** The largest keep-alive of CONNECT (3.1.2.10). As a setting it means no limit. */
+const KEEP_ALIVE_SECONDS_MAX = 0xffff;
+/** The first topic level of Response Information. */
+const RESPONSE_PREFIX = "_response";
 
-export class Stranger implements Speaker {
+export class Handshake implements PacketHandler {
   readonly clientId = undefined;
   readonly #connection: Connection;
-  readonly #visit: Visit;
+  readonly #deadline: ConnectDeadline;
   #level: ProtocolLevel | null = null;
   #connect: ConnectPacket | null = null;
   #clientId = "";
   #authentication: Authentication | null = null;
-  /** The method's last word, for CONNACK. */
+  /** The final Authentication Data, for CONNACK. */
   #authData: Uint8Array | null = null;
-  /** How many bytes said the length of the packet that comes: whether they were too many depends on the level. */
+  /** The size of the current packet's length field, which is checked once the protocol level is known. */
   #lengthBytes = 0;
   #isOpening = false;
   #access: ClientAccess | null = null;
 
-  constructor(connection: Connection, stream: Duplex, lobby: Lobby) {
+  constructor(connection: Connection, stream: Duplex, pending: PendingConnects) {
     this.#connection = connection;
-    this.#visit = new Visit(lobby, stream, () =>
+    this.#deadline = new ConnectDeadline(pending, stream, () =>
       connection.refuse("connect_timeout", "no complete CONNECT in time"),
     );
   }
@@ -54,7 +59,7 @@ export class Stranger implements Speaker {
     return !this.#isOpening;
   }
 
-  header(first: number, remainingLength: number, lengthBytes: number): void {
+  header(first: number, remainingLength: number, lengthBytes: number): number {
     const type = packetType(first);
     if (this.#connect === null && type !== PacketType.Connect) {
       const detail = "the first packet is not CONNECT (MQTT-3.1.0-1)";
@@ -66,6 +71,7 @@ export class Stranger implements Speaker {
     const { payloadBytesMax } = this.#connection.context;
     checkHeader(this.#level ?? LEVEL_5, first, remainingLength, payloadBytesMax);
     this.#lengthBytes = lengthBytes;
+    return remainingLength;
   }
 
   frame(first: number, bytes: Buffer, start: number, end: number): void {
@@ -74,15 +80,7 @@ export class Stranger implements Speaker {
     else this.#handleConnect(bytes, start, end);
   }
 
-  afterRead(): void {}
-
-  progressed(): void {}
-
-  flush(): void {}
-
-  drained(): void {}
-
-  farewell(refusal: Refusal): Buffer | null {
+  lastPacket(refusal: Refusal): Buffer | null {
     logDenied(this.#connection, this.#clientId, this.#connect?.userName ?? "", refusal);
     return this.#level === null
       ? null
@@ -90,11 +88,11 @@ export class Stranger implements Speaker {
   }
 
   ended(): void {
-    this.#visit.leave();
+    this.#deadline.cancel();
     this.#access?.end();
   }
 
-  /** Throws `PacketRefused` for what cannot be read, and for what is not served. */
+  /** Throws `PacketRefused` for a malformed or unsupported CONNECT. */
   #handleConnect(bytes: Buffer, start: number, end: number): void {
     const connection = this.#connection;
     const { context, address } = connection;
@@ -129,7 +127,7 @@ export class Stranger implements Speaker {
       connection.attempt(open);
     };
     this.#authentication = new Authentication({ connection, conversation, method, onSuccess });
-    this.#authentication.hear(connect.authData);
+    this.#authentication.step(connect.authData);
   }
 
   /** The client goes on with its authentication, by the same method (MQTT-4.12.0-5). */
@@ -142,16 +140,16 @@ export class Stranger implements Speaker {
     if (method !== authentication.method) {
       throw new PacketRefused("protocol_violation", "AUTH with another method (MQTT-4.12.0-5)");
     }
-    authentication.hear(data);
+    authentication.step(data);
   }
 
   #open(connect: ConnectPacket, login: Login): void {
     const connection = this.#connection;
     const { context } = connection;
-    this.#visit.leave();
+    this.#deadline.cancel();
     const access = admit(connection, connect, this.#clientId, login);
     this.#access = access;
-    if (!context.clients.takePlace(this.#clientId, context.connectionsMax)) {
+    if (!context.clients.reserve(this.#clientId, context.connectionsMax)) {
       connection.refuse("too_many_connections", `${context.connectionsMax} clients are connected`);
       return;
     }
@@ -165,7 +163,7 @@ export class Stranger implements Speaker {
       { kind: "open-session", clientId: this.#clientId, cleanStart, expirySeconds, will, ...proved },
       (result) => {
         this.#isOpening = false;
-        context.clients.givePlace();
+        context.clients.unreserve();
         if (result.kind !== "opened") this.#notOpened(result);
         else connection.attempt(() => this.#opened(connect, expirySeconds, access, result));
       },
@@ -182,11 +180,10 @@ export class Stranger implements Speaker {
       const clientId = this.#clientId;
       accept({ connection, connect, clientId, expirySeconds, authData, opened, session, access });
     } else if (isPresent) {
-      // It left before it was let in; a will that was taken has to be published all the same (MQTT-3.1.2-8).
-      const of = { session: session.number, epoch: session.epoch };
-      closer.close({ kind: "close-session", ...of, withWill: true, expirySeconds: null, sentThrough: 0 });
+      // The client left before CONNACK.
+      closer.closeUnused(session);
     } else {
-      // By the same log entry that opened it. A DISCONNECT may not come before CONNACK.
+      // Displaced within the log entry that opened the session. No reason is sent: DISCONNECT may not precede CONNACK.
       connection.refuse("session_displaced", "another connection came with the same client id", null);
     }
   }
@@ -201,4 +198,80 @@ export class Stranger implements Speaker {
     this.#connection.context.lostOpens.add(this.#clientId);
     this.#connection.refuse(code, "the group did not answer in time", Reason.ServerUnavailable);
   }
+}
+
+interface Accepted {
+  readonly connection: Connection;
+  readonly connect: ConnectPacket;
+  /** From CONNECT, or assigned by the server. */
+  readonly clientId: string;
+  /** After the server's limit was applied. */
+  readonly expirySeconds: number;
+  readonly authData: Uint8Array | null;
+  readonly opened: Opened;
+  readonly session: Session;
+  readonly access: ClientAccess;
+}
+
+/** Sends CONNACK and starts the delivery. Must run before the entry after the one that opened the session is applied. */
+function accept(accepted: Accepted): void {
+  const { connection, connect, clientId: id, session, access } = accepted;
+  const { will: _will, password: _password, ...known } = connect;
+  const { context } = connection;
+  const keepAliveSeconds = grantedKeepAlive(connect.keepAliveSeconds, context.keepAliveSecondsMax);
+  const connack = encodeConnack(connect.level, connackOf(accepted, keepAliveSeconds), connect.packetBytesMax);
+  // The rules may have changed while the session was opened.
+  access.rights = context.gate.rightsOf(access.login, id);
+  const client = new Client({ connection, connect: known, id, keepAliveSeconds, session, access });
+  context.clients.add(client);
+  connection.setHandler(client);
+  if (connack === null) {
+    connection.refuse("packet_too_large", "CONNACK is longer than the client takes", null);
+    return;
+  }
+  connection.reply(connack);
+  client.subscriptions.count();
+  client.delivery.resume(session);
+  if (session.subscriptions.some(isSysFilter)) client.subscriptions.watchSys([]);
+  connection.release(Hold.Opening);
+  connection.idle();
+}
+
+/** 0 means no keep-alive. */
+function grantedKeepAlive(asked: number, most: number): number {
+  if (asked === 0) return most === KEEP_ALIVE_SECONDS_MAX ? 0 : most;
+  return Math.min(asked, most);
+}
+
+function connackOf(
+  { connection, connect, clientId, expirySeconds, authData, opened, session }: Accepted,
+  keepAliveSeconds: number,
+): Connack {
+  const answer = { sessionPresent: opened.present, reason: Reason.Success };
+  if (connect.level !== LEVEL_5) return answer;
+  const { context } = connection;
+  const lost = opened.present ? lostMessages(context.broker, session) : 0;
+  return {
+    ...answer,
+    expirySeconds: ifChanged(connect.expirySeconds, expirySeconds),
+    receiveMax: limits.receiveMax,
+    packetBytesMax: PACKET_BYTES_MAX,
+    assignedClientId: ifChanged(connect.clientId, clientId),
+    topicAliasMax: limits.topicAliasesMax,
+    keepAliveSeconds: ifChanged(connect.keepAliveSeconds, keepAliveSeconds),
+    responseInformation: connect.wantsResponseInformation ? responseTopics(clientId) : undefined,
+    authMethod: connect.authMethod ?? undefined,
+    authData: authData ?? undefined,
+    userProperties: lost === 0 ? undefined : [[LOST_PROPERTY, String(lost)]],
+  };
+}
+
+/** CONNACK carries only the values that differ from the client's. */
+function ifChanged<Value>(asked: Value, granted: Value): Value | undefined {
+  return asked === granted ? undefined : granted;
+}
+
+/** A prefix unique to the client (3.2.2.3.15). The id is escaped, so that it is one topic level. */
+function responseTopics(clientId: string): string {
+  return `${RESPONSE_PREFIX}/${encodeURIComponent(clientId)}`;
 }

@@ -1,20 +1,18 @@
 /**
- * Cuts a connection's bytes into packets (MQTT 3.1.1, 2.2). A packet that lies whole in the received chunk is handed on as a
- * range of that chunk, without a copy; one that straddles chunks is gathered in a buffer that grows with what
- * has really arrived, never with what the header promises. It can be held between two packets of a chunk, and keep no more than the beginning of
- * a packet whose end is not wanted.
+ * Cuts a connection's bytes into packets (MQTT 3.1.1, 2.2). A packet within one chunk is passed on as a range of that chunk, without a copy. A
+ * packet that spans chunks is gathered in a buffer that grows with the bytes received, never with the length that the header claims.
  */
-import { byteAt } from "./bytes.js";
+import { byteAt } from "./protocol.js";
 import { PacketRefused } from "./refusal.js";
 
-/** Takes what the framer finds. Either may throw; the framer is not used after that. */
+/** Either method may throw; the framer must not be used after that. */
 export interface FrameHandler {
-  /** The fixed header is complete; nothing of the rest is buffered yet. `lengthBytes`: how many said the length. Refuses by throwing. */
-  header(first: number, remainingLength: number, lengthBytes: number): void;
   /**
-   * A whole packet: its variable header and payload are `bytes[start, end)`, valid during the call only. `skipped`: how many more there were, of which
-   * nothing was kept (`Framer.skim`).
+   * Checks a fixed header before any of its body is buffered, and refuses by throwing. `lengthBytes` is the size of the length field. Returns
+   * the most bytes of the body to keep.
    */
+  header(first: number, remainingLength: number, lengthBytes: number): number;
+  /** The packet's body is `bytes[start, end)`, valid during the call only. `skipped` further bytes were discarded, as `header` asked. */
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void;
 }
 
@@ -26,7 +24,7 @@ const FIRST_TYPE = 0x10;
 const HEADER_BYTES_MAX = 5;
 
 export class Framer {
-  /** Takes the next packet. */
+  /** May be replaced between packets. */
   handler: FrameHandler;
   /** Packets handed on so far. */
   frames = 0;
@@ -35,11 +33,11 @@ export class Framer {
   #gatheredBytes = 0;
   /** Size of the gathered packet with its header; 0 while its header is incomplete. */
   #gatheredTotal = 0;
-  /** How much of it is kept. */
+  /** How many bytes of the gathered packet are kept. */
   #gatheredKept = Number.POSITIVE_INFINITY;
   #isStopped = false;
   #isHeld = false;
-  /** What a hold left of a chunk. */
+  /** Input that a hold kept back. */
   #rest: Buffer | null = null;
   /** The header that was read last. */
   #first = 0;
@@ -53,8 +51,8 @@ export class Framer {
   }
 
   /**
-   * Hands on every packet that `chunk` completes, or keeps the chunk while held: whoever holds should see to it that no more come. Throws
-   * `PacketRefused` for a bad header, and what the handler throws.
+   * Passes on every packet that `chunk` completes. While held it buffers the chunk, so the caller must pause the stream. Throws
+   * `PacketRefused` for a bad header; the handler's errors propagate.
    */
   push(chunk: Buffer): void {
     if (this.#isHeld) {
@@ -82,8 +80,8 @@ export class Framer {
     }
   }
 
-  /** Something was received and held back. */
-  get hasRest(): boolean {
+  /** A hold has kept input back. */
+  get hasUnhandled(): boolean {
     return this.#rest !== null;
   }
 
@@ -96,29 +94,24 @@ export class Framer {
     return this.#isHeld;
   }
 
-  /** To be called by `header`: of the packet that it judges only so many bytes behind the header are kept, whatever its length. */
-  skim(bytes: number): void {
-    this.#bodyKept = Math.min(bytes, this.#bodyLength);
-  }
-
-  /** After the packet in hand no other is handed on before `release`. */
+  /** Stops after the current packet, until `release`. */
   hold(): void {
     this.#isHeld = true;
   }
 
-  /** Packets may be handed on again: those that are kept with `goOn`, which is not called from within a handler. */
+  /** Ends a hold. The input that was kept back waits for `resume`. */
   release(): void {
     this.#isHeld = false;
   }
 
-  /** Hands on what a hold kept back, as `push` does. */
-  goOn(): void {
+  /** Pushes the input that a hold kept back. Must not be called from a handler. */
+  resume(): void {
     const rest = this.#rest;
     this.#rest = null;
     if (rest !== null) this.push(rest);
   }
 
-  /** No further packet is handed on, not even of the chunk in hand. */
+  /** Discards all further input, including the rest of the current chunk. */
   stop(): void {
     this.#isStopped = true;
     this.#rest = null;
@@ -148,7 +141,7 @@ export class Framer {
     return end;
   }
 
-  /** The packet whose header was read last, which lies in `bytes` as far as it is kept. */
+  /** Passes the current packet, whose kept part is in `bytes`, to the handler. */
   #handOn(bytes: Buffer): void {
     const start = this.#bodyStart;
     const kept = this.#bodyKept;
@@ -156,7 +149,7 @@ export class Framer {
     this.handler.frame(this.#first, bytes, start, start + kept, this.#bodyLength - kept);
   }
 
-  /** The packet whose header was read last is gathered, from its first byte at `at` on. */
+  /** Starts gathering the current packet, whose first byte is at `at`. */
   #expect(at: number): void {
     const header = this.#bodyStart - at;
     this.#bodyStart = header;
@@ -164,7 +157,7 @@ export class Framer {
     this.#gatheredKept = header + this.#bodyKept;
   }
 
-  /** Copies `chunk[from, to)` behind what is gathered, doubling the buffer when it is full; counts what is not kept. */
+  /** Appends `chunk[from, to)` to the gathered packet, doubling the buffer when full. Bytes beyond `#gatheredKept` are only counted. */
   #gather(chunk: Buffer, from: number, to: number): void {
     const before = this.#gatheredBytes;
     this.#gatheredBytes += to - from;
@@ -183,7 +176,7 @@ export class Framer {
   /** Reads a fixed header at `at`; false when `bytes[at, end)` does not hold all of it. */
   #readHeader(bytes: Buffer, at: number, end: number): boolean {
     const first = byteAt(bytes, at);
-    // Whatever follows (2.2.1): there is nothing to wait for.
+    // Refused without waiting for the length (2.2.1).
     if (first < FIRST_TYPE) throw new PacketRefused("protocol_violation", "packet type 0, which is reserved");
     let length = 0;
     let factor = 1;
@@ -196,15 +189,14 @@ export class Framer {
       if (digit < 128) break;
       factor *= 128;
       if (next - at === HEADER_BYTES_MAX) {
-        // Nothing says that this is MQTT at all.
+        // No answer: the client may not speak MQTT at all.
         throw new PacketRefused("malformed_packet", "remaining length of more than four bytes", null);
       }
     }
     this.#first = first;
     this.#bodyStart = next;
     this.#bodyLength = length;
-    this.#bodyKept = length;
-    this.handler.header(this.#first, length, next - at - 1);
+    this.#bodyKept = Math.min(length, this.handler.header(first, length, next - at - 1));
     return true;
   }
 }

@@ -1,14 +1,13 @@
-/** The user name and password of CONNECT (MQTT 5.0, 3.1.3.5 and 3.1.3.6), and whether the login may have the connection that it asks for. */
-
-import type { Login } from "../../../access/model.js";
-import { ERROR_CODES, JangadaError } from "../../../errors.js";
-import type { Credentials } from "../../../security/credentials.js";
-import type { Account } from "../../../security/usage.js";
-import { ClientAccess } from "../client-access.js";
-import type { Connection } from "../connection.js";
-import { Hold } from "../hold.js";
-import type { ConnectPacket } from "../packets/connect.js";
-import { PacketRefused } from "../refusal.js";
+/** Checks the credentials of CONNECT (MQTT 5.0, 3.1.3.5 and 3.1.3.6), and the login's rights and quotas. */
+import type { Login } from "../../access/model.js";
+import type { Rights } from "../../access/rights.js";
+import { ERROR_CODES, JangadaError } from "../../errors.js";
+import type { Cancel } from "../../runtime/clock.js";
+import type { Credentials } from "../../security/credentials.js";
+import type { Account } from "../../security/usage.js";
+import { type Connection, Hold } from "./connection.js";
+import type { ConnectPacket } from "./packets/connect.js";
+import { PacketRefused } from "./packets/refusal.js";
 
 /** Calls `onLogin`, at once or after a slow check during which the connection is not read; or refuses the connection. */
 export function logIn(connection: Connection, connect: ConnectPacket, onLogin: (login: Login) => void): void {
@@ -23,13 +22,13 @@ export function logIn(connection: Connection, connect: ConnectPacket, onLogin: (
     return;
   }
   connection.hold(Hold.Opening);
-  const goOn = (step: () => void): void => {
+  const resume = (step: () => void): void => {
     if (connection.isOpen) connection.attempt(step);
   };
   login.then(
-    (proved) => goOn(() => onLogin(proved)),
+    (proved) => resume(() => onLogin(proved)),
     (error) =>
-      goOn(() => {
+      resume(() => {
         throw refusalOf(error);
       }),
   );
@@ -69,7 +68,7 @@ export function admit(
   if (clients.get(clientId)?.access.login.user !== login.user) {
     const account = gate.usage.of(login.user, rights.limits);
     assertRoom(account, "connections", 1);
-    // A user's only session gets in after its limit was lowered.
+    // The user's only session is admitted even if the limit was lowered below its subscriptions.
     const kept =
       cleanStart || account.subscriptions === 0 ? [] : (broker.sessionOf(clientId)?.subscriptions ?? []);
     if (kept.length > 0)
@@ -85,4 +84,40 @@ export function admit(
 function assertRoom(account: Account, kind: "connections" | "subscriptions", more: number): void {
   if (account.hasRoom(kind, more)) return;
   throw new PacketRefused("quota_exceeded", `the user may have ${account.limits[kind]} ${kind} on this node`);
+}
+
+/** The login of one connection: its rights as they change, and its part of the user's limits. */
+export class ClientAccess {
+  readonly login: Login;
+  rights: Rights;
+  readonly #connection: Connection;
+  readonly #cancelExpiry: Cancel;
+  /** As counted in the account. */
+  #subscriptions = 0;
+
+  /** Counts as a connection of the user until `end`. */
+  constructor(connection: Connection, login: Login, rights: Rights) {
+    this.login = login;
+    this.rights = rights;
+    this.#connection = connection;
+    this.account.connections += 1;
+    this.#cancelExpiry = connection.context.gate.atExpiry(login, () =>
+      connection.refuse("login_expired", "the login has expired: connect again with a new one"),
+    );
+  }
+
+  get account(): Account {
+    return this.#connection.context.gate.usage.of(this.login.user, this.rights.limits);
+  }
+
+  countSubscriptions(count: number): void {
+    this.account.subscriptions += count - this.#subscriptions;
+    this.#subscriptions = count;
+  }
+
+  end(): void {
+    this.#cancelExpiry();
+    this.countSubscriptions(0);
+    this.account.connections -= 1;
+  }
 }

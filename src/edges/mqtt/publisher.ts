@@ -1,0 +1,252 @@
+/**
+ * A client's publishes, from the packet to `broker.submit` (MQTT 3.1.1 and 5.0, 3.3 and 3.6). An acknowledgement is written only after the
+ * commit. A refused message does not end the connection (MQTT 5.0, 4.13.2), unless the client has to send it again.
+ */
+import { ERROR_CODES } from "../../errors.js";
+import { limits } from "../../limits.js";
+import type { Session } from "../../state-machine/session-view.js";
+import type { Client } from "./client.js";
+import { Hold } from "./connection.js";
+import { type AckType, decodeAck, encodeAck } from "./packets/acknowledgement.js";
+import { LEVEL_3_1_1, PacketType } from "./packets/protocol.js";
+import { type MessageFault, type PublishPacket, readPublish } from "./packets/publish.js";
+import { Reason } from "./packets/reason-codes.js";
+import {
+  isTransient,
+  isUnanswerable,
+  PacketRefused,
+  type RefusalCode,
+  reasonFor,
+} from "./packets/refusal.js";
+import { type PublishAnswer, PublishWindow, type ReceivedMessage } from "./publish-window.js";
+import { logRefused } from "./refusal-notices.js";
+
+const NOT_AUTHORIZED: MessageFault = { code: "not_authorized", detail: ERROR_CODES.not_authorized };
+const RATE_LIMITED: MessageFault = { code: "rate_limited", detail: ERROR_CODES.rate_limited };
+const INVALID_TOPIC: MessageFault = { code: "invalid_topic", detail: ERROR_CODES.invalid_topic };
+const RECEIVED: PublishAnswer = Object.freeze({ reason: Reason.Success, reasonString: "" });
+
+/** Upper bound on the size of an acknowledgement without its reason string. */
+const ACK_OVERHEAD_BYTES = 16;
+
+export class Publisher {
+  readonly #client: Client;
+  readonly #window: PublishWindow;
+  /** Topics by alias, `null` for a topic that takes no publishes. Made on first use. */
+  #aliases: Map<number, string | null> | null = null;
+  /** Packet identifiers of QoS 2 that arrived on this connection and await PUBREL. Made on first use. */
+  #receipts: Set<number> | null = null;
+
+  constructor(client: Client) {
+    this.#client = client;
+    this.#window = new PublishWindow({
+      level: client.level,
+      publishesMax: limits.publishesInFlightMax,
+      bytesMax: limits.publishBytesInFlightMax,
+      onSettled: () => client.connection.wake(),
+      onFailed: (message, { code, detail = ERROR_CODES[code] }) => this.#failed(message, { code, detail }),
+    });
+  }
+
+  get isIdle(): boolean {
+    return this.#window.isEmpty;
+  }
+
+  get hasRoom(): boolean {
+    return this.#window.hasRoom;
+  }
+
+  /**
+   * PUBLISH; the framer discarded `skipped` bytes of an oversized one. Throws `PacketRefused` for a bad packet or alias, and for `isOverRate`
+   * at QoS 0, where no acknowledgement can carry the refusal.
+   */
+  publish(
+    first: number,
+    bytes: Buffer,
+    start: number,
+    end: number,
+    skipped: number,
+    isOverRate = false,
+  ): void {
+    const packet = readPublish(this.#client.level, first, bytes, start, end, skipped);
+    const { qos, packetId } = packet;
+    const topic = this.#topicOf(packet, bytes);
+    const payloadBytes = packet.payload.length + skipped;
+    if (topic === null) {
+      this.#refuse(packet, topicForLog(packet, bytes), payloadBytes, INVALID_TOPIC);
+      return;
+    }
+    const fault = packet.fault ?? this.#faultOf(topic, payloadBytes, isOverRate);
+    if (fault !== null) {
+      if (fault === RATE_LIMITED && qos === 0) throw new PacketRefused(fault.code, fault.detail);
+      this.#refuse(packet, topic, payloadBytes, fault);
+      return;
+    }
+    if (qos === 2 && !this.#addReceipt(packetId)) {
+      this.#window.answer(PacketType.Pubrec, packetId);
+      return;
+    }
+    this.#submit(packet, topic);
+  }
+
+  /**
+   * PUBREL (MQTT-4.3.3-10 to 4.3.3-12). For a kept session PUBCOMP waits until the group has freed the identifier. An unknown identifier
+   * succeeds too: the client may repeat PUBREL after a crash, and libraries treat 0x92 as a failed publish (3.7.2.1).
+   */
+  release(bytes: Buffer, start: number, end: number): void {
+    const { level, session, connection, context } = this.#client;
+    const { packetId } = decodeAck(level, PacketType.Pubrel, bytes, start, end);
+    const { number, epoch, isKept } = session;
+    if (isKept && (this.#receipts?.has(packetId) || this.#committedReceipts?.has(packetId))) {
+      const settle = this.#window.open(PacketType.Pubcomp, packetId, 0);
+      context.broker.submit({ kind: "release", session: number, epoch, packetId }, (result) => {
+        this.#receipts?.delete(packetId);
+        settle(result);
+      });
+      this.#applyBackpressure();
+      return;
+    }
+    this.#receipts?.delete(packetId);
+    connection.reply(encodeAck(level, PacketType.Pubcomp, packetId, Reason.Success));
+  }
+
+  /** Answers and counts the packets that are settled. */
+  acknowledge(): void {
+    const { connection, context } = this.#client;
+    const { acknowledgements, messages, bytes } = this.#window.flush();
+    if (acknowledgements !== null) connection.reply(acknowledgements);
+    if (messages === 0) return;
+    context.metrics.messagesIn.inc(messages);
+    context.metrics.bytesIn.inc(bytes);
+  }
+
+  /** A packet with both a name and an alias defines the alias (3.3.2.3.4). `null` for a topic that takes no publishes. */
+  #topicOf({ topicAlias: alias, topicStart, topicEnd }: PublishPacket, bytes: Buffer): string | null {
+    const { topics } = this.#client.context;
+    if (alias === 0) return topics.read(bytes, topicStart, topicEnd);
+    this.#aliases ??= new Map();
+    const isNamed = topicStart !== topicEnd;
+    const topic = isNamed ? topics.read(bytes, topicStart, topicEnd) : this.#aliases.get(alias);
+    // MQTT-3.3.2-9
+    if (alias > limits.topicAliasesMax)
+      throw new PacketRefused("topic_alias_invalid", `topic alias ${alias}`);
+    if (topic === undefined)
+      throw new PacketRefused("protocol_violation", `topic alias ${alias} stands for nothing`);
+    if (isNamed) this.#aliases.set(alias, topic);
+    return topic;
+  }
+
+  #faultOf(topic: string, payloadBytes: number, isOverRate: boolean): MessageFault | null {
+    const { context, access } = this.#client;
+    if (payloadBytes > context.payloadBytesMax) {
+      const detail = `${ERROR_CODES.payload_too_large} (${context.payloadBytesMax} bytes)`;
+      return { code: "payload_too_large", detail };
+    }
+    if (isOverRate) return RATE_LIMITED;
+    return access.rights.mayWrite(topic) ? null : NOT_AUTHORIZED;
+  }
+
+  /** False for a duplicate (4.3.3). Duplicates of a kept session are submitted, because the state machine detects them. */
+  #addReceipt(packetId: number): boolean {
+    this.#receipts ??= new Set();
+    if (this.#receipts.has(packetId)) return this.#client.session.isKept;
+    this.#receipts.add(packetId);
+    return true;
+  }
+
+  #submit(packet: PublishPacket, topic: string): void {
+    const { context, session } = this.#client;
+    const { payload, contentType, qos, retain, expirySeconds, properties, packetId } = packet;
+    const expiresAtMs = expirySeconds === null ? 0 : context.broker.nowMs() + expirySeconds * 1000;
+    context.broker.submit(
+      {
+        kind: "publish",
+        topic,
+        // Payload and properties are views of the received chunk: `submit` copies them before it returns.
+        messages: [{ payload, contentType, qos, retain, expiresAtMs, properties }],
+        autoCreate: context.autoCreate,
+        idempotency: null,
+        publisher: session.number,
+        receipt: qos === 2 && session.isKept ? { epoch: session.epoch, packetId } : null,
+      },
+      this.#window.open(answerType(qos), packetId, payload.length, topic),
+    );
+    this.#applyBackpressure();
+  }
+
+  /** Stops reading while too much waits for commit, on this connection or on the whole node. */
+  #applyBackpressure(): void {
+    const { connection, context } = this.#client;
+    if (this.#window.isFull) connection.hold(Hold.Publishes);
+    if (!context.broker.saturated || connection.isHeldBy(Hold.Saturated)) return;
+    connection.hold(Hold.Saturated);
+    context.broker.onceDrained(() => this.#client.release(Hold.Saturated));
+  }
+
+  #refuse({ qos, packetId }: PublishPacket, topic: string, payloadBytes: number, fault: MessageFault): void {
+    const type = answerType(qos);
+    const answer = this.#drop({ type, packetId, topic, payloadBytes }, fault);
+    if (type !== 0) this.#window.answer(type, packetId, answer);
+  }
+
+  /** A submitted command failed. Returns the answer to its packet, or `null` for none; may end the connection. */
+  #failed(message: ReceivedMessage, fault: MessageFault): PublishAnswer | null {
+    const { type } = message;
+    if (type === 0) return this.#drop(message, fault);
+    if (type !== PacketType.Pubcomp && !isUnanswerable(fault.code)) {
+      if (this.#isCommitted(message)) return RECEIVED;
+      if (!this.#shouldResend(type, fault.code)) return this.#drop(message, fault);
+    }
+    this.#client.fail(fault.code, fault.detail);
+    return null;
+  }
+
+  /** Counts and logs a refused message, and returns its answer. 3.1.1 has only positive acknowledgements (MQTT-3.3.5-2). */
+  #drop(message: ReceivedMessage, { code, detail }: MessageFault): PublishAnswer | null {
+    if (this.#isCommitted(message)) return RECEIVED;
+    const { type, packetId, topic, payloadBytes } = message;
+    const { context, level, connect } = this.#client;
+    logRefused(this.#client, code, { detail, topic, payloadBytes }, "a message was refused");
+    if (type === PacketType.Pubrec) this.#receipts?.delete(packetId);
+    if (type === 0 || level === LEVEL_3_1_1) {
+      context.metrics.dropped(code, 1);
+      return type === 0 ? null : RECEIVED;
+    }
+    context.metrics.refused(code);
+    const reason = reasonFor(type === PacketType.Puback ? "puback" : "pubrec", code);
+    // The client must want a reason string (MQTT-3.1.2-29) and accept its size (MQTT-3.4.2-2).
+    const fits = Buffer.byteLength(detail) + ACK_OVERHEAD_BYTES <= connect.packetBytesMax;
+    return { reason, reasonString: connect.wantsProblemInformation && fits ? detail : "" };
+  }
+
+  /**
+   * Any acknowledgement is final, so a message that may succeed soon gets none. The exception is a session full of unreleased QoS 2
+   * messages: only the client's PUBREL makes room, and reconnecting would not.
+   */
+  #shouldResend(type: AckType, code: RefusalCode): boolean {
+    if (this.#client.level === LEVEL_3_1_1)
+      return isTransient(code) || code === "disk_full" || code === "internal";
+    const isFull = type === PacketType.Pubrec && (this.#committedReceipts?.size ?? 0) >= limits.unreleasedMax;
+    return isTransient(code) && !isFull;
+  }
+
+  /** A repeat of a committed QoS 2 message is never refused: that would free an identifier that the session still holds (MQTT-4.3.3-9). */
+  #isCommitted({ type, packetId }: ReceivedMessage): boolean {
+    return type === PacketType.Pubrec && this.#committedReceipts?.has(packetId) === true;
+  }
+
+  get #committedReceipts(): Session["incoming"] | undefined {
+    const { session, context } = this.#client;
+    return session.isKept ? context.broker.session(session.number)?.incoming : undefined;
+  }
+}
+
+function answerType(qos: 0 | 1 | 2): AckType | 0 {
+  if (qos === 0) return 0;
+  return qos === 1 ? PacketType.Puback : PacketType.Pubrec;
+}
+
+/** A refused topic name, cut to the longest valid length; "" if the packet has only an alias. */
+function topicForLog({ topicStart, topicEnd }: PublishPacket, bytes: Buffer): string {
+  return bytes.toString("utf8", topicStart, Math.min(topicEnd, topicStart + limits.topicBytesMax));
+}

@@ -1,0 +1,98 @@
+/**
+ * Reports refusals. The client gets a last packet (MQTT 5.0, 4.13): CONNACK before it is accepted, DISCONNECT after. The operator gets one log
+ * line a minute for each client and cause.
+ */
+
+import type { Client, ConnectFields } from "./client.js";
+import type { Connection } from "./connection.js";
+import { encodeConnack } from "./packets/connack.js";
+import type { ConnectPacket } from "./packets/connect.js";
+import { encodeDisconnect } from "./packets/disconnect.js";
+import { LEVEL_5, type ProtocolLevel } from "./packets/protocol.js";
+import { Reason } from "./packets/reason-codes.js";
+import { allowedReason, meaningOf, type Refusal, type RefusalCode, reasonFor } from "./packets/refusal.js";
+
+/** Prefixes the address that a node announces to its peers, if that is a TLS port. */
+export const TLS_MARK = "mqtts://";
+
+/** For these refusals the client is referred to another node. */
+const BETTER_ELSEWHERE: ReadonlySet<RefusalCode> = new Set(["shutting_down", "no_leader", "not_ready"]);
+
+/** Only after CONNACK (MQTT-3.14.0-1). `null` in 3.1.1, and for a refusal without a reason code. */
+export function refusalDisconnect(
+  connection: Connection,
+  connect: ConnectFields,
+  refusal: Refusal,
+): Buffer | null {
+  const { reason, serverReference } = reasonAndReference(connection, "disconnect", refusal);
+  if (reason === null || connect.level !== LEVEL_5) return null;
+  const reasonString = connect.wantsProblemInformation ? refusal.detail : undefined;
+  return encodeDisconnect(reason, { reasonString, serverReference }, connect.packetBytesMax);
+}
+
+/** CONNACK with an error (3.2.2.2); `connect` is `null` when it could not be read. */
+export function refusalConnack(
+  connection: Connection,
+  level: ProtocolLevel,
+  connect: ConnectPacket | null,
+  refusal: Refusal,
+): Buffer | null {
+  const { reason, serverReference } = reasonAndReference(connection, "connack", refusal);
+  if (reason === null) return null;
+  const reasonString = connect?.wantsProblemInformation === true ? refusal.detail : undefined;
+  const connack = { sessionPresent: false, reason, serverReference, reasonString };
+  return encodeConnack(level, connack, connect?.packetBytesMax);
+}
+
+/** A reason code that the packet may carry, and a Server Reference if another node could help (4.11). */
+function reasonAndReference(
+  { context, channel }: Connection,
+  packet: "connack" | "disconnect",
+  { code, reason }: Refusal,
+): { readonly reason: Reason | null; readonly serverReference?: string } {
+  if (reason === null) return { reason };
+  const other = BETTER_ELSEWHERE.has(code) ? context.broker.otherNode() : null;
+  // A client keeps its TLS settings when it follows the reference.
+  if (other?.startsWith(TLS_MARK) === channel.isEncrypted)
+    return { reason: Reason.UseAnotherServer, serverReference: other.replace(TLS_MARK, "") };
+  return { reason: reason === meaningOf(code) ? reasonFor(packet, code) : allowedReason(packet, reason) };
+}
+
+const DENIALS: ReadonlySet<RefusalCode> = new Set([
+  "login_required",
+  "login_failed",
+  "not_authorized",
+  "quota_exceeded",
+  "rate_limited",
+]);
+
+/** Logs a refused message or subscription. */
+export function logRefused(
+  { context, id: clientId, access }: Client,
+  code: RefusalCode,
+  facts: object,
+  text: string,
+): void {
+  const { user } = access.login;
+  context.refusalLog.warn(
+    `${code} ${text} ${clientId}`,
+    { clientId, ...(user !== "" && { user }), code, ...facts },
+    text,
+  );
+}
+
+/** A CONNECT that access control refused. An unknown name is left out: it may be a password in the wrong field. */
+export function logDenied(
+  { context, address, host }: Connection,
+  clientId: string,
+  name: string,
+  { code, detail }: Refusal,
+): void {
+  if (!DENIALS.has(code)) return;
+  const user = context.broker.access.user(name)?.name;
+  context.refusalLog.warn(
+    `${code} ${host} ${user}`,
+    { clientId, user, address, code, detail },
+    "a login was refused",
+  );
+}
