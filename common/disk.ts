@@ -1,7 +1,8 @@
 /**
- * Port: the few file operations that the log and the snapshots are made of. Everything durable goes through it, so that
- * a test can fail, tear or freeze any one of them. The real one is node-disk.ts.
+ * Port: the file operations under the log, the snapshots and the message segments, so that a test can fail, tear or freeze
+ * any one of them. node-disk.ts implements it.
  */
+import { systemCode } from "./errors.js";
 
 /** An open file. Positions and lengths are bytes. Errors are the system's own (`code` "EIO", "ENOSPC", ...). */
 export interface DiskFile {
@@ -13,15 +14,16 @@ export interface DiskFile {
   readSync(target: Uint8Array, position: number): number;
   /** Resolves when everything written is on the disk. */
   sync(): Promise<void>;
+  truncate(bytes: number): Promise<void>;
   size(): Promise<number>;
   close(): Promise<void>;
 }
 
 /**
- * `read`: an existing file, for reading. `create`: a new file, for both; it must not exist. `update`: an existing file, for
- * both. `update-durable`: the same, and each write is on the disk when it resolves (O_DSYNC).
+ * `read` opens an existing file read-only; all other modes also write. `create` needs a free name, `replace` empties a file that
+ * exists, `update` keeps its contents. With `update-durable` each write is on the disk when it resolves (O_DSYNC).
  */
-export type DiskMode = "read" | "create" | "update" | "update-durable";
+export type DiskMode = "read" | "create" | "replace" | "update" | "update-durable";
 
 export interface Disk {
   open(path: string, mode: DiskMode): Promise<DiskFile>;
@@ -31,6 +33,8 @@ export interface Disk {
   makeDirectory(path: string): Promise<void>;
   /** Removes an empty directory. */
   removeDirectory(path: string): Promise<void>;
+  /** Removes a directory with its contents; a missing one is no error. */
+  removeTree(path: string): Promise<void>;
   /** Replaces `to` if it is there. Durable after `syncDirectory`. */
   rename(from: string, to: string): Promise<void>;
   unlink(path: string): Promise<void>;
@@ -86,7 +90,7 @@ export function readFullySync(file: DiskFile, target: Uint8Array, position: numb
 }
 
 /** The same without holding up the event loop. */
-export async function readFully(file: DiskFile, target: Uint8Array, position: number): Promise<number> {
+export async function readFully(file: Pick<DiskFile, "read">, target: Uint8Array, position: number): Promise<number> {
   let got = 0;
   while (got < target.byteLength) {
     const read = await file.read(target.subarray(got), position + got);
@@ -94,6 +98,39 @@ export async function readFully(file: DiskFile, target: Uint8Array, position: nu
     got += read;
   }
   return got;
+}
+
+/** Reads a small file into memory. */
+export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
+  const file = await disk.open(path, "read");
+  try {
+    const bytes = Buffer.allocUnsafeSlow(await file.size());
+    return bytes.subarray(0, await readFully(file, bytes, 0));
+  } finally {
+    await file.close();
+  }
+}
+
+/** Replaces a small file atomically and durably: writes it under a temporary name, syncs it and renames it. */
+export async function writeAside(disk: Disk, directory: string, name: string, bytes: Uint8Array): Promise<void> {
+  const aside = `${directory}/${name}.tmp`;
+  const file = await disk.open(aside, "replace");
+  try {
+    await writeFully(file, [bytes], 0);
+    await file.sync();
+  } finally {
+    await file.close();
+  }
+  await disk.rename(aside, `${directory}/${name}`);
+  await disk.syncDirectory(directory);
+}
+
+/** Resolves with `null` when the call fails because its file or directory does not exist. */
+export function unlessMissing<T>(call: Promise<T>): Promise<T | null> {
+  return call.catch((error: unknown) => {
+    if (systemCode(error) === "ENOENT") return null;
+    throw error;
+  });
 }
 
 /** Zeros are written in pieces of this size (measured: the best for preparing segments). */

@@ -14,10 +14,11 @@ const DIRECTORY_MODE = 0o700;
 /** The most buffers that one writev takes (IOV_MAX on Linux). */
 const PARTS_MAX = 1024;
 
-const { O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR } = fs.constants;
+const { O_CREAT, O_DSYNC, O_EXCL, O_RDONLY, O_RDWR, O_TRUNC } = fs.constants;
 const FLAGS: Readonly<Record<DiskMode, number>> = {
   read: O_RDONLY,
   create: O_RDWR | O_CREAT | O_EXCL,
+  replace: O_RDWR | O_CREAT | O_TRUNC,
   update: O_RDWR,
   "update-durable": O_RDWR | O_DSYNC,
 };
@@ -68,6 +69,10 @@ class NodeFile implements DiskFile {
     return settle((done) => fs.fdatasync(this.#fd, done));
   }
 
+  truncate(bytes: number): Promise<void> {
+    return settle((done) => fs.ftruncate(this.#fd, bytes, done));
+  }
+
   size(): Promise<number> {
     return new Promise((resolveCall, reject) => {
       fs.fstat(this.#fd, (error, stats) => (error === null ? resolveCall(stats.size) : reject(error)));
@@ -116,7 +121,7 @@ export async function trySyncDirectory(path: string): Promise<boolean> {
 }
 
 /** The same without the answer: the node warns of such a file system once, at its start. */
-export async function syncDirectory(path: string): Promise<void> {
+async function syncDirectory(path: string): Promise<void> {
   await trySyncDirectory(path);
 }
 
@@ -142,6 +147,7 @@ export const nodeDisk: Disk = {
   list: (directory) => fs.promises.readdir(directory),
   makeDirectory,
   removeDirectory: (path) => fs.promises.rmdir(path),
+  removeTree: (path) => fs.promises.rm(path, { recursive: true, force: true }),
   rename: (from, to) => fs.promises.rename(from, to),
   unlink: (path) => fs.promises.unlink(path),
   link: (from, to) => fs.promises.link(from, to),

@@ -1,14 +1,18 @@
-/** Looking for a place in a list that is in order, by halves. */
+/** Binary search. The predicate must be false for a first part of the range and true for the rest. */
 
-/** Index of the first item of which it is true; of all behind it it has to be true as well. The length where there is none. */
-export function firstIndex<Item>(ordered: readonly Item[], isTrue: (item: Item) => boolean): number {
+/** The first index below `count` for which `isPast` holds; `count` when there is none. */
+export function lowerBound(count: number, isPast: (index: number) => boolean): number {
   let low = 0;
-  let high = ordered.length;
+  let high = count;
   while (low < high) {
     const middle = (low + high) >>> 1;
-    const item = ordered[middle];
-    if (item !== undefined && isTrue(item)) high = middle;
+    if (isPast(middle)) high = middle;
     else low = middle + 1;
   }
   return low;
+}
+
+/** The index of the first item for which `isPast` holds; the length when there is none. */
+export function firstIndex<Item>(ordered: readonly Item[], isPast: (item: Item) => boolean): number {
+  return lowerBound(ordered.length, (index) => isPast(ordered[index] as Item));
 }

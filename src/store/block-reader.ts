@@ -1,4 +1,5 @@
 /** Fetches blocks and groups of a segment: a checksum is over everything that is handed out. */
+import { readFully } from "../../common/disk.js";
 import {
   type BlockEntry,
   decodeBlock,
@@ -15,7 +16,7 @@ import { corrupt } from "./segment-format.js";
 /** Bytes of a segment; throws `store_corrupt` when they are not there. */
 export async function readBytes(handle: SegmentHandle, offset: number, end: number): Promise<Scratch> {
   const bytes = Buffer.allocUnsafeSlow(end - offset);
-  const got = await handle.file.read(bytes, offset);
+  const got = await readFully(handle.file, bytes, offset);
   if (got !== bytes.length) throw endsEarly(handle, offset + got);
   return scratch(bytes);
 }

@@ -2,10 +2,10 @@
  * Reads a file of the store before it goes into a snapshot: what is damaged here must not become what others begin from. Of a segment that
  * grew since the snapshot before, only what was added.
  */
-import { type Disk, type DiskFile, readWhole } from "./disk.js";
+import { type Disk, type DiskFile, readWhole } from "../../common/disk.js";
 import { SealedIndex } from "./sealed-index.js";
-import { corrupt, decodeSegmentHeader, parseStoreFileName, SEGMENT_HEADER_BYTES } from "./segment-format.js";
-import { walkGroups } from "./segment-walk.js";
+import { corrupt, parseStoreFileName, SEGMENT_HEADER_BYTES } from "./segment-format.js";
+import { readBasePosition, walkGroups } from "./segment-walk.js";
 import { decodeTrims } from "./trims.js";
 
 /** A file of a snapshot and which of its bytes to read. */
@@ -53,8 +53,6 @@ async function checkSegment(
     await walkGroups(file, path, { from, to, after: null });
     return;
   }
-  const head = Buffer.alloc(SEGMENT_HEADER_BYTES);
-  const got = await file.read(head, 0);
-  const { basePosition } = decodeSegmentHeader(head.subarray(0, got), path, number);
+  const basePosition = await readBasePosition(file, path, number);
   await walkGroups(file, path, { from: SEGMENT_HEADER_BYTES, to, after: basePosition });
 }

@@ -3,22 +3,21 @@
  * indexes again, and counts what every topic has. What was dropped on purpose is told from what is missing by the list of
  * trims.
  */
+import { type Disk, type DiskFile, readWhole, writeAside } from "../../common/disk.js";
 import { FatalError } from "../errors.js";
 import { partAbove } from "./block-reader.js";
-import { type Disk, type DiskFile, readWhole, writeAside } from "./disk.js";
 import type { StoreMark } from "./message-store.js";
 import { SealedIndex } from "./sealed-index.js";
 import type { SealedSegment, SegmentCatalog, SegmentHandle } from "./segment-catalog.js";
 import {
   corrupt,
-  decodeSegmentHeader,
   parseStoreFileName,
   SEGMENT_HEADER_BYTES,
   type StoreFileKind,
   storeFileName,
 } from "./segment-format.js";
 import { GrowingIndex, type SegmentIndex } from "./segment-index.js";
-import { scanSegment } from "./segment-walk.js";
+import { readBasePosition, scanSegment } from "./segment-walk.js";
 import { newActiveSegment } from "./segment-writer.js";
 import { encodeSidecar } from "./sidecar.js";
 import { TopicMarks } from "./topic-marks.js";
@@ -49,7 +48,7 @@ export class Recovery {
     for (const name of await this.#disk.list(this.#catalog.directory)) {
       const parsed = parseStoreFileName(name);
       if (parsed !== null) this.#names[parsed.kind].add(parsed.number);
-      else if (name.endsWith(".tmp")) await this.#disk.remove(`${this.#catalog.directory}/${name}`);
+      else if (name.endsWith(".tmp")) await this.#disk.unlink(`${this.#catalog.directory}/${name}`);
     }
     const kept = await this.#trims();
     await this.#cutAway(kept.trims);
@@ -101,7 +100,7 @@ export class Recovery {
     await this.#removeSegments((number) => number > segment || isDropped(trims, number));
     const newest = Math.max(0, ...this.#names.trims);
     for (const number of this.#names.trims) {
-      if (number !== newest) await this.#disk.remove(this.#catalog.path(number, "trims"));
+      if (number !== newest) await this.#disk.unlink(this.#catalog.path(number, "trims"));
     }
     await this.#disk.syncDirectory(this.#catalog.directory);
   }
@@ -109,7 +108,7 @@ export class Recovery {
   async #removeSegments(goes: (number: number) => boolean): Promise<void> {
     for (const kind of ["idx", "seg"] as const) {
       for (const number of [...this.#names[kind]].filter(goes)) {
-        await this.#disk.remove(this.#catalog.path(number, kind));
+        await this.#disk.unlink(this.#catalog.path(number, kind));
         this.#names[kind].delete(number);
       }
     }
@@ -128,16 +127,14 @@ export class Recovery {
   /** Opens a segment that must be there, for `work`; closes it when that fails. */
   async #opened<T>(
     number: number,
-    mode: "read" | "change",
+    mode: "read" | "update",
     work: (file: DiskFile, basePosition: number) => Promise<T>,
   ): Promise<T> {
     const path = this.#catalog.path(number, "seg");
     if (!this.#names.seg.has(number)) throw corrupt(path, "the segment is missing");
     const file = await this.#disk.open(path, mode);
     try {
-      const head = Buffer.alloc(SEGMENT_HEADER_BYTES);
-      const got = await file.read(head, 0);
-      return await work(file, decodeSegmentHeader(head.subarray(0, got), path, number).basePosition);
+      return await work(file, await readBasePosition(file, path, number));
     } catch (error) {
       await file.close();
       throw error;
@@ -195,7 +192,7 @@ export class Recovery {
   async #active(previous: SealedSegment | null): Promise<void> {
     const { segment: number, bytes, position } = this.#mark;
     const path = this.#catalog.path(number, "seg");
-    await this.#opened(number, "change", async (file, basePosition) => {
+    await this.#opened(number, "update", async (file, basePosition) => {
       this.#checkOrder(number, basePosition, previous);
       const size = await file.size();
       if (size < bytes || bytes < SEGMENT_HEADER_BYTES) {

@@ -3,19 +3,12 @@
  * the two directories counts is decided by the mark that the store is opened with, as the mark changes in one transaction
  * with the rest of the state. So a crash at any point leaves the old messages with the old state or the new with the new.
  */
+import { type Disk, readWhole, unlessMissing, writeFully } from "../../common/disk.js";
 import { assertInvariant } from "../errors.js";
-import type { Disk } from "./disk.js";
-import { readWhole } from "./disk.js";
 import type { StoreMark } from "./message-store.js";
-import {
-  corrupt,
-  decodeSegmentHeader,
-  parseStoreFileName,
-  SEGMENT_HEADER_BYTES,
-  storeFileName,
-} from "./segment-format.js";
+import { corrupt, parseStoreFileName, storeFileName } from "./segment-format.js";
 import { GrowingIndex } from "./segment-index.js";
-import { scanSegment } from "./segment-walk.js";
+import { readBasePosition, scanSegment } from "./segment-walk.js";
 import { decodeTrims, isDropped } from "./trims.js";
 
 /** The directory in use, the one that a replacement is written to, and the one that it takes the place of. */
@@ -61,12 +54,12 @@ async function writeFile(
   bytes: number,
   read: (offset: number, length: number) => Promise<Uint8Array>,
 ): Promise<void> {
-  const file = await disk.open(path, "create");
+  const file = await disk.open(path, "replace");
   try {
     for (let at = 0; at < bytes; ) {
       const chunk = await read(at, Math.min(READ_BYTES, bytes - at));
       assertInvariant(chunk.length > 0, "a snapshot gives its files whole");
-      await file.write(chunk, at);
+      await writeFully(file, [chunk], at);
       at += chunk.length;
     }
     await file.sync();
@@ -93,7 +86,7 @@ export async function settleReplacement(disk: Disk, parent: string, mark: StoreM
   await disk.syncDirectory(parent);
   await disk.removeTree(path(INCOMING));
   await disk.removeTree(path(OUTGOING));
-  await disk.remove(`${path(CURRENT)}/${COMPLETE}`);
+  await unlessMissing(disk.unlink(`${path(CURRENT)}/${COMPLETE}`));
 }
 
 /** Whether a directory of snapshot files, which are cut at the snapshot's mark, ends exactly at this one. */
@@ -117,9 +110,7 @@ async function segmentEndsAt(disk: Disk, directory: string, mark: StoreMark): Pr
   const file = await disk.open(path, "read");
   try {
     if ((await file.size()) !== mark.bytes) return false;
-    const head = Buffer.alloc(SEGMENT_HEADER_BYTES);
-    const got = await file.read(head, 0);
-    const { basePosition } = decodeSegmentHeader(head.subarray(0, got), path, mark.segment);
+    const basePosition = await readBasePosition(file, path, mark.segment);
     return (await scanSegment(file, path, mark.bytes, basePosition, new GrowingIndex())) === mark.position;
   } finally {
     await file.close();

@@ -2,10 +2,11 @@
  * The index of a sealed segment, read from its sidecar: topics and groups in memory, the rows of blocks fetched when a reader
  * wants them.
  */
+import { type Disk, type DiskFile, readFully, unlessMissing } from "../../common/disk.js";
+import { lowerBound } from "../../common/search.js";
 import type { BlockEntry } from "./block.js";
-import type { Disk, DiskFile } from "./disk.js";
 import { corrupt } from "./segment-format.js";
-import { lowerBound, type SegmentIndex, type TopicSummary } from "./segment-index.js";
+import type { SegmentIndex, TopicSummary } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";
 import {
   decodeRow,
@@ -46,13 +47,8 @@ export class SealedIndex implements SegmentIndex {
 
   /** Opens a sidecar; `null` when it is missing, cut short or does not check: it is then made again. */
   static async open(disk: Disk, path: string): Promise<SealedIndex | null> {
-    let file: DiskFile;
-    try {
-      file = await disk.open(path, "read");
-    } catch (error) {
-      if (error instanceof Error && "code" in error && error.code === "ENOENT") return null;
-      throw error;
-    }
+    const file = await unlessMissing(disk.open(path, "read"));
+    if (file === null) return null;
     const index = await SealedIndex.#load(file, path).catch(async (error: unknown) => {
       await file.close();
       throw error;
@@ -63,11 +59,11 @@ export class SealedIndex implements SegmentIndex {
 
   static async #load(file: DiskFile, path: string): Promise<SealedIndex | null> {
     const head = Buffer.alloc(SIDECAR_HEADER_BYTES);
-    await file.read(head, 0);
+    await readFully(file, head, 0);
     const header = decodeSidecarHeader(head);
     if (header === null || (await file.size()) !== sidecarBytes(header)) return null;
     const table = Buffer.allocUnsafeSlow(rowsOffset(header));
-    await file.read(table, 0);
+    await readFully(file, table, 0);
     return isSoundSidecar(table) ? new SealedIndex(file, path, header, table) : null;
   }
 

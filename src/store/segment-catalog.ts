@@ -2,11 +2,12 @@
  * The segments there are: the sealed ones oldest first, and the one being written. Opens sealed ones for readers and keeps the most
  * recently used open, within a ceiling on descriptors and on index bytes in memory.
  */
+import type { Disk, DiskFile } from "../../common/disk.js";
+import { lowerBound } from "../../common/search.js";
 import { JangadaError } from "../errors.js";
-import type { Disk, DiskFile } from "./disk.js";
 import { SealedIndex } from "./sealed-index.js";
 import { corrupt, storeFileName } from "./segment-format.js";
-import { type GrowingIndex, lowerBound, type SegmentIndex } from "./segment-index.js";
+import type { GrowingIndex, SegmentIndex } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";
 import type { TopicMarks } from "./topic-marks.js";
 

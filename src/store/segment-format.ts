@@ -8,7 +8,7 @@
  * Numbers are little-endian; positions are doubles that hold safe integers.
  */
 import { crc32 } from "node:zlib";
-import { DAMAGE_REMEDY } from "../../common/errors.js";
+import { asError, DAMAGE_REMEDY, isDiskFull } from "../../common/errors.js";
 import { FatalError } from "../errors.js";
 
 export const SEGMENT_HEADER_BYTES = 40;
@@ -42,6 +42,15 @@ export function parseStoreFileName(
 
 export function corrupt(path: string, what: string): FatalError {
   return new FatalError("store_corrupt", `${path}: ${what}; ${DAMAGE_REMEDY}`);
+}
+
+/** Turns a system error into `disk_full` or `disk_failed`. A `FatalError` passes unchanged. */
+export function diskError(error: unknown, doing: string): FatalError {
+  if (error instanceof FatalError) return error;
+  const cause = asError(error);
+  return isDiskFull(cause)
+    ? new FatalError("disk_full", `the disk is full while ${doing}: make room and start again`, { cause })
+    : new FatalError("disk_failed", `the disk failed while ${doing}: ${cause.message}`, { cause });
 }
 
 export function encodeSegmentHeader(header: SegmentHeader): Buffer {

@@ -2,6 +2,7 @@
  * What is where in one segment: per topic a summary and its blocks, and the groups by position. This file has the port and the
  * index of the segment that is being written: columns of numbers that grow, no object per block.
  */
+import { lowerBound } from "../../common/search.js";
 import type { BlockEntry, GroupHead } from "./block.js";
 
 /** What a segment holds of one topic. */
@@ -57,18 +58,6 @@ class Column {
   set(index: number, value: number): void {
     this.#values[index] = value;
   }
-}
-
-/** The first index from 0 to `count` for which `isPast` holds; `isPast` must not go back to false. */
-export function lowerBound(count: number, isPast: (index: number) => boolean): number {
-  let low = 0;
-  let high = count;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (isPast(middle)) high = middle;
-    else low = middle + 1;
-  }
-  return low;
 }
 
 export class GrowingIndex implements SegmentIndex {

@@ -7,10 +7,11 @@
  * readers wait for the new one.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { type Disk, writeAside } from "../../common/disk.js";
+import { nodeDisk } from "../../common/node-disk.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { limits } from "../limits.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
-import { type Disk, diskError, nodeDisk, writeAside } from "./disk.js";
 import { type CheckedFile, checkStoreFile } from "./file-check.js";
 import type {
   HoldAbove,
@@ -28,7 +29,7 @@ import { Recovery } from "./recovery.js";
 import { CURRENT, settleReplacement, stageReplacement } from "./replacement.js";
 import { type Consent, type RetentionPlan, RetentionRound } from "./retention.js";
 import { SegmentCatalog } from "./segment-catalog.js";
-import { storeFileName } from "./segment-format.js";
+import { diskError, storeFileName } from "./segment-format.js";
 import { SegmentReader } from "./segment-reader.js";
 import { SegmentWriter } from "./segment-writer.js";
 import { TopicTable } from "./topic-table.js";
@@ -359,7 +360,7 @@ export class SegmentStore implements MessageStore {
     if (this.#holds > 0 || this.#opened === null) return;
     const paths = this.#removals.splice(0);
     this.#removing = this.#removing.then(async () => {
-      for (const path of paths) await this.#options.disk.remove(path).catch(() => undefined);
+      for (const path of paths) await this.#options.disk.unlink(path).catch(() => undefined);
     });
   }
 }

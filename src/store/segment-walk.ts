@@ -2,6 +2,7 @@
  * Walks the groups and blocks of raw segment bytes into an index: what the writer does with what it has just written, and what
  * recovery does with a segment whose index is not there.
  */
+import { type DiskFile, readFully } from "../../common/disk.js";
 import {
   BLOCK_HEADER_BYTES,
   decodeBlockEntry,
@@ -13,12 +14,18 @@ import {
   type Scratch,
   scratch,
 } from "./block.js";
-import type { DiskFile } from "./disk.js";
-import { corrupt, SEGMENT_HEADER_BYTES } from "./segment-format.js";
+import { corrupt, decodeSegmentHeader, SEGMENT_HEADER_BYTES } from "./segment-format.js";
 import type { GrowingIndex } from "./segment-index.js";
 
 /** A segment is read this much at a time. */
 const READ_BYTES = 4 * 1024 * 1024;
+
+/** Checks a segment's header and returns the position before its first message. Throws as `decodeSegmentHeader` does. */
+export async function readBasePosition(file: DiskFile, path: string, number: number): Promise<number> {
+  const head = Buffer.alloc(SEGMENT_HEADER_BYTES);
+  const got = await readFully(file, head, 0);
+  return decodeSegmentHeader(head.subarray(0, got), path, number).basePosition;
+}
 
 /** Adds a sound group, whose first byte is at `at` and stands at `offset` of its segment, to the index. */
 export function indexGroup(
@@ -86,7 +93,7 @@ export async function walkGroups(
   let readBytes = READ_BYTES;
   while (offset < to) {
     const chunk = scratch(Buffer.allocUnsafeSlow(Math.min(readBytes, to - offset)));
-    if ((await file.read(chunk.bytes, offset)) !== chunk.bytes.length)
+    if ((await readFully(file, chunk.bytes, offset)) !== chunk.bytes.length)
       throw corrupt(path, "the segment is cut short");
     let at = 0;
     while (at < chunk.bytes.length) {

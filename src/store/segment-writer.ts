@@ -3,15 +3,15 @@
  * timer: what is gathered goes out when there is enough of it or when somebody asks for a sync, and until then it is in memory
  * and in the Raft log. Whatever else must not meet a write (sealing, retention) takes its turn in the same queue.
  */
+import { writeAside, writeFully } from "../../common/disk.js";
 import { assertInvariant, type FatalError } from "../errors.js";
 import { bodyBytes } from "../state-machine/effects.js";
 import { decodeGroupHeader, type Scratch, scratch } from "./block.js";
-import { diskError, writeAside } from "./disk.js";
 import { GroupEncoder } from "./group-encoder.js";
 import type { StoreMark } from "./message-store.js";
 import type { RecentMessages } from "./recent-messages.js";
 import { type ActiveSegment, letGoOf, type SegmentCatalog, SegmentHandle } from "./segment-catalog.js";
-import { encodeSegmentHeader, SEGMENT_HEADER_BYTES, storeFileName } from "./segment-format.js";
+import { diskError, encodeSegmentHeader, SEGMENT_HEADER_BYTES, storeFileName } from "./segment-format.js";
 import { GrowingIndex } from "./segment-index.js";
 import { indexGroup } from "./segment-walk.js";
 import { encodeSidecar } from "./sidecar.js";
@@ -198,7 +198,7 @@ export class SegmentWriter {
       this.#encoder.plan(through + 1, last);
       if (active.bytes + used + this.#encoder.roomBytes > this.#segmentBytes) break;
     }
-    await active.handle.file.write(this.#buffer.bytes.subarray(0, used), active.bytes);
+    await writeFully(active.handle.file, [this.#buffer.bytes.subarray(0, used)], active.bytes);
     this.#publish(active, used);
   }
 
@@ -233,8 +233,8 @@ export class SegmentWriter {
     const number = this.#end.segment + 1;
     const { directory, disk } = this.#catalog;
     const path = this.#catalog.path(number, "seg");
-    const file = await disk.open(path, "create");
-    await file.write(encodeSegmentHeader({ number, basePosition: this.#writtenThrough }), 0);
+    const file = await disk.open(path, "replace");
+    await writeFully(file, [encodeSegmentHeader({ number, basePosition: this.#writtenThrough })], 0);
     await disk.syncDirectory(directory);
     const created = newActiveSegment(number, this.#writtenThrough, path, file);
     this.#catalog.active = created;

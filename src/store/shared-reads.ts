@@ -2,7 +2,7 @@
  * Reads of one file by many readers at once: what lies near each other is fetched in one call. Those who come while a call is under way are
  * served together, in the order of the file: a thousand readers of a few messages each cost one pass over a part of it, not thousands of calls.
  */
-import type { DiskFile } from "./disk.js";
+import { type DiskFile, readFully } from "../../common/disk.js";
 
 /** What is no further apart than this is fetched in one read, up to the second figure: a read costs about as much. */
 const GAP_BYTES_MAX = 16 * 1024;
@@ -56,7 +56,7 @@ export class SharedReads {
     const start = span[0]?.offset ?? 0;
     try {
       const bytes = Buffer.allocUnsafeSlow(endOf(span) - start);
-      const got = await this.#file.read(bytes, start);
+      const got = await readFully(this.#file, bytes, start);
       for (const { offset, length, take } of span) {
         const own = bytes.subarray(offset - start, Math.min(offset - start + length, got));
         take(own.length * HELD_MAX < bytes.length ? Buffer.from(own) : own);

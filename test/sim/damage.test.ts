@@ -6,7 +6,7 @@ import { entry } from "../contracts/log-store.contract.js";
 import { Chance } from "./chance.js";
 import { damageSomewhere } from "./damage.js";
 import { GROUP_DIRECTORY, LOG_DIRECTORY } from "./file-stores.js";
-import { SimLogDisk } from "./sim-file-ports.js";
+import { MountedDisk } from "./sim-file-ports.js";
 import { SimFiles } from "./sim-files.js";
 import { soundMount } from "./sound-mount.js";
 
@@ -15,7 +15,7 @@ const SEEDS = 200;
 const PAGE_BYTES = 4_096;
 
 function logOn(files: SimFiles): SegmentLog {
-  const disk = new SimLogDisk(soundMount(files, new Chance(1)));
+  const disk = new MountedDisk(soundMount(files, new Chance(1)));
   return new SegmentLog({
     dir: LOG_DIRECTORY,
     group: 0,

@@ -3,7 +3,7 @@ import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
 import { SegmentLog } from "../../cluster/log/segment-log.js";
 import { SegmentStore } from "../../src/store/segment-store.js";
 import type { FilesProfile } from "./disk-profile.js";
-import { type Mount, SimLogDisk, SimStoreDisk } from "./sim-file-ports.js";
+import { type Mount, MountedDisk } from "./sim-file-ports.js";
 
 /** As src/replica/data-directory.ts lays it out. */
 export const GROUP_DIRECTORY = "/groups/0";
@@ -26,12 +26,12 @@ export function fileLog({ mount, sizes }: FileBase): SegmentLog {
     segmentBytes: sizes.logSegmentBytes,
     cacheBytesMax: sizes.logCacheBytesMax,
     durability: "fsync",
-    disk: new SimLogDisk(mount),
+    disk: new MountedDisk(mount),
   });
 }
 
 export function fileSnapshots({ mount }: FileBase): FileSnapshotStore {
-  return new FileSnapshotStore({ dir: SNAPSHOT_DIRECTORY, group: GROUP, disk: new SimLogDisk(mount) });
+  return new FileSnapshotStore({ dir: SNAPSHOT_DIRECTORY, group: GROUP, disk: new MountedDisk(mount) });
 }
 
 export function fileMessages({ mount, sizes }: FileBase): SegmentStore {
@@ -39,6 +39,6 @@ export function fileMessages({ mount, sizes }: FileBase): SegmentStore {
     dir: GROUP_DIRECTORY,
     segmentBytes: sizes.messageSegmentBytes,
     recentBytesMax: sizes.recentBytesMax,
-    disk: new SimStoreDisk(mount),
+    disk: new MountedDisk(mount),
   });
 }

@@ -3,7 +3,7 @@
  * what was written since its last sync stays (the last piece of it torn), of each directory a random prefix of the creations,
  * renames and removals since its last sync.
  */
-import type { Disk, DiskFile, OpenMode } from "../../../src/store/disk.js";
+import type { Disk, DiskFile, OpenMode } from "../../../common/disk.js";
 
 interface Inode {
   bytes: Buffer;

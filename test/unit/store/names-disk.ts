@@ -1,10 +1,10 @@
 /** The store's disk over a file system that keeps of names and bytes only what was synced, as POSIX allows it to. Nothing fails on it. */
-import type { Disk } from "../../../src/store/disk.js";
+import type { Disk } from "../../../common/disk.js";
 import type { Chance } from "../../sim/chance.js";
-import { SimStoreDisk } from "../../sim/sim-file-ports.js";
+import { MountedDisk } from "../../sim/sim-file-ports.js";
 import type { SimFiles } from "../../sim/sim-files.js";
 import { soundMount } from "../../sim/sound-mount.js";
 
 export function namesDisk(files: SimFiles, chance: Chance): Disk {
-  return new SimStoreDisk(soundMount(files, chance));
+  return new MountedDisk(soundMount(files, chance));
 }

@@ -1,7 +1,7 @@
 /** Readers beside a writer that appends, syncs, seals and lets go: none misses a message that it was not told of, none sees one twice. */
 import { describe, expect, it } from "vitest";
+import type { DiskFile, OpenMode } from "../../../common/disk.js";
 import { seededRandom } from "../../../src/runtime/random.js";
-import type { DiskFile, OpenMode } from "../../../src/store/disk.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
 import {
   EMPTY_MARK,

@@ -1,7 +1,7 @@
 /** Reads that come together are fetched together, and each gets its own bytes. */
 import { describe, expect, test } from "vitest";
+import type { DiskFile } from "../../../common/disk.js";
 import { seededRandom } from "../../../src/runtime/random.js";
-import type { DiskFile } from "../../../src/store/disk.js";
 import { SharedReads } from "../../../src/store/shared-reads.js";
 
 const KIB = 1024;

@@ -3,7 +3,7 @@
  * not on the disk yet. Every call of the first life with a part of the calls of the second.
  */
 import { describe, expect, it } from "vitest";
-import type { Disk, DiskFile } from "../../../src/store/disk.js";
+import type { Disk, DiskFile } from "../../../common/disk.js";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, policy, readAll, Stream, show, topicOf } from "../../contracts/message-store.stream.js";
