@@ -6,13 +6,11 @@ import type { AccessRules } from "../access/rules.js";
 import type { ChangeAccessCommand } from "../commands/command.js";
 import { limits } from "../limits.js";
 import { ACCESS_SINCE } from "./behaviour.js";
-import type { EffectList } from "./effect-list.js";
-import type { CommandResult } from "./effects.js";
+import { type CommandResult, DONE, type EffectList } from "./effects.js";
 import { displace, endSession, loseConnections } from "./session-lifecycle.js";
 import type { SessionState } from "./session-state.js";
 import type { State } from "./state.js";
 import { fitToRights } from "./subscription-commands.js";
-import { DONE } from "./topic-commands.js";
 
 export function applyChangeAccess(
   state: State,
@@ -27,7 +25,7 @@ export function applyChangeAccess(
     state.access.touchedSince(state.access.revision - 1, login),
   );
   // Every session is narrowed before the first will is published.
-  const revoked = sessions.filter((session) => !goesOn(state, session) && session.owner !== null);
+  const revoked = sessions.filter((session) => !mayStayConnected(state, session) && session.owner !== null);
   for (const session of revoked) displace(session, "revoked", effects);
   loseConnections(state, revoked, effects);
   for (const session of sessions) {
@@ -40,7 +38,7 @@ export function applyChangeAccess(
 }
 
 /** Narrows the session, and says whether its connection may stay. */
-function goesOn(state: State, session: SessionState): boolean {
+function mayStayConnected(state: State, session: SessionState): boolean {
   // A session from before the first user keeps its backlog for the user who resumes it.
   const hasLost = session.login.by !== "open" && fitToRights(state, session);
   return !hasLost && state.access.admits(session.login);

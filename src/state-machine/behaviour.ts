@@ -8,24 +8,15 @@
  *     3   kept sessions list open exchanges, so that a delivery can have any packet identifier
  *     4   users, grants, limits and issuers; sessions have a login
  */
-import type { AdoptBehaviourCommand } from "../commands/command.js";
 import { FatalError } from "../errors.js";
-import type { CommandResult } from "./effects.js";
-import type { State } from "./state.js";
-import { DONE } from "./topic-commands.js";
 
 /** What a group begins with: any release can be among its members. */
 export const FIRST_BEHAVIOUR = 1;
 export const NEWEST_BEHAVIOUR = 4;
+export const ENDING_TOPICS_SINCE = 2;
+export const ROOM_SINCE = 2;
 export const LISTINGS_SINCE = 3;
 export const ACCESS_SINCE = 4;
-
-/** Throws `FatalError` `command_version` for one that this node does not know: it cannot decide as the others do. */
-export function applyAdopt(state: State, { behaviour }: AdoptBehaviourCommand): CommandResult {
-  if (behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("command_version", behaviour);
-  if (behaviour > state.behaviour) state.behaviour = behaviour;
-  return DONE;
-}
 
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(

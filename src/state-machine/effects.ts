@@ -85,6 +85,9 @@ export type CommandResult =
   | { readonly kind: "unsubscribed"; readonly existed: readonly boolean[] }
   | { readonly kind: "failed"; readonly code: ErrorCode; readonly detail?: string };
 
+export const DONE: CommandResult = Object.freeze({ kind: "done" });
+export const DISPLACED: CommandResult = Object.freeze({ kind: "failed", code: "session_displaced" });
+
 export type Effect =
   /** New messages in position order; positions are contiguous within the effect. */
   | { readonly kind: "append"; readonly messages: readonly StoredMessage[] }
@@ -163,4 +166,67 @@ export interface Applied {
   /** One per command, in order; empty unless applied. */
   readonly results: readonly CommandResult[];
   readonly effects: readonly Effect[];
+}
+
+type Displaced = Omit<Extract<Effect, { kind: "session-displaced" }>, "kind">;
+
+/** The live session to which a share assigns a message. */
+interface Assignee {
+  readonly number: number;
+  readonly epoch: number;
+  readonly owner: SessionOwner | null;
+}
+
+/** Collects the effects of one envelope in order. Messages join one append, until the deletion or end of a topic begins another. */
+export class EffectList {
+  readonly #effects: Effect[] = [];
+  #messages: StoredMessage[] = [];
+  /** What each connection was given of shares. */
+  readonly #assigned = new Map<Assignee, { readonly epoch: number; readonly items: SharedItem[] }>();
+
+  append(message: StoredMessage): void {
+    this.#messages.push(message);
+  }
+
+  topicCreated(topic: TopicRef): void {
+    this.#effects.push({ kind: "topic-created", topic });
+  }
+
+  topicDeleted(topic: TopicRef): void {
+    this.#endAppend();
+    this.#effects.push({ kind: "topic-deleted", topic });
+  }
+
+  topicEnded(topic: TopicRef): void {
+    this.#endAppend();
+    this.#effects.push({ kind: "topic-ended", topic });
+  }
+
+  displaced(displaced: Displaced): void {
+    this.#effects.push({ kind: "session-displaced", ...displaced });
+  }
+
+  /** The session, which is connected, was given a message of a share. */
+  assigned(session: Assignee, item: SharedItem): void {
+    const present = this.#assigned.get(session);
+    if (present?.epoch === session.epoch) present.items.push(item);
+    else this.#assigned.set(session, { epoch: session.epoch, items: [item] });
+  }
+
+  finish(): readonly Effect[] {
+    this.#endAppend();
+    for (const [session, { epoch, items }] of this.#assigned) {
+      const { number, owner } = session;
+      // The connection may have ended since, in the same envelope.
+      if (owner === null || session.epoch !== epoch) continue;
+      this.#effects.push({ kind: "shared-assigned", session: number, epoch, owner, items });
+    }
+    return this.#effects;
+  }
+
+  #endAppend(): void {
+    if (this.#messages.length === 0) return;
+    this.#effects.push({ kind: "append", messages: this.#messages });
+    this.#messages = [];
+  }
 }

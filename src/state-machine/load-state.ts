@@ -3,9 +3,7 @@
  */
 import { ownedCopy } from "../commands/codec/owned-copy.js";
 import { NEWEST_BEHAVIOUR, unknownBehaviour } from "./behaviour.js";
-import { SessionLoader } from "./load-sessions.js";
-import { SharedLoader } from "./load-shares.js";
-import { ORIGIN_PREFIX } from "./origins.js";
+import { NODE_PREFIX, ORIGIN_PREFIX } from "./nodes.js";
 import {
   corrupt,
   decodeIdempotency,
@@ -19,6 +17,23 @@ import {
   type RetainedRecord,
   type StateRecord,
 } from "./records.js";
+import {
+  decodeNode,
+  decodeProgress,
+  decodeSession,
+  type LoadedSession,
+  type ProgressRecord,
+} from "./session-records.js";
+import type { Waiting } from "./shared-backlog.js";
+import type { SharedGroup } from "./shared-group.js";
+import {
+  decodeHeld,
+  decodeShare,
+  decodeWaiting,
+  type HeldItem,
+  parseShareKey,
+  SHARE_PREFIX,
+} from "./shared-records.js";
 import type { State } from "./state.js";
 
 /** A record that has to wait until all topics are there, and for its turn. */
@@ -97,4 +112,157 @@ function loadIdempotency(state: State, records: Numbered<IdempotencyRecord>[]): 
     if (number >= state.idempotency.nextNumber) throw corrupt("an idempotency key is newer than the state");
     state.idempotency.load(number, value);
   }
+}
+
+/** Collects sessions until their progress and their nodes have been read too. */
+class SessionLoader {
+  readonly #state: State;
+  readonly #sessions: LoadedSession[] = [];
+  readonly #progress = new Map<number, ProgressRecord>();
+
+  constructor(state: State) {
+    this.#state = state;
+  }
+
+  /** Returns whether the record is one of these. */
+  take({ key, value }: StateRecord): boolean {
+    if (key.startsWith("s/")) this.#sessions.push(decodeSession(numberOf("s", key), value));
+    else if (key.startsWith("p/")) this.#progress.set(numberOf("p", key), decodeProgress(value));
+    else if (key.startsWith(NODE_PREFIX)) {
+      this.#state.nodes.load(key.slice(NODE_PREFIX.length), decodeNode(value));
+    } else return false;
+    return true;
+  }
+
+  /** After the last record. Throws `FatalError` `store_corrupt`. */
+  finish(meta: Meta): void {
+    const { sessions } = this.#state;
+    this.#sessions.sort((a, b) => a.session.number - b.session.number);
+    for (const loaded of this.#sessions) this.#add(loaded);
+    this.#state.passes.loaded();
+    if (this.#progress.size > 0) throw corrupt("a session is missing whose progress is there");
+    if ((this.#sessions.at(-1)?.session.number ?? 0) >= meta.nextSessionNumber) {
+      throw corrupt("a session is newer than the state");
+    }
+    sessions.nextNumber = meta.nextSessionNumber;
+    this.#state.nextSource = meta.nextSource;
+  }
+
+  #add({ session, node }: LoadedSession): void {
+    const { nodes, sessions } = this.#state;
+    const { number } = session;
+    const progress = this.#progress.get(number);
+    this.#progress.delete(number);
+    if ((progress !== undefined) !== session.isKept)
+      throw corrupt(`session ${number} and its progress differ`);
+    if (progress !== undefined) {
+      session.sentThrough = progress.sentThrough;
+      session.live = progress.live;
+      session.listed = progress.listed;
+      if (progress.passes.length > 0) session.passes = progress.passes;
+      for (const packetId of progress.incoming) session.addIncoming(packetId);
+    } else session.live.through = session.openedAt;
+    if (node !== null) {
+      const owner = nodes.get(node);
+      if (owner === undefined)
+        throw corrupt(`session ${number} is connected to node ${node}, which is not known`);
+      session.owner = owner.owner;
+      owner.sessions.add(session);
+    }
+    sessions.load(session);
+    this.#state.passes.load(session);
+  }
+}
+
+/** Of one share. */
+interface Held {
+  readonly session: number;
+  readonly items: readonly HeldItem[];
+}
+
+interface Chunk {
+  readonly number: number;
+  readonly items: Waiting[];
+}
+
+/** Collects shares until the sessions, which hold the memberships, are loaded. */
+class SharedLoader {
+  readonly #state: State;
+  readonly #groups: SharedGroup[] = [];
+  readonly #held = new Map<number, Held[]>();
+  readonly #chunks = new Map<number, Chunk[]>();
+
+  constructor(state: State) {
+    this.#state = state;
+  }
+
+  /** Returns whether the record is one of these. */
+  take({ key, value }: StateRecord): boolean {
+    if (!key.startsWith(SHARE_PREFIX)) return false;
+    const { share, part, number } = parseShareKey(key);
+    if (part === "share") {
+      const record = decodeShare(value);
+      const group = this.#state.shares.newGroup(share, record.share, record.filter);
+      group.ring.last = record.lastGiven;
+      group.backlog.nextChunk = record.nextChunk;
+      this.#groups.push(group);
+    } else if (part === "member") {
+      listOf(this.#held, share).push({ session: number, items: decodeHeld(value, share) });
+    } else listOf(this.#chunks, share).push({ number, items: decodeWaiting(value) });
+    return true;
+  }
+
+  /** After the sessions are there. Throws `FatalError` `store_corrupt`. */
+  finish(): void {
+    const { shares, nextSource } = this.#state;
+    this.#groups.sort((a, b) => a.number - b.number);
+    for (const group of this.#groups) {
+      if (group.number >= nextSource) throw corrupt("a share is newer than the state");
+      if (!shares.loadGroup(group)) throw corrupt(`two shares of one name, ${group.number} among them`);
+    }
+    this.#joinAll();
+    for (const group of this.#groups) {
+      const { number } = group;
+      for (const held of this.#held.get(number) ?? []) this.#loadHeld(group, held);
+      this.#loadChunks(group, this.#chunks.get(number) ?? []);
+      if (group.isOver) throw corrupt(`share ${number} has no members`);
+      this.#held.delete(number);
+      this.#chunks.delete(number);
+    }
+    if (this.#held.size + this.#chunks.size > 0) throw corrupt("a share is missing whose messages are there");
+  }
+
+  #joinAll(): void {
+    const { sessions, shares } = this.#state;
+    for (const session of sessions.all()) {
+      for (const subscription of session.subscriptions) {
+        // A narrowed one is out of its share until the right returns.
+        if (subscription.share === "" || subscription.within !== undefined) continue;
+        if (!shares.loadSubscription(session, subscription)) {
+          throw corrupt(`session ${session.number} is in share ${subscription.source}, which does not fit`);
+        }
+      }
+    }
+  }
+
+  #loadHeld(group: SharedGroup, { session, items }: Held): void {
+    const of = this.#state.sessions.byNumber(session);
+    const isNewer = items.some(({ asOf }) => asOf > this.#state.head);
+    if (of === undefined || isNewer) throw corrupt(`session ${session} cannot hold what it does`);
+    group.loadHeld(of, items);
+  }
+
+  #loadChunks(group: SharedGroup, chunks: readonly Chunk[]): void {
+    const isNewer = chunks.some(({ items }) => (items.at(-1)?.position ?? 0) > this.#state.head);
+    if (isNewer || !group.loadWaiting(chunks))
+      throw corrupt(`what waits in share ${group.number} does not fit`);
+  }
+}
+
+function listOf<Item>(lists: Map<number, Item[]>, number: number): Item[] {
+  const present = lists.get(number);
+  if (present !== undefined) return present;
+  const list: Item[] = [];
+  lists.set(number, list);
+  return list;
 }

@@ -6,13 +6,17 @@ import type { AccessRules } from "../access/rules.js";
 import type { Command, Envelope } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import { applyChangeAccess } from "./access-commands.js";
-import { applyAdopt } from "./behaviour.js";
-import { EffectList } from "./effect-list.js";
-import type { Applied, CommandResult, SessionOwner, StoredMessage } from "./effects.js";
-import { applyEndTopics, mayEnd } from "./ending-topics.js";
+import {
+  type Applied,
+  type CommandResult,
+  DONE,
+  EffectList,
+  type SessionOwner,
+  type StoredMessage,
+} from "./effects.js";
 import { RecordSetHash } from "./hash.js";
 import { loadState } from "./load-state.js";
-import { applyNodeDown, applyNodeUp } from "./node-commands.js";
+import { applyAdopt, applyGenesis, applyNodeDown, applyNodeUp } from "./node-commands.js";
 import type { NodeUp } from "./nodes.js";
 import { applyProgress, applyRelease } from "./progress-commands.js";
 import { applyPublish } from "./publish.js";
@@ -22,9 +26,8 @@ import { applyClose, applyDisplace, applyOpen } from "./session-commands.js";
 import { runDue } from "./session-lifecycle.js";
 import type { Session } from "./session-view.js";
 import { type MachineOptions, State } from "./state.js";
-import { applyGenesis } from "./stream-identity.js";
 import { applySubscribe, applyUnsubscribe } from "./subscription-commands.js";
-import { applyCreate, applyDelete, applyUpdate, DONE } from "./topic-commands.js";
+import { applyCreate, applyDelete, applyEndTopics, applyUpdate, mayEnd } from "./topic-commands.js";
 import type { Topic } from "./topics.js";
 
 export type { NodeUp } from "./nodes.js";

@@ -1,12 +1,18 @@
-/** Nodes that start and nodes that are given up: their connections count as lost. */
-import type { Envelope, NodeDownCommand, NodeUpCommand } from "../commands/command.js";
-import type { EffectList } from "./effect-list.js";
-import type { CommandResult } from "./effects.js";
+/** Commands that nodes propose on their own: starts and deaths of nodes, the next behaviour, the stream's tag. */
+import type {
+  AdoptBehaviourCommand,
+  Envelope,
+  GenesisCommand,
+  NodeDownCommand,
+  NodeUpCommand,
+} from "../commands/command.js";
+import { NEWEST_BEHAVIOUR, unknownBehaviour } from "./behaviour.js";
+import { type CommandResult, DONE, type EffectList } from "./effects.js";
 import type { NodeState } from "./nodes.js";
+import { FORMER_TAGS_MAX } from "./records.js";
 import { displace, loseConnections } from "./session-lifecycle.js";
 import type { SessionState } from "./session-state.js";
 import type { State } from "./state.js";
-import { DONE } from "./topic-commands.js";
 
 export function applyNodeUp(
   state: State,
@@ -44,4 +50,30 @@ export function nodeOf(state: State, node: string, incarnation: number, effects:
 /** In the order of their numbers: the order in which they connected is not part of the state. */
 function sessionsOf(node: NodeState): readonly SessionState[] {
   return [...node.sessions].sort((a, b) => a.number - b.number);
+}
+
+/** Throws `FatalError` `command_version` for one that this node does not know: it cannot decide as the others do. */
+export function applyAdopt(state: State, { behaviour }: AdoptBehaviourCommand): CommandResult {
+  if (behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("command_version", behaviour);
+  if (behaviour > state.behaviour) state.behaviour = behaviour;
+  return DONE;
+}
+
+const STREAM_TAG = /^[a-z0-9]{4}$/;
+
+/**
+ * Sets or renews the tag in the stream's event ids. A node that starts from an older copy of its directory gives positions out again,
+ * so it needs a new tag. Former tags are kept, so that their ids still tell where a reader resumes.
+ */
+export function applyGenesis(state: State, { streamTag, renews = "" }: GenesisCommand): CommandResult {
+  if (!STREAM_TAG.test(streamTag)) {
+    return { kind: "failed", code: "invalid_request", detail: "a stream tag is four of a-z and 0-9" };
+  }
+  if (state.streamTag !== renews) return DONE;
+  if (renews !== "") {
+    const former = [...state.formerTags, { tag: renews, through: state.head }];
+    state.formerTags = former.slice(-FORMER_TAGS_MAX);
+  }
+  state.streamTag = streamTag;
+  return DONE;
 }

@@ -1,9 +1,10 @@
 /**
- * The nodes that clients connect to, as the log knows them: which start of each counts, where its clients go, which connections
- * it holds. Whether one is alive is for others to say; here it is up until the log says that it is not.
+ * The replicated state of each node: its current incarnation, MQTT address and connections (`Nodes`), and its last applied
+ * proposal (`Origins`). A node counts as up until a command says otherwise.
  */
-import type { SessionOwner } from "./effects.js";
+import type { Applied, SessionOwner } from "./effects.js";
 import type { RecordBatch } from "./record-batch.js";
+import { encodeOrigin, type OriginRecord } from "./records.js";
 import { encodeNode, type NodeRecord } from "./session-records.js";
 import type { SessionState } from "./session-state.js";
 
@@ -88,4 +89,54 @@ export class Nodes {
 function writeNode(out: RecordBatch, { owner, mqtt, isUp }: NodeState): void {
   encodeNode(out.writer, { incarnation: owner.incarnation, mqtt, isUp });
   out.put(NODE_PREFIX + owner.node);
+}
+
+export const ORIGIN_PREFIX = "o/";
+
+const NEVER: OriginRecord = Object.freeze({ incarnation: 0, sequence: 0 });
+
+/** Makes proposals exactly-once: remembers the last applied sequence of each origin, so that a retry or a gap changes nothing. */
+export class Origins {
+  readonly #byName = new Map<string, OriginRecord>();
+  readonly #changed = new Set<string>();
+
+  /**
+   * What to do with a proposal, and takes note of it when that is "applied". A higher incarnation begins again at sequence 1;
+   * a lower one is of a process that is gone, whose last proposals count as duplicates: nobody waits for them.
+   */
+  admit(origin: string, incarnation: number, sequence: number): Applied["outcome"] {
+    const known = this.#byName.get(origin);
+    const isNewer = known === undefined || incarnation > known.incarnation;
+    if (!isNewer && (incarnation < known.incarnation || sequence <= known.sequence)) return "duplicate";
+    if (sequence !== (isNewer ? 1 : known.sequence + 1)) return "out-of-order";
+    this.#byName.set(origin, { incarnation, sequence });
+    this.#changed.add(origin);
+    return "applied";
+  }
+
+  /** The last proposal of an origin that was applied; zeros when there is none. */
+  lastOf(origin: string): OriginRecord {
+    return this.#byName.get(origin) ?? NEVER;
+  }
+
+  writeChanges(out: RecordBatch): void {
+    for (const origin of this.#changed) {
+      const record = this.#byName.get(origin);
+      if (record !== undefined) writeOrigin(out, origin, record);
+    }
+    this.#changed.clear();
+  }
+
+  writeAll(out: RecordBatch): void {
+    for (const [origin, record] of this.#byName) writeOrigin(out, origin, record);
+  }
+
+  load(origin: string, record: OriginRecord): void {
+    this.#byName.set(origin, record);
+  }
+}
+
+function writeOrigin(out: RecordBatch, origin: string, record: OriginRecord): void {
+  encodeOrigin(out.writer, record);
+  out.put(ORIGIN_PREFIX + origin);
 }

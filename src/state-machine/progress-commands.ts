@@ -1,11 +1,9 @@
 /** What clients acknowledged: how far each session is, and which of its own packet identifiers it may use again. */
 import type { ProgressCommand, ReleaseCommand, SessionProgress } from "../commands/command.js";
-import type { CommandResult } from "./effects.js";
+import { type CommandResult, DISPLACED, DONE } from "./effects.js";
 import { CHANGED_PROGRESS, type SessionState } from "./session-state.js";
-import { DISPLACED, speakerOf } from "./speaker.js";
-import type { State } from "./state.js";
+import { type State, connectedSession } from "./state.js";
 import { forgetPassed } from "./subscription-commands.js";
-import { DONE } from "./topic-commands.js";
 
 /**
  * Entries of an epoch that is not the present one are passed over. What a client said before its connection ended is true
@@ -49,7 +47,7 @@ function takePass(state: State, session: SessionState, entry: SessionProgress): 
 
 /** PUBREL: the packet identifier stands for another message from now on (MQTT 5.0, 4.3.3). */
 export function applyRelease(state: State, command: ReleaseCommand): CommandResult {
-  const session = speakerOf(state, command);
+  const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   if (session.releaseIncoming(command.packetId)) state.sessions.touch(session, CHANGED_PROGRESS);
   return DONE;

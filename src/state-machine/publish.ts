@@ -6,24 +6,28 @@ import type { OutgoingMessage, PublishCommand } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import { limits } from "../limits.js";
 import { isTopicName } from "../topic-names/topic-name.js";
-import type { EffectList } from "./effect-list.js";
-import { type CommandResult, clientNumberOf, type Published, type StoredMessage } from "./effects.js";
+import { ROOM_SINCE } from "./behaviour.js";
+import {
+  type CommandResult,
+  clientNumberOf,
+  DISPLACED,
+  DONE,
+  type EffectList,
+  type Published,
+  type StoredMessage,
+} from "./effects.js";
 import type { IdempotencyRecord } from "./records.js";
 import { CHANGED_PROGRESS } from "./session-state.js";
-import { DISPLACED, speakerOf } from "./speaker.js";
-import type { State } from "./state.js";
-import { createTopic, DONE } from "./topic-commands.js";
+import { type State, connectedSession } from "./state.js";
+import { createTopic } from "./topic-commands.js";
 import type { TopicState } from "./topics.js";
-
-/** The behaviour since which a session may use all packet identifiers that there are. */
-const ROOM_SINCE = 2;
 
 const NO_RETENTION = Object.freeze({});
 
 export function applyPublish(state: State, command: PublishCommand, effects: EffectList): CommandResult {
   const { receipt } = command;
   if (receipt === null) return publish(state, command, effects);
-  const session = speakerOf(state, { session: command.publisher, epoch: receipt.epoch });
+  const session = connectedSession(state, { session: command.publisher, epoch: receipt.epoch });
   if (session === undefined) return DISPLACED;
   if (!session.isKept)
     return { kind: "failed", code: "invalid_request", detail: "a receipt of a session that is not kept" };

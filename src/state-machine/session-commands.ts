@@ -9,16 +9,13 @@ import type {
   OpenSessionCommand,
 } from "../commands/command.js";
 import { LISTINGS_SINCE } from "./behaviour.js";
-import type { EffectList } from "./effect-list.js";
-import type { CommandResult } from "./effects.js";
+import { type CommandResult, DISPLACED, DONE, type EffectList } from "./effects.js";
 import { nodeOf } from "./node-commands.js";
 import { displace, endConnection, endSession, replaceConnection, settle } from "./session-lifecycle.js";
 import { CHANGED_SESSION, type SessionState } from "./session-state.js";
 import { willBytesOf } from "./sessions.js";
-import { DISPLACED, speakerOf } from "./speaker.js";
-import type { State } from "./state.js";
+import { type State, connectedSession } from "./state.js";
 import { fitToRights } from "./subscription-commands.js";
-import { DONE } from "./topic-commands.js";
 
 const FOREIGN_SESSION: CommandResult = Object.freeze({
   kind: "failed",
@@ -41,8 +38,8 @@ export function applyOpen(
   if (!state.access.admits(login))
     return { kind: "failed", code: login.user === "" ? "login_required" : "login_failed" };
   if (known !== undefined && !mayTake(state, known, login, command.cleanStart)) return FOREIGN_SESSION;
-  if (isTooMuch(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
-  const present = known === undefined ? undefined : goesOn(state, known, command.cleanStart, effects);
+  if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
+  const present = known === undefined ? undefined : takeOver(state, known, command.cleanStart, effects);
   const isKept = command.expirySeconds > 0;
   const session = present ?? state.sessions.create(clientId, isKept, state.timeMs, state.head);
   if (present === undefined && isKept && state.behaviour >= LISTINGS_SINCE) session.list(0, []);
@@ -72,7 +69,7 @@ function mayTake(state: State, known: SessionState, login: Login, cleanStart: bo
   return cleanStart || known.subscriptions.some(({ filter }) => rights.within(filter)?.length !== 0);
 }
 
-function isTooMuch(state: State, command: OpenSessionCommand, known: SessionState | undefined): boolean {
+function exceedsLimits(state: State, command: OpenSessionCommand, known: SessionState | undefined): boolean {
   const { sessions } = state;
   if (known === undefined && sessions.size >= state.sessionsMax) return true;
   const present = willBytesOf(known?.will ?? null);
@@ -81,7 +78,7 @@ function isTooMuch(state: State, command: OpenSessionCommand, known: SessionStat
 }
 
 /** The session of the client id without the connection that it had; `undefined` when it does not outlive that. */
-function goesOn(
+function takeOver(
   state: State,
   known: SessionState,
   cleanStart: boolean,
@@ -98,7 +95,7 @@ function goesOn(
 }
 
 export function applyClose(state: State, command: CloseSessionCommand, effects: EffectList): CommandResult {
-  const session = speakerOf(state, command);
+  const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   if (!command.withWill) state.sessions.setWill(session, null);
   // What was not kept from the start cannot be kept afterwards (MQTT 5.0, 3.14.2.2.2).

@@ -2,11 +2,11 @@
  * How connections and sessions end, whoever ends them: the will, the expiry, what others are told. Every way out of a connection
  * leads through here.
  */
-import type { EffectList } from "./effect-list.js";
-import type { DisplacedReason } from "./effects.js";
+import type { PublishCommand, Will } from "../commands/command.js";
+import type { DisplacedReason, EffectList } from "./effects.js";
+import { applyPublish } from "./publish.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "./session-state.js";
 import type { State } from "./state.js";
-import { publishWill } from "./wills.js";
 
 /** Sessions that one envelope lets happen what is due of: the others wait for the next, so that no pause is long. */
 const DUE_PER_ENVELOPE_MAX = 4_096;
@@ -99,4 +99,33 @@ function detach(state: State, session: SessionState): void {
   session.closedAt = state.head;
   state.sessions.touch(session, CHANGED_SESSION | CHANGED_PROGRESS);
   state.shares.offline(session, false);
+}
+
+/**
+ * Publishes the session's will, if it has one, and takes it out of the session (MQTT-3.1.2-8, MQTT-3.1.2-10). One that cannot be
+ * published, or that its user may no longer write, is dropped and counted.
+ */
+function publishWill(state: State, session: SessionState, effects: EffectList): void {
+  const { will } = session;
+  if (will === null) return;
+  state.sessions.setWill(session, null);
+  const isPublished =
+    state.access.rightsOf(session.login, session.clientId).mayWrite(will.topic) &&
+    applyPublish(state, publishOf(will, session.number, state.timeMs), effects).kind === "published";
+  if (isPublished) state.counters.willsPublished += 1;
+  else state.counters.willsDropped += 1;
+}
+
+function publishOf(will: Will, publisher: number, nowMs: number): PublishCommand {
+  const { topic, payload, contentType, qos, retain, properties, expirySeconds } = will;
+  const expiresAtMs = expirySeconds === 0 ? 0 : nowMs + expirySeconds * 1000;
+  return {
+    kind: "publish",
+    topic,
+    messages: [{ payload, contentType, qos, retain, properties, expiresAtMs }],
+    autoCreate: true,
+    idempotency: null,
+    publisher,
+    receipt: null,
+  };
 }

@@ -3,15 +3,13 @@
  * member at a time, or waits.
  */
 import type { SubscriptionOptions } from "../commands/command.js";
-import type { EffectList } from "./effect-list.js";
-import type { StoredMessage } from "./effects.js";
+import type { EffectList, StoredMessage } from "./effects.js";
 import type { RecordBatch } from "./record-batch.js";
 import { recordKey } from "./records.js";
 import type { SessionState } from "./session-state.js";
 import { SharedBacklog, type Waiting } from "./shared-backlog.js";
-import { SharedMember } from "./shared-member.js";
+import { SharedMember, SharedRing } from "./shared-member.js";
 import { chunkKey, encodeShare, type HeldItem, memberKey } from "./shared-records.js";
-import { SharedRing } from "./shared-ring.js";
 
 /** What the groups have in common. */
 export interface SharedTally {

@@ -4,8 +4,7 @@
  */
 import type { SubscriptionOptions } from "../commands/command.js";
 import { TopicTrie } from "../topic-names/topic-trie.js";
-import type { EffectList } from "./effect-list.js";
-import type { StoredMessage } from "./effects.js";
+import type { EffectList, StoredMessage } from "./effects.js";
 import type { RecordBatch } from "./record-batch.js";
 import type { SessionState } from "./session-state.js";
 import type { SessionSubscription } from "./session-view.js";

@@ -1,4 +1,5 @@
 /** A session in a share, with what it was given and has not dealt with. It stays until that is over, also after it has unsubscribed. */
+import { firstIndex } from "../../common/search.js";
 import type { RecordBatch } from "./record-batch.js";
 import type { SessionState } from "./session-state.js";
 import type { SharedGroup } from "./shared-group.js";
@@ -90,5 +91,48 @@ export class SharedMember {
   write(out: RecordBatch): void {
     encodeHeld(out.writer, this.count, this.items());
     out.put(memberKey(this.group.number, this.session.number));
+  }
+}
+
+/**
+ * Round robin over the members that can take a message, by session number. The next turn depends only on the members and `last`,
+ * so a restarted node picks the same member as its peers.
+ */
+export class SharedRing {
+  /** Session that had its turn last; 0 for none. */
+  last = 0;
+  readonly #members: SharedMember[] = [];
+  /** How many of them have a granted QoS above 0. */
+  #acknowledging = 0;
+
+  /** Puts the member in, or takes it out. */
+  set(member: SharedMember, isIn: boolean): void {
+    const at = this.#firstAfter(member.session.number - 1);
+    const wasIn = this.#members[at] === member;
+    if (wasIn === isIn) return;
+    this.#members.splice(at, wasIn ? 1 : 0, ...(wasIn ? [] : [member]));
+    if (member.qos > 0) this.#acknowledging += wasIn ? -1 : 1;
+  }
+
+  /** The next one; with `acknowledges` the next one that does. */
+  next(acknowledges: boolean): SharedMember | undefined {
+    const members = this.#members;
+    if (acknowledges && this.#acknowledging === 0) return undefined;
+    let at = this.#firstAfter(this.last);
+    for (let tries = members.length; tries > 0; tries -= 1) {
+      const member = members[at] ?? members[0];
+      if (member === undefined) return undefined;
+      if (!acknowledges || member.qos > 0) {
+        this.last = member.session.number;
+        return member;
+      }
+      at = at < members.length ? at + 1 : 1;
+    }
+    return undefined;
+  }
+
+  /** Index of the first member whose number is greater. */
+  #firstAfter(number: number): number {
+    return firstIndex(this.#members, (member) => member.session.number > number);
   }
 }

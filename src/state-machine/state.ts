@@ -4,13 +4,14 @@
 import { AccessRules } from "../access/rules.js";
 import { limits } from "../limits.js";
 import { AccessRecords } from "./access-records.js";
+import { ROOM_SINCE } from "./behaviour.js";
 import { IdempotencyTable } from "./idempotency.js";
-import { Nodes } from "./nodes.js";
+import { Nodes, Origins } from "./nodes.js";
 import { OpenPasses } from "./open-passes.js";
-import { Origins } from "./origins.js";
 import { PastTopics } from "./past-topics.js";
 import type { FormerTag } from "./records.js";
 import { type RetainedCeiling, RetainedMessages } from "./retained.js";
+import type { SessionState } from "./session-state.js";
 import { Sessions } from "./sessions.js";
 import { SharedGroups } from "./shared-groups.js";
 import { Topics } from "./topics.js";
@@ -98,9 +99,6 @@ export class State {
   }
 }
 
-/** The behaviour since which there is more room. */
-const ROOM_SINCE = 2;
-
 function retainedCeiling(behaviour: number, options: MachineOptions): RetainedCeiling {
   const isFirst = behaviour < ROOM_SINCE;
   return {
@@ -109,4 +107,13 @@ function retainedCeiling(behaviour: number, options: MachineOptions): RetainedCe
       (isFirst ? limits.retainedMessagesAtFirstMax : limits.retainedMessagesMax),
     bytes: options.retainedBytesMax ?? (isFirst ? limits.retainedBytesAtFirstMax : limits.retainedBytesMax),
   };
+}
+
+/** The session that a command speaks for; `undefined` when its connection counts no longer. */
+export function connectedSession(
+  state: State,
+  command: { readonly session: number; readonly epoch: number },
+): SessionState | undefined {
+  const session = state.sessions.byNumber(command.session);
+  return session?.epoch === command.epoch && session.owner !== null ? session : undefined;
 }

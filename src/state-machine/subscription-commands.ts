@@ -9,21 +9,18 @@ import type { SubscribeCommand, SubscriptionOptions, UnsubscribeCommand } from "
 import type { ErrorCode } from "../errors.js";
 import { limits } from "../limits.js";
 import { isShareName, isTopicFilter, isWildcard } from "../topic-names/topic-name.js";
+import { ROOM_SINCE } from "./behaviour.js";
 import { PassProgress } from "./delivery-progress.js";
-import type { CommandResult } from "./effects.js";
+import { type CommandResult, DISPLACED } from "./effects.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "./session-state.js";
-import { DISPLACED, speakerOf } from "./speaker.js";
-import type { State } from "./state.js";
+import { type State, connectedSession } from "./state.js";
 import { areSameTerms, StoredSubscription, termsOf } from "./subscription.js";
-
-/** The behaviour since which a session has more room. */
-const ROOM_SINCE = 2;
 
 type Subscribed = Extract<CommandResult, { kind: "subscribed" }>["subscriptions"][number];
 
 /** Adds or replaces each (MQTT-3.8.4-3); one that is refused takes nothing from the others (MQTT-3.8.4-6). */
 export function applySubscribe(state: State, command: SubscribeCommand): CommandResult {
-  const session = speakerOf(state, command);
+  const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   const change = new SubscriptionChange(state, session);
   const rights = state.access.rightsOf(session.login, session.clientId);
@@ -34,7 +31,7 @@ export function applySubscribe(state: State, command: SubscribeCommand): Command
 
 /** Nothing that comes after this command matches the filters any more (MQTT-3.10.4-1 to 3.10.4-3). */
 export function applyUnsubscribe(state: State, command: UnsubscribeCommand): CommandResult {
-  const session = speakerOf(state, command);
+  const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   const change = new SubscriptionChange(state, session);
   const existed = command.filters.map(({ filter, share }) => change.unsubscribe(filter, share));

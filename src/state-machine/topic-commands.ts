@@ -5,18 +5,16 @@
 import type {
   CreateTopicCommand,
   DeleteTopicCommand,
+  EndTopicsCommand,
   Retention,
   UpdateTopicCommand,
 } from "../commands/command.js";
 import { isTopicName } from "../topic-names/topic-name.js";
-import type { EffectList } from "./effect-list.js";
-import type { CommandResult } from "./effects.js";
+import { ENDING_TOPICS_SINCE } from "./behaviour.js";
+import { type CommandResult, DONE, type EffectList } from "./effects.js";
 import type { State } from "./state.js";
-import type { TopicState } from "./topics.js";
+import type { Topic, TopicState } from "./topics.js";
 
-export const DONE: CommandResult = Object.freeze({ kind: "done" });
-/** The behaviour since which it counts how a topic came to be. */
-const NAMES_SINCE = 2;
 const BAD_RETENTION: CommandResult = Object.freeze({
   kind: "failed",
   code: "invalid_request",
@@ -29,13 +27,13 @@ export function applyCreate(state: State, command: CreateTopicCommand, effects: 
   const present = state.topics.byName(name);
   if (present !== undefined) {
     if (command.ifMissing) return DONE;
-    named(state, present);
+    markNamed(state, present);
     return { kind: "failed", code: "topic_exists" };
   }
   if (retention.ageMs === 0 || retention.bytes === 0) return BAD_RETENTION;
   if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
   const topic = createTopic(state, name, retentionOf(retention.ageMs, retention.bytes));
-  if (!command.ifMissing) named(state, topic);
+  if (!command.ifMissing) markNamed(state, topic);
   effects.topicCreated(topic.ref);
   return DONE;
 }
@@ -47,8 +45,8 @@ export function createTopic(state: State, name: string, retention: Retention): T
 }
 
 /** The topic was asked for by name: it stays, also if a publish had made it. */
-function named(state: State, topic: TopicState): void {
-  if (topic.isNamed || state.behaviour < NAMES_SINCE) return;
+function markNamed(state: State, topic: TopicState): void {
+  if (topic.isNamed || state.behaviour < ENDING_TOPICS_SINCE) return;
   topic.isNamed = true;
   state.topics.touch(topic);
 }
@@ -62,7 +60,7 @@ export function applyUpdate(state: State, command: UpdateTopicCommand): CommandR
     ageMs === undefined ? topic.retention.ageMs : (ageMs ?? undefined),
     bytes === undefined ? topic.retention.bytes : (bytes ?? undefined),
   );
-  named(state, topic);
+  markNamed(state, topic);
   state.topics.touch(topic);
   return DONE;
 }
@@ -84,4 +82,32 @@ function retentionOf(ageMs: number | undefined, bytes: number | undefined): Rete
     ...(ageMs === undefined ? {} : { ageMs }),
     ...(bytes === undefined ? {} : { bytes }),
   });
+}
+
+/**
+ * Whether a topic may go once its messages have: it was not asked for by name, has no settings, no retained message and no idempotency key. One to
+ * which nothing was ever published was made by name, or by a subscription to a node of the first release.
+ */
+export function mayEnd(state: State, { id, isNamed, retention, newestPosition }: Topic): boolean {
+  if (state.behaviour < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;
+  if (retention.ageMs !== undefined || retention.bytes !== undefined) return false;
+  return state.retained.get(id, state.timeMs) === undefined && !state.idempotency.hasKeysOf(id);
+}
+
+/**
+ * Ends empty topics, so that names used once take no lasting room. Retention is not replicated, so the leader vouches that no
+ * message is left; the other conditions are checked here.
+ */
+export function applyEndTopics(state: State, command: EndTopicsCommand, effects: EffectList): CommandResult {
+  for (const { id, newestPosition } of command.topics) {
+    const topic = state.topics.byId(id);
+    if (topic === undefined || topic.newestPosition !== newestPosition || !mayEnd(state, topic)) continue;
+    // One that has expired takes room until then.
+    state.retained.delete(id);
+    state.shares.forgetTopic(id);
+    state.pastTopics.add(topic);
+    state.topics.delete(topic);
+    effects.topicEnded(topic.ref);
+  }
+  return DONE;
 }

@@ -2,11 +2,11 @@
  * The topics of the stream, by name and by id, and in name order for listing. An id is given once and never again, so that
  * what was stored under a deleted topic cannot come back under a new one of the same name.
  */
+import { firstIndex } from "../../common/search.js";
 import type { Retention } from "../commands/command.js";
 import type { TopicRef } from "./effects.js";
 import type { RecordBatch } from "./record-batch.js";
 import { corrupt, decodeTopic, encodeTopic, numberOf, recordKey, type StateRecord } from "./records.js";
-import { TopicList } from "./topic-list.js";
 
 /** A topic as the host may look at it, at any time between two envelopes. */
 export interface Topic extends TopicRef {
@@ -137,4 +137,66 @@ function topicState(id: number, fields: Omit<Topic, "id" | "ref">): TopicState {
   const { name, createdAtMs, retention, nextOffset, newestPosition, isNamed } = fields;
   const ref = Object.freeze({ id, name });
   return { id, name, ref, createdAtMs, retention, nextOffset, newestPosition, isNamed, changed: false };
+}
+
+/** Topics in name order. Changes are merged in when a page is requested, so a burst of new topics costs one merge. */
+class TopicList {
+  #sorted: Topic[] = [];
+  readonly #added = new Set<Topic>();
+  /** Of those that were sorted: who is never listed must not grow with every topic that comes and goes. */
+  readonly #removed = new Set<Topic>();
+
+  add(topic: Topic): void {
+    this.#added.add(topic);
+  }
+
+  remove(topic: Topic): void {
+    if (!this.#added.delete(topic)) this.#removed.add(topic);
+  }
+
+  /** At most `limit` topics whose name starts with `prefix` and is greater than `after`, by UTF-16 code units. */
+  page(prefix: string, after: string | null, limit: number): readonly Topic[] {
+    this.#settle();
+    const sorted = this.#sorted;
+    const isAfter = ({ name }: Topic): boolean =>
+      after !== null && after >= prefix ? name > after : name >= prefix;
+    const page: Topic[] = [];
+    for (let i = firstIndex(sorted, isAfter); i < sorted.length && page.length < limit; i += 1) {
+      const topic = sorted[i];
+      if (topic === undefined || !topic.name.startsWith(prefix)) break;
+      page.push(topic);
+    }
+    return page;
+  }
+
+  #settle(): void {
+    if (this.#added.size === 0 && this.#removed.size === 0) return;
+    const added = [...this.#added].sort((a, b) => (a.name < b.name ? -1 : 1));
+    this.#sorted = merge(
+      this.#sorted.filter((topic) => !this.#removed.has(topic)),
+      added,
+    );
+    this.#added.clear();
+    this.#removed.clear();
+  }
+}
+
+/** Two lists in name order, with no name in both, as one. */
+function merge(left: Topic[], right: Topic[]): Topic[] {
+  if (left.length === 0) return right;
+  if (right.length === 0) return left;
+  const merged: Topic[] = [];
+  let at = 0;
+  for (const topic of left) {
+    for (let next = right[at]; next !== undefined && next.name < topic.name; next = right[at]) {
+      merged.push(next);
+      at += 1;
+    }
+    merged.push(topic);
+  }
+  for (; at < right.length; at += 1) {
+    const rest = right[at];
+    if (rest !== undefined) merged.push(rest);
+  }
+  return merged;
 }

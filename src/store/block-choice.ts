@@ -1,9 +1,8 @@
 /** Which blocks of a segment one read needs: those of its topics by their index, unless going through everything is quicker. */
 import type { BlockEntry } from "./block.js";
-import type { PageBuilder } from "./page.js";
+import type { PageBuilder, TopicSelection } from "./message-store.js";
 import type { SegmentIndex } from "./segment-index.js";
-import { NOTHING_VISIBLE } from "./selection.js";
-import type { TopicState } from "./topic-table.js";
+import type { TopicState, TopicTable } from "./topic-table.js";
 
 /** A wildcard is read topic by topic when it selects at most this many of a segment's topics, and those are quick to go through. */
 const TOPICS_BY_INDEX_MAX = 16;
@@ -92,4 +91,43 @@ export async function pick(
   }
   const blocks = found.slice(0, count).sort((a, b) => a.offset - b.offset);
   return { blocks, horizon };
+}
+
+/** What a topic that is not selected, or was deleted, has for a floor. */
+export const NOTHING_VISIBLE = Number.POSITIVE_INFINITY;
+
+/**
+ * A function that gives the position above which a topic's messages are visible to this reader. It remembers what `accepts`
+ * said: that may be a match of wildcards.
+ */
+export function visibleAbove(topics: TopicSelection, table: TopicTable): (topicId: number) => number {
+  const floorOf = (topicId: number): number => table.get(topicId)?.floor ?? NOTHING_VISIBLE;
+  if ("ids" in topics) {
+    const ids = new Set(topics.ids);
+    return (topicId) => (ids.has(topicId) ? floorOf(topicId) : NOTHING_VISIBLE);
+  }
+  const known = new Map<number, number>();
+  return (topicId) => {
+    let floor = known.get(topicId);
+    if (floor === undefined) {
+      floor = topics.accepts(topicId) ? floorOf(topicId) : NOTHING_VISIBLE;
+      known.set(topicId, floor);
+    }
+    return floor;
+  };
+}
+
+/** Of the topics that are named by id those that have something above `after`, each once; `null` where they are not named. */
+export function waitingTopics(
+  topics: TopicSelection,
+  table: TopicTable,
+  after: number,
+): readonly TopicState[] | null {
+  if (!("ids" in topics)) return null;
+  const waiting = new Set<TopicState>();
+  for (const id of topics.ids) {
+    const state = table.get(id);
+    if (state !== undefined && state.messages > 0 && state.lastPosition > after) waiting.add(state);
+  }
+  return [...waiting];
 }

@@ -7,8 +7,7 @@
  * the transaction. What the flags say is done: with one bit more LMDB would decipher the pages.
  */
 import { access, constants, open } from "node:fs/promises";
-import { LmdbPages } from "./lmdb-pages.js";
-import { damageOf, KIND_AT } from "./lmdb-tree.js";
+import { damageOf, KIND_AT, LmdbPages } from "./lmdb-tree.js";
 import { corrupt } from "./segment-format.js";
 
 const MAGIC = 0xbeef_c0de;

@@ -31,8 +31,13 @@ import { assertInvariant, FatalError, JangadaError } from "../errors.js";
 import { isFull } from "./file-system.js";
 import { checkLmdbFile } from "./lmdb-file.js";
 import { corrupt } from "./segment-format.js";
-import { checkChanges, firstChunk } from "./state-entries.js";
-import type { StateChange, StateStore, StateView } from "./state-store.js";
+import {
+  checkChanges,
+  firstChunk,
+  type StateChange,
+  type StateStore,
+  type StateView,
+} from "./state-store.js";
 import { StateSum } from "./state-sum.js";
 
 interface Entry {

@@ -2,7 +2,7 @@
  * Port: the messages that are kept. Written behind the log, read by cursor. Implementations: segment-store.ts (disk) and
  * memory-store.ts (twin). One contract suite runs on both.
  */
-import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
+import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 
 /** A place up to which everything appended is durable; after a restart the store is cut back to the mark it is opened with. */
 export interface StoreMark {
@@ -145,4 +145,39 @@ export interface MessageStore {
   ): Promise<void>;
 
   close(): Promise<void>;
+}
+
+/** Fills a page up to the limits of its query. */
+export class PageBuilder {
+  readonly #messages: StoredMessage[] = [];
+  readonly #query: ReadQuery;
+  #bytes = 0;
+
+  constructor(query: ReadQuery) {
+    this.#query = query;
+  }
+
+  get full(): boolean {
+    return this.#messages.length >= this.#query.messagesMax || this.#bytes >= this.#query.bytesMax;
+  }
+
+  get messagesLeft(): number {
+    return this.#query.messagesMax - this.#messages.length;
+  }
+
+  get bytesLeft(): number {
+    return this.#query.bytesMax - this.#bytes;
+  }
+
+  /** Adds the next message; false once the page is full with it. */
+  add(message: StoredMessage): boolean {
+    this.#messages.push(message);
+    this.#bytes += bodyBytes(message);
+    return !this.full;
+  }
+
+  /** `gap` is the position through which something was trimmed. */
+  finish(next: number, gap: number): ReadPage {
+    return { messages: this.#messages, next, trimmedThrough: gap > this.#query.after ? gap : 0 };
+  }
 }

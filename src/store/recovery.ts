@@ -8,7 +8,12 @@ import { FatalError } from "../errors.js";
 import { partAbove } from "./block-reader.js";
 import type { StoreMark } from "./message-store.js";
 import { SealedIndex } from "./sealed-index.js";
-import type { SealedSegment, SegmentCatalog, SegmentHandle } from "./segment-catalog.js";
+import {
+  type SealedSegment,
+  type SegmentCatalog,
+  type SegmentHandle,
+  TopicMarks,
+} from "./segment-catalog.js";
 import {
   corrupt,
   parseStoreFileName,
@@ -20,7 +25,6 @@ import { GrowingIndex, type SegmentIndex } from "./segment-index.js";
 import { readBasePosition, scanSegment } from "./segment-walk.js";
 import { newActiveSegment } from "./segment-writer.js";
 import { encodeSidecar } from "./sidecar.js";
-import { TopicMarks } from "./topic-marks.js";
 import type { TopicTable } from "./topic-table.js";
 import { decodeTrims, encodeTrims, isDropped, NO_TRIMS, type Trims } from "./trims.js";
 

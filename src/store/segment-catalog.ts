@@ -9,7 +9,6 @@ import { SealedIndex } from "./sealed-index.js";
 import { corrupt, storeFileName } from "./segment-format.js";
 import type { GrowingIndex, SegmentIndex } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";
-import type { TopicMarks } from "./topic-marks.js";
 
 /** A segment that gets no more messages. */
 export interface SealedSegment {
@@ -39,7 +38,7 @@ export interface ActiveSegment {
 export type Segment = SealedSegment | ActiveSegment;
 
 /** What whoever still uses messages that were let go of is told. */
-export function letGoOf(): JangadaError {
+export function storeClosed(): JangadaError {
   return new JangadaError("not_ready", "the messages are being replaced or closed; try again");
 }
 
@@ -133,7 +132,7 @@ export class SegmentCatalog {
   /** The oldest segment that reaches above `position`. Throws `JangadaError` `not_ready` once the catalog is closed. */
   firstAbove(position: number): Segment | null {
     // A reader that went on would take messages for dropped.
-    if (this.#isClosed) throw letGoOf();
+    if (this.#isClosed) throw storeClosed();
     const place = lowerBound(this.sealed.length, (i) => (this.sealed[i]?.lastPosition ?? 0) > position);
     const sealed = this.sealed[place];
     if (sealed !== undefined) return sealed;
@@ -208,7 +207,7 @@ export class SegmentCatalog {
     if (this.#isClosed) {
       // Another store's files may have these names by now.
       handle.retire();
-      throw letGoOf();
+      throw storeClosed();
     }
     this.#openIndexBytes += index.bytes;
     return handle;
@@ -229,5 +228,36 @@ export class SegmentCatalog {
       handle.retire();
     };
     opened.then(retire, () => undefined);
+  }
+}
+
+/** One bit in so many is set at most: ids that follow each other never share one. One to two bytes a topic. */
+const BITS_PER_TOPIC = 8;
+
+/** A bitmap of the topics in a sealed segment, so that readers can skip it unopened. It has false positives but no false negatives. */
+export class TopicMarks {
+  readonly #bits: Uint8Array;
+
+  constructor(topicIds: Iterable<number>, count: number) {
+    const bits = 2 ** Math.ceil(Math.log2(Math.max(1, count) * BITS_PER_TOPIC));
+    this.#bits = new Uint8Array(bits / 8);
+    for (const id of topicIds) this.#bits[this.#byteOf(id)] = this.#byte(id) | (1 << (id & 7));
+  }
+
+  /** Bytes in memory. */
+  get bytes(): number {
+    return this.#bits.length;
+  }
+
+  mayHave(topicId: number): boolean {
+    return (this.#byte(topicId) & (1 << (topicId & 7))) !== 0;
+  }
+
+  #byteOf(topicId: number): number {
+    return (topicId >>> 3) & (this.#bits.length - 1);
+  }
+
+  #byte(topicId: number): number {
+    return this.#bits[this.#byteOf(topicId)] ?? 0;
   }
 }

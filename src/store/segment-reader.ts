@@ -5,14 +5,19 @@
 import { JangadaError } from "../errors.js";
 import type { StoredMessage } from "../state-machine/effects.js";
 import { decodeBlock, decodeBlockEntry, type Scratch } from "./block.js";
-import { pick, type Reading, topicsByIndex } from "./block-choice.js";
+import {
+  NOTHING_VISIBLE,
+  pick,
+  type Reading,
+  topicsByIndex,
+  visibleAbove,
+  waitingTopics,
+} from "./block-choice.js";
 import { openGroup, readBlocks, readBytes } from "./block-reader.js";
-import type { ReadPage, ReadQuery } from "./message-store.js";
-import { PageBuilder } from "./page.js";
+import { PageBuilder, type ReadPage, type ReadQuery } from "./message-store.js";
 import { MESSAGE_OVERHEAD_BYTES, type RecentMessages } from "./recent-messages.js";
 import type { Segment, SegmentCatalog, SegmentHandle } from "./segment-catalog.js";
 import { diskError } from "./segment-format.js";
-import { NOTHING_VISIBLE, visibleAbove, waitingTopics } from "./selection.js";
 import type { TopicState, TopicTable } from "./topic-table.js";
 
 /** Bytes of groups fetched in one read. */

@@ -92,7 +92,7 @@ export class SegmentStore implements MessageStore {
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
     const { disk, recentBytesMax, segmentBytes, dir } = this.#options;
-    await this.#letGo();
+    await this.#closeOpened();
     const catalog = new SegmentCatalog(this.#directory, disk);
     try {
       await settleReplacement(disk, dir, mark);
@@ -118,7 +118,7 @@ export class SegmentStore implements MessageStore {
   }
 
   /** Ends whatever writes, removes or opens files of the store that is open. */
-  async #letGo(): Promise<void> {
+  async #closeOpened(): Promise<void> {
     await this.#opened?.writer.close();
     // Before waiting: a snapshot that lets go meanwhile would have them removed later.
     this.#removals = [];

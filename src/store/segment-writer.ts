@@ -10,12 +10,17 @@ import { decodeGroupHeader, type Scratch, scratch } from "./block.js";
 import { GroupEncoder } from "./group-encoder.js";
 import type { StoreMark } from "./message-store.js";
 import type { RecentMessages } from "./recent-messages.js";
-import { type ActiveSegment, letGoOf, type SegmentCatalog, SegmentHandle } from "./segment-catalog.js";
+import {
+  type ActiveSegment,
+  storeClosed,
+  type SegmentCatalog,
+  SegmentHandle,
+  TopicMarks,
+} from "./segment-catalog.js";
 import { diskError, encodeSegmentHeader, SEGMENT_HEADER_BYTES, storeFileName } from "./segment-format.js";
 import { GrowingIndex } from "./segment-index.js";
 import { indexGroup } from "./segment-walk.js";
 import { encodeSidecar } from "./sidecar.js";
-import { TopicMarks } from "./topic-marks.js";
 import type { TopicTable } from "./topic-table.js";
 
 const KIB = 1024;
@@ -160,7 +165,7 @@ export class SegmentWriter {
 
   /** Runs `work` after what is queued. The first error of the disk is final: whatever comes after gets it too. */
   #turn<T>(doing: string, work: () => Promise<T>): Promise<T> {
-    if (this.#isClosed) return Promise.reject(letGoOf());
+    if (this.#isClosed) return Promise.reject(storeClosed());
     const turn = this.#queue.then(async () => {
       if (this.#failure !== null) throw this.#failure;
       try {

@@ -3,8 +3,13 @@
  * the last commit that resolved.
  */
 import { assertInvariant } from "../../src/errors.js";
-import { checkChanges, firstChunk } from "../../src/store/state-entries.js";
-import type { StateChange, StateStore, StateView } from "../../src/store/state-store.js";
+import {
+  checkChanges,
+  firstChunk,
+  type StateChange,
+  type StateStore,
+  type StateView,
+} from "../../src/store/state-store.js";
 
 /** More than a chunk has. */
 const SLICE = 1_000;

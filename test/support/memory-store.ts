@@ -4,18 +4,18 @@
  */
 import { assertInvariant } from "../../src/errors.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
-import type {
-  HoldAbove,
-  MessageStore,
-  ReadPage,
-  ReadQuery,
-  RetentionOutcome,
-  RetentionPolicy,
-  StoreMark,
-  TopicSelection,
-  TopicStats,
+import {
+  type HoldAbove,
+  type MessageStore,
+  PageBuilder,
+  type ReadPage,
+  type ReadQuery,
+  type RetentionOutcome,
+  type RetentionPolicy,
+  type StoreMark,
+  type TopicSelection,
+  type TopicStats,
 } from "../../src/store/message-store.js";
-import { PageBuilder } from "../../src/store/page.js";
 import { corrupt } from "../../src/store/segment-format.js";
 
 /** What is there after a crash: the messages up to what was synced, and the floors of topics. */

@@ -50,7 +50,7 @@ export const MUTANTS_OF_THE_BROKER: readonly Mutant[] = [
     rule: "ARCHITECTURE: every command carries its epoch",
     nodes: 3,
     edits: edit(
-      `${MACHINE}/speaker.js`,
+      `${MACHINE}/state.js`,
       "session?.epoch === command.epoch && session.owner !== null ? session : undefined",
       "session",
     ),
@@ -61,7 +61,7 @@ export const MUTANTS_OF_THE_BROKER: readonly Mutant[] = [
     name: "a will stays in the session when it was published",
     rule: "reliability 12: wills are published once",
     nodes: 3,
-    edits: edit(`${MACHINE}/wills.js`, "state.sessions.setWill(session, null);", ""),
+    edits: edit(`${MACHINE}/session-lifecycle.js`, "state.sessions.setWill(session, null);", ""),
     shows: /a second time|has another|is published, and is not due/,
   }),
   mutant({
@@ -80,14 +80,14 @@ export const MUTANTS_OF_THE_BROKER: readonly Mutant[] = [
     name: "a proposal that was applied is applied again",
     rule: "ARCHITECTURE: proposals are exactly-once",
     nodes: 3,
-    edits: edit(`${MACHINE}/origins.js`, 'return "duplicate";', 'return "applied";'),
+    edits: edit(`${MACHINE}/nodes.js`, 'return "duplicate";', 'return "applied";'),
     shows: /a second time|out of turn|another/,
   }),
   mutant({
     name: "a proposal whose predecessor was lost is applied",
     rule: "ARCHITECTURE: only right after its predecessor",
     nodes: 3,
-    edits: edit(`${MACHINE}/origins.js`, 'return "out-of-order";', "void 0;"),
+    edits: edit(`${MACHINE}/nodes.js`, 'return "out-of-order";', "void 0;"),
     shows: /was applied out of turn/,
     seedsMax: 1_000,
   }),
@@ -192,7 +192,7 @@ export const MUTANTS_OF_THE_BROKER: readonly Mutant[] = [
     rule: "reliability 5: an explicit gap notice",
     nodes: 1,
     edits: edit(
-      "dist/src/store/page.js",
+      "dist/src/store/message-store.js",
       "trimmedThrough: gap > this.#query.after ? gap : 0",
       "trimmedThrough: next",
     ),
@@ -203,7 +203,7 @@ export const MUTANTS_OF_THE_BROKER: readonly Mutant[] = [
     rule: "reliability 2",
     nodes: 1,
     edits: edit(
-      "dist/src/store/page.js",
+      "dist/src/store/message-store.js",
       "this.#messages.push(message);",
       "this.#messages.push({ ...message, payload: (this.#messages.at(-1) ?? message).payload });",
     ),

@@ -20,7 +20,7 @@ export const MUTANTS_OF_UPKEEP: readonly Mutant[] = [
     rule: "ARCHITECTURE: a topic ends when nothing of it is left",
     nodes: 3,
     conditions: EMPTIED,
-    edits: edit(`${MACHINE}/ending-topics.js`, " || topic.newestPosition !== newestPosition", ""),
+    edits: edit(`${MACHINE}/topic-commands.js`, " || topic.newestPosition !== newestPosition", ""),
     shows: /ends .* after something was published/,
   }),
   mutant({

@@ -4,8 +4,7 @@ import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/commands/command.js";
-import { TopicList } from "../../../src/state-machine/topic-list.js";
-import type { Topic } from "../../../src/state-machine/topics.js";
+import { type Topic, TopicList } from "../../../src/state-machine/topics.js";
 import { Driver } from "./driver.js";
 
 const create = (topic: string): Command => ({
