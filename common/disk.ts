@@ -6,11 +6,11 @@ import { systemCode } from "./errors.js";
 
 /** An open file. Positions and lengths are bytes. Errors are the system's own (`code` "EIO", "ENOSPC", ...). */
 export interface DiskFile {
-  /** Writes `parts` one after the other at `position`. May write less than asked: gives how much it wrote. */
+  /** Writes `parts` in sequence at `position`. Returns the bytes written, which may be fewer than all: see `writeFully`. */
   write(parts: readonly Uint8Array[], position: number): Promise<number>;
-  /** Fills `target` from `position`; gives how much there was. */
+  /** Reads into `target` from `position`. Returns the bytes read, which may be fewer than the file has: see `readFully`. */
   read(target: Uint8Array, position: number): Promise<number>;
-  /** The same, at once: for the engine, which asks for entries in the middle of a step. */
+  /** A blocking `read`, because the consensus engine asks for entries in the middle of a step. */
   readSync(target: Uint8Array, position: number): number;
   /** Resolves when everything written is on the disk. */
   sync(): Promise<void>;
@@ -29,7 +29,7 @@ export interface Disk {
   open(path: string, mode: DiskMode): Promise<DiskFile>;
   /** Names in a directory, in no particular order. */
   list(directory: string): Promise<readonly string[]>;
-  /** Creates a directory and those above it, durably. Harmless when it is there. */
+  /** Creates a directory and its parents, durably. An existing directory is no error. */
   makeDirectory(path: string): Promise<void>;
   /** Removes an empty directory. */
   removeDirectory(path: string): Promise<void>;
@@ -40,7 +40,7 @@ export interface Disk {
   unlink(path: string): Promise<void>;
   /** A second name for the same file. Rejects with EXDEV, EPERM and the like where the disk cannot. */
   link(from: string, to: string): Promise<void>;
-  /** Makes what was created, renamed and removed in a directory durable. */
+  /** Makes the creations, renames and removals in a directory durable. */
   syncDirectory(path: string): Promise<void>;
   /** The same text for two paths if and only if they name the same file. */
   identity(path: string): Promise<string>;
@@ -66,7 +66,7 @@ export async function writeFully(
   }
 }
 
-/** What is left of `parts` without their first `bytes` bytes. The usual case, all of it, costs one comparison a part. */
+/** `parts` without their first `bytes` bytes. */
 function withoutFirst(parts: readonly Uint8Array[], bytes: number): readonly Uint8Array[] {
   let skip = bytes;
   for (let i = 0; i < parts.length; i += 1) {
@@ -78,7 +78,7 @@ function withoutFirst(parts: readonly Uint8Array[], bytes: number): readonly Uin
   return [];
 }
 
-/** Fills `target` from `position` as far as the file goes; gives how much there was. */
+/** A blocking `readFully`. */
 export function readFullySync(file: DiskFile, target: Uint8Array, position: number): number {
   let got = 0;
   while (got < target.byteLength) {
@@ -89,7 +89,7 @@ export function readFullySync(file: DiskFile, target: Uint8Array, position: numb
   return got;
 }
 
-/** The same without holding up the event loop. */
+/** Fills `target` from `position`. Returns the bytes read, which are fewer only at the end of the file. */
 export async function readFully(file: Pick<DiskFile, "read">, target: Uint8Array, position: number): Promise<number> {
   let got = 0;
   while (got < target.byteLength) {

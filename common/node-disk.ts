@@ -120,7 +120,7 @@ export async function trySyncDirectory(path: string): Promise<boolean> {
   }
 }
 
-/** The same without the answer: the node warns of such a file system once, at its start. */
+/** Ignores a file system that cannot sync directories: the node warns of it once, at its start. */
 async function syncDirectory(path: string): Promise<void> {
   await trySyncDirectory(path);
 }
@@ -136,7 +136,6 @@ async function makeDirectory(path: string): Promise<void> {
   }
 }
 
-/** The file system of this machine. */
 export const nodeDisk: Disk = {
   open: (path, mode) =>
     new Promise((resolveCall, reject) => {

@@ -39,7 +39,7 @@ export class AccessRecords {
     for (const { name } of this.#rules.issuers()) this.#write(out, ISSUER + name);
   }
 
-  /** Loads the record if it is one of these, and says whether it is. */
+  /** Loads an access record; returns false for any other record. */
   take({ key, value }: StateRecord): boolean {
     if (key !== HEAD && !key.startsWith(SUBJECT) && !key.startsWith(ISSUER)) return false;
     const rules = this.#rules;

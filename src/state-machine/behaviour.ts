@@ -1,6 +1,6 @@
 /**
- * By which rules all nodes decide alike. A rule may only change with the next behaviour, which the group adopts by itself when every member knows it
- * (replica/behaviour-keeper.ts): until then nodes of two releases give the same results side by side.
+ * The behaviour is the version of the machine's rules. A rule changes only with the next behaviour, which the group adopts when
+ * every member knows it (replica/behaviour-keeper.ts). Until then nodes of two releases give the same results.
  *
  *     1   the first release
  *     2   topics that a publish made end when nothing of them is left; retained messages have more room, and so have sessions for subscriptions and
@@ -10,7 +10,7 @@
  */
 import { FatalError } from "../errors.js";
 
-/** What a group begins with: any release can be among its members. */
+/** A new group starts here, because its members may run any release. */
 export const FIRST_BEHAVIOUR = 1;
 export const NEWEST_BEHAVIOUR = 4;
 export const ENDING_TOPICS_SINCE = 2;

@@ -1,11 +1,11 @@
-/** How far a session is with one source, as the machine keeps it: what comes out of order is put into its place. */
+/** A session's progress with one source, including acknowledgements that arrived out of order. */
 import { firstIndex } from "../../common/search.js";
 import type { SubscriptionOptions } from "../commands/command.js";
 import type { DeliveryState, RetainedPass } from "./session-view.js";
 
 const NONE: readonly number[] = Object.freeze([]);
 
-/** What is told of one source; positions at or below `through` say nothing new. */
+/** A progress report for one source. Positions at or below `through` are ignored. */
 export interface ProgressNews {
   readonly through: number;
   readonly listedThrough?: number;
@@ -23,7 +23,7 @@ export class DeliveryProgress implements DeliveryState {
     this.through = through;
   }
 
-  /** Up to here no position is kept by itself. */
+  /** `done` and `received` hold only positions above this one. */
   protected get floor(): number {
     return Math.max(this.through, this.listedThrough);
   }
@@ -49,7 +49,7 @@ export class DeliveryProgress implements DeliveryState {
   }
 }
 
-/** No memory of its own for the usual case, that nothing is left. */
+/** Filters the positions. An empty result, the usual case, is a shared constant. */
 function thinned(positions: readonly number[], isKept: (position: number) => boolean): readonly number[] {
   if (positions.length === 0) return NONE;
   const kept = positions.filter(isKept);
@@ -76,7 +76,7 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
     this.gone = thinned(this.gone, (position) => position > this.floor && !isKnown.has(position));
   }
 
-  /** The message at this position, which it matches at QoS 2, is gone. Returns whether that is news. */
+  /** Records that a message which the pass matches at QoS 2 is no longer retained. Returns whether the pass changed. */
   lose(position: number): boolean {
     if (position <= this.floor || this.received.includes(position)) return false;
     const { done, gone } = this;
@@ -87,7 +87,7 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
     return true;
   }
 
-  /** The highest position that is gone is forgotten. */
+  /** Drops the highest position from `gone`. */
   forgetGone(): void {
     this.gone = this.gone.length <= 1 ? NONE : Object.freeze(this.gone.slice(0, -1));
   }

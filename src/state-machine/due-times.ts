@@ -1,9 +1,8 @@
 /**
- * When sessions, or retained messages, are due, the earliest first: a binary heap. An entry that is out of date stays until it comes
- * up or until such entries are most of what there is. Equal times come up in the order of the numbers, so that no node's past decides it.
+ * A binary heap of deadlines, for sessions and retained messages. A stale entry stays until it reaches the top or most entries are
+ * stale. Equal deadlines are ordered by item number, so the order is the same on every node.
  */
 
-/** What can be due. */
 export interface Due {
   readonly number: number;
   /** 0 for never. */
@@ -15,18 +14,18 @@ interface Entry<Item extends Due> {
   readonly item: Item;
 }
 
-/** Entries that may be out of date without anybody minding. */
+/** Stale entries that are tolerated in a heap of any size. */
 const SLACK = 1024;
 
 export class DueTimes<Item extends Due> {
   readonly #entries: Entry<Item>[] = [];
 
-  /** How many it holds, those out of date among them. */
+  /** Includes stale entries. */
   get entries(): number {
     return this.#entries.length;
   }
 
-  /** The item's time is another than before. */
+  /** To be called after the item's `dueMs` changed. */
   changed(item: Item): void {
     if (item.dueMs !== 0) this.#push({ atMs: item.dueMs, item });
   }
@@ -44,14 +43,14 @@ export class DueTimes<Item extends Due> {
     return first.item;
   }
 
-  /** Throws out what is out of date when that is most of it; `items` are all that there are. */
+  /** Rebuilds the heap from all `count` items when most entries are stale. */
   tidy(items: Iterable<Item>, count: number): void {
     if (this.#entries.length <= 2 * count + SLACK) return;
     this.#entries.length = 0;
     for (const item of items) this.changed(item);
   }
 
-  /** The first entry that is true. */
+  /** The earliest entry that is not stale. */
   #first(): Entry<Item> | undefined {
     for (;;) {
       const first = this.#entries[0];

@@ -1,11 +1,8 @@
-/**
- * What applying gives back: a result per command for whoever waits, and effects for the node around the machine.
- * The machine performs none of them.
- */
+/** The output of the state machine: a result for each command's caller, and effects that the replica carries out. */
 import type { ErrorCode } from "../errors.js";
 import { hashText } from "./hash.js";
 
-/** A topic as others see it. `id` is never used again after the topic is deleted. */
+/** `id` is never reused after the topic is deleted. */
 export interface TopicRef {
   readonly id: number;
   readonly name: string;
@@ -28,8 +25,8 @@ export interface StoredMessage {
   /** As in `OutgoingMessage`. */
   readonly properties: Uint8Array;
   /**
-   * Who published it, for No Local: the number of the session; of a retained message, which may outlive that, the number of the client
-   * (`clientNumberOf`). 0 for nobody with a session.
+   * For No Local: the number of the publishing session, 0 for none. A retained message may outlive the session, so it has the
+   * client's number instead (`clientNumberOf`).
    */
   readonly publisher: number;
 }
@@ -42,12 +39,12 @@ export function clientNumberOf(clientId: string): number {
   return CLIENT_NUMBER_MIN + hashText(clientId);
 }
 
-/** What counts of a message wherever memory is bounded: it may have more properties than payload. */
+/** A message's size for memory limits. Properties count, because they may be larger than the payload. */
 export function bodyBytes({ payload, properties }: Pick<StoredMessage, "payload" | "properties">): number {
   return payload.byteLength + properties.byteLength;
 }
 
-/** What a publish gave: where its messages stand. */
+/** The result of a publish: the positions and offsets of its messages. */
 export interface Published {
   readonly kind: "published";
   readonly topic: string;
@@ -61,27 +58,25 @@ export interface Published {
   readonly replayed: boolean;
 }
 
-/** A session was opened. */
 export interface Opened {
   readonly kind: "opened";
   readonly session: number;
-  /** Of this connection: every command that speaks for it carries it. */
+  /** Identifies the connection; each of its commands carries this number. */
   readonly epoch: number;
   /** Session Present (MQTT 5.0, 3.2.2.1.1). */
   readonly present: boolean;
 }
 
-/** What a command gave. `topic` results carry no state: ask the queries. */
 export type CommandResult =
   | Published
   | { readonly kind: "done" }
   | Opened
-  /** One a subscription: whether there was one of that filter before, and whether it was taken (`null`) or what forbids it. */
+  /** For each subscription: whether the session already had its filter, and the reason for a refusal. */
   | {
       readonly kind: "subscribed";
       readonly subscriptions: readonly { readonly existed: boolean; readonly refused: ErrorCode | null }[];
     }
-  /** One a filter: whether there was such a subscription. */
+  /** For each filter: whether the session had such a subscription. */
   | { readonly kind: "unsubscribed"; readonly existed: readonly boolean[] }
   | { readonly kind: "failed"; readonly code: ErrorCode; readonly detail?: string };
 
@@ -93,9 +88,9 @@ export type Effect =
   | { readonly kind: "append"; readonly messages: readonly StoredMessage[] }
   | { readonly kind: "topic-created"; readonly topic: TopicRef }
   | { readonly kind: "topic-deleted"; readonly topic: TopicRef }
-  /** Nothing of it is left, and its name may come back: subscribers go on waiting for that. */
+  /** An empty topic ended. Its name may return, so its subscribers stay. */
   | { readonly kind: "topic-ended"; readonly topic: TopicRef }
-  /** A connection counts no longer; the node that has it ends it. `epoch` is the one that was displaced. */
+  /** The owning node must close the connection that has this `epoch`. */
   | {
       readonly kind: "session-displaced";
       readonly session: number;
@@ -133,15 +128,15 @@ export interface SharedItem {
    * gives out the same packet identifiers.
    */
   readonly asOf: number;
-  /** It goes with this QoS, whatever becomes of the subscription. What goes with QoS 0 is told once, by the effect. */
+  /** Fixed at assignment, even if the subscription changes. QoS 0 items appear only in the effect, not in the state. */
   readonly qos: 0 | 1 | 2;
   /** PUBREC came and PUBCOMP did not: only PUBREL is sent. */
   readonly received: boolean;
-  /** This session was given it before, at an earlier connection: it goes with DUP. */
+  /** An earlier connection of this session got the message, so it is sent with DUP. */
   readonly again: boolean;
 }
 
-/** Those of `items` that are not among `known`. */
+/** The `items` that are not in `known`. */
 export function itemsBeyond(
   items: readonly SharedItem[],
   known: readonly SharedItem[],
@@ -151,12 +146,12 @@ export function itemsBeyond(
   return items.filter((item) => !isKnown.has(keyOf(item)));
 }
 
-/** In the order in which they were given: each share has its own in order, and together they go by the head of that time. */
+/** Orders the items of several shares by assignment. The sort is stable, so each share keeps its own order. */
 export function asGiven(items: readonly SharedItem[]): readonly SharedItem[] {
   return [...items].sort((a, b) => a.asOf - b.asOf);
 }
 
-/** What one envelope gave. */
+/** The outcome of one envelope. */
 export interface Applied {
   readonly origin: string;
   readonly incarnation: number;
@@ -181,7 +176,7 @@ interface Assignee {
 export class EffectList {
   readonly #effects: Effect[] = [];
   #messages: StoredMessage[] = [];
-  /** What each connection was given of shares. */
+  /** The messages of shares assigned to each connection. */
   readonly #assigned = new Map<Assignee, { readonly epoch: number; readonly items: SharedItem[] }>();
 
   append(message: StoredMessage): void {
@@ -206,7 +201,7 @@ export class EffectList {
     this.#effects.push({ kind: "session-displaced", ...displaced });
   }
 
-  /** The session, which is connected, was given a message of a share. */
+  /** The session must be connected. */
   assigned(session: Assignee, item: SharedItem): void {
     const present = this.#assigned.get(session);
     if (present?.epoch === session.epoch) present.items.push(item);

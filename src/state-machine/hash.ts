@@ -1,6 +1,6 @@
 /**
- * A hash of a set of records, whatever their order: to see that two nodes, or a snapshot and a replay, hold the same state. And one
- * of a text, as a short name for it. They find accidents, not forgers.
+ * Hashes that detect accidents, not forgery: one over a set of records in any order, to compare the states of two nodes, and one
+ * that shortens a text.
  */
 
 /** Two lanes of murmur3 with different seeds, summed over the records. */
@@ -21,7 +21,7 @@ export class RecordSetHash {
   }
 }
 
-/** 48 bits. They are part of the replicated state, and stay what they are. */
+/** 48 bits. The result is stored in the replicated state, so this function must never change. */
 export function hashText(text: string): number {
   return (hashUnits(text, 0x9747b28c) & 0xffff) * 2 ** 32 + hashUnits(text, 0);
 }
@@ -49,7 +49,7 @@ function hashBytes(bytes: Uint8Array, seed: number): number {
   return finished(hash, length);
 }
 
-/** The same with a word for each UTF-16 unit of the text: nothing is encoded. */
+/** MurmurHash3 with one word for each UTF-16 unit, which saves encoding the text. */
 function hashUnits(text: string, seed: number): number {
   let hash = seed;
   for (let i = 0; i < text.length; i += 1) hash = mixed(hash, text.charCodeAt(i));

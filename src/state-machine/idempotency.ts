@@ -6,7 +6,7 @@ import type { Published } from "./effects.js";
 import type { RecordBatch } from "./record-batch.js";
 import { encodeIdempotency, type IdempotencyRecord, recordKey } from "./records.js";
 
-/** Forgotten for their age in one envelope: more wait for the next, so that a long silence does not end in a long pause. */
+/** Bounds the pause after a long silence; further keys expire with later envelopes. */
 const EXPIRED_PER_ENVELOPE_MAX = 512;
 
 export class IdempotencyTable {
@@ -97,7 +97,7 @@ export class IdempotencyTable {
     for (const [number, entry] of this.#byNumber) writeEntry(out, number, entry);
   }
 
-  /** Takes a loaded record; they have to come in the order of their numbers. */
+  /** Records must be loaded in the order of their numbers. */
   load(number: number, entry: IdempotencyRecord): void {
     if (this.#byNumber.size === 0) this.#oldest = number;
     this.#add(number, entry);

@@ -1,6 +1,4 @@
-/**
- * The state from its records, as a checkpoint or a snapshot left them. What does not fit together stops the node.
- */
+/** Rebuilds the state from the records of a checkpoint or snapshot. Inconsistent records stop the node. */
 import { ownedCopy } from "../commands/codec/owned-copy.js";
 import { NEWEST_BEHAVIOUR, unknownBehaviour } from "./behaviour.js";
 import { NODE_PREFIX, ORIGIN_PREFIX } from "./nodes.js";
@@ -36,7 +34,7 @@ import {
 } from "./shared-records.js";
 import type { State } from "./state.js";
 
-/** A record that has to wait until all topics are there, and for its turn. */
+/** A record that is loaded after all topics, in sorted order. */
 interface Numbered<Value> {
   readonly number: number;
   readonly value: Value;
@@ -124,7 +122,7 @@ class SessionLoader {
     this.#state = state;
   }
 
-  /** Returns whether the record is one of these. */
+  /** Returns false unless the record is a session, its progress or a node. */
   take({ key, value }: StateRecord): boolean {
     if (key.startsWith("s/")) this.#sessions.push(decodeSession(numberOf("s", key), value));
     else if (key.startsWith("p/")) this.#progress.set(numberOf("p", key), decodeProgress(value));
@@ -174,7 +172,7 @@ class SessionLoader {
   }
 }
 
-/** Of one share. */
+/** The messages that one member holds in one share. */
 interface Held {
   readonly session: number;
   readonly items: readonly HeldItem[];
@@ -196,7 +194,7 @@ class SharedLoader {
     this.#state = state;
   }
 
-  /** Returns whether the record is one of these. */
+  /** Returns false unless the record belongs to a share. */
   take({ key, value }: StateRecord): boolean {
     if (!key.startsWith(SHARE_PREFIX)) return false;
     const { share, part, number } = parseShareKey(key);
@@ -236,7 +234,7 @@ class SharedLoader {
     const { sessions, shares } = this.#state;
     for (const session of sessions.all()) {
       for (const subscription of session.subscriptions) {
-        // A narrowed one is out of its share until the right returns.
+        // A narrowed subscription is out of its share until the right returns.
         if (subscription.share === "" || subscription.within !== undefined) continue;
         if (!shares.loadSubscription(session, subscription)) {
           throw corrupt(`session ${session.number} is in share ${subscription.source}, which does not fit`);

@@ -1,6 +1,6 @@
 /**
- * The replicated state machine: envelopes in log order go in, results and effects come out, the same on every node. It reads
- * no clock, no random number and nothing outside; it performs nothing. The host keeps what `takeChanges` gives.
+ * The replicated state machine: envelopes go in, in log order, and results and effects come out, the same on every node. It uses no
+ * clock, randomness or I/O. The replica stores the records from `takeChanges`.
  */
 import type { AccessRules } from "../access/rules.js";
 import type { Command, Envelope } from "../commands/command.js";
@@ -40,26 +40,24 @@ export type { Topic } from "./topics.js";
 const HASH_CHUNK_BYTES = 1024 * 1024;
 const NOTHING: readonly never[] = Object.freeze([]);
 
-/** For whoever shows numbers. */
+/** Session figures for metrics. */
 export interface SessionCounts {
   readonly sessions: number;
   readonly connected: number;
   readonly subscriptions: number;
   readonly willsPublished: number;
-  /** Wills that could not be published: a ceiling was reached, or the topic is none. */
+  /** Wills that were refused for a limit, an invalid topic or a missing right. */
   readonly willsDropped: number;
 }
 
-/** Shared subscriptions, for whoever shows numbers. */
+/** Figures of shared subscriptions for metrics; `SharedTally` explains the last three. */
 export interface SharedCounts {
   readonly shares: number;
-  /** Messages that members have not acknowledged, and those that wait for a member with room. */
+  /** Messages that members have not acknowledged, and messages that wait for a member with room. */
   readonly held: number;
   readonly waiting: number;
-  /** QoS 1 and 2: no room was left; or the session or the last subscription that they were for ended. */
   readonly lost: number;
   readonly ended: number;
-  /** QoS 0, or nobody subscribed with more: nobody was there with room. */
   readonly unheard: number;
 }
 
@@ -74,8 +72,8 @@ export class Machine {
   }
 
   /**
-   * The machine as its records say (none: a new one). Keys that are not the machine's are passed over; values are copied.
-   * Throws `FatalError` `store_corrupt`, or `store_version` when a newer release wrote them.
+   * Builds a machine from its records; no records give an empty one. Foreign keys are skipped and values are copied. Throws
+   * `FatalError` `store_corrupt`, or `store_version` for records of a newer release.
    */
   static load(records: Iterable<StateRecord>, options: MachineOptions = {}): Machine {
     const machine = new Machine(options);
@@ -99,7 +97,7 @@ export class Machine {
     return this.#state.streamTag;
   }
 
-  /** What the stream was called before it went on from older copies of itself, from the oldest on. */
+  /** The stream's earlier tags, oldest first. */
   get formerTags(): readonly FormerTag[] {
     return this.#state.formerTags;
   }
@@ -109,7 +107,7 @@ export class Machine {
     return this.#state.nextPosition - 1;
   }
 
-  /** By which rules commands are applied: see behaviour.ts. */
+  /** The version of the rules in force (behaviour.ts). */
   get behaviour(): number {
     return this.#state.behaviour;
   }
@@ -177,12 +175,12 @@ export class Machine {
     return mayEnd(this.#state, topic);
   }
 
-  /** The highest position of an ended topic that one of the filters matches, of the latest that ended; 0 for none. */
+  /** The highest position of a recently ended topic that one of the filters matches; 0 for none. */
   pastThrough(filters: readonly string[]): number {
     return this.#state.pastTopics.newestOf(filters);
   }
 
-  /** Of topics that ended before those nothing is known but that it was not above this position. */
+  /** No ended topic whose name is forgotten had a message above this position. */
   get forgottenThrough(): number {
     return this.#state.pastTopics.forgottenThrough;
   }
@@ -211,7 +209,7 @@ export class Machine {
     return known === undefined || known.owner.incarnation !== incarnation ? [] : [...known.sessions];
   }
 
-  /** When the next will or the next end of a session is due; 0 for none. What is due happens with the next envelope. */
+  /** When the next will or session expiry is due; 0 for none. It takes effect with the first envelope from then on. */
   nextDueMs(): number {
     return this.#state.sessions.nextDueMs();
   }
@@ -221,20 +219,20 @@ export class Machine {
     return this.#state.nodes.up();
   }
 
-  /** Sessions, those that have a connection, subscriptions that stand; wills since this machine was made. */
+  /** Wills are counted since this machine was constructed. */
   sessionCounts(): SessionCounts {
     const { sessions, counters } = this.#state;
     const { size, connected, subscriptions } = sessions;
     return { sessions: size, connected, subscriptions, ...counters };
   }
 
-  /** Shared subscriptions: how many there are, messages that members hold and that wait; what was lost since this machine was made. */
+  /** Losses are counted since this machine was constructed. */
   sharedCounts(): SharedCounts {
     const { shares } = this.#state;
     return { shares: shares.size, ...shares.counts };
   }
 
-  /** What a node has to keep for shared subscriptions: everything that matches the filter, from the position on. */
+  /** The messages that retention must keep for shares: all that match the filter, from the position on. */
   sharedHolds(): Iterable<{ readonly filter: string; readonly position: number }> {
     return this.#state.shares.holds();
   }
@@ -263,8 +261,8 @@ export class Machine {
   }
 
   /**
-   * What changed since the last call, one change a key, to be kept in one transaction; none when nothing was applied. Each
-   * change is given once: a host that cannot keep it has to stop, or to keep it with the next.
+   * The records changed since the last call, one for each key, to be stored in one transaction. Each change is returned only once,
+   * so a caller that fails to store it must stop or add it to the next transaction.
    */
   takeChanges(): readonly StateChange[] {
     if (this.#takenIndex === this.#appliedIndex) return NOTHING;
@@ -325,7 +323,7 @@ export class Machine {
   }
 }
 
-/** One command on the state. What it cannot do is a result. */
+/** A refused command gives a `failed` result and does not throw. */
 function applyCommand(
   state: State,
   command: Command,

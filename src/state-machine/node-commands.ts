@@ -39,7 +39,7 @@ export function applyNodeDown(state: State, command: NodeDownCommand, effects: E
   return DONE;
 }
 
-/** The node that a client connects to, which may not have said that it started. */
+/** The node of a connecting client, registered here if its `node-up` command has not been applied. */
 export function nodeOf(state: State, node: string, incarnation: number, effects: EffectList): NodeState {
   const known = state.nodes.get(node);
   if (known?.owner.incarnation === incarnation) return known;
@@ -47,12 +47,12 @@ export function nodeOf(state: State, node: string, incarnation: number, effects:
   return state.nodes.start(node, incarnation, "");
 }
 
-/** In the order of their numbers: the order in which they connected is not part of the state. */
+/** Sorted by session number, because the order of connecting is not part of the state. */
 function sessionsOf(node: NodeState): readonly SessionState[] {
   return [...node.sessions].sort((a, b) => a.number - b.number);
 }
 
-/** Throws `FatalError` `command_version` for one that this node does not know: it cannot decide as the others do. */
+/** Throws `FatalError` `command_version` for an unknown behaviour, under which this node would diverge from its peers. */
 export function applyAdopt(state: State, { behaviour }: AdoptBehaviourCommand): CommandResult {
   if (behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("command_version", behaviour);
   if (behaviour > state.behaviour) state.behaviour = behaviour;

@@ -10,11 +10,10 @@ import type { SessionState } from "./session-state.js";
 
 export const NODE_PREFIX = "n/";
 
-/** A node that is up. */
 export interface NodeUp extends SessionOwner {
-  /** `host:port` where its MQTT clients go; "" when it did not say. */
+  /** The node's MQTT address as `host:port`; "" when it announced none. */
   readonly mqtt: string;
-  /** Connections that count as its own. */
+  /** The number of connections that the node owns. */
   readonly sessions: number;
 }
 
@@ -33,7 +32,7 @@ export class Nodes {
     return this.#byName.get(node);
   }
 
-  /** A later start than the one before, whose connections are gone from `sessions` already. */
+  /** Registers an incarnation. The caller has already ended the connections of the previous one. */
   start(node: string, incarnation: number, mqtt: string): NodeState {
     const owner = Object.freeze({ node, incarnation });
     const known = this.#byName.get(node);
@@ -46,7 +45,7 @@ export class Nodes {
     return state;
   }
 
-  /** A proposal of that node was committed: it is not down, whatever was thought. */
+  /** A committed proposal proves that its node is up, even after a `node-down`. */
   heard(node: string, incarnation: number): void {
     const known = this.#byName.get(node);
     if (known === undefined || known.isUp || known.owner.incarnation !== incarnation) return;
@@ -59,7 +58,7 @@ export class Nodes {
     this.#changed.add(state.owner.node);
   }
 
-  /** Those that are up, by name. */
+  /** Sorted by name. */
   up(): readonly NodeUp[] {
     return [...this.#byName.values()]
       .filter(({ isUp }) => isUp)
@@ -101,8 +100,8 @@ export class Origins {
   readonly #changed = new Set<string>();
 
   /**
-   * What to do with a proposal, and takes note of it when that is "applied". A higher incarnation begins again at sequence 1;
-   * a lower one is of a process that is gone, whose last proposals count as duplicates: nobody waits for them.
+   * Decides whether a proposal is applied, and records it if so. A higher incarnation restarts at sequence 1. Proposals of a lower
+   * one count as duplicates: their process is gone, so no caller waits for them.
    */
   admit(origin: string, incarnation: number, sequence: number): Applied["outcome"] {
     const known = this.#byName.get(origin);

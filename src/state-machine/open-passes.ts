@@ -1,6 +1,6 @@
 /**
- * The passes over retained messages that are not finished, of all sessions, oldest first: whoever takes a retained message away tells them, since
- * a client may have it and wait for its PUBREL.
+ * The unfinished passes over retained messages, of all sessions. A pass must learn when a retained message is removed, because its
+ * client may have received that message and still wait for the PUBREL.
  */
 import { firstIndex } from "../../common/search.js";
 import { limits } from "../limits.js";
@@ -17,32 +17,31 @@ interface OpenPass {
 
 export class OpenPasses {
   readonly #sessions: Sessions;
-  /** By source, and so by `asOf`: neither ever falls. */
+  /** Sorted by source number and therefore by `asOf`, since both only grow. */
   #oldestFirst: OpenPass[] = [];
 
   constructor(sessions: Sessions) {
     this.#sessions = sessions;
   }
 
-  /** The session asked for retained messages; the newest pass of all. */
+  /** The pass must be newer than all others. */
   begin(session: SessionState, pass: PassProgress): void {
     session.passes = [...session.passes, pass];
     this.#oldestFirst.push({ session, pass });
     this.#sessions.touch(session, CHANGED_PROGRESS);
   }
 
-  /** Everything of it is dealt with. */
   finish(session: SessionState, pass: PassProgress): void {
     session.passes = session.passes.filter((it) => it !== pass);
     this.#forget(pass);
   }
 
-  /** The session is over. */
+  /** Drops the passes of a session that has ended. */
   end(session: SessionState): void {
     for (const pass of session.passes) this.#forget(pass);
   }
 
-  /** Takes those of a loaded session; `loaded` puts all of them in order. */
+  /** Adds the passes of a loaded session; `loaded` sorts them afterwards. */
   load(session: SessionState): void {
     for (const pass of session.passes) this.#oldestFirst.push({ session, pass });
   }
@@ -51,11 +50,11 @@ export class OpenPasses {
     this.#oldestFirst.sort((a, b) => a.pass.source - b.pass.source);
   }
 
-  /** A retained message was replaced or deleted. Only at QoS 2 is anything left to be said of it (MQTT 5.0, 4.3.3). */
+  /** A retained message was replaced or deleted. Only a QoS 2 exchange still has to be completed (MQTT 5.0, 4.3.3). */
   gone(message: StoredMessage): void {
     if (message.qos < 2) return;
     const passes = this.#oldestFirst;
-    /** Sessions that keep track of enough: none of their newer passes has a place for it. */
+    /** Sessions at the limit of `gone` positions; their newer passes are skipped. */
     const full = new Set<SessionState>();
     for (let i = firstIndex(passes, ({ pass }) => pass.asOf >= message.position); i < passes.length; i += 1) {
       const open = passes[i];
@@ -73,8 +72,8 @@ export class OpenPasses {
 }
 
 /**
- * Passes are walked one after the other, each in position order, and a connection has `unsettledMax` exchanges at most, with those that
- * it passed over and that are not committed: what a client may have is among so many of the first. Returns the pass of one that is beyond.
+ * Limits a session's `gone` positions to `unsettledMax` and returns the pass that lost one. Passes are delivered in order and a
+ * connection has at most that many unsettled exchanges, so the client cannot have received a later message.
  */
 function forgetBeyond({ passes }: SessionState): PassProgress | null {
   let count = 0;

@@ -1,13 +1,11 @@
 /**
- * Topics that ended (ending-topics.ts), as far as ids and offsets need them: an offset that was given out stands for one message for ever, also where
- * the name comes back, and a reader who was away is told that something is gone. The latest are remembered by name; of all before them only the
- * highest numbers, so that any number of names that were used once costs the same.
+ * Topics that ended. They are remembered so that a returning name never reuses an offset and a returning reader learns of the gap.
+ * Only the latest are kept by name; older ones fold into one highest offset and position, which bounds the memory.
  */
 import type { RecordBatch } from "./record-batch.js";
 import { decodePast, encodePast, numberOf, recordKey, type StateRecord } from "./records.js";
 import { TopicTree } from "./topic-tree.js";
 
-/** What is known of a topic that ended. */
 export interface PastTopic {
   readonly name: string;
   /** Offset that its next message would have had. */
@@ -16,7 +14,7 @@ export interface PastTopic {
   readonly newestPosition: number;
 }
 
-/** Remembered by name; part of what all nodes decide alike. Some 300 bytes each. */
+/** Ended topics kept by name, about 300 bytes each. The number decides results, so it must be equal on all nodes. */
 export const PAST_TOPICS_MAX = 10_000;
 
 /** Number of the record that stands for all that are forgotten. */
@@ -24,7 +22,7 @@ const FORGOTTEN = 0;
 const NOTHING: PastTopic = Object.freeze({ name: "", nextOffset: 0, newestPosition: 0 });
 
 export class PastTopics {
-  /** By the number in which they ended, from 1; the oldest first. */
+  /** Numbered from 1 in the order in which the topics ended. */
   readonly #byNumber = new Map<number, PastTopic>();
   readonly #numbers = new Map<string, number>();
   readonly #tree = new TopicTree();

@@ -1,14 +1,11 @@
-/** What clients acknowledged: how far each session is, and which of its own packet identifiers it may use again. */
+/** Acknowledgements from clients: the delivery progress of sessions, and the release of incoming packet identifiers. */
 import type { ProgressCommand, ReleaseCommand, SessionProgress } from "../commands/command.js";
 import { type CommandResult, DISPLACED, DONE } from "./effects.js";
 import { CHANGED_PROGRESS, type SessionState } from "./session-state.js";
 import { type State, connectedSession } from "./state.js";
 import { forgetPassed } from "./subscription-commands.js";
 
-/**
- * Entries of an epoch that is not the present one are passed over. What a client said before its connection ended is true
- * afterwards as well.
- */
+/** Skips entries of an earlier epoch. The session need not be connected: an acknowledgement stays valid after a disconnect. */
 export function applyProgress(state: State, command: ProgressCommand): CommandResult {
   for (const entry of command.entries) {
     const session = state.sessions.byNumber(entry.session);

@@ -1,7 +1,4 @@
-/**
- * Publishing: all messages of a command get their places, or none does. Whatever can refuse it is asked before anything
- * changes that somebody could see.
- */
+/** Applies a publish atomically. All checks come before the first visible change, so either every message is appended or none. */
 import type { OutgoingMessage, PublishCommand } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import { limits } from "../limits.js";
@@ -75,7 +72,7 @@ function repeated(topic: string, first: IdempotencyRecord, digest: string): Comm
   return published(topic, count, firstPosition, firstOffset, timestampMs, true);
 }
 
-/** Of several retained messages in one command only the last is ever seen as such. */
+/** Only the last retained message of a command can become the topic's retained message. */
 function lastRetained(messages: readonly OutgoingMessage[]): OutgoingMessage | undefined {
   for (let i = messages.length - 1; i >= 0; i -= 1) {
     const message = messages[i];
@@ -125,7 +122,7 @@ function append(
   return published(topic.name, messages.length, firstPosition, firstOffset, timestampMs, false);
 }
 
-/** The number of the client that has the session; 0 when that is over, or there was none. */
+/** The client number of a session; 0 when there is no such session. */
 function clientOf(state: State, session: number): number {
   const clientId = state.sessions.byNumber(session)?.clientId;
   return clientId === undefined ? 0 : clientNumberOf(clientId);

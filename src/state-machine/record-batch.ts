@@ -21,7 +21,7 @@ export class RecordBatch {
   #starts: number[] = [];
   #written = 0;
 
-  /** With `chunkBytes`, `onChunk` gets what was gathered whenever it is that much. */
+  /** `onChunk` receives the collected records whenever they reach `chunkBytes`. */
   constructor(
     chunkBytes = Number.POSITIVE_INFINITY,
     onChunk: (changes: readonly StateChange[]) => void = () => undefined,
@@ -30,7 +30,7 @@ export class RecordBatch {
     this.#onChunk = onChunk;
   }
 
-  /** What was written since the last `put` is the value of `key`. */
+  /** Ends a record: the bytes written since the last `put` are the value of `key`. */
   put(key: string): void {
     this.#keys.push(key);
     this.#starts.push(this.#written);

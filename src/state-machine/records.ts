@@ -9,9 +9,9 @@
  *     o/<origin> incarnation sequence
  *     e/<number> nextOffset newestPosition name   of a topic that ended; 0 for all that are forgotten
  *
- * The publisher of a retained message is a client (`clientNumberOf`). Earlier builds stored the number of its session, which is taken for nobody's.
- * Sessions and nodes have theirs in session-records.ts, shares in shared-records.ts. Version 1 had no sessions, no properties and no publishers; it is still read.
- * What can be said in an older version is written in it, so that the same state is always the same bytes.
+ * The publisher of a retained message is a client (`clientNumberOf`). Earlier builds stored the number of its session, which matches no client.
+ * Sessions and nodes have their records in session-records.ts, shares in shared-records.ts. Version 1 had no sessions, no properties and no publishers; it is still read.
+ * A record is written in the oldest version that can represent it, so that the same state is always the same bytes.
  */
 import { DAMAGE_REMEDY } from "../../common/errors.js";
 import { ByteReader } from "../commands/codec/byte-reader.js";
@@ -29,7 +29,7 @@ export interface StateRecord {
 
 /** Version that this code writes. */
 export const RECORD_VERSION = 2;
-/** Version of progress with passes of which something is gone. */
+/** Version of progress whose passes have `gone` positions. */
 export const RECORD_VERSION_GONE = 3;
 /** Version of the progress of a session that lists exchanges, since behaviour 3. */
 export const RECORD_VERSION_LISTED = 4;
@@ -80,22 +80,22 @@ export function openRecord(value: Uint8Array, newest = RECORD_VERSION): ByteRead
   return reader;
 }
 
-/** Before sessions. */
+/** Version 1 predates sessions. */
 function isFirstVersion(value: Uint8Array): boolean {
   return value[0] === 1;
 }
 
-/** What a stream was called before it went on from an older copy of itself. */
+/** The tag that the stream had before a node started from an older copy of its directory. */
 export interface FormerTag {
   readonly tag: string;
-  /** Position of the newest message that it still had then: what was read above it under this tag is no more. */
+  /** The newest position in that copy. Messages above it that were read under this tag are lost. */
   readonly through: number;
 }
 
-/** Older ones are forgotten. */
+/** Older tags are forgotten. */
 export const FORMER_TAGS_MAX = 64;
 
-/** What is there once. */
+/** The state's counters and identity, stored under `META_KEY`. */
 export interface Meta {
   readonly appliedIndex: number;
   readonly timeMs: number;
@@ -106,7 +106,7 @@ export interface Meta {
   readonly streamTag: string;
   readonly nextSessionNumber: number;
   readonly nextSource: number;
-  /** From the oldest on. */
+  /** Oldest first. */
   readonly formerTags: readonly FormerTag[];
   readonly behaviour: number;
 }
@@ -245,7 +245,7 @@ export function decodeRetained(value: Uint8Array): RetainedRecord {
   return message;
 }
 
-/** The constant for none: most messages have none. */
+/** Most messages have no properties and share one constant. */
 function propertiesOf(blob: Uint8Array): Uint8Array {
   return blob.byteLength === 0 ? NO_PROPERTIES : blob;
 }

@@ -10,17 +10,16 @@ import type { RecordBatch } from "./record-batch.js";
 import { encodeRetained, type RetainedRecord, recordKey } from "./records.js";
 import { TopicTree } from "./topic-tree.js";
 
-/** A message that expires; whether it is still retained is seen when its time has come. */
+/** The expiry of a message, which may have been replaced by then. */
 interface Expiring extends Due {
-  /** Its position. */
+  /** The message's position. */
   readonly number: number;
   readonly topicId: number;
 }
 
-/** Of more than this part of all messages it is cheaper to walk all in their order than to sort those that were found. */
+/** When more than one message in this many matches, filtering all in order is cheaper than sorting the matches. */
 const SORTED_SHARE = 8;
 
-/** How much may be retained. */
 export interface RetainedCeiling {
   readonly messages: number;
   readonly bytes: number;
@@ -29,33 +28,33 @@ export interface RetainedCeiling {
 export class RetainedMessages {
   readonly #ceiling: () => RetainedCeiling;
   readonly #onGone: (message: StoredMessage) => void;
-  /** By topic id. What is set goes to the end, so that walking is in position order. */
+  /** By topic id. A new message is always inserted last, so iteration is in position order. */
   readonly #byTopic = new Map<number, StoredMessage>();
-  /** The topics that have one. */
+  /** The topics that have a retained message. */
   readonly #topics = new TopicTree();
   #bytes = 0;
   readonly #expiring = new DueTimes<Expiring>();
   readonly #changed = new Set<number>();
 
-  /** `ceiling`: the present one. `onGone` is told of each that is replaced or deleted. */
+  /** `ceiling` is a function because it depends on the behaviour. `onGone` is called for each replaced or deleted message. */
   constructor(ceiling: () => RetainedCeiling, onGone: (message: StoredMessage) => void) {
     this.#ceiling = ceiling;
     this.#onGone = onGone;
   }
 
-  /** How many topics have one, expired ones counted. */
+  /** Includes expired messages. */
   get count(): number {
     return this.#byTopic.size;
   }
 
-  /** Their payload bytes and those of their properties. */
+  /** Bytes of payloads and properties. */
   get bytes(): number {
     return this.#bytes;
   }
 
   /**
-   * Whether a message would stay within the ceilings. Where it would not, others go that have expired, the first to expire first and no more than
-   * have to: by the log's time, so that it is the same on every node.
+   * Deletes expired messages, earliest expiry first, until the new one fits; returns whether it does. `nowMs` is the log's time, so
+   * every node deletes the same messages.
    */
   makeRoom(
     topicId: number | undefined,
@@ -66,7 +65,7 @@ export class RetainedMessages {
     return true;
   }
 
-  /** What makes the topic's own smaller always fits. */
+  /** A replacement that is no larger than the present message always fits. */
   #fits(topicId: number | undefined, message: Pick<StoredMessage, "payload" | "properties">): boolean {
     if (message.payload.byteLength === 0) return true;
     const bytes = bodyBytes(message);
@@ -111,7 +110,7 @@ export class RetainedMessages {
     return message !== undefined && isAlive(message, nowMs) ? message : undefined;
   }
 
-  /** Those whose topic one of the filters matches, in position order, expired ones left out. */
+  /** The unexpired messages that match one of the filters, in position order. */
   matching(filters: readonly string[], nowMs: number): StoredMessage[] {
     const ids = new Set<number>();
     for (const filter of filters) this.#topics.find(filter, ids);
@@ -135,7 +134,7 @@ export class RetainedMessages {
     for (const message of this.#byTopic.values()) writeRetained(out, message);
   }
 
-  /** Takes a loaded record whose bytes are its own; they have to come in position order. */
+  /** Records must be loaded in position order. Their bytes are not copied. */
   load(topic: TopicRef, record: RetainedRecord): void {
     this.#add({ ...record, topic, retain: true });
   }
@@ -149,7 +148,7 @@ export class RetainedMessages {
     this.#expiring.tidy(this.#allExpiring(), this.#byTopic.size);
   }
 
-  /** Deletes the one that expired first. Returns whether there was any. */
+  /** Deletes the message that expired first; false when none has expired. */
   #deleteExpired(nowMs: number): boolean {
     for (let due = this.#expiring.take(nowMs); due !== undefined; due = this.#expiring.take(nowMs)) {
       const { topicId, number } = due;

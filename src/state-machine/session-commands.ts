@@ -1,4 +1,4 @@
-/** Connecting and disconnecting: what becomes of the session of a client id, and of whoever had it before. */
+/** Opening and closing sessions, including the takeover of a client id from an earlier connection. */
 
 import { type Login, OPEN_LOGIN } from "../access/model.js";
 import { ownedCopy } from "../commands/codec/owned-copy.js";
@@ -32,7 +32,7 @@ export function applyOpen(
   effects: EffectList,
 ): CommandResult {
   const { clientId, login = OPEN_LOGIN } = command;
-  // First: with an earlier start of the node its sessions may end, this one among them.
+  // Comes first, because a new incarnation ends the node's earlier connections and perhaps this session.
   const node = nodeOf(state, envelope.origin, envelope.incarnation, effects);
   const known = state.sessions.byClientId(clientId);
   if (!state.access.admits(login))
@@ -77,7 +77,7 @@ function exceedsLimits(state: State, command: OpenSessionCommand, known: Session
   return added > present && sessions.willBytes - present + added > state.willBytesMax;
 }
 
-/** The session of the client id without the connection that it had; `undefined` when it does not outlive that. */
+/** Ends the session's earlier connection. Returns the session if it can be resumed, `undefined` if it has ended. */
 function takeOver(
   state: State,
   known: SessionState,
@@ -98,7 +98,7 @@ export function applyClose(state: State, command: CloseSessionCommand, effects: 
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
   if (!command.withWill) state.sessions.setWill(session, null);
-  // What was not kept from the start cannot be kept afterwards (MQTT 5.0, 3.14.2.2.2).
+  // A session that began with an expiry of 0 cannot get one at DISCONNECT (MQTT 5.0, 3.14.2.2.2).
   if (command.expirySeconds !== null && session.expirySeconds > 0)
     session.expirySeconds = command.expirySeconds;
   session.sentThrough = Math.max(session.sentThrough, Math.min(command.sentThrough, state.head));

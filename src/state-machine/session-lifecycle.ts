@@ -1,14 +1,11 @@
-/**
- * How connections and sessions end, whoever ends them: the will, the expiry, what others are told. Every way out of a connection
- * leads through here.
- */
+/** The end of connections and sessions, for every cause: wills, expiry, and the effects that tell the owning node. */
 import type { PublishCommand, Will } from "../commands/command.js";
 import type { DisplacedReason, EffectList } from "./effects.js";
 import { applyPublish } from "./publish.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "./session-state.js";
 import type { State } from "./state.js";
 
-/** Sessions that one envelope lets happen what is due of: the others wait for the next, so that no pause is long. */
+/** Bounds the pause of one envelope; further sessions that are due wait for the next. */
 const DUE_PER_ENVELOPE_MAX = 4_096;
 
 /** The session's connection ends, and perhaps the session with it (MQTT 5.0, 3.1.2.11.2). */
@@ -17,7 +14,7 @@ export function endConnection(state: State, session: SessionState, effects: Effe
   afterConnection(state, session, effects);
 }
 
-/** The connections of a node that is gone. Nobody of them is given what another one leaves. */
+/** Ends several connections. All are detached first, so that a share assigns none of their wills to one of them. */
 export function loseConnections(state: State, sessions: readonly SessionState[], effects: EffectList): void {
   for (const session of sessions) {
     session.sentThrough = state.head;
@@ -49,7 +46,7 @@ export function replaceConnection(state: State, session: SessionState, effects: 
   if (session.will?.delaySeconds === 0) publishWill(state, session, effects);
 }
 
-/** Ends a connection that may be alive: its node is told. Up to the head anything may have been sent. */
+/** Tells the owning node to close the session's connection, if there is one. */
 export function displace(session: SessionState, reason: DisplacedReason, effects: EffectList): void {
   const { number, epoch, clientId, owner } = session;
   if (owner === null) return;
@@ -65,7 +62,7 @@ export function endSession(state: State, session: SessionState, effects: EffectL
   state.sessions.delete(session);
 }
 
-/** Lets happen what is due: wills that waited (MQTT 5.0, 3.1.3.2.2) and ends of sessions. */
+/** Publishes delayed wills (MQTT 5.0, 3.1.3.2.2) and ends expired sessions. */
 export function runDue(state: State, effects: EffectList): void {
   for (let i = 0; i < DUE_PER_ENVELOPE_MAX; i += 1) {
     const session = state.sessions.takeDue(state.timeMs);
@@ -74,7 +71,7 @@ export function runDue(state: State, effects: EffectList): void {
   }
 }
 
-/** Lets happen what is due of one session. Returns whether it goes on. */
+/** Publishes the session's will or ends the session, if either is due. Returns whether the session still exists. */
 export function settle(state: State, session: SessionState, effects: EffectList): boolean {
   const { timeMs } = state;
   if (session.endsAtMs !== 0 && session.endsAtMs <= timeMs) {
@@ -90,7 +87,7 @@ export function settle(state: State, session: SessionState, effects: EffectList)
   return true;
 }
 
-/** The session has no connection any more. */
+/** Separates the session from its connection. */
 function detach(state: State, session: SessionState): void {
   if (session.owner === null) return;
   state.nodes.get(session.owner.node)?.sessions.delete(session);

@@ -1,6 +1,6 @@
 /**
- * Sessions and nodes as records. What changes with every acknowledgement is apart from what changes with a connection or a
- * subscription; sessions that are not kept have no progress.
+ * Sessions and nodes as records. Progress changes with every acknowledgement, so it has a record of its own, which only kept
+ * sessions have.
  *
  *     s/<number>   flags clientId epoch expirySeconds createdAtMs sinceMs openedAt closedAt [node] [endsAtMs] [willAtMs] [will]
  *                  count subscription...
@@ -41,7 +41,7 @@ const SESSION_BITS = 31;
 const SUBSCRIPTION_SHARE = 64;
 const SUBSCRIPTION_ID = 128;
 
-/** A session as it is loaded: its owner is a start of that node, which may come in a later record. */
+/** `node` names the session's owner, whose record may be read later. */
 export interface LoadedSession {
   readonly session: SessionState;
   readonly node: string | null;
@@ -77,7 +77,7 @@ export function encodeSession(writer: ByteWriter, session: SessionState): void {
   }
 }
 
-/** Nothing in it is a view of `value`. */
+/** The session holds no view of `value`. */
 export function decodeSession(number: number, value: Uint8Array): LoadedSession {
   const version = value[0] ?? 0;
   // Sessions have no versions 3 and 4.
@@ -193,7 +193,7 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
     encodePass(writer, pass, version);
     if (version >= RECORD_VERSION_GONE) encodePositions(writer, pass.gone, pass.through);
   }
-  // A set is in the order in which its members came: equal states are equal bytes.
+  // Sorted, so that equal states give equal bytes regardless of insertion order.
   const incoming = [...session.incoming].sort((a, b) => a - b);
   writer.varint(incoming.length);
   for (const packetId of incoming) writer.varint(packetId);
@@ -207,7 +207,7 @@ export function encodeProgress(writer: ByteWriter, session: SessionState): void 
   }
 }
 
-/** The oldest that can say it. */
+/** The oldest version that can represent the progress. */
 function progressVersion({ listed, passes }: SessionState): number {
   if (passes.some(hasNarrowed)) return RECORD_VERSION_ACCESS;
   if (listed !== null) return RECORD_VERSION_LISTED;
@@ -287,7 +287,7 @@ function decodeState(reader: ByteReader, state: DeliveryProgress): DeliveryProgr
   return state;
 }
 
-/** As what they are above `through`. */
+/** Positions are stored relative to `through`. */
 function encodePositions(writer: ByteWriter, positions: readonly number[], through: number): void {
   writer.varint(positions.length);
   for (const position of positions) writer.varint(position - through);

@@ -1,6 +1,6 @@
 /**
- * One session as the machine changes it. Most sessions are asleep most of the time: whatever is empty is a constant that all of
- * them share. Whoever changes one calls `Sessions.touch`.
+ * The mutable state of one session. Most sessions are idle, so empty fields share constants. Every change must be followed by
+ * `Sessions.touch`.
  */
 import { type Login, OPEN_LOGIN } from "../access/model.js";
 import { type OpenExchange, SESSION_NEVER_EXPIRES, type Will } from "../commands/command.js";
@@ -13,7 +13,7 @@ import type { StoredSubscription } from "./subscription.js";
 const NONE: readonly never[] = Object.freeze([]);
 const NO_IDS: ReadonlySet<number> = new Set();
 
-/** What of a session the next checkpoint has to write, and whether there is anything to delete. */
+/** Bits of `marks`: they tell the next checkpoint which records to write or delete. */
 export const CHANGED_SESSION = 1;
 export const CHANGED_PROGRESS = 2;
 export const IS_STORED = 4;
@@ -31,18 +31,17 @@ export class SessionState implements Session {
   endsAtMs = 0;
   sinceMs = 0;
   will: Will | null = null;
-  /** When the will is published if nobody comes back; 0 while connected, or without one. */
+  /** When the will is published unless the client returns; 0 while connected or without a will. */
   willAtMs = 0;
   subscriptions: readonly StoredSubscription[] = NONE;
   live: DeliveryProgress;
   passes: readonly PassProgress[] = NONE;
-  /** In shares: its own subscriptions, and what it has to finish. */
+  /** Includes shares that the session has left while it still holds their messages. */
   memberships: readonly SharedMember[] = NONE;
   listed: readonly OpenExchange[] | null = null;
   openedAt = 0;
   closedAt = 0;
   sentThrough = 0;
-  /** The constants above this class, together. */
   marks = 0;
   #incoming: Set<number> | null = null;
 
@@ -64,7 +63,7 @@ export class SessionState implements Session {
     this.listed = all.length === 0 ? NONE : all;
   }
 
-  /** When something happens to it by itself; 0 for never. */
+  /** The earlier of `willAtMs` and `endsAtMs`; 0 for never. */
   get dueMs(): number {
     if (this.willAtMs === 0 || this.endsAtMs === 0) return this.willAtMs + this.endsAtMs;
     return Math.min(this.willAtMs, this.endsAtMs);
@@ -74,7 +73,7 @@ export class SessionState implements Session {
     return (this.marks & IS_OVER) !== 0;
   }
 
-  /** When it ends if its connection ends at `nowMs`; 0 for never. */
+  /** When the session expires if its connection ends at `nowMs`; 0 for never. */
   endAfter(nowMs: number): number {
     return this.expirySeconds === SESSION_NEVER_EXPIRES ? 0 : nowMs + this.expirySeconds * 1000;
   }
@@ -89,7 +88,7 @@ export class SessionState implements Session {
     else this.#incoming.add(packetId);
   }
 
-  /** Returns whether it was there. */
+  /** Returns whether the identifier was in use. */
   releaseIncoming(packetId: number): boolean {
     const wasThere = this.#incoming?.delete(packetId) ?? false;
     if (this.#incoming?.size === 0) this.#incoming = null;

@@ -1,6 +1,6 @@
 /**
- * The stored sessions, by number and by client id, with what is due of them. A number is given once and never again, so that
- * what speaks for a session that is over can reach no other.
+ * The sessions by number and by client id, with their deadlines. Numbers are never reused, so a command for an ended session cannot
+ * reach a new one.
  */
 
 import { firstIndex } from "../../common/search.js";
@@ -14,7 +14,7 @@ import { CHANGED_PROGRESS, CHANGED_SESSION, IS_OVER, IS_STORED, SessionState } f
 export class Sessions {
   readonly #byNumber = new Map<number, SessionState>();
   readonly #byClientId = new Map<string, SessionState>();
-  /** In the order of their numbers; ones that are over stay until they are the half. */
+  /** Sorted by number. Ended sessions stay until they are more than half of the array. */
   #ordered: SessionState[] = [];
   #nextNumber = 1;
   #changed: SessionState[] = [];
@@ -32,12 +32,12 @@ export class Sessions {
     return this.#connected;
   }
 
-  /** Subscriptions that stand. */
+  /** Subscriptions in force. */
   get subscriptions(): number {
     return this.#subscriptions;
   }
 
-  /** Of all wills, as `willBytesOf` says. */
+  /** The sum of `willBytesOf` over all sessions. */
   get willBytes(): number {
     return this.#willBytes;
   }
@@ -84,7 +84,6 @@ export class Sessions {
     return session;
   }
 
-  /** It is over: nothing finds it any more. */
   delete(session: SessionState): void {
     this.setWill(session, null);
     this.countSubscriptions(-standing(session));
@@ -108,12 +107,12 @@ export class Sessions {
     session.will = will;
   }
 
-  /** So many subscriptions stand more than before. */
+  /** Adjusts the number of subscriptions in force. */
   countSubscriptions(more: number): void {
     this.#subscriptions += more;
   }
 
-  /** `endsAtMs` or `willAtMs` is another than before. */
+  /** To be called after `endsAtMs` or `willAtMs` changed. */
   schedule(session: SessionState): void {
     this.#due.changed(session);
     this.#due.tidy(this.all(), this.size);
@@ -127,7 +126,7 @@ export class Sessions {
     return this.#due.take(nowMs);
   }
 
-  /** `CHANGED_SESSION` or `CHANGED_PROGRESS` or both: the next checkpoint writes it, once however often it changes until then. */
+  /** Marks records for the next checkpoint: `CHANGED_SESSION`, `CHANGED_PROGRESS` or both. */
   touch(session: SessionState, what: number): void {
     if ((session.marks & (CHANGED_SESSION | CHANGED_PROGRESS)) === 0) this.#changed.push(session);
     session.marks |= what;
@@ -156,7 +155,7 @@ export class Sessions {
     }
   }
 
-  /** Takes a loaded session; they have to come in the order of their numbers. Throws `FatalError` `store_corrupt`. */
+  /** Sessions must be loaded in the order of their numbers. Throws `FatalError` `store_corrupt`. */
   load(session: SessionState): void {
     if (this.#byClientId.has(session.clientId))
       throw corrupt(`two sessions of one client id, ${session.number}`);
@@ -175,7 +174,7 @@ export class Sessions {
   }
 }
 
-/** What a will counts against the ceiling: its payload and its properties. */
+/** A will's size for the limit on all wills. */
 export function willBytesOf(will: Will | null): number {
   return will === null ? 0 : will.payload.byteLength + will.properties.byteLength;
 }
@@ -191,7 +190,7 @@ function writeSession(out: RecordBatch, session: SessionState): void {
   out.put(recordKey("s", session.number));
 }
 
-/** Nothing of a session that is not kept is there to be written. */
+/** Only kept sessions have a progress record. */
 function writeProgress(out: RecordBatch, session: SessionState): void {
   if (!session.isKept) return;
   encodeProgress(out.writer, session);

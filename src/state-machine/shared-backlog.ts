@@ -1,6 +1,6 @@
 /**
- * What a share could give to nobody yet, in position order. New messages come at the end; those of a member that left come back near the
- * front. It is kept in chunks, a record each, so that a checkpoint writes what changed and not all of it.
+ * A share's unassigned messages in position order. New messages go to the end; those returned by a member land near the front. Each
+ * chunk is one record, so a checkpoint writes only the chunks that changed.
  */
 import type { RecordBatch } from "./record-batch.js";
 import { encodeWaiting } from "./shared-records.js";
@@ -12,7 +12,7 @@ const CHUNK_ITEMS = 256;
 export interface Waiting {
   readonly position: number;
   readonly topicId: number;
-  /** Of the message; what a member gets is limited by its subscription. */
+  /** The message's own QoS; the member's subscription may lower it. */
   readonly qos: 1 | 2;
   /** Number of the session that had it last and did not acknowledge it; 0 for none. */
   readonly holder: number;
@@ -26,7 +26,7 @@ interface Chunk {
 }
 
 export class SharedBacklog {
-  /** None is empty. */
+  /** No chunk is empty. */
   #chunks: Chunk[] = [];
   #size = 0;
   #nextChunk = 1;
@@ -51,7 +51,7 @@ export class SharedBacklog {
     return chunk?.items[chunk.start];
   }
 
-  /** Puts it where its position says, which no other item has. */
+  /** Inserts by position, which must be unique. */
   add(item: Waiting): void {
     this.#size += 1;
     const last = this.#chunks.at(-1);
@@ -119,7 +119,7 @@ export class SharedBacklog {
     return { number, items, start: 0 };
   }
 
-  /** Not behind everything: what comes back belongs near the front. */
+  /** Searches from the front, where returned messages usually belong. */
   #insert(item: Waiting): void {
     const at = this.#chunks.findIndex((chunk) => lastPosition(chunk) > item.position);
     const chunk = this.#chunks[at];

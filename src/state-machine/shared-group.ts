@@ -1,7 +1,4 @@
-/**
- * One shared subscription (MQTT 5.0, 4.8.2): its members, whose turn it is, and what waits because nobody had room. Each message is with one
- * member at a time, or waits.
- */
+/** One shared subscription (MQTT 5.0, 4.8.2): its members and its backlog. A message is held by one member at a time, or waits. */
 import type { SubscriptionOptions } from "../commands/command.js";
 import type { EffectList, StoredMessage } from "./effects.js";
 import type { RecordBatch } from "./record-batch.js";
@@ -11,7 +8,7 @@ import { SharedBacklog, type Waiting } from "./shared-backlog.js";
 import { SharedMember, SharedRing } from "./shared-member.js";
 import { chunkKey, encodeShare, type HeldItem, memberKey } from "./shared-records.js";
 
-/** What the groups have in common. */
+/** Limits and counters across all groups. */
 export interface SharedTally {
   /** Messages that one member may hold, and that all may hold together. */
   readonly outstandingMax: number;
@@ -21,11 +18,11 @@ export interface SharedTally {
   readonly waitingMax: number;
   held: number;
   waiting: number;
-  /** What follows is counted by this process, and no part of the state. Messages of QoS 1 and 2 for which there was no room. */
+  /** Messages of QoS 1 and 2 that found no room. This counter and the next two are local to the process. */
   lost: number;
   /** Messages of QoS 1 and 2 that went with the session or the subscription that they were for (MQTT-4.8.2-5). */
   ended: number;
-  /** Messages that nobody could be given and that need not wait, since they or all subscriptions are of QoS 0. */
+  /** Messages dropped because no member could take them and they, or all subscriptions, have QoS 0. */
   unheard: number;
 }
 
@@ -38,7 +35,7 @@ export class SharedGroup {
   readonly #tally: SharedTally;
   readonly #members = new Map<number, SharedMember>();
   #subscribers = 0;
-  /** Those of them that acknowledge: messages wait for these only. */
+  /** Subscribers with a QoS above 0. Messages wait only for them. */
   #acknowledging = 0;
   /** Sessions whose record as a member is out of date. */
   readonly #changedMembers = new Set<number>();
@@ -54,7 +51,7 @@ export class SharedGroup {
     return this.#subscribers > 0;
   }
 
-  /** Nobody is left, not even one that has to finish. */
+  /** No member is left, not even an unsubscribed one that holds messages. */
   get isOver(): boolean {
     return this.#members.size === 0;
   }
@@ -63,7 +60,7 @@ export class SharedGroup {
     return this.#members.get(session.number);
   }
 
-  /** The session as a member, which it may not be yet; then it is not subscribed and holds nothing. */
+  /** Finds or creates the session's membership. A new member is not subscribed yet. */
   ensureMember(session: SessionState): SharedMember {
     const present = this.#members.get(session.number);
     if (present !== undefined) return present;
@@ -79,30 +76,26 @@ export class SharedGroup {
     this.#setTerms(member, true, qos);
   }
 
-  /** What it holds it goes on with (MQTT-3.10.4-3); nothing new comes (MQTT-3.10.4-2). */
+  /** The member completes the deliveries that it holds (MQTT-3.10.4-3) and gets no new ones (MQTT-3.10.4-2). */
   unsubscribe(member: SharedMember): void {
     this.#setTerms(member, false, 0);
     this.#removeIfDone(member);
     this.#afterLeave();
   }
 
-  /** The member's session has, or has no longer, a connection. */
+  /** A member takes turns while it is subscribed, connected and has room. */
   updateTurn(member: SharedMember): void {
     const { qos, isSubscribed, session } = member;
     const hasRoom = qos === 0 || member.count < this.#tally.outstandingMax;
     this.ring.set(member, isSubscribed && hasRoom && session.owner !== null);
   }
 
-  /** Another connection of the member's session. */
   reconnect(member: SharedMember): void {
     if (member.markAgain()) this.#changed(member);
     this.updateTurn(member);
   }
 
-  /**
-   * The session of the member is not connected: what went with QoS 1 waits for others, unless nobody else is subscribed. What went
-   * with QoS 2 stays (MQTT-4.8.2-4).
-   */
+  /** Returns the member's QoS 1 messages to the backlog, if the share has subscribers. QoS 2 messages stay (MQTT-4.8.2-4). */
   giveBack(member: SharedMember): void {
     if (!this.hasSubscribers) return;
     const items = member.takeReturnable();
@@ -114,7 +107,7 @@ export class SharedGroup {
     this.#removeIfDone(member);
   }
 
-  /** The session of the member is over: what went with QoS 2 goes to nobody else (MQTT-4.8.2-5). */
+  /** The member's session has ended. Its QoS 2 messages must not go to another member (MQTT-4.8.2-5). */
   end(member: SharedMember): void {
     this.#setTerms(member, false, 0);
     this.giveBack(member);
@@ -124,7 +117,7 @@ export class SharedGroup {
     this.#afterLeave();
   }
 
-  /** A new message, whose topic matches. */
+  /** Assigns a new matching message, or puts it into the backlog. */
   offer(message: StoredMessage, effects: EffectList): void {
     const { position, qos } = message;
     if (this.backlog.size > 0) this.drain(position, effects);
@@ -134,7 +127,7 @@ export class SharedGroup {
     else this.#wait({ ...item, qos });
   }
 
-  /** Gives what waits to those that have room. */
+  /** Assigns messages from the backlog while a member has room. */
   drain(head: number, effects: EffectList): void {
     for (let item = this.backlog.first; item !== undefined; item = this.backlog.first) {
       if (!this.#give(item, head, this.#acknowledging > 0, effects)) return;
@@ -157,14 +150,13 @@ export class SharedGroup {
     this.#removeIfDone(member);
   }
 
-  /** The lowest position that somebody may still ask for; Infinity for none. */
+  /** The lowest position that is held or waiting; Infinity for none. */
   lowest(): number {
     let lowest = this.backlog.first?.position ?? Number.POSITIVE_INFINITY;
     for (const member of this.#members.values()) lowest = Math.min(lowest, member.lowest());
     return lowest;
   }
 
-  /** Takes what a member held. */
   loadHeld(session: SessionState, items: readonly HeldItem[]): void {
     const member = this.ensureMember(session);
     for (const item of items) member.hold(item);
@@ -172,7 +164,7 @@ export class SharedGroup {
     this.updateTurn(member);
   }
 
-  /** Takes what waited. Returns whether it fits together. */
+  /** Returns whether the chunks are consistent. */
   loadWaiting(chunks: readonly { readonly number: number; readonly items: Waiting[] }[]): boolean {
     const fits = this.backlog.load(chunks);
     this.#tally.waiting += this.backlog.size;
@@ -228,7 +220,7 @@ export class SharedGroup {
     return true;
   }
 
-  /** Nobody has room. Past a ceiling the oldest that waits is lost, as it is with retention. */
+  /** Adds to the backlog. At a limit the oldest waiting message is lost, as with retention. */
   #wait(item: Waiting): void {
     const tally = this.#tally;
     if (this.backlog.size >= tally.backlogMax || tally.waiting >= tally.waitingMax) {
@@ -249,7 +241,7 @@ export class SharedGroup {
     this.updateTurn(member);
   }
 
-  /** Without subscribers nothing is kept for them. */
+  /** The backlog is dropped with the last subscriber. */
   #afterLeave(): void {
     if (this.hasSubscribers) return;
     this.#tally.waiting -= this.backlog.size;

@@ -1,6 +1,6 @@
 /**
- * All shared subscriptions: which groups a message is for, and what sessions do to their memberships. What comes back or finds room is given out
- * when the envelope is over, so that nobody is given what he leaves a moment later.
+ * All shared subscriptions: matches messages to groups and keeps the memberships of sessions. Backlogs are drained at the end of an
+ * envelope, so that a member is not assigned messages just before it leaves.
  */
 import type { SubscriptionOptions } from "../commands/command.js";
 import { TopicTrie } from "../topic-names/topic-trie.js";
@@ -12,7 +12,7 @@ import { SharedGroup, type SharedTally } from "./shared-group.js";
 
 const NO_GROUPS: readonly SharedGroup[] = Object.freeze([]);
 
-/** Ceilings of the groups; all decide results. */
+/** These limits decide results, so they must be equal on all nodes. */
 export type SharedCeilings = Pick<SharedTally, "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax">;
 
 export class SharedGroups {
@@ -22,14 +22,14 @@ export class SharedGroups {
   readonly #byKey = new Map<string, SharedGroup>();
   /** Groups with subscribers. */
   readonly #byFilter = new TopicTrie<SharedGroup>();
-  /** By topic id, what the trie says; empty after every change of it. */
+  /** Caches the matches of `#byFilter` by topic id; cleared whenever that changes. */
   readonly #byTopic = new Map<number, readonly SharedGroup[]>();
   readonly #changed = new Set<SharedGroup>();
-  /** Groups where somebody may have found room. */
+  /** Groups in which a member may have gained room. */
   readonly #toDrain = new Set<SharedGroup>();
   /** Sessions whose connection ended; they may be back before the envelope is over. */
   readonly #left = new Set<SessionState>();
-  /** All that may be held was held at a time of this envelope. */
+  /** `heldMax` was reached during this envelope. */
   #wasFull = false;
 
   /** `takeNumber` gives each group a number that no other source of a session has. */
@@ -42,7 +42,6 @@ export class SharedGroups {
     return this.#byNumber.size;
   }
 
-  /** Messages that members hold and that wait; what was lost, in this process. */
   get counts(): Omit<SharedTally, keyof SharedCeilings> {
     const { held, waiting, lost, ended, unheard } = this.#tally;
     return { held, waiting, lost, ended, unheard };
@@ -90,7 +89,7 @@ export class SharedGroups {
     }
   }
 
-  /** Its connection ended; with `ended` the session is over, whether or not it was connected. */
+  /** The session's connection ended, or with `ended` the session itself. */
   offline(session: SessionState, ended: boolean): void {
     this.#noteFull();
     if (ended) this.#left.delete(session);
@@ -106,7 +105,7 @@ export class SharedGroups {
     }
   }
 
-  /** A message was appended. */
+  /** Offers an appended message to every matching group. */
   assign(message: StoredMessage, effects: EffectList): void {
     if (this.#byNumber.size === 0) return;
     for (const group of this.#groupsOf(message)) {
@@ -115,7 +114,7 @@ export class SharedGroups {
     }
   }
 
-  /** What a member dealt with; positions that it does not hold say nothing. */
+  /** Applies a member's acknowledgements; positions that it does not hold are ignored. */
   progress(
     session: SessionState,
     source: number,
@@ -130,7 +129,7 @@ export class SharedGroups {
     this.#tidy(group);
   }
 
-  /** The envelope is over: `head` is the stream's. What came back, and what waited for room, is given out. */
+  /** Ends an envelope: takes messages back from disconnected members and drains the backlogs. */
   settle(head: number, effects: EffectList): void {
     if (this.#left.size + this.#toDrain.size === 0 && !this.#wasFull) return;
     this.#noteFull();
@@ -146,7 +145,7 @@ export class SharedGroups {
     if (this.#wasFull && held < heldMax) {
       for (const group of this.#byNumber.values()) if (group.backlog.size > 0) this.#toDrain.add(group);
     }
-    // Who comes first may take the last room: an order that no node's past decides.
+    // The first group may take the last room, so the order must be the same on every node.
     const waiting = [...this.#toDrain].filter(({ backlog }) => backlog.size > 0);
     for (const group of waiting.sort((a, b) => a.number - b.number)) {
       this.#changed.add(group);
@@ -156,12 +155,12 @@ export class SharedGroups {
     this.#wasFull = false;
   }
 
-  /** The topic is gone; its id comes never again. */
+  /** Topic ids are never reused, so the cached match would only take memory. */
   forgetTopic(topicId: number): void {
     this.#byTopic.delete(topicId);
   }
 
-  /** What a node has to keep for the groups: of each the lowest position that somebody may still ask for. */
+  /** For retention: each group's lowest position that is held or waiting. */
   *holds(): Iterable<{ readonly filter: string; readonly position: number }> {
     for (const group of this.#byNumber.values()) {
       const position = group.lowest();
@@ -178,7 +177,7 @@ export class SharedGroups {
     for (const group of this.#byNumber.values()) group.writeAll(out);
   }
 
-  /** Takes a group as it was stored; they come in the order of their numbers, before their members and what waits. */
+  /** Groups must be loaded in the order of their numbers, before members and backlogs. Returns false for a duplicate. */
   loadGroup(group: SharedGroup): boolean {
     const key = keyOf(group.share, group.filter);
     if (this.#byKey.has(key)) return false;
@@ -187,7 +186,7 @@ export class SharedGroups {
     return true;
   }
 
-  /** Takes a subscription as a session has it. Returns whether there is such a group. */
+  /** Restores a membership. Returns false when its group is missing. */
   loadSubscription(session: SessionState, subscription: SessionSubscription): boolean {
     const { share, filter, source } = subscription;
     const group = this.#byNumber.get(source);
@@ -197,7 +196,7 @@ export class SharedGroups {
     return true;
   }
 
-  /** An empty group of that number, which is not among the others yet. */
+  /** Creates an empty group without registering it. */
   newGroup(number: number, share: string, filter: string): SharedGroup {
     return new SharedGroup(number, share, filter, this.#tally);
   }
@@ -210,7 +209,7 @@ export class SharedGroups {
     return group;
   }
 
-  /** The group has subscribers now, or has no longer. */
+  /** Starts or stops matching messages for the group. */
   #listen(group: SharedGroup, listens: boolean): void {
     if (listens) this.#byFilter.add(group.filter, group);
     else this.#byFilter.remove(group.filter, group);
@@ -226,7 +225,7 @@ export class SharedGroups {
     return groups;
   }
 
-  /** Something of the group changed, and perhaps its last member left. */
+  /** Marks the group as changed, and removes it if its last member has left. */
   #tidy(group: SharedGroup): void {
     this.#changed.add(group);
     this.#toDrain.add(group);

@@ -1,4 +1,4 @@
-/** A session in a share, with what it was given and has not dealt with. It stays until that is over, also after it has unsubscribed. */
+/** The members of a share and their turns. A session stays a member after unsubscribing until its deliveries are complete. */
 import { firstIndex } from "../../common/search.js";
 import type { RecordBatch } from "./record-batch.js";
 import type { SessionState } from "./session-state.js";
@@ -7,7 +7,7 @@ import { encodeHeld, type HeldItem, memberKey } from "./shared-records.js";
 
 const NO_ITEMS: readonly HeldItem[] = Object.freeze([]);
 
-/** What a session holds of all its shares. */
+/** The messages that a session holds in all its shares. */
 export function sharedItems(memberships: readonly SharedMember[]): readonly HeldItem[] {
   if (memberships.length === 0) return NO_ITEMS;
   return memberships.flatMap((member) => [...member.items()]);
@@ -18,13 +18,13 @@ export class SharedMember {
   readonly group: SharedGroup;
   /** Granted QoS of its subscription. */
   qos: 0 | 1 | 2 = 0;
-  /** False after it unsubscribed: it is given nothing more. */
+  /** An unsubscribed member gets no new messages. */
   isSubscribed = false;
-  /** Its record is out of date; the group has it in its list. */
+  /** The group has listed the member for the next checkpoint. */
   isChanged = false;
-  /** By position, in the order in which they were given. */
+  /** By position, in order of assignment. */
   readonly #sent = new Map<number, HeldItem>();
-  /** PUBREC came, in the order in which they came. */
+  /** By position, in the order of the PUBRECs. */
   readonly #received = new Map<number, HeldItem>();
 
   constructor(session: SessionState, group: SharedGroup) {
@@ -32,7 +32,7 @@ export class SharedMember {
     this.group = group;
   }
 
-  /** Messages that it holds. */
+  /** The number of held messages. */
   get count(): number {
     return this.#sent.size + this.#received.size;
   }
@@ -47,7 +47,7 @@ export class SharedMember {
     (item.received ? this.#received : this.#sent).set(item.position, item);
   }
 
-  /** PUBREC: only PUBREL is sent from now on, to this session and to no other (MQTT-4.8.2-4). Returns whether that is news. */
+  /** After PUBREC only PUBREL is sent, and only to this session (MQTT-4.8.2-4). Returns whether the item changed. */
   receive(position: number): boolean {
     const item = this.#sent.get(position);
     if (item?.qos !== 2) return false;
@@ -56,12 +56,12 @@ export class SharedMember {
     return true;
   }
 
-  /** Returns whether it was there. */
+  /** Returns whether the position was held. */
   drop(position: number): boolean {
     return this.#sent.delete(position) || this.#received.delete(position);
   }
 
-  /** A new connection of the session: what it holds was given before. */
+  /** Marks the held messages for DUP on a new connection. Returns whether any item changed. */
   markAgain(): boolean {
     let isNews = false;
     for (const items of [this.#sent, this.#received]) {
@@ -74,7 +74,7 @@ export class SharedMember {
     return isNews;
   }
 
-  /** Takes out what others may get: of QoS 2 nothing ever (MQTT-4.8.2-4). */
+  /** Removes the messages that another member may get, which excludes QoS 2 (MQTT-4.8.2-4). */
   takeReturnable(): HeldItem[] {
     const items = [...this.#sent.values()].filter(({ qos }) => qos === 1);
     for (const { position } of items) this.#sent.delete(position);
@@ -102,10 +102,9 @@ export class SharedRing {
   /** Session that had its turn last; 0 for none. */
   last = 0;
   readonly #members: SharedMember[] = [];
-  /** How many of them have a granted QoS above 0. */
+  /** Members in the ring with a granted QoS above 0. */
   #acknowledging = 0;
 
-  /** Puts the member in, or takes it out. */
   set(member: SharedMember, isIn: boolean): void {
     const at = this.#firstAfter(member.session.number - 1);
     const wasIn = this.#members[at] === member;
@@ -114,7 +113,7 @@ export class SharedRing {
     if (member.qos > 0) this.#acknowledging += wasIn ? -1 : 1;
   }
 
-  /** The next one; with `acknowledges` the next one that does. */
+  /** The next member in turn; with `acknowledges`, the next with a QoS above 0. */
   next(acknowledges: boolean): SharedMember | undefined {
     const members = this.#members;
     if (acknowledges && this.#acknowledging === 0) return undefined;

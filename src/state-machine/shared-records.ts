@@ -1,5 +1,5 @@
 /**
- * Shares as records. Who is a member stands in the records of the sessions; here is what they were given, and what waits.
+ * Shares as records: their held and waiting messages. The memberships are in the records of the sessions.
  *
  *     g/<share>               share filter lastGiven nextChunk
  *     g/<share>/m/<session>   count (flags asOf behind topicId)...
@@ -15,7 +15,7 @@ export const SHARE_PREFIX = "g/";
 
 const SHARE_KEY_LENGTH = recordKey("g", 0).length;
 
-/** Where a record of a share belongs: the share itself, a member, or a chunk of what waits. */
+/** A parsed key: of the share itself, of a member, or of a chunk of the backlog. */
 export interface ShareKey {
   readonly share: number;
   readonly part: "share" | "member" | "chunk";
@@ -68,7 +68,7 @@ export function decodeShare(value: Uint8Array): ShareRecord {
   return record;
 }
 
-/** What a member holds: what it was given and has not dealt with, with the QoS of the message itself. */
+/** An assigned message whose delivery is not complete. `messageQos` is needed if it returns to the backlog. */
 export interface HeldItem extends SharedItem {
   readonly qos: 1 | 2;
   readonly messageQos: 1 | 2;

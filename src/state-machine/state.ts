@@ -1,6 +1,4 @@
-/**
- * Everything that is replicated, in one place. The files beside this one change it; only the machine holds it.
- */
+/** The whole replicated state. `Machine` owns it and passes it to the functions that apply commands. */
 import { AccessRules } from "../access/rules.js";
 import { limits } from "../limits.js";
 import { AccessRecords } from "./access-records.js";
@@ -48,7 +46,7 @@ export class State {
   readonly access = new AccessRules();
   readonly accessRecords = new AccessRecords(this.access);
   readonly shares: SharedGroups;
-  /** By which rules commands are applied (behaviour.ts); it only grows. */
+  /** The version of the rules in force (behaviour.ts); it only grows. */
   behaviour = 1;
   /** The log's time: never moves backwards. */
   timeMs = 0;
@@ -56,7 +54,7 @@ export class State {
   nextPosition = 1;
   /** "" before genesis. */
   streamTag = "";
-  /** From the oldest on. */
+  /** Oldest first. */
   formerTags: readonly FormerTag[] = [];
   /** Number that the next share or pass over retained messages gets. */
   nextSource = 1;
@@ -109,7 +107,7 @@ function retainedCeiling(behaviour: number, options: MachineOptions): RetainedCe
   };
 }
 
-/** The session that a command speaks for; `undefined` when its connection counts no longer. */
+/** The session of a command; `undefined` when the connection that sent it has ended or was replaced. */
 export function connectedSession(
   state: State,
   command: { readonly session: number; readonly epoch: number },

@@ -1,6 +1,6 @@
 /**
- * Subscribing and unsubscribing. A subscription is about a part of the stream; one that was replaced or removed is still there
- * for what came before, until the session's cursor has passed it.
+ * Subscribing and unsubscribing. A subscription covers a range of positions, so a replaced or removed one is kept for earlier
+ * messages until the session's cursor has passed them.
  */
 
 import { areSameParts } from "../access/filters.js";
@@ -18,7 +18,7 @@ import { areSameTerms, StoredSubscription, termsOf } from "./subscription.js";
 
 type Subscribed = Extract<CommandResult, { kind: "subscribed" }>["subscriptions"][number];
 
-/** Adds or replaces each (MQTT-3.8.4-3); one that is refused takes nothing from the others (MQTT-3.8.4-6). */
+/** Adds or replaces each subscription (MQTT-3.8.4-3). A refusal does not affect the others (MQTT-3.8.4-6). */
 export function applySubscribe(state: State, command: SubscribeCommand): CommandResult {
   const session = connectedSession(state, command);
   if (session === undefined) return DISPLACED;
@@ -79,17 +79,17 @@ class SubscriptionChange {
   readonly #records: StoredSubscription[];
   readonly #standing = new Map<string, StoredSubscription>();
   readonly #stoodBefore: number;
-  /** How many records are of the past and of QoS 0: nothing is owed for them. */
+  /** Ended subscriptions with QoS 0. No delivery is owed for them, so they can be dropped. */
   #unowed = 0;
   #isChanged = false;
-  /** Of all records and passes. */
+  /** Bytes of narrowed filters in all records and passes. */
   #narrowedBytes: number;
-  /** By filter: those that ask for retained messages. */
+  /** This command's subscriptions that ask for retained messages, by filter. */
   readonly #asking = new Map<string, SubscriptionOptions>();
-  /** How many subscriptions of earlier commands still wait for theirs. */
+  /** Subscriptions of earlier commands that still wait for retained messages. */
   readonly #waiting: number;
   readonly #max: number;
-  /** Subscriptions that stand and those of the past, together. Past it what is owed to nobody gives way. */
+  /** The limit on current and ended subscriptions together; at the limit, ended ones with QoS 0 are dropped. */
   readonly #recordsMax: number;
 
   constructor(state: State, session: SessionState) {
@@ -179,7 +179,7 @@ class SubscriptionChange {
     if (!this.#takeNarrowed(options)) return "too_many_subscriptions";
     if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
     if (share === "" && !this.#session.isKept) return "invalid_request";
-    // What is left of its own earlier pass comes all the same.
+    // An unfinished pass for the same filter delivers its remaining messages anyway.
     const isServed = present !== undefined && this.#isWaitingFor(filter);
     if (!isServed && !this.#mayAsk && this.#asksForRetained(options, present !== undefined))
       return "too_many_subscriptions";
@@ -188,7 +188,7 @@ class SubscriptionChange {
     return grows && !this.#hasPlace ? "too_many_subscriptions" : null;
   }
 
-  /** Whether one more may wait for retained messages. */
+  /** Whether another subscription may wait for retained messages. */
   get #mayAsk(): boolean {
     return this.#waiting + this.#asking.size < this.#max;
   }
@@ -199,7 +199,7 @@ class SubscriptionChange {
     );
   }
 
-  /** Returns whether there was room for its parts. */
+  /** Reserves bytes for the parts of a narrowed filter; false when they do not fit. */
   #takeNarrowed(options: SubscriptionOptions): boolean {
     const bytes = narrowedBytes([options]);
     if (bytes > 0 && this.#narrowedBytes + bytes > limits.narrowedBytesMax) return false;
@@ -226,7 +226,7 @@ class SubscriptionChange {
     this.#isChanged = true;
   }
 
-  /** What came before goes on as it was asked for then. */
+  /** Earlier messages are still delivered under the earlier options. */
   #replace(present: StoredSubscription, options: SubscriptionOptions): void {
     this.#isChanged = true;
     if (areSameTerms(present, options)) {
@@ -246,7 +246,7 @@ class SubscriptionChange {
     }
   }
 
-  /** The oldest of them. */
+  /** Drops the oldest ended subscription with QoS 0. */
   #forgetUnowed(): void {
     const oldest = this.#records.findIndex(({ stands, qos }) => !stands && qos === 0);
     if (oldest === -1) return;

@@ -1,17 +1,15 @@
-/**
- * Subscriptions as sessions hold them, small: there are ten times as many as sessions, and nearly all of them ask for the same few things.
- */
+/** The compact form of stored subscriptions. They far outnumber sessions and mostly have equal options, so they share those. */
 import { areSameParts } from "../access/filters.js";
 import type { SubscriptionOptions } from "../commands/command.js";
 import type { SessionSubscription } from "./session-view.js";
 
-/** What a subscription asks for, apart from its filter: the same object for many of them. */
+/** A subscription's options without its filter; many subscriptions share one object. */
 export interface SubscriptionTerms extends Omit<SubscriptionOptions, "filter"> {
-  /** Number of the share; 0 for a subscription of its own. */
+  /** Number of the share; 0 for an unshared subscription. */
   readonly source: number;
 }
 
-/** Terms seen lately, by their bits. What is not found here costs an object of its own and nothing else. */
+/** A cache of recent terms, indexed by their flags. A miss only costs another object. */
 const TERM_SLOTS = 1024;
 const recentTerms: (SubscriptionTerms | undefined)[] = new Array(TERM_SLOTS).fill(undefined);
 
@@ -52,7 +50,7 @@ export class StoredSubscription implements SessionSubscription {
   readonly filter: string;
   readonly since: number;
   terms: SubscriptionTerms;
-  /** The last position that it matches; 0 while it stands. */
+  /** The last position that the subscription matches; 0 while it is in force. */
   end: number;
 
   constructor(filter: string, terms: SubscriptionTerms, since: number, end = 0) {

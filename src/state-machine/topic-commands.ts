@@ -1,7 +1,4 @@
-/**
- * Making, changing and deleting topics. A deleted topic takes everything of its own along: its retained message, its
- * idempotency keys, its id.
- */
+/** Creating, changing, deleting and ending topics. A deletion also removes the retained message and the idempotency keys. */
 import type {
   CreateTopicCommand,
   DeleteTopicCommand,
@@ -44,7 +41,7 @@ export function createTopic(state: State, name: string, retention: Retention): T
   return state.topics.create(name, { retention, createdAtMs: state.timeMs, nextOffset, isNamed: false });
 }
 
-/** The topic was asked for by name: it stays, also if a publish had made it. */
+/** A topic that was requested by name never ends by itself, even if a publish created it. */
 function markNamed(state: State, topic: TopicState): void {
   if (topic.isNamed || state.behaviour < ENDING_TOPICS_SINCE) return;
   topic.isNamed = true;
@@ -85,8 +82,8 @@ function retentionOf(ageMs: number | undefined, bytes: number | undefined): Rete
 }
 
 /**
- * Whether a topic may go once its messages have: it was not asked for by name, has no settings, no retained message and no idempotency key. One to
- * which nothing was ever published was made by name, or by a subscription to a node of the first release.
+ * Whether a topic may end once its messages are gone: it was not requested by name and has no settings, retained message or
+ * idempotency key. A topic that never had a message was created by name, or by a subscription under the first release.
  */
 export function mayEnd(state: State, { id, isNamed, retention, newestPosition }: Topic): boolean {
   if (state.behaviour < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;
@@ -102,7 +99,7 @@ export function applyEndTopics(state: State, command: EndTopicsCommand, effects:
   for (const { id, newestPosition } of command.topics) {
     const topic = state.topics.byId(id);
     if (topic === undefined || topic.newestPosition !== newestPosition || !mayEnd(state, topic)) continue;
-    // One that has expired takes room until then.
+    // An expired retained message may still take room.
     state.retained.delete(id);
     state.shares.forgetTopic(id);
     state.pastTopics.add(topic);

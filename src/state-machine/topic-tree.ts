@@ -1,6 +1,6 @@
 /**
- * Topics by the levels of their names, so that a filter finds those that it matches without a look at the others: with 100,000 retained
- * messages each subscription to one device would else walk them all.
+ * Topics by the levels of their names, so that a filter visits only its matches. Otherwise each subscription to one device would
+ * scan all retained messages.
  */
 
 interface Branch {

@@ -1,6 +1,6 @@
 /**
- * The topics of the stream, by name and by id, and in name order for listing. An id is given once and never again, so that
- * what was stored under a deleted topic cannot come back under a new one of the same name.
+ * The topics by name, by id, and in name order for listing. Ids are never reused, so the messages of a deleted topic cannot reappear
+ * under a new topic of the same name.
  */
 import { firstIndex } from "../../common/search.js";
 import type { Retention } from "../commands/command.js";
@@ -8,7 +8,7 @@ import type { TopicRef } from "./effects.js";
 import type { RecordBatch } from "./record-batch.js";
 import { corrupt, decodeTopic, encodeTopic, numberOf, recordKey, type StateRecord } from "./records.js";
 
-/** A topic as the host may look at it, at any time between two envelopes. */
+/** The read-only view of a topic, valid between two envelopes. */
 export interface Topic extends TopicRef {
   /** The same frozen object in every message and effect of this topic. */
   readonly ref: TopicRef;
@@ -23,13 +23,13 @@ export interface Topic extends TopicRef {
   readonly isNamed: boolean;
 }
 
-/** A topic as the machine changes it. Whoever does calls `Topics.touch`. */
+/** The mutable state of a topic. Every change must be followed by `Topics.touch`. */
 export interface TopicState extends Topic {
   retention: Retention;
   nextOffset: number;
   newestPosition: number;
   isNamed: boolean;
-  /** In the list of what the next checkpoint writes. */
+  /** Already listed for the next checkpoint. */
   changed: boolean;
 }
 
@@ -140,10 +140,10 @@ function topicState(id: number, fields: Omit<Topic, "id" | "ref">): TopicState {
 }
 
 /** Topics in name order. Changes are merged in when a page is requested, so a burst of new topics costs one merge. */
-class TopicList {
+export class TopicList {
   #sorted: Topic[] = [];
   readonly #added = new Set<Topic>();
-  /** Of those that were sorted: who is never listed must not grow with every topic that comes and goes. */
+  /** Only topics from `#sorted`, so the set stays bounded on a node that never lists topics. */
   readonly #removed = new Set<Topic>();
 
   add(topic: Topic): void {

@@ -1,20 +1,20 @@
-/** Which blocks of a segment one read needs: those of its topics by their index, unless going through everything is quicker. */
+/** Selects the topics, positions and blocks that one read needs, and chooses between the index and a scan of the segment. */
 import type { BlockEntry } from "./block.js";
 import type { PageBuilder, TopicSelection } from "./message-store.js";
 import type { SegmentIndex } from "./segment-index.js";
 import type { TopicState, TopicTable } from "./topic-table.js";
 
-/** A wildcard is read topic by topic when it selects at most this many of a segment's topics, and those are quick to go through. */
+/** A wildcard is read by index if it selects at most the first number of topics, in a segment with at most the second. */
 const TOPICS_BY_INDEX_MAX = 16;
 const TOPICS_TRIED_MAX = 2_048;
-/** Named topics are read by index when they are few, or when a message of theirs comes with so many others: a read costs that much. */
+/** One read by index costs about as much as scanning this many messages. */
 const OTHERS_PER_READ = 64;
 
-/** One read: what it wants, and the page it fills. */
+/** A read in progress. */
 export interface Reading {
-  /** The topics that something can be there of; `null` where they are not named. */
+  /** The selected topics that have messages to read; `null` for a selection by predicate. */
   readonly waiting: readonly TopicState[] | null;
-  /** What lies between these two is looked at. */
+  /** The read covers the positions above `start`, up to `through`. */
   readonly start: number;
   readonly through: number;
   /** Something was trimmed up to here; at or below the query's `after` there is no gap. */
@@ -50,8 +50,8 @@ export function topicsByIndex(
 }
 
 /**
- * The blocks that the rest of the page needs, in order of offset, and the position up to which they are all that there is.
- * At least one message above `after` is among them up to there, unless there is none up to `through`.
+ * The blocks that the rest of the page needs, by offset, and the position up to which they are complete (`horizon`). They include a
+ * message between `after` and the horizon, unless there is none up to `through`.
  */
 export async function pick(
   reading: Reading,
@@ -83,23 +83,20 @@ export async function pick(
       break;
     }
     count += 1;
-    // What a page before this one may have had a part of does not count: some of it must still be ahead.
+    // An earlier page may have taken most of this block, so it does not count towards the limits.
     if (block.firstPosition <= after) continue;
     messages += block.messages;
-    // All of it: properties count, and the index knows the bytes of payloads alone.
+    // The whole length, because properties count too and `block.bytes` covers only payloads.
     bytes += block.length;
   }
   const blocks = found.slice(0, count).sort((a, b) => a.offset - b.offset);
   return { blocks, horizon };
 }
 
-/** What a topic that is not selected, or was deleted, has for a floor. */
+/** The floor of a topic that is deleted or not selected. */
 export const NOTHING_VISIBLE = Number.POSITIVE_INFINITY;
 
-/**
- * A function that gives the position above which a topic's messages are visible to this reader. It remembers what `accepts`
- * said: that may be a match of wildcards.
- */
+/** Maps a topic to the position above which this reader sees its messages. Caches `accepts`, which may match wildcards. */
 export function visibleAbove(topics: TopicSelection, table: TopicTable): (topicId: number) => number {
   const floorOf = (topicId: number): number => table.get(topicId)?.floor ?? NOTHING_VISIBLE;
   if ("ids" in topics) {
@@ -117,7 +114,7 @@ export function visibleAbove(topics: TopicSelection, table: TopicTable): (topicI
   };
 }
 
-/** Of the topics that are named by id those that have something above `after`, each once; `null` where they are not named. */
+/** The distinct selected topics with messages above `after`; `null` for a selection by predicate. */
 export function waitingTopics(
   topics: TopicSelection,
   table: TopicTable,

@@ -1,4 +1,4 @@
-/** Fetches blocks and groups of a segment: a checksum is over everything that is handed out. */
+/** Reads blocks and groups of a segment and verifies their checksums. */
 import { readFully } from "../../common/disk.js";
 import {
   type BlockEntry,
@@ -75,8 +75,8 @@ export function openGroup(
 }
 
 /**
- * A block less what stands at or below `floor`. A floor lies at the end of a block, except when the messages were applied again after a
- * crash and came into other blocks: only then is the block read.
+ * The part of a block above `floor`. Floors lie between blocks, unless a replay after a crash grouped the messages differently; only
+ * then is the block read.
  */
 export async function partAbove(
   handle: SegmentHandle,

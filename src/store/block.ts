@@ -1,6 +1,6 @@
 /**
- * The format of stored messages (pure). A group is what one write added: a run of positions without a hole, as one block per
- * topic. A block is what a reader of one topic fetches: a header with a checksum, then its records, oldest first.
+ * The format of stored messages. A group is a run of consecutive positions, stored as one block for each topic. A block is the unit
+ * of reading: a header with a checksum, then its records, oldest first.
  *
  *     group   magic u32 | bytes u32 | crc u32 of the rest of this header | blocks u32 | first position f64 | positions u32 | 0 u32
  *     block   bytes u32 | crc u32 of all that follows | topic id u32 | records u32 | payload bytes u32 | span of positions u32 |
@@ -8,7 +8,7 @@
  *     record  position step varint | flags u8 | payload bytes varint | [timestamp step] | [expiry] | [content type] | [publisher] |
  *             [properties] | payload
  *
- * What a record shares with the one before it (timestamp, content type, publisher) is left out; the first one follows no type and no publisher.
+ * A record omits timestamp, content type and publisher when they equal those of the previous record. The last two start out empty.
  */
 
 import { crc32 } from "node:zlib";
@@ -20,7 +20,7 @@ export const GROUP_HEADER_BYTES = 32;
 export const BLOCK_HEADER_BYTES = 56;
 /** Bytes of a record that are neither payload nor content type nor properties, at most: numbers and flags. */
 export const RECORD_BYTES_MAX = 40;
-/** Of one with a publisher or properties this many more. */
+/** The further bytes of a record with a publisher or properties, at most. */
 export const RECORD_EXTRA_BYTES_MAX = 16;
 const GROUP_MAGIC = 0x5052_474a; // "JGRP"
 

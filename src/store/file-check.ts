@@ -1,6 +1,6 @@
 /**
- * Reads a file of the store before it goes into a snapshot: what is damaged here must not become what others begin from. Of a segment that
- * grew since the snapshot before, only what was added.
+ * Verifies a store file before it enters a snapshot, so that damage does not spread to peers. A segment that grew since the last
+ * snapshot is checked only in its new part.
  */
 import { type Disk, type DiskFile, readWhole } from "../../common/disk.js";
 import { SealedIndex } from "./sealed-index.js";
@@ -16,7 +16,7 @@ export interface CheckedFile {
   readonly bytes: number;
 }
 
-/** Rejects with `FatalError` `store_corrupt`, or as the disk does. */
+/** Rejects with `FatalError` `store_corrupt` or a system error. */
 export async function checkStoreFile(disk: Disk, { name, path, from, bytes }: CheckedFile): Promise<void> {
   const parsed = parseStoreFileName(name);
   if (parsed === null || from >= bytes) return;

@@ -16,7 +16,7 @@ const MAGIC_AT = 24;
 const FORMAT_AT = 28;
 const META_PAGE = 8;
 const PAGE_BYTES_AT = 48;
-/** Of the free pages, whose keys are integers, and of the entries. */
+/** The flags of the tree of free pages, which has integer keys, and of the tree of entries. */
 const FLAGS = [
   { at: 52, flags: 8 },
   { at: 100, flags: 0 },
@@ -28,7 +28,7 @@ const FREE_ROOT_AT = 88;
 const ENTRIES_ROOT_AT = 136;
 const PAGE_BYTES_MAX = 65_536;
 
-/** Throws `FatalError` `store_corrupt` when the file is there and is not whole; system errors as they are. */
+/** Throws `FatalError` `store_corrupt` for a damaged file; a missing file is fine. System errors pass unchanged. */
 export async function checkLmdbFile(path: string): Promise<void> {
   const isThere = await access(path).then(
     () => true,
@@ -39,7 +39,7 @@ export async function checkLmdbFile(path: string): Promise<void> {
   const file = await open(path, "r");
   try {
     const { size } = await file.stat();
-    // Made, and nothing written to it yet: LMDB begins anew.
+    // A crash may leave an empty file, which LMDB initialises again.
     if (size === 0) return;
     const bytes = Buffer.alloc(PAGE_BYTES_MAX + META_BYTES);
     await file.read(bytes, 0, bytes.length, 0);
@@ -60,7 +60,7 @@ export async function checkLmdbFile(path: string): Promise<void> {
   }
 }
 
-/** What the trees use is in no list of free pages, which are the values of one of them. */
+/** Checks both trees, then that no free list (the values of the second tree) names a page in use. */
 function damageOfTrees(file: number, meta: Buffer, pageBytes: number): string | null {
   const pages = new LmdbPages(Number(meta.readBigUInt64LE(LAST_PAGE_AT)));
   const whole = { file, pageBytes, pages, transaction: meta.readBigUInt64LE(TRANSACTION_AT) };
@@ -83,8 +83,8 @@ function damageOfTrees(file: number, meta: Buffer, pageBytes: number): string | 
   return lists.every((list) => pages.takeFree(list)) ? null : "a page that is in use counts as free";
 }
 
-/** They write the two pages in turns, and LMDB reads the one whose turn it was. None has written yet: both say so. */
-function isBy(transaction: bigint, number: number): boolean {
+/** Transactions alternate between the two meta pages. Before the first commit both have transaction 0. */
+function belongsOnPage(transaction: bigint, number: number): boolean {
   return transaction === 0n || Number(transaction % 2n) === number;
 }
 
@@ -95,6 +95,6 @@ function isMeta(page: Buffer, number: number): boolean {
     page.readUInt32LE(MAGIC_AT) === MAGIC &&
     page.readUInt32LE(FORMAT_AT) === FORMAT &&
     FLAGS.every(({ at, flags }) => page.readUInt16LE(at) === flags) &&
-    isBy(page.readBigUInt64LE(TRANSACTION_AT), number)
+    belongsOnPage(page.readBigUInt64LE(TRANSACTION_AT), number)
   );
 }

@@ -1,20 +1,20 @@
 /**
  * The small state in LMDB: one environment in `state/`, binary keys and values.
  *
- * What is relied on of lmdb-js 3.5:
+ * The store relies on these properties of lmdb-js 3.5:
  * - `overlappingSync: false`. Then a commit is LMDB's own: the data pages are written and fdatasynced, then the meta page is written
- *   synchronously, all on a thread of the pool; the promise of the batch resolves after that, so what resolves is on disk. Two
+ *   synchronously, all on a thread of the pool; the promise of the batch resolves after that, so a resolved commit is on disk. Two
  *   meta pages take turns, so a power loss at any point leaves the state of this commit or of the one before. (The default, overlapping
  *   sync, resolves a commit before it is flushed and defers reuse of pages instead; nothing here would gain from it, as there
  *   is one commit at a time.)
  * - `batch` gathers its puts and removes in memory and hands them to the write thread as one transaction, all or nothing. It must
- *   not throw halfway (what was gathered so far would be written), so keys are checked before. The write thread reads values
+ *   not throw halfway (the changes gathered so far would be written), so keys are checked before. The write thread reads values
  *   until the commit ends, so it gets copies.
  * - The map starts small and LMDB grows it and the file by itself, also under read transactions that are held.
  * - `keyEncoding: "binary"`: keys are our UTF-8 bytes, ordered by byte, NUL and all (the default encoding is another order). With
  *   `encoding: "binary"` a value that is read is a copy outside the map.
  * - `eventTurnBatching: false`: there is nothing to gather but a batch, and with it a failed commit would also reject a promise that
- *   nobody holds.
+ *   has no handler.
  * - A failed commit rejects with an error whose `commitError` is a second promise that rejects too.
  *
  * LMDB has no checksums. Every value has one behind it, and all entries have a sum (state-sum.ts) in the same transaction.
@@ -54,9 +54,9 @@ type Environment = RootDatabase<Uint8Array, Uint8Array>;
 
 /** The lowest key: lmdb-js would otherwise leave out keys that begin with control characters. */
 const FIRST_KEY = Buffer.from([0]);
-/** Where the sum over all entries is: no key of the state is here, as this is no UTF-8. It is above all of them. */
+/** The key of the `StateSum`. It is invalid UTF-8, so it sorts after every key of the state and equals none. */
 const SUM_KEY = Buffer.from([0xff, 0xff]);
-/** A file that is there when the sum must be: a store of before sums has none. */
+/** A marker file: the store must have a sum. Stores of earlier releases have neither. */
 const SUMMED = "summed";
 const CRC_BYTES = 4;
 
@@ -86,7 +86,7 @@ export class LmdbStateStore implements StateStore {
   /** While a commit is under way: the state before it, as LMDB shows the new one a little before the promise says so. */
   #settled: SharedView | null = null;
   #busy = false;
-  /** What the last finished commit left; `null` where an earlier release left none. */
+  /** The sum as of the last commit; `null` in a store of an earlier release. */
   #sum: StateSum | null = null;
   #isMarked = false;
 
@@ -188,7 +188,7 @@ export class LmdbStateStore implements StateStore {
     let last: Uint8Array = new Uint8Array(0);
     try {
       for (const { key, value } of environment.getRange({ ...range, end: SUM_KEY })) {
-        // Pages that changed places have all entries, which are not found by their keys.
+        // Swapped pages leave the sum intact but break lookups by key.
         if (Buffer.compare(key, last) <= 0) throw corrupt(this.#path, "entries are out of order");
         last = key;
         const content = value.subarray(0, Math.max(0, value.length - CRC_BYTES));
@@ -205,7 +205,7 @@ export class LmdbStateStore implements StateStore {
     }
   }
 
-  /** All entries; at their end it is seen whether none is missing, or an old one in its place. */
+  /** Yields all entries, then compares their sum to detect missing or stale ones. */
   *#summed(environment: Environment, expected: StateSum | null): Iterable<Entry> {
     const sum = new StateSum();
     for (const entry of this.#entries(environment, { start: FIRST_KEY })) {
@@ -273,8 +273,8 @@ export class LmdbStateStore implements StateStore {
 const FILE_MODE: { readonly permissionsMode: number } = { permissionsMode: 0o600 };
 
 /**
- * The checksums of what is put (`null` for what is removed), which `sum` goes along with; `settled` has what was there before, `null` when
- * nothing was. Reads, and so may throw: it is done before a batch begins.
+ * Returns each change's checksum (`null` for a removal) and updates `sum`. `settled` has the previous values, or is `null` when all
+ * are replaced. Reading may throw, so this runs before the batch begins.
  */
 function checksums(
   environment: Environment,
@@ -331,7 +331,7 @@ function crcBefore(environment: Environment, key: Buffer, settled: Transaction |
   return value === undefined ? null : storedCrc(value);
 }
 
-/** What stands behind a value; `null` when it is too short for that. */
+/** The checksum at the end of a stored value; `null` when the value is too short. */
 function storedCrc(value: Uint8Array): number | null {
   const at = value.length - CRC_BYTES;
   return at < 0 ? null : new DataView(value.buffer, value.byteOffset, value.byteLength).getUint32(at, true);

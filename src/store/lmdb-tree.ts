@@ -1,17 +1,18 @@
 /**
- * Goes through the pages of an LMDB tree from its root before LMDB itself does, which takes what a page says without a look and brings the
- * process down where it is not so: every page must say its own number, a kind that fits and a transaction that has been, have one use, and
- * nothing in its used room but its nodes. Keys must be in order, and below a branch where it says: a write would go astray otherwise.
+ * Validates the trees of an LMDB file; lmdb-file.ts gives the reason. Each page must carry its own number, a valid kind and a
+ * committed transaction, be used once, and have nodes that exactly fill its used space. Keys must be sorted and within the bounds of
+ * the parent branch.
  *
- * A page begins with its number u64, a transaction u64, padding u16, its kind u16, and where its free room begins and ends, u16 each; two
- * bytes a node follow, that say where it is; all three count from the end of the header. A node begins with u16 low and high half of its size (in a branch: of the number of a page, with a
- * third part in its flags), flags u16, bytes of its key u16.
+ *     page   number u64 | transaction u64 | padding u16 | kind u16 | start and end of free space, u16 each | node offsets, u16 each
+ *     node   value size u32 | flags u16 | key size u16 | key | value
+ *
+ * Offsets count from the end of the page header. In a branch, a node's value size and flags together hold the child's page number.
  */
 import { readSync } from "node:fs";
 
 const HEADER_BYTES = 24;
 const PAGE_TRANSACTION_AT = 8;
-/** Where a page says of what kind it is. */
+/** Offset of the kind in a page header. */
 export const KIND_AT = 18;
 const LOWER_AT = 20;
 const UPPER_AT = 22;
@@ -19,7 +20,7 @@ const BRANCH = 1;
 const LEAF = 2;
 const OVERFLOW = 4;
 const NODE_BYTES = 8;
-/** What stands for a value on pages of its own: the first page, its transaction, how many they are. */
+/** A reference to an overflow value: first page, transaction, number of pages. */
 const REFERENCE_BYTES = 24;
 const REFERENCE_PAGES_AT = 16;
 const BIG_VALUE = 1;
@@ -27,24 +28,24 @@ const NO_PAGE = 0xffff_ffff_ffff_ffffn;
 const DEPTH_MAX = 32;
 
 export interface LmdbTree {
-  /** Descriptor. Read without turns of the event loop, of which there would be one a page: nothing else runs yet. */
+  /** A descriptor for blocking reads. They save a turn of the event loop for each page, and the node does not serve yet. */
   readonly file: number;
   readonly pageBytes: number;
   readonly root: bigint;
-  /** The last that was committed. A page of a later one would be written to in place. */
+  /** The last committed transaction. LMDB would modify a page of a later one in place. */
   readonly transaction: bigint;
   readonly pages: LmdbPages;
-  /** Children of a branch: of the entries' one has two, LMDB insists. */
+  /** LMDB asserts at least two children for a branch in the tree of entries. */
   readonly childrenMin: number;
-  /** Of every key: those of the free pages' are numbers of transactions, and the entries' are not empty. */
+  /** Whether a key length is valid: free lists are keyed by transaction number, and entries have no empty key. */
   readonly isKeyBytes: (bytes: number) => boolean;
-  /** The order of keys that have such a length. */
+  /** Called only with keys of a valid length. */
   readonly compareKeys: (a: Buffer, b: Buffer) => number;
-  /** Is shown every value, which is valid until it returns; `null` where nobody wants to see them. */
+  /** Receives each value; the buffer is valid only during the call. */
   readonly onValue: ((value: Buffer) => void) | null;
 }
 
-/** What is wrong with a tree; `null` for a sound one. */
+/** Describes the first damage found; `null` for a sound tree. */
 export function damageOf(tree: LmdbTree): string | null {
   return tree.root === NO_PAGE
     ? null
@@ -64,7 +65,7 @@ function damageAt(tree: LmdbTree, number: number, place: Place): string | null {
     return `there is no page ${number}, or it is used twice`;
   const page = Buffer.allocUnsafe(pageBytes);
   readSync(file, page, 0, pageBytes, number * pageBytes);
-  // With a bit more it would be a page of another layout.
+  // Any further flag would make LMDB assume another page layout.
   const kind = page.readUInt16LE(KIND_AT);
   if (!isPage(tree, page, number) || (kind !== BRANCH && kind !== LEAF)) {
     return `page ${number} is not what it was`;
@@ -100,12 +101,12 @@ function nodesOf(page: Buffer, lower: number, upper: number, kind: number): read
   return end === page.length ? nodes : null;
 }
 
-/** Of the value, within the page. */
+/** The bytes that a node's value takes within the page. */
 function heldBytes(page: Buffer, node: number): number {
   return page.readUInt16LE(node + 4) === BIG_VALUE ? REFERENCE_BYTES : sizeOf(page, node);
 }
 
-/** `null` for the first of a branch, which stands for whatever is below the second; nothing at all where one has no good length. */
+/** The page's keys, or `null` if one has an invalid length. A branch's first key is `null`, since LMDB ignores it. */
 function keysOf(
   tree: LmdbTree,
   page: Buffer,
@@ -128,7 +129,7 @@ function areOrdered({ compareKeys }: LmdbTree, keys: readonly (Buffer | null)[],
   for (const key of keys) {
     if (key === null) continue;
     const order = low === null ? 1 : compareKeys(key, low);
-    // Only the lowest of a page may be what the branch above says.
+    // Only the first key may equal the parent's lower bound.
     if (order < 0 || (order === 0 && !isFirst)) return false;
     [low, isFirst] = [key, false];
   }
@@ -141,7 +142,7 @@ function isPage({ transaction }: LmdbTree, head: Buffer, number: number): boolea
   );
 }
 
-/** Something in the page itself, which says its number rightly. */
+/** The caller has verified the page's number. */
 function damaged(page: Buffer): string {
   return `page ${page.readBigUInt64LE(0)} is damaged`;
 }
@@ -152,7 +153,7 @@ function damageBelow(tree: LmdbTree, page: Buffer, node: number, place: Place): 
 
 function damageOfLeaf(tree: LmdbTree, page: Buffer, node: number): string | null {
   const flags = page.readUInt16LE(node + 4);
-  // Other flags tell of databases within this one, and of several values of a key.
+  // Other flags mark sub-databases and duplicate keys, which the store never uses.
   if (flags !== 0 && flags !== BIG_VALUE) return damaged(page);
   const begin = node + NODE_BYTES + page.readUInt16LE(node + 6);
   const size = sizeOf(page, node);
@@ -165,7 +166,7 @@ function sizeOf(page: Buffer, node: number): number {
   return page.readUInt16LE(node) + page.readUInt16LE(node + 2) * 0x1_0000;
 }
 
-/** A value on pages of its own: the first says how many they are, as the reference does. */
+/** An overflow value: its first page and its reference must agree on the number of pages. */
 function damageOfBig(tree: LmdbTree, reference: Buffer, size: number): string | null {
   const { file, pageBytes, pages, onValue } = tree;
   const number = Number(reference.readBigUInt64LE(0));
@@ -184,7 +185,7 @@ function damageOfBig(tree: LmdbTree, reference: Buffer, size: number): string | 
   return null;
 }
 
-/** The first two are not for trees. */
+/** Pages 0 and 1 are the meta pages. */
 const PAGES_FIRST = 2;
 const ID_BYTES = 8;
 
@@ -192,17 +193,15 @@ const ID_BYTES = 8;
 export class LmdbPages {
   readonly #isTaken: Uint8Array;
 
-  /** `lastPage`: the file has as many. */
   constructor(lastPage: number) {
     this.#isTaken = new Uint8Array(lastPage + 1).fill(1, 0, PAGES_FIRST);
   }
 
-  /** Whether there is such a page. */
   has(number: number): boolean {
     return Number.isSafeInteger(number) && number >= PAGES_FIRST && number < this.#isTaken.length;
   }
 
-  /** They have this use from here on. False when there are no such pages, or one of them has a use. */
+  /** Marks a run of pages as used. Returns false if a page is out of range or used already. */
   take(first: number, count: number): boolean {
     const end = first + count;
     if (count < 1 || !this.has(first) || !this.has(end - 1)) return false;
@@ -212,8 +211,8 @@ export class LmdbPages {
   }
 
   /**
-   * Takes what a list of free pages names. It is i64 each: how many follow; then zero for nothing, the number of a page, or a negative count
-   * and the number of the first of so many. False when it is no such list, or names what is taken.
+   * Marks the pages of a free list; false if the list is malformed or names a used page. A list is a sequence of i64: its length,
+   * then entries that are zero (unused), a page number, or a negative count followed by the first page of a run.
    */
   takeFree(list: Buffer): boolean {
     if (list.length < ID_BYTES || list.length % ID_BYTES !== 0) return false;

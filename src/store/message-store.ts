@@ -1,7 +1,4 @@
-/**
- * Port: the messages that are kept. Written behind the log, read by cursor. Implementations: segment-store.ts (disk) and
- * memory-store.ts (twin). One contract suite runs on both.
- */
+/** Port: the stored messages, written behind the log and read by cursor. segment-store.ts implements it. */
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 
 /** A place up to which everything appended is durable; after a restart the store is cut back to the mark it is opened with. */
@@ -36,13 +33,12 @@ export interface ReadPage {
   /** Every matching message up to here is in this page or was before it: the next page's `after`. */
   readonly next: number;
   /**
-   * 0, or the highest position above `after` at which a matching message was trimmed by retention: an explicit gap that the
-   * reader has to be told of. What other topics still keep below it comes all the same, in this page and the next ones.
+   * The highest position above `after` at which retention trimmed a matching message; 0 for none. The reader must be told of this
+   * gap. Messages that other topics still keep below it are returned as usual.
    */
   readonly trimmedThrough: number;
 }
 
-/** What a topic holds now. */
 export interface TopicStats {
   readonly messages: number;
   readonly bytes: number;
@@ -50,38 +46,37 @@ export interface TopicStats {
   readonly firstPosition: number;
 }
 
-/** For each topic the position above which somebody needs its messages; Infinity when nobody does. */
+/** For each topic, the position above which a session or share needs its messages; Infinity when none does. */
 export type HoldAbove = (topicId: number) => number;
 
 /** Limits for one round of retention. */
 export interface RetentionPolicy {
   readonly nowMs: number;
-  /** All segments together, the oldest dropped first. Those that are held do not count. */
+  /** The limit on all segments that are not held; the oldest are dropped first. */
   readonly bytesMax: number;
-  /** Segments that are dropped only because of `bytesMax` and that are held: the oldest of them go past so many bytes (0 when missing). */
+  /** The limit on held segments beyond `bytesMax`; the oldest are dropped first. Defaults to 0. */
   readonly heldBytesMax?: number;
   /** Per topic: age and bytes in force (topic's own or the node's default); `null` for a topic that is gone. */
   readonly topic: (topicId: number) => { readonly ageMs: number; readonly bytes: number } | null;
   /**
-   * What is held back. Asked once a round, when something would go: the topics, and the positions up to which they would. Nothing else goes
-   * in this round.
+   * Called at most once a round, with the position up to which each topic would be trimmed. Returns the holds on these topics. The
+   * round trims nothing that it did not ask about.
    */
   readonly holds?: (wouldGo: ReadonlyMap<number, number>) => Promise<HoldAbove>;
 }
 
-/** What a round of retention took from those who needed it. */
+/** The held messages that a round of retention had to drop. */
 export interface RetentionOutcome {
-  /** So many messages at most. */
+  /** An upper bound. */
   readonly lostMessages: number;
-  /** Their topics, with the positions up to which they went. */
+  /** By topic id, the highest position lost. */
   readonly lost: ReadonlyMap<number, number>;
 }
 
 export interface MessageStore {
   /**
-   * Opens and cuts back to `mark` (what is beyond was applied after it and will be applied again).
-   * `resolve` turns a topic id into the topic, `undefined` when it was deleted: its messages are then skipped for ever.
-   * Throws `FatalError` `store_corrupt` when less is there than the mark says or a sealed segment does not check.
+   * Opens the store and truncates it to `mark`; the log replays later messages. `resolve` returns `undefined` for a deleted topic,
+   * whose messages are then skipped. Throws `FatalError` `store_corrupt` when data up to the mark is missing or damaged.
    */
   open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void>;
 
@@ -100,7 +95,7 @@ export interface MessageStore {
   /** Reads by cursor. Pages on with `next` until it reaches `through`. */
   read(query: ReadQuery): Promise<ReadPage>;
 
-  /** So many bytes at most are in the page that `read` would give, beside one message: known without a read. */
+  /** Estimates, without reading, the most bytes that `read` would return, apart from one message. */
   pageBytes(query: ReadQuery): number;
 
   stats(topicId: number): TopicStats;
@@ -108,7 +103,7 @@ export interface MessageStore {
   /** The highest position above `after` (0) that was trimmed out of any of these topics; 0 when none was. */
   trimmedThrough(topics: TopicSelection, after?: number): number;
 
-  /** Lets go of what is past its limits: drops whole sealed segments, hides older messages of a topic with a shorter limit. */
+  /** Applies the limits: drops whole segments, and hides the older messages of topics with a tighter limit. */
   retain(policy: RetentionPolicy): Promise<RetentionOutcome>;
 
   /** The topic was deleted: its messages are not read any more. */
@@ -120,10 +115,7 @@ export interface MessageStore {
   /** Files that hold everything up to a mark, for a snapshot: each an append-only file and how much of it counts. */
   files(mark: StoreMark): readonly { readonly name: string; readonly path: string; readonly bytes: number }[];
 
-  /**
-   * Reads bytes `from` to `bytes` of one of those files, at whatever name it has now, before it may go into a snapshot. Rejects with
-   * `store_corrupt` when they do not check.
-   */
+  /** Verifies a range of a file from `files` before it enters a snapshot. Rejects with `store_corrupt`. */
   check(file: {
     readonly name: string;
     readonly path: string;
@@ -131,12 +123,12 @@ export interface MessageStore {
     readonly bytes: number;
   }): Promise<void>;
 
-  /** Holds back the dropping of segments while a snapshot links them; the function given back lets go. */
+  /** Defers the removal of files while a snapshot links them. Returns the function that ends the hold. */
   hold(): () => void;
 
   /**
-   * Throws everything away and takes the files of a snapshot instead (as `files` gave them); `read` gives their bytes, `link` a file
-   * itself where the disk can (false: it cannot). `open` is called after, with the snapshot's mark.
+   * Stages a snapshot's files, which replace all messages at the next `open` with the snapshot's mark. `link` tries a hard link;
+   * where it returns false, `read` supplies the bytes.
    */
   replace(
     files: readonly { readonly name: string; readonly bytes: number }[],

@@ -1,12 +1,11 @@
 /**
- * The newest messages, in memory: what readers near the head are given without touching the disk, and the only place of what
- * is not written yet. Positions are contiguous, so a position is an index. Holding a message holds the log buffer that its payload
- * is a view of; as the messages here are contiguous, those buffers are little more than the payloads.
+ * The newest messages in memory: they serve readers near the head and wait here to be written. Positions are contiguous, so a
+ * position is an index. A payload keeps its log buffer alive, which costs little because its neighbours are here too.
  */
 import { assertInvariant } from "../errors.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 
-/** What a message costs beside its payload: the object, its view and its slot. */
+/** A message's memory beside its payload: the object, its view and its slot. */
 export const MESSAGE_OVERHEAD_BYTES = 200;
 /** Slots before the first message are given back when there are this many and they are the greater part. */
 const SPARE_SLOTS_MAX = 4_096;
@@ -15,7 +14,7 @@ export class RecentMessages {
   readonly #bytesMax: number;
   /** Slots before `#head` are empty; the message of position p is at `p - #first + #head`. */
   #slots: (StoredMessage | undefined)[] = [];
-  /** In the same places, the position of the message before it in its topic, once that is told; 0 for none. */
+  /** Parallel to `#slots`: the position of the previous message of the same topic, set by `link`; 0 for none. */
   #previous: number[] = [];
   #head = 0;
   #first: number;
@@ -58,14 +57,14 @@ export class RecentMessages {
     return message;
   }
 
-  /** `previous` is the position of the message before it in its topic, which may be here no more. */
+  /** `previous` is the position of the topic's previous message, which may have been evicted. */
   link(position: number, previous: number): void {
     this.#previous[position - this.#first + this.#head] = previous;
   }
 
   /**
-   * Puts the positions of one topic's messages that are here and above `after` behind those that `found` has, from `newest` back. Gives the position
-   * of the next older one, which is not here or not above `after`; `null` when more than `foundMax` would be there.
+   * Follows one topic's links back from `newest` and adds the positions above `after` to `found`. Returns the first position not
+   * added, or `null` when `found` would exceed `foundMax`.
    */
   trace(newest: number, after: number, found: number[], foundMax: number): number | null {
     const lowest = Math.max(after + 1, this.#first);
@@ -77,7 +76,7 @@ export class RecentMessages {
     return at;
   }
 
-  /** Lets go of the oldest while there is too much, but of nothing above `through`: the disk has what is up to there. */
+  /** Evicts the oldest messages beyond the byte limit, but none above `through`, which are not written yet. */
   evict(through: number): void {
     while (this.#bytes > this.#bytesMax && this.#first <= through) {
       const message = this.#slots[this.#head];

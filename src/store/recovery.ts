@@ -1,7 +1,6 @@
 /**
- * Opens the directory of segments at a mark: cuts away what came after it, checks that what is before it is there, makes lost
- * indexes again, and counts what every topic has. What was dropped on purpose is told from what is missing by the list of
- * trims.
+ * Opens the segments at a mark: removes later data, verifies earlier data, rebuilds lost indexes and counts each topic's messages.
+ * The trims file tells dropped segments from missing ones.
  */
 import { type Disk, type DiskFile, readWhole, writeAside } from "../../common/disk.js";
 import { FatalError } from "../errors.js";
@@ -28,7 +27,7 @@ import { encodeSidecar } from "./sidecar.js";
 import type { TopicTable } from "./topic-table.js";
 import { decodeTrims, encodeTrims, isDropped, NO_TRIMS, type Trims } from "./trims.js";
 
-/** What was trimmed, and the number (0 for none) and size of the file that says so. */
+/** The trims, with the number (0 for none) and size of their file. */
 export interface KeptTrims {
   readonly trims: Trims;
   readonly number: number;
@@ -69,7 +68,7 @@ export class Recovery {
     return kept;
   }
 
-  /** Counts what the catalog's segments hold above the floors of the table. */
+  /** Counts each topic's messages above its floor. */
   async count(table: TopicTable): Promise<void> {
     const { active, sealed } = this.#catalog;
     for (const segment of active === null ? sealed : [...sealed, active]) {
@@ -161,7 +160,7 @@ export class Recovery {
     });
   }
 
-  /** The index of a segment, closed again; `null` when it is missing or any of its rows is damaged: readers would meet those for ever. */
+  /** Verifies a segment's index and closes it again; `null` when it is missing or damaged and must be rebuilt. */
   async #soundIndex(number: number): Promise<SealedIndex | null> {
     const index = await SealedIndex.open(this.#disk, this.#catalog.path(number, "idx"));
     try {
@@ -185,7 +184,7 @@ export class Recovery {
     const index = new GrowingIndex();
     const path = this.#catalog.path(number, "seg");
     const lastPosition = await scanSegment(file, path, bytes, basePosition, index);
-    // It may have come as a file from another node and was never synced here.
+    // The segment may come from a peer's snapshot and not be synced yet.
     await file.sync();
     const sidecar = await encodeSidecar(index, { number, bytes, basePosition, lastPosition });
     await writeAside(this.#disk, this.#catalog.directory, storeFileName(number, "idx"), sidecar);

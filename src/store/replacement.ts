@@ -1,7 +1,6 @@
 /**
- * Takes the files of a snapshot in place of those that are there. They are written into a directory aside and made durable; which of
- * the two directories counts is decided by the mark that the store is opened with, as the mark changes in one transaction
- * with the rest of the state. So a crash at any point leaves the old messages with the old state or the new with the new.
+ * Replaces the store's files with a snapshot's. They are staged durably in a second directory, and the mark passed to `open` selects
+ * one of the two. The mark is committed with the state, so after any crash messages and state belong together.
  */
 import { type Disk, readWhole, unlessMissing, writeFully } from "../../common/disk.js";
 import { assertInvariant } from "../errors.js";
@@ -11,7 +10,7 @@ import { GrowingIndex } from "./segment-index.js";
 import { readBasePosition, scanSegment } from "./segment-walk.js";
 import { decodeTrims, isDropped } from "./trims.js";
 
-/** The directory in use, the one that a replacement is written to, and the one that it takes the place of. */
+/** The directory in use, the staged one, and the old one during the swap. */
 export const CURRENT = "messages";
 const INCOMING = "messages.incoming";
 const OUTGOING = "messages.outgoing";
@@ -19,10 +18,9 @@ const OUTGOING = "messages.outgoing";
 const COMPLETE = "complete";
 const READ_BYTES = 1024 * 1024;
 
-/** Where the files come from. */
 export interface ReplacementSource {
   read(name: string, offset: number, length: number): Promise<Uint8Array>;
-  /** Puts the durable file itself there; false: it has to be read. */
+  /** Hard-links the durable file to `path`; false when it has to be copied. */
   link(name: string, path: string): Promise<boolean>;
 }
 
@@ -82,7 +80,7 @@ export async function settleReplacement(disk: Disk, parent: string, mark: StoreM
   } else if (names.includes(OUTGOING) && !names.includes(CURRENT)) {
     await disk.rename(path(OUTGOING), path(CURRENT));
   }
-  // Also what was renamed by a life that crashed then: on the disk before anything goes that would be needed without it.
+  // The renames, including those of a run that crashed here, must be durable before the other directory is removed.
   await disk.syncDirectory(parent);
   await disk.removeTree(path(INCOMING));
   await disk.removeTree(path(OUTGOING));

@@ -1,7 +1,6 @@
 /**
- * Decides what retention takes away in one round, without taking it: new floors per topic (at the end of a block) and the segments
- * that nobody needs any more. Looks only at topics that are past a limit, and at the segments where their oldest messages
- * are; what is still kept is not gone through.
+ * Plans one round of retention without changing anything: new floors for topics, always at the end of a block, and the segments to
+ * drop. It visits only topics past a limit and the segments with their oldest messages.
  */
 
 import { partAbove } from "./block-reader.js";
@@ -15,11 +14,11 @@ const PRELOAD_TOPICS_MIN = 64;
 /** Topics looked at before other work gets a turn. */
 const TOPICS_PER_TURN = 1_000;
 
-/** What is to become of one topic. */
+/** The planned trim of one topic. */
 export interface TopicTrim {
   readonly state: TopicState;
   floor: number;
-  /** Messages and bytes that go. */
+  /** The messages and bytes to remove. */
   messages: number;
   bytes: number;
   /** Of the oldest message that stays and is written; 0 when none was found. */
@@ -31,11 +30,11 @@ export interface RetentionPlan extends RetentionOutcome {
   readonly trims: ReadonlyMap<number, TopicTrim>;
   /** Numbers of the segments to drop. */
   readonly drops: ReadonlySet<number>;
-  /** The topics that lose something, with the positions up to which they do. */
+  /** By topic id, the floors that rise. */
   readonly moved: ReadonlyMap<number, number>;
 }
 
-/** What a round must keep to: a plan for which it was asked what is held, and the answer. */
+/** Bounds the second pass of a round: the first pass's plan, and the holds reported for that plan. */
 export interface Consent {
   readonly plan: RetentionPlan;
   /** Position of the newest message that the plan looked at. */
@@ -75,7 +74,7 @@ export class RetentionRound {
     this.#yieldTurn = yieldTurn;
   }
 
-  /** Topics of the table that are gone by the policy, and those past a limit made pending. */
+  /** Marks the topics past a limit as pending, and returns the ids of deleted topics. */
   async begin(): Promise<readonly number[]> {
     const gone: number[] = [];
     let looked = 0;
@@ -120,10 +119,7 @@ export class RetentionRound {
     return active === null || active.lastPosition === active.basePosition ? [...sealed] : [...sealed, active];
   }
 
-  /**
-   * The oldest segments, as many as are too much for all together. Those with something in them that is held only have to go when they are
-   * too much themselves.
-   */
+  /** Selects the oldest segments beyond `bytesMax`. Segments with held messages are dropped only beyond `heldBytesMax`. */
   async #pastBytes(
     segments: readonly Segment[],
   ): Promise<{ readonly drops: Set<number>; readonly held: ReadonlySet<number> }> {
@@ -149,13 +145,13 @@ export class RetentionRound {
     return { drops, held: new Set([...held].map(({ number }) => number)) };
   }
 
-  /** Whether it was in the plan and has grown no further since. */
+  /** Whether the first plan dropped the segment and it has not grown since. */
   #isAgreed({ number, lastPosition }: Segment): boolean {
     const consent = this.#consent;
     return consent === null || (consent.plan.drops.has(number) && lastPosition <= consent.lastPosition);
   }
 
-  /** Whether there is a message in it that somebody needs. */
+  /** Whether a session or share needs a message of the segment. */
   async #isHeld(segment: Segment): Promise<boolean> {
     if (this.#consent === null) return false;
     const { holdAbove } = this.#consent;
@@ -173,7 +169,7 @@ export class RetentionRound {
     return Math.min(plan.moved.get(topicId) ?? 0, holdAbove(topicId));
   }
 
-  /** Every topic loses what it has in a segment past the limit of all: everything, or what is not held of it. */
+  /** Trims every topic in a segment beyond `bytesMax`; held messages are trimmed only with `everything`. */
   async #takeFrom(handle: SegmentHandle, everything: boolean): Promise<void> {
     const { index } = handle;
     await index.preload();
@@ -184,7 +180,7 @@ export class RetentionRound {
         if (looked % TOPICS_PER_TURN === 0) await this.#yieldTurn();
         const state = this.#table.get(id);
         const summary = index.summary(id);
-        // What is settled is held from its oldest message on.
+        // A settled topic is held from its oldest remaining message on.
         if (state === undefined || summary === undefined || this.#trims.has(id)) continue;
         const trim = this.#pending.get(id) ?? begun(state, null);
         if (summary.lastPosition <= trim.floor) continue;
@@ -192,7 +188,7 @@ export class RetentionRound {
         const through = this.#mayGoThrough(id);
         const stays = await takeBlocks(handle, id, summary, trim, (piece, isWhole) => {
           if (piece.lastPosition <= through) return true;
-          // A part of it may be nobody's loss.
+          // Go block by block, so that messages which are not held do not count as lost.
           if (isWhole && piece.firstPosition <= through) return false;
           if (everything) this.#lose(id, piece);
           return everything;
@@ -204,14 +200,14 @@ export class RetentionRound {
     }
   }
 
-  /** A piece of a topic goes that is beyond what may. */
+  /** Counts a dropped piece as lost if it was held. */
   #lose(topicId: number, piece: Piece): void {
     if (piece.lastPosition <= (this.#consent?.holdAbove(topicId) ?? 0)) return;
     this.#lost.set(topicId, piece.lastPosition);
     this.#lostMessages += piece.messages;
   }
 
-  /** Trims the pending topics of a segment as far as their limits ask, and finds what stays. */
+  /** Trims a segment's pending topics to their limits and finds their oldest remaining messages. */
   async #trimWithin(handle: SegmentHandle): Promise<void> {
     const { index } = handle;
     const preloads = this.#pending.size >= PRELOAD_TOPICS_MIN;
@@ -233,11 +229,11 @@ export class RetentionRound {
 
   #settle(id: number, trim: Pending): void {
     this.#pending.delete(id);
-    // A topic that turned out to lose nothing is settled too: what is known of its oldest block is up to date then.
+    // Also recorded when nothing was trimmed, to refresh the position and time of the topic's oldest block.
     this.#trims.set(id, trim);
   }
 
-  /** Whether a segment has a message that somebody may still read. */
+  /** Whether the segment has a message above its topic's floor. */
   async #isNeeded(segment: Segment): Promise<boolean> {
     const isVisible = (topicId: number, lastPosition: number): boolean => {
       const state = this.#table.get(topicId);
@@ -251,7 +247,7 @@ export class RetentionRound {
     return found !== null;
   }
 
-  /** A topic of which the segment's last position passes; `null` when there is none. */
+  /** The first topic whose last position in the segment satisfies `passes`. */
   #findTopic(
     segment: Segment,
     passes: (topicId: number, lastPosition: number) => boolean,
@@ -277,7 +273,7 @@ function begun(state: TopicState, limits: Pending["limits"]): Pending {
   return { state, floor: state.floor, messages: 0, bytes: 0, firstPosition: 0, firstTimestampMs: 0, limits };
 }
 
-/** What of a topic is looked at: a block, or all that a segment has of it. */
+/** One block, or all of a topic's blocks in a segment. */
 interface Piece {
   readonly messages: number;
   readonly bytes: number;
@@ -286,7 +282,7 @@ interface Piece {
   readonly newestTimestampMs: number;
 }
 
-/** Too old as a whole, or not needed to fill the topic's bytes, and not held: what stays is never less than the limit for lack of a part. */
+/** Whether a piece is not held and is either wholly too old, or the topic still reaches its byte limit without it. */
 function isPastLimits(trim: Pending, piece: Piece): boolean {
   const { limits, state } = trim;
   if (limits === null || piece.lastPosition > limits.through) return false;
@@ -303,7 +299,7 @@ async function takeBlocks(
   trim: Pending,
   goes: (piece: Piece, isWhole: boolean) => boolean,
 ): Promise<boolean> {
-  // All of it at once, when none of it was trimmed before and all of it is.
+  // The summary suffices when all of the topic's blocks here are untrimmed and all are to go.
   if (summary.firstPosition > trim.floor && goes(summary, true)) {
     take(trim, summary);
     return false;

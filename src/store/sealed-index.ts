@@ -145,7 +145,7 @@ export class SealedIndex implements SegmentIndex {
     return this.#file.close();
   }
 
-  /** Of a long list, a row at or a little before the first that reaches above `after`: halved on disk, a row at a time. */
+  /** Binary search on disk for a row at most `ROWS_PER_READ` before the first one that reaches above `after`. */
   async #firstRowAbove(topic: Topic, after: number): Promise<number> {
     let low = 0;
     let high = topic.rows;

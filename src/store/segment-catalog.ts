@@ -1,6 +1,6 @@
 /**
- * The segments there are: the sealed ones oldest first, and the one being written. Opens sealed ones for readers and keeps the most
- * recently used open, within a ceiling on descriptors and on index bytes in memory.
+ * The list of segments: the sealed ones, oldest first, and the active one. Keeps recently used sealed segments open, within limits
+ * on descriptors and on index memory.
  */
 import type { Disk, DiskFile } from "../../common/disk.js";
 import { lowerBound } from "../../common/search.js";
@@ -20,11 +20,11 @@ export interface SealedSegment {
   readonly bytes: number;
   readonly indexBytes: number;
   readonly marks: TopicMarks;
-  /** A topic that was seen to have visible messages here, through this position: while it has, the segment is needed. */
+  /** A topic last seen with visible messages here. Retention checks it first, to keep the segment without opening it. */
   witness: { readonly topicId: number; readonly lastPosition: number } | null;
 }
 
-/** The segment that is being written. `bytes` and `lastPosition` cover what is written and in the index. */
+/** The segment that is being written. `bytes` and `lastPosition` cover the groups that are written and indexed. */
 export interface ActiveSegment {
   readonly kind: "active";
   readonly number: number;
@@ -37,7 +37,7 @@ export interface ActiveSegment {
 
 export type Segment = SealedSegment | ActiveSegment;
 
-/** What whoever still uses messages that were let go of is told. */
+/** The error for a reader or writer that outlives the store's files. */
 export function storeClosed(): JangadaError {
   return new JangadaError("not_ready", "the messages are being replaced or closed; try again");
 }
@@ -46,11 +46,11 @@ export function storeClosed(): JangadaError {
 const OPEN_SEGMENTS_MAX = 48;
 const OPEN_INDEX_BYTES_MAX = 64 * 1024 * 1024;
 
-/** A segment's file and index, open for as long as somebody reads from it. */
+/** A segment's open file and index, with a count of their readers. */
 export class SegmentHandle {
   readonly path: string;
   readonly file: DiskFile;
-  /** For what readers want in pieces. */
+  /** Coalesces the reads of single blocks. */
   readonly reads: SharedReads;
   readonly index: SegmentIndex;
   /** Bytes of memory that its index takes. */
@@ -89,13 +89,13 @@ export class SegmentHandle {
     return this.#closed === null;
   }
 
-  /** Closes it once nobody reads any more. */
+  /** Closes the files after the last reader has finished. */
   retire(): void {
     this.#retired = true;
     this.#closeWhenUnused();
   }
 
-  /** Resolves when a retired handle is closed, if nobody reads from it. */
+  /** Waits for a close that has begun; does not wait for readers. */
   async closed(): Promise<void> {
     await this.#closed;
   }
@@ -131,7 +131,7 @@ export class SegmentCatalog {
 
   /** The oldest segment that reaches above `position`. Throws `JangadaError` `not_ready` once the catalog is closed. */
   firstAbove(position: number): Segment | null {
-    // A reader that went on would take messages for dropped.
+    // Otherwise a reader would mistake the empty catalog for dropped messages.
     if (this.#isClosed) throw storeClosed();
     const place = lowerBound(this.sealed.length, (i) => (this.sealed[i]?.lastPosition ?? 0) > position);
     const sealed = this.sealed[place];
@@ -157,7 +157,7 @@ export class SegmentCatalog {
       this.#open.delete(segment.number);
       this.#open.set(segment.number, opened);
       const handle = await opened;
-      // It may have been let go of while this reader waited for its turn.
+      // The handle may have been evicted while this reader waited.
       if (!handle.usable) continue;
       const result = handle.use(work);
       this.#evict();
@@ -165,7 +165,7 @@ export class SegmentCatalog {
     }
   }
 
-  /** Takes sealed segments out; their files are still there, for whoever reads from them. */
+  /** Removes sealed segments from the list. Reads in progress keep their files open. */
   drop(numbers: ReadonlySet<number>): void {
     this.sealed = this.sealed.filter((segment) => !numbers.has(segment.number));
     this.version += 1;
@@ -175,7 +175,7 @@ export class SegmentCatalog {
     }
   }
 
-  /** Lets go of every file once nobody reads from it, and of the segments. */
+  /** Empties the catalog. Each file is closed after its last reader has finished. */
   async close(): Promise<void> {
     this.#isClosed = true;
     const handles = [...this.#open.values()];
@@ -231,7 +231,7 @@ export class SegmentCatalog {
   }
 }
 
-/** One bit in so many is set at most: ids that follow each other never share one. One to two bytes a topic. */
+/** At most one bit in eight is set, and consecutive ids never collide. Costs one to two bytes a topic. */
 const BITS_PER_TOPIC = 8;
 
 /** A bitmap of the topics in a sealed segment, so that readers can skip it unopened. It has false positives but no false negatives. */

@@ -1,9 +1,9 @@
 /**
- * Names and headers of segment files (pure). A segment is a header and then groups (block.ts), nothing between:
+ * Names, headers and errors of the store's files. A segment is a header followed by groups (block.ts):
  *
  *     000000000001.seg   header, group, group, ...     append-only
  *     000000000001.idx   its index, once it is sealed  (sidecar.ts)
- *     000000000001.trims what retention took away      (trims.ts; the highest number counts)
+ *     000000000001.trims floors and dropped segments   (trims.ts; the highest number counts)
  *
  * Numbers are little-endian; positions are doubles that hold safe integers.
  */

@@ -1,11 +1,11 @@
 /**
- * What is where in one segment: per topic a summary and its blocks, and the groups by position. This file has the port and the
- * index of the segment that is being written: columns of numbers that grow, no object per block.
+ * The index of one segment: each topic's summary and blocks, and the groups by position. `GrowingIndex` serves the active segment
+ * and stores columns of numbers, to avoid an object for each block.
  */
 import { lowerBound } from "../../common/search.js";
 import type { BlockEntry, GroupHead } from "./block.js";
 
-/** What a segment holds of one topic. */
+/** One topic's totals within a segment. */
 export interface TopicSummary {
   readonly messages: number;
   /** Payload bytes. */
@@ -27,7 +27,7 @@ export interface SegmentIndex {
   /** Number of the group that holds `position` (or the first above it); `groupCount` when all are below. */
   groupAt(position: number): number;
   groupOffset(group: number): number;
-  /** Reads the blocks of all topics at once and keeps them until let go: for a round over many topics. */
+  /** Keeps the rows of all blocks in memory until `unload`, for a pass over many topics. */
   preload(): Promise<void>;
   unload(): void;
 }
@@ -65,7 +65,7 @@ export class GrowingIndex implements SegmentIndex {
   readonly #places = new Map<number, number>();
   readonly #topics = new Column();
   readonly #rows = new Column();
-  /** Of each block, the one of the same topic before it; -1 for none. */
+  /** For each block, the previous block of its topic; -1 for none. */
   readonly #previous = new Column();
   readonly #groupFirst = new Column();
   readonly #groupOffset = new Column();

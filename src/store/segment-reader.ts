@@ -1,6 +1,6 @@
 /**
- * Reads by cursor: from the segments what memory has let go of, then from memory. A few topics are read by their index, merged by
- * position; many are read by going through whole groups.
+ * Reads by cursor: older messages from the segments, newer ones from memory. A few topics are read by index and merged by position;
+ * many topics are read by scanning whole groups.
  */
 import { JangadaError } from "../errors.js";
 import type { StoredMessage } from "../state-machine/effects.js";
@@ -22,10 +22,10 @@ import type { TopicState, TopicTable } from "./topic-table.js";
 
 /** Bytes of groups fetched in one read. */
 const GROUPS_BYTES = 512 * 1024;
-/** Messages in memory are found topic by topic when they are at most so many, and at most one of so many. */
+/** Following topic links beats a scan of memory for up to this many messages, and up to this fraction (1/n) of the range. */
 const TRACED_MAX = 4_096;
 const TRACED_SHARE = 4;
-/** A read during which retention took something away is done again, so that what it reports is of one moment. */
+/** A read that overlaps a trim is repeated, so that its messages and its gap are consistent. */
 const ATTEMPTS_MAX = 4;
 
 export class SegmentReader {
@@ -94,7 +94,7 @@ export class SegmentReader {
     return { waiting, start, through, gap, page: new PageBuilder(query), visibleAbove: visible };
   }
 
-  /** Skips to before the first message that there can be of these topics, `through` when there can be none. */
+  /** The position just before the first possible message of these topics; `through` when they have none. */
   #skip(waiting: readonly TopicState[], after: number, through: number): number {
     let first = through + 1;
     for (const { firstPosition } of waiting) first = Math.min(first, Math.max(after + 1, firstPosition));
@@ -104,7 +104,7 @@ export class SegmentReader {
     return this.#trace(waiting, start, through)?.isAll === true ? Math.min(inMemory, through) : start;
   }
 
-  /** The positions in memory of a few topics' messages, and whether the disk has no others; `null` when going through all is as quick. */
+  /** The positions of these topics' messages in memory, and whether the disk has no others; `null` when a scan is as fast. */
   #trace(
     waiting: readonly TopicState[],
     after: number,
@@ -279,7 +279,7 @@ export class SegmentReader {
   }
 }
 
-/** Whether the segment may have something that the reader waits for: mostly known without opening it. */
+/** False when the segment's bitmap rules out all of the reader's topics. */
 function mayHave(segment: Segment, { waiting }: Reading): boolean {
   if (segment.kind === "active" || waiting === null) return true;
   return waiting.some(({ ref }) => segment.marks.mayHave(ref.id));

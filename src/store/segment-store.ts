@@ -1,6 +1,6 @@
 /**
- * The messages on disk: append-only segments shared by all topics, written behind the log, with the newest messages in memory.
- * This file is the port's face; writing, reading, recovery and retention are each a file of their own.
+ * The message store on disk: append-only segments shared by all topics, written behind the log, with the newest messages in memory.
+ * This file coordinates writer, reader, recovery and retention.
  *
  * A snapshot is restored by `replace`, which only puts its files aside, and `open` at its mark, which swaps them in: until then the
  * old messages can be read. The new files have the names of old ones, so nothing of the old store touches a name from then on:
@@ -50,14 +50,13 @@ const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
 const NOTHING_HELD: HoldAbove = () => Number.POSITIVE_INFINITY;
 
-/** All that exists while the store is open. */
 interface Opened {
   readonly catalog: SegmentCatalog;
   readonly table: TopicTable;
   readonly recent: RecentMessages;
   readonly writer: SegmentWriter;
   readonly reader: SegmentReader;
-  /** What the list of trims on disk says of segments, its file's number (0 for none) and size. */
+  /** The dropped segments in the current trims file, and that file's number (0 for none) and size. */
   kept: { readonly drops: Drops; readonly number: number; readonly bytes: number };
 }
 
@@ -97,9 +96,9 @@ export class SegmentStore implements MessageStore {
     try {
       await settleReplacement(disk, dir, mark);
       await disk.makeDirectory(this.#directory);
-      // Its name too, or everything in it would go with it; and what was cleared away does not come back.
+      // Makes the directory's name, and the removal of replaced directories, durable.
       await disk.syncDirectory(dir);
-      // And the names in it, before anything is removed that was there before them.
+      // Names that a crash left in the cache must be durable before recovery removes the files that they supersede.
       await disk.syncDirectory(this.#directory);
       const recovery = new Recovery(catalog, mark);
       const { trims, number, bytes } = await recovery.segments();
@@ -117,10 +116,10 @@ export class SegmentStore implements MessageStore {
     }
   }
 
-  /** Ends whatever writes, removes or opens files of the store that is open. */
+  /** Stops all file operations of the store that is open. */
   async #closeOpened(): Promise<void> {
     await this.#opened?.writer.close();
-    // Before waiting: a snapshot that lets go meanwhile would have them removed later.
+    // Cleared before waiting, or the end of a snapshot's hold could remove new files under these names.
     this.#removals = [];
     await this.#removing;
     await this.#opened?.catalog.close();
@@ -163,7 +162,7 @@ export class SegmentStore implements MessageStore {
     } catch (error) {
       await this.#opening;
       if (this.#opened === null || this.#opened === opened) throw error;
-      // It was opened anew meanwhile: what was asked for is there now.
+      // A snapshot replaced the store during the read.
       return this.read(query);
     }
   }
@@ -272,7 +271,7 @@ export class SegmentStore implements MessageStore {
     return opened;
   }
 
-  /** What is held is asked between two turns of the writer: it may take a while, and messages are to be written meanwhile. */
+  /** Asks for the holds between two turns of the writer, so that messages are written while the answer is pending. */
   async #retainInTurns(policy: RetentionPolicy): Promise<RetentionOutcome> {
     const opened = this.#state;
     const { writer } = opened;
@@ -281,12 +280,12 @@ export class SegmentStore implements MessageStore {
     if (policy.holds !== undefined) {
       const { plan, lastPosition } = await writer.exclusive(async () => ({
         plan: await this.#plan(opened, policy, null),
-        // The newest that the plan can have looked at: others may have been appended meanwhile.
+        // Messages appended later are not covered by the plan.
         lastPosition: writer.writtenThrough,
       }));
       if (plan === null) return NOTHING_LOST;
       const holdAbove = plan.moved.size === 0 ? NOTHING_HELD : await policy.holds(plan.moved);
-      // Opened anew while they were asked.
+      // The store may have been reopened meanwhile.
       if (writer.isClosed) return NOTHING_LOST;
       consent = { plan, lastPosition, holdAbove };
     }
@@ -316,7 +315,7 @@ export class SegmentStore implements MessageStore {
     return { lostMessages: plan.lostMessages, lost: plan.lost };
   }
 
-  /** Writes down what goes before anything does. */
+  /** Makes the trims durable before any message is hidden or removed. */
   async #persist(plan: RetentionPlan): Promise<void> {
     const opened = this.#state;
     const { catalog, table, writer, kept } = opened;
@@ -341,7 +340,7 @@ export class SegmentStore implements MessageStore {
       table.setFloor(state, trim.floor);
       if (state.messages > 0 && trim.firstPosition === 0) unwritten.add(topicId);
     }
-    // What was appended since the round began: those topics' oldest messages are not written yet.
+    // Some topics keep only messages appended since the round began, which are not written yet.
     for (let at = writer.writtenThrough + 1; at <= recent.lastPosition && unwritten.size > 0; at += 1) {
       const { topic, position, timestampMs } = recent.at(at);
       const state = unwritten.delete(topic.id) ? table.get(topic.id) : undefined;
@@ -355,7 +354,7 @@ export class SegmentStore implements MessageStore {
     this.#removeFiles();
   }
 
-  /** Removes what was dropped or replaced, unless a snapshot holds it. What a crash leaves behind goes at the next start. */
+  /** Removes dropped and superseded files, unless a snapshot holds them. Recovery removes any that a crash leaves. */
   #removeFiles(): void {
     if (this.#holds > 0 || this.#opened === null) return;
     const paths = this.#removals.splice(0);

@@ -1,7 +1,4 @@
-/**
- * Walks the groups and blocks of raw segment bytes into an index: what the writer does with what it has just written, and what
- * recovery does with a segment whose index is not there.
- */
+/** Verifies and indexes the groups of a segment: for the writer after each write, and for recovery when an index is missing. */
 import { type DiskFile, readFully } from "../../common/disk.js";
 import {
   BLOCK_HEADER_BYTES,
@@ -64,8 +61,8 @@ export interface GroupRange {
 }
 
 /**
- * Reads a segment from its header to `bytes`, checks everything, and indexes it; gives the last position. Positions must follow
- * `basePosition` without a hole. Throws `FatalError` `store_corrupt` with file and place of what is wrong.
+ * Verifies and indexes a segment up to `bytes`, and returns the last position. Positions must follow `basePosition` without a gap.
+ * Throws `FatalError` `store_corrupt` with the file and offset of the damage.
  */
 export async function scanSegment(
   file: DiskFile,

@@ -1,7 +1,6 @@
 /**
- * Writes recent messages to the active segment, behind the append: one disk call at a time, many appends in one write. There is no
- * timer: what is gathered goes out when there is enough of it or when somebody asks for a sync, and until then it is in memory
- * and in the Raft log. Whatever else must not meet a write (sealing, retention) takes its turn in the same queue.
+ * Writes recent messages to the active segment, many appends in one write. There is no timer: messages are written when enough have
+ * gathered or on `sync`, and are safe in the Raft log until then. Sealing and retention share the queue of writes.
  */
 import { writeAside, writeFully } from "../../common/disk.js";
 import { assertInvariant, type FatalError } from "../errors.js";
@@ -24,12 +23,12 @@ import { encodeSidecar } from "./sidecar.js";
 import type { TopicTable } from "./topic-table.js";
 
 const KIB = 1024;
-/** A write goes out when this much is gathered, and takes up to the second figure with it: the disk is best in between. */
+/** A write starts at the minimum and stops growing at the maximum; disks are most efficient in this range. */
 const WRITE_BYTES_MIN = 256 * KIB;
 const WRITE_BYTES_MAX = 1024 * KIB;
 /** A group is about a reader's page: a wildcard reader decodes whole groups. */
 const GROUP_BYTES_MAX = 256 * KIB;
-/** What an unwritten message counts beside its payload. */
+/** The estimated size of a record beside its payload. */
 const MESSAGE_BYTES = 24;
 
 export interface WriterOptions {
@@ -52,7 +51,7 @@ export class SegmentWriter {
   #failure: FatalError | null = null;
   #isClosed = false;
   #unwrittenBytes = 0;
-  /** Where the syncs that are asked for and not done yet end, the first of them first. */
+  /** The last position of each pending sync, oldest first. */
   readonly #syncTargets: number[] = [];
   #writtenThrough: number;
   #mark: StoreMark;
@@ -97,8 +96,8 @@ export class SegmentWriter {
   }
 
   /**
-   * Writes what was appended before the call, makes it durable and gives the mark, which is exactly there: no write goes past it before,
-   * because the caller's state ends with it too.
+   * Makes the messages appended before the call durable and returns their mark. No write passes that position first, because the
+   * mark must match the state that the caller is about to commit.
    */
   sync(): Promise<StoreMark> {
     const target = this.#recent.lastPosition;
@@ -112,7 +111,7 @@ export class SegmentWriter {
       this.#mark = mark;
       return mark;
     });
-    // What was held back meanwhile.
+    // Resumes the writes that this sync held back.
     sync.then(
       () => this.appended(0, 0),
       () => undefined,
@@ -154,16 +153,13 @@ export class SegmentWriter {
     return this.#isClosed;
   }
 
-  /**
-   * Takes no more work, and resolves when what was queued is done. Whoever comes later gets `JangadaError` `not_ready`: the files of these
-   * names may be another store's by then.
-   */
+  /** Resolves when the queued work is done. Later calls get `JangadaError` `not_ready`, because a snapshot may reuse the file names. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#queue;
   }
 
-  /** Runs `work` after what is queued. The first error of the disk is final: whatever comes after gets it too. */
+  /** Queues `work`. The first disk error is final and fails all later work too. */
   #turn<T>(doing: string, work: () => Promise<T>): Promise<T> {
     if (this.#isClosed) return Promise.reject(storeClosed());
     const turn = this.#queue.then(async () => {
@@ -188,7 +184,7 @@ export class SegmentWriter {
     return this.#syncTargets[0] ?? this.#recent.lastPosition;
   }
 
-  /** One write: as many groups as are there, as fit into the segment, and as make a good write. */
+  /** One write of the waiting groups, limited by the room in the segment and by `WRITE_BYTES_MAX`. */
   async #writeSome(): Promise<void> {
     const last = this.#writableThrough;
     if (this.#writtenThrough === last) return;
@@ -207,7 +203,7 @@ export class SegmentWriter {
     this.#publish(active, used);
   }
 
-  /** Makes what was written visible to readers of the disk, and lets go of it in memory. */
+  /** Indexes the written groups for readers, which allows their eviction from memory. */
   #publish(active: ActiveSegment, used: number): void {
     const from = this.#writtenThrough;
     for (let at = 0; at < used; ) {

@@ -1,13 +1,13 @@
 /**
- * Reads of one file by many readers at once: what lies near each other is fetched in one call. Those who come while a call is under way are
- * served together, in the order of the file: a thousand readers of a few messages each cost one pass over a part of it, not thousands of calls.
+ * Coalesces concurrent reads of one file. Requests that arrive during a read are served together in file order, so a thousand
+ * readers of a few messages each cost one pass instead of thousands of calls.
  */
 import { type DiskFile, readFully } from "../../common/disk.js";
 
-/** What is no further apart than this is fetched in one read, up to the second figure: a read costs about as much. */
+/** Requests within this gap share a read, up to the span: reading the gap costs about as much as another call. */
 const GAP_BYTES_MAX = 16 * 1024;
 const SPAN_BYTES_MAX = 256 * 1024;
-/** A part of what was fetched may hold this many times its size in memory; a smaller one is copied. */
+/** A result is copied if, as a view, it would keep more than this many times its size alive. */
 const HELD_MAX = 4;
 /** Reads under way: more would keep the log's syncs waiting in the thread pool. */
 const READS_AT_ONCE = 2;
@@ -22,7 +22,7 @@ interface Wanted {
 export class SharedReads {
   readonly #file: Pick<DiskFile, "read">;
   #waiting: Wanted[] = [];
-  /** Of the present pass, the last first. */
+  /** The requests of the current pass, by descending offset. */
   #pass: Wanted[] = [];
   #underWay = 0;
 
@@ -34,7 +34,7 @@ export class SharedReads {
   read(offset: number, length: number): Promise<Buffer> {
     return new Promise((take, fail) => {
       this.#waiting.push({ offset, length, take, fail });
-      // With whoever else asks in this turn.
+      // Deferred, so that other requests of this turn can join.
       if (this.#underWay < READS_AT_ONCE) void Promise.resolve().then(() => this.#go());
     });
   }
@@ -69,7 +69,7 @@ export class SharedReads {
   }
 }
 
-/** Takes from the end of the list what one read is to fetch. */
+/** Pops the requests that one read can serve. */
 function takeSpan(pass: Wanted[]): Wanted[] {
   const span: Wanted[] = [];
   let end = 0;

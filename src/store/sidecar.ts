@@ -1,7 +1,7 @@
 /**
- * The index of a sealed segment, in a file beside it. Three parts after a header: a table of topics, the groups, and the rows of
- * blocks, topic by topic. Table and groups are loaded whole (and checked by one CRC); of the rows a reader fetches what it needs, so each
- * row carries a check of its own. All of it can be made again by reading the segment.
+ * The index of a sealed segment, in a file beside it: a header, the topics, the groups, and a row for each block, sorted by topic.
+ * Topics and groups are loaded whole under one CRC. Rows are read on demand, so each has its own check. The index can be rebuilt
+ * from the segment.
  *
  *     header  magic | version | crc of header, table and groups | topics | groups | blocks | segment bytes | 0 (u32 each)
  *             segment number | base position | last position (f64)
@@ -23,7 +23,6 @@ const VERSION = 1;
 /** Rows written before other work gets a turn: a few milliseconds. */
 const ROWS_PER_TURN = 10_000;
 
-/** What a sidecar says of its segment. */
 export interface SidecarHeader {
   readonly number: number;
   readonly segmentBytes: number;
@@ -111,7 +110,7 @@ export interface SealedFacts {
   readonly lastPosition: number;
 }
 
-/** The whole sidecar of a segment that gets no more messages. With many topics it takes a while: others get turns in between. */
+/** Encodes the index of a finished segment, yielding to the event loop every `ROWS_PER_TURN` rows. */
 export async function encodeSidecar(index: GrowingIndex, facts: SealedFacts): Promise<Buffer> {
   const header: SidecarHeader = {
     number: facts.number,

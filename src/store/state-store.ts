@@ -1,7 +1,4 @@
-/**
- * Port: the small state (topics, retained messages, idempotency, applied index) as keys and values, changed in one
- * transaction with the applied index. Implementations: lmdb-state-store.ts (disk) and memory-state-store.ts (twin).
- */
+/** Port: the machine's records as keys and values, committed in one transaction with the applied index. lmdb-state-store.ts implements it. */
 import { assertInvariant } from "../errors.js";
 
 /** One key of the small state; `null` deletes it. Keys are at most 511 bytes. */
@@ -24,16 +21,16 @@ export interface StateStore {
   load(): Iterable<{ readonly key: string; readonly value: Uint8Array }>;
   /** One transaction, all or nothing; resolves when it is durable. One at a time. */
   commit(changes: readonly StateChange[]): Promise<void>;
-  /** Holds still what the last finished commit left. */
+  /** A stable view of the last finished commit. */
   view(): StateView;
-  /** Throws everything away and takes these instead, in one transaction (a snapshot is being installed). */
+  /** Replaces all entries in one transaction, to install a snapshot. */
   replace(
     entries: AsyncIterable<readonly { readonly key: string; readonly value: Uint8Array }[]>,
   ): Promise<void>;
   close(): Promise<void>;
 }
 
-export const KEY_BYTES_MAX = 511;
+const KEY_BYTES_MAX = 511;
 /** A chunk is handed over when it has this many entries or bytes: a turn of the event loop stays short. */
 const CHUNK_ENTRIES_MAX = 500;
 const CHUNK_BYTES_MAX = 256 * 1024;

@@ -1,7 +1,6 @@
 /**
- * What all entries of the small state add up to, whatever their order: their number, and two sums over their checksums. It is kept beside
- * them, changed with them, and compared when all of them are read: LMDB has no checksums of pages, and a page that is lost, or an old one in
- * its place, has only sound values in it.
+ * An order-independent digest of all entries: their count and two sums of their checksums. It is committed with the entries and
+ * compared on every full read. It detects a lost or stale page, whose values all have valid checksums.
  */
 
 const BYTES = 12;
@@ -15,7 +14,7 @@ function spread(crc: number, factor: number): number {
 export class StateSum {
   readonly #words = new Uint32Array(3);
 
-  /** `null` for bytes that are none. */
+  /** `null` for a wrong length. */
   static decode(bytes: Uint8Array): StateSum | null {
     if (bytes.length !== BYTES) return null;
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -37,12 +36,11 @@ export class StateSum {
     return sum;
   }
 
-  /** One more entry, by the checksum of its key and value. */
+  /** `crc` covers the entry's key and value. */
   add(crc: number): void {
     this.#change(crc, 1);
   }
 
-  /** One entry less. */
   remove(crc: number): void {
     this.#change(crc, -1);
   }

@@ -1,6 +1,6 @@
 /**
- * What the store knows of each topic: counts, the range of positions that it has, and its floor. At or below its floor a topic's
- * messages were trimmed: they are not read any more, and a reader that comes from below is told of a gap.
+ * Each topic's counts, range of positions and floor. Messages at or below the floor are trimmed: they are no longer read, and a
+ * reader that starts below it is told of a gap.
  */
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { TopicSelection } from "./message-store.js";
@@ -26,21 +26,18 @@ export class TopicTable {
   #floorMax = 0;
   #version = 0;
   #byFloor: TopicState[] | null = null;
-  /** Floors of topics that are not there yet: they were made after the mark and will be made again. */
+  /** Floors of topics created after the mark, which the log's replay will create again. */
   readonly #floorsAhead = new Map<number, number>();
 
   #countedThrough: number;
 
-  /** `countedThrough`: up to there the messages are found on disk, above they come by `countThrough`. */
+  /** Recovery counts the messages up to `countedThrough`; `countThrough` counts later ones. */
   constructor(resolve: (topicId: number) => TopicRef | undefined, countedThrough: number) {
     this.#resolve = resolve;
     this.#countedThrough = countedThrough;
   }
 
-  /**
-   * Takes over the floors that were kept (ids and floors in turn). Of a topic that cannot be resolved one at or below `position` is
-   * of no use.
-   */
+  /** Restores stored floors (ids and floors alternate). An unknown topic's floor is kept only if it is above `position`. */
   restoreFloors(floors: Float64Array, position: number): void {
     for (let i = 0; i < floors.length; i += 2) {
       const topicId = floors[i] ?? 0;
@@ -51,7 +48,7 @@ export class TopicTable {
     }
   }
 
-  /** The floors to keep, ids and floors in turn: those that there are, some of them moved. */
+  /** The floors to store, with `moved` applied; ids and floors alternate. */
   floors(moved: ReadonlyMap<number, { readonly floor: number }>): Float64Array {
     const floors = new Float64Array((this.#states.size + this.#floorsAhead.size) * 2);
     let at = 0;
@@ -71,11 +68,6 @@ export class TopicTable {
     return this.#version;
   }
 
-  /** No floor is above this. */
-  get floorMax(): number {
-    return this.#floorMax;
-  }
-
   get(topicId: number): TopicState | undefined {
     return this.#states.get(topicId);
   }
@@ -93,8 +85,8 @@ export class TopicTable {
   }
 
   /**
-   * Counts the recent messages up to `position` that are not counted yet, and links each to the one before it in its topic. Not part of an
-   * append: it is done when they are written, or before that when somebody asks.
+   * Counts the recent messages up to `position` and links each to its topic's previous one. It runs when they are written or first
+   * queried, to keep `append` cheap.
    */
   countThrough(recent: RecentMessages, position: number): void {
     for (let at = this.#countedThrough + 1; at <= position; at += 1) {
@@ -169,7 +161,7 @@ export class TopicTable {
 
 function count(state: TopicState, { position, timestampMs, payload }: StoredMessage): void {
   state.lastPosition = position;
-  // Applied again after a restart, it may have been trimmed before.
+  // A message replayed after a restart may already be trimmed.
   if (position <= state.floor) return;
   if (state.messages === 0) {
     state.firstPosition = position;

@@ -1,7 +1,6 @@
 /**
- * What retention took away, in one small file, replaced as a whole: the floor of every topic that has one, and which segments
- * were dropped. It is durable before anything is removed or hidden, so a restart neither shows a trimmed message again nor
- * takes a dropped segment for a lost one.
+ * The trims file: the floors of topics and the dropped segments, replaced as a whole. It is durable before anything is hidden or
+ * removed, so a restart neither shows a trimmed message again nor reports a dropped segment as missing.
  *
  *     magic u32 | version u32 | crc u32 of the rest | topics u32 | dropped u32 | 0 u32 | dropped through f64
  *     topic id f64, floor f64 ...   dropped segment number f64 ...
@@ -13,7 +12,6 @@ const HEADER_BYTES = 32;
 const MAGIC = 0x5254_474a; // "JGTR"
 const VERSION = 1;
 
-/** Which segments were dropped. */
 export interface Drops {
   /** All segments up to this number were dropped. */
   readonly droppedThrough: number;
