@@ -90,7 +90,11 @@ export function readFullySync(file: DiskFile, target: Uint8Array, position: numb
 }
 
 /** Fills `target` from `position`. Returns the bytes read, which are fewer only at the end of the file. */
-export async function readFully(file: Pick<DiskFile, "read">, target: Uint8Array, position: number): Promise<number> {
+export async function readFully(
+  file: Pick<DiskFile, "read">,
+  target: Uint8Array,
+  position: number,
+): Promise<number> {
   let got = 0;
   while (got < target.byteLength) {
     const read = await file.read(target.subarray(got), position + got);
@@ -112,7 +116,12 @@ export async function readWhole(disk: Disk, path: string): Promise<Buffer> {
 }
 
 /** Replaces a small file atomically and durably: writes it under a temporary name, syncs it and renames it. */
-export async function writeAside(disk: Disk, directory: string, name: string, bytes: Uint8Array): Promise<void> {
+export async function writeAside(
+  disk: Disk,
+  directory: string,
+  name: string,
+  bytes: Uint8Array,
+): Promise<void> {
   const aside = `${directory}/${name}.tmp`;
   const file = await disk.open(aside, "replace");
   try {

@@ -39,7 +39,7 @@ export function applyChangeAccess(
 
 /** Narrows the session, and says whether its connection may stay. */
 function mayStayConnected(state: State, session: SessionState): boolean {
-  // A session from before the first user keeps its backlog for the user who resumes it.
+  // A session from before the first user keeps its backlog until a user resumes it.
   const hasLost = session.login.by !== "open" && fitToRights(state, session);
   return !hasLost && state.access.admits(session.login);
 }

@@ -2,7 +2,7 @@
 import type { ProgressCommand, ReleaseCommand, SessionProgress } from "../commands/command.js";
 import { type CommandResult, DISPLACED, DONE } from "./effects.js";
 import { CHANGED_PROGRESS, type SessionState } from "./session-state.js";
-import { type State, connectedSession } from "./state.js";
+import { connectedSession, type State } from "./state.js";
 import { forgetPassed } from "./subscription-commands.js";
 
 /** Skips entries of an earlier epoch. The session need not be connected: an acknowledgement stays valid after a disconnect. */

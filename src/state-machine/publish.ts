@@ -15,7 +15,7 @@ import {
 } from "./effects.js";
 import type { IdempotencyRecord } from "./records.js";
 import { CHANGED_PROGRESS } from "./session-state.js";
-import { type State, connectedSession } from "./state.js";
+import { connectedSession, type State } from "./state.js";
 import { createTopic } from "./topic-commands.js";
 import type { TopicState } from "./topics.js";
 

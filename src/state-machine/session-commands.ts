@@ -14,7 +14,7 @@ import { nodeOf } from "./node-commands.js";
 import { displace, endConnection, endSession, replaceConnection, settle } from "./session-lifecycle.js";
 import { CHANGED_SESSION, type SessionState } from "./session-state.js";
 import { willBytesOf } from "./sessions.js";
-import { type State, connectedSession } from "./state.js";
+import { connectedSession, type State } from "./state.js";
 import { fitToRights } from "./subscription-commands.js";
 
 const FOREIGN_SESSION: CommandResult = Object.freeze({

@@ -13,7 +13,7 @@ import { ROOM_SINCE } from "./behaviour.js";
 import { PassProgress } from "./delivery-progress.js";
 import { type CommandResult, DISPLACED } from "./effects.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "./session-state.js";
-import { type State, connectedSession } from "./state.js";
+import { connectedSession, type State } from "./state.js";
 import { areSameTerms, StoredSubscription, termsOf } from "./subscription.js";
 
 type Subscribed = Extract<CommandResult, { kind: "subscribed" }>["subscriptions"][number];

@@ -69,7 +69,7 @@ async function writeFile(
 /** Puts the directory that goes with the mark in its place, and clears the other away. */
 export async function settleReplacement(disk: Disk, parent: string, mark: StoreMark): Promise<void> {
   const path = (name: string): string => `${parent}/${name}`;
-  const names = await disk.list(parent);
+  const names = (await unlessMissing(disk.list(parent))) ?? [];
   const isStaged = names.includes(INCOMING) && (await disk.list(path(INCOMING))).includes(COMPLETE);
   if (isStaged && (await endsAt(disk, path(INCOMING), mark))) {
     if (names.includes(CURRENT)) {

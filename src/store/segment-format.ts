@@ -25,7 +25,7 @@ export interface SegmentHeader {
 
 export type StoreFileKind = "seg" | "idx" | "trims";
 
-/** The file name of a segment, its index, or a list of what was trimmed. */
+/** The file name of a segment, its index, or a trims file. */
 export function storeFileName(number: number, kind: StoreFileKind): string {
   return `${String(number).padStart(12, "0")}.${kind}`;
 }

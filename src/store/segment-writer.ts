@@ -11,9 +11,9 @@ import type { StoreMark } from "./message-store.js";
 import type { RecentMessages } from "./recent-messages.js";
 import {
   type ActiveSegment,
-  storeClosed,
   type SegmentCatalog,
   SegmentHandle,
+  storeClosed,
   TopicMarks,
 } from "./segment-catalog.js";
 import { diskError, encodeSegmentHeader, SEGMENT_HEADER_BYTES, storeFileName } from "./segment-format.js";

@@ -23,11 +23,13 @@ interface Write {
   readonly bytes: Buffer;
 }
 
+type Change = Write | { readonly size: number };
+
 class Inode {
   readonly id: number;
-  written = Buffer.alloc(0);
+  bytes: Buffer = Buffer.alloc(0);
   synced = Buffer.alloc(0);
-  unsynced: Write[] = [];
+  unsynced: Change[] = [];
 
   constructor(id: number) {
     this.id = id;
@@ -36,13 +38,30 @@ class Inode {
 
 type Names = Map<string, Inode | "directory">;
 
+/** A change of names, which is durable once its directory is synced. */
+interface Naming {
+  readonly directory: string;
+  readonly change: (names: Names) => void;
+}
+
 const SECTOR_BYTES = 512;
 
 function systemError(code: string, what: string): Error {
   return Object.assign(new Error(`${code}: ${what}`), { code });
 }
 
-function overwritten(content: Buffer, { position, bytes }: Write): Buffer<ArrayBuffer> {
+function isWithin(path: string, directory: string): boolean {
+  return path === directory || path.startsWith(`${directory}/`);
+}
+
+function truncate(inode: Inode, size: number): void {
+  inode.bytes = overwritten(inode.bytes, { size });
+  inode.unsynced.push({ size });
+}
+
+function overwritten(content: Buffer, change: Change): Buffer<ArrayBuffer> {
+  if ("size" in change) return Buffer.concat([content], change.size);
+  const { position, bytes } = change;
   const grown = Buffer.alloc(Math.max(content.byteLength, position + bytes.byteLength));
   content.copy(grown);
   bytes.copy(grown, position);
@@ -67,13 +86,13 @@ export class SimulatedDisk implements Disk {
   readonly #random: () => number;
   #names: Names = new Map();
   #durable: Names = new Map();
-  #pending: ((names: Names) => void)[] = [];
+  #pending: Naming[] = [];
   /** Every path that ever was a directory. */
   #directories = new Set<string>();
   #inodes = 0;
   #frozen = false;
 
-  constructor(random: () => number) {
+  constructor(random: () => number = seededRandom(1)) {
     this.#random = random;
   }
 
@@ -91,7 +110,7 @@ export class SimulatedDisk implements Disk {
     // A journal keeps their order; not every file system has one.
     const inOrder = this.#random() < 0.5;
     const survived = Math.floor(this.#random() * (this.#pending.length + 1));
-    this.#pending.forEach((change, nth) => {
+    this.#pending.forEach(({ change }, nth) => {
       if (inOrder ? nth < survived : this.#random() < 0.5) change(names);
     });
     // Nothing is in a directory that is not there.
@@ -104,21 +123,28 @@ export class SimulatedDisk implements Disk {
       if (inode === "directory") continue;
       for (const write of inode.unsynced) inode.synced = this.#partly(inode.synced, write);
       inode.unsynced = [];
-      inode.written = Buffer.from(inode.synced);
+      inode.bytes = Buffer.from(inode.synced);
     }
     next.#durable = new Map(names);
     return next;
   }
 
+  /** A file whose `bytes` a test may exchange. Throws ENOENT. */
+  file(path: string): Inode {
+    const node = this.#names.get(path);
+    if (node === undefined || node === "directory") throw systemError("ENOENT", path);
+    return node;
+  }
+
   /** The bytes of a file, to look at and to damage. */
   content(path: string): Buffer {
-    return this.#file(path).written;
+    return this.file(path).bytes;
   }
 
   /** Makes these the bytes of a file, durably. */
   replace(path: string, bytes: Uint8Array): void {
-    const inode = this.#names.has(path) ? this.#file(path) : this.#created(path);
-    inode.written = Buffer.from(bytes);
+    const inode = this.#names.has(path) ? this.file(path) : this.#created(path);
+    inode.bytes = Buffer.from(bytes);
     inode.synced = Buffer.from(bytes);
     inode.unsynced = [];
   }
@@ -133,8 +159,8 @@ export class SimulatedDisk implements Disk {
         continue;
       }
       const twin = copies.get(node) ?? new Inode(node.id);
-      twin.written = Buffer.from(node.written);
-      twin.synced = Buffer.from(node.written);
+      twin.bytes = Buffer.from(node.bytes);
+      twin.synced = Buffer.from(node.bytes);
       copies.set(node, twin);
       next.#names.set(path, twin);
     }
@@ -153,11 +179,11 @@ export class SimulatedDisk implements Disk {
 
   async open(path: string, mode: DiskMode): Promise<DiskFile> {
     await this.#call("open");
-    if (mode === "create") {
-      if (this.#names.has(path)) throw systemError("EEXIST", path);
-      return this.#handle(this.#created(path), false);
-    }
-    return this.#handle(this.#file(path), mode === "update-durable");
+    const exists = this.#names.has(path);
+    if (exists && mode === "create") throw systemError("EEXIST", path);
+    if (exists && mode === "replace") truncate(this.file(path), 0);
+    if (!exists && (mode === "create" || mode === "replace")) this.#created(path);
+    return this.#handle(this.file(path), mode === "update-durable");
   }
 
   async list(directory: string): Promise<string[]> {
@@ -169,24 +195,32 @@ export class SimulatedDisk implements Disk {
 
   async makeDirectory(path: string): Promise<void> {
     await this.#call("makeDirectory");
-    if (this.#names.get(path) === "directory") return;
-    this.#directories.add(path);
-    this.#change((names) => names.set(path, "directory"));
-    this.#commit();
+    for (let at = path; at !== dirname(at) && !this.#names.has(at); at = dirname(at)) {
+      this.#directories.add(at);
+      this.#change(at, (names) => names.set(at, "directory"));
+      this.#commit(dirname(at));
+    }
   }
 
   async removeDirectory(path: string): Promise<void> {
     await this.#call("removeDirectory");
     if ([...this.#names.keys()].some((name) => dirname(name) === path)) throw systemError("ENOTEMPTY", path);
-    this.#change((names) => names.delete(path));
+    this.#change(path, (names) => names.delete(path));
+  }
+
+  async removeTree(directory: string): Promise<void> {
+    await this.#call("removeTree");
+    for (const path of [...this.#names.keys()].sort().reverse()) {
+      if (isWithin(path, directory)) this.#change(path, (names) => names.delete(path));
+    }
   }
 
   async rename(from: string, to: string): Promise<void> {
     await this.#call("rename");
     if (!this.#names.has(from)) throw systemError("ENOENT", from);
-    this.#change((names) => {
+    this.#change(to, (names) => {
       for (const [path, node] of [...names]) {
-        if (path !== from && !path.startsWith(`${from}/`)) continue;
+        if (!isWithin(path, from)) continue;
         names.delete(path);
         names.set(to + path.slice(from.length), node);
         if (node === "directory") this.#directories.add(to + path.slice(from.length));
@@ -196,24 +230,24 @@ export class SimulatedDisk implements Disk {
 
   async unlink(path: string): Promise<void> {
     await this.#call("unlink");
-    this.#file(path);
-    this.#change((names) => names.delete(path));
+    this.file(path);
+    this.#change(path, (names) => names.delete(path));
   }
 
   async link(from: string, to: string): Promise<void> {
     await this.#call("link");
-    const inode = this.#file(from);
-    this.#change((names) => names.set(to, inode));
+    const inode = this.file(from);
+    this.#change(to, (names) => names.set(to, inode));
   }
 
-  async syncDirectory(): Promise<void> {
+  async syncDirectory(path: string): Promise<void> {
     await this.#call("syncDirectory");
-    this.#commit();
+    this.#commit(path);
   }
 
   async identity(path: string): Promise<string> {
     await this.#call("identity");
-    return String(this.#file(path).id);
+    return String(this.file(path).id);
   }
 
   async idle(): Promise<void> {
@@ -234,7 +268,7 @@ export class SimulatedDisk implements Disk {
 
   #handle(inode: Inode, durable: boolean): DiskFile {
     const readSync = (target: Uint8Array, position: number): number => {
-      const bytes = inode.written.subarray(position, position + target.byteLength);
+      const bytes = inode.bytes.subarray(position, position + target.byteLength);
       target.set(bytes);
       return bytes.byteLength;
     };
@@ -250,8 +284,9 @@ export class SimulatedDisk implements Disk {
         for (const write of inode.unsynced) inode.synced = overwritten(inode.synced, write);
         inode.unsynced = [];
       },
-      size: async () => inode.written.byteLength,
-      close: async () => undefined,
+      truncate: (size) => this.#call("truncate").then(() => truncate(inode, size)),
+      size: () => this.#call("size").then(() => inode.bytes.byteLength),
+      close: () => this.#call("close").then(() => undefined),
     };
   }
 
@@ -262,25 +297,26 @@ export class SimulatedDisk implements Disk {
       write = { position: asked.position, bytes: asked.bytes.subarray(0, asked.bytes.byteLength >> 1) };
     }
     if (fault === "lost") {
-      inode.written = overwritten(inode.written, write);
+      inode.bytes = overwritten(inode.bytes, write);
       throw systemError("EIO", "write");
     }
     const torn = fault === "torn" || fault === "freeze";
     if (torn) {
       if (durable) inode.synced = this.#partly(inode.synced, write);
       else inode.unsynced.push(write);
-      inode.written = this.#partly(inode.written, write);
+      inode.bytes = this.#partly(inode.bytes, write);
       throw systemError("EIO", "write");
     }
-    inode.written = overwritten(inode.written, write);
+    inode.bytes = overwritten(inode.bytes, write);
     if (durable) inode.synced = overwritten(inode.synced, write);
     else inode.unsynced.push(write);
     return write.bytes.byteLength;
   }
 
   /** Content after some sectors of a write, or a first part of it, reached the disk. */
-  #partly(content: Buffer, write: Write): Buffer<ArrayBuffer> {
+  #partly(content: Buffer, write: Change): Buffer<ArrayBuffer> {
     let result = Buffer.from(content);
+    if ("size" in write) return this.#random() < 0.5 ? result : overwritten(result, write);
     const prefix = this.#random() < 0.5 ? Math.floor(this.#random() * (write.bytes.byteLength + 1)) : -1;
     if (prefix >= 0) return overwritten(result, { ...write, bytes: write.bytes.subarray(0, prefix) });
     for (let at = 0; at < write.bytes.byteLength; at += SECTOR_BYTES) {
@@ -305,23 +341,17 @@ export class SimulatedDisk implements Disk {
   #created(path: string): Inode {
     this.#inodes += 1;
     const inode = new Inode(this.#inodes);
-    this.#change((names) => names.set(path, inode));
+    this.#change(path, (names) => names.set(path, inode));
     return inode;
   }
 
-  #change(change: (names: Names) => void): void {
+  #change(path: string, change: (names: Names) => void): void {
     change(this.#names);
-    this.#pending.push(change);
+    this.#pending.push({ directory: dirname(path), change });
   }
 
-  #commit(): void {
-    for (const change of this.#pending) change(this.#durable);
-    this.#pending = [];
-  }
-
-  #file(path: string): Inode {
-    const node = this.#names.get(path);
-    if (node === undefined || node === "directory") throw systemError("ENOENT", path);
-    return node;
+  #commit(path: string): void {
+    for (const { directory, change } of this.#pending) if (isWithin(directory, path)) change(this.#durable);
+    this.#pending = this.#pending.filter(({ directory }) => !isWithin(directory, path));
   }
 }

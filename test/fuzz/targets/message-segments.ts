@@ -17,7 +17,7 @@ import {
   show,
   topicOf,
 } from "../../contracts/message-store.stream.js";
-import { CrashingDisk } from "../../unit/store/crashing-disk.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { damaged } from "../damage.js";
 import { must, type Target } from "../target.js";
 
@@ -30,7 +30,7 @@ const CODES: ReadonlySet<string> = new Set(["store_corrupt"]);
 /** Only what has a checksum that somebody made can break a rule of the format itself. */
 const FORGED_CODES: ReadonlySet<string> = new Set([...CODES, "store_version", "invariant"]);
 
-function storeOn(disk: CrashingDisk): SegmentStore {
+function storeOn(disk: SimulatedDisk): SegmentStore {
   return new SegmentStore({ dir: DIR, disk, segmentBytes: 900, recentBytesMax: 0 });
 }
 
@@ -45,7 +45,7 @@ interface Original {
 
 /** Several sealed segments with their indexes, one that is written, a list of trims. */
 async function written(): Promise<Original> {
-  const disk = new CrashingDisk();
+  const disk = new SimulatedDisk();
   const store = storeOn(disk);
   await store.open(EMPTY_MARK, topicOf);
   const stream = new Stream();
@@ -76,7 +76,7 @@ async function written(): Promise<Original> {
   };
 }
 
-function filesOf(disk: CrashingDisk): Map<string, Buffer> {
+function filesOf(disk: SimulatedDisk): Map<string, Buffer> {
   return new Map(disk.paths().map((path) => [path, Buffer.from(disk.file(path).bytes)]));
 }
 
@@ -86,12 +86,10 @@ const originalOnce = (): Promise<Original> => {
   return original;
 };
 
-async function diskOf(files: ReadonlyMap<string, Buffer>): Promise<CrashingDisk> {
-  const disk = new CrashingDisk();
-  for (const [path, bytes] of files) {
-    await disk.open(path, "create");
-    disk.file(path).bytes = Buffer.from(bytes);
-  }
+async function diskOf(files: ReadonlyMap<string, Buffer>): Promise<SimulatedDisk> {
+  const disk = new SimulatedDisk();
+  await disk.makeDirectory(`${DIR}/messages`);
+  for (const [path, bytes] of files) disk.replace(path, bytes);
   return disk;
 }
 
@@ -106,7 +104,7 @@ async function unlessDamaged<T>(codes: ReadonlySet<string>, work: () => Promise<
 }
 
 async function opened(
-  disk: CrashingDisk,
+  disk: SimulatedDisk,
   mark: StoreMark,
   codes: ReadonlySet<string>,
 ): Promise<MessageStore | null> {

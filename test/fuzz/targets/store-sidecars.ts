@@ -8,7 +8,7 @@ import { SealedIndex } from "../../../src/store/sealed-index.js";
 import { GrowingIndex } from "../../../src/store/segment-index.js";
 import { encodeSidecar, ROW_BYTES, SIDECAR_HEADER_BYTES } from "../../../src/store/sidecar.js";
 import { decodeTrims, encodeTrims } from "../../../src/store/trims.js";
-import { CrashingDisk } from "../../unit/store/crashing-disk.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { must, type Target } from "../target.js";
 
 const PATH = "/d/000000000001.idx";
@@ -26,9 +26,8 @@ async function unlessCorrupt<T>(work: () => T | Promise<T>): Promise<T | null> {
 }
 
 async function tryIndex(bytes: Buffer): Promise<void> {
-  const disk = new CrashingDisk();
-  await disk.open(PATH, "create");
-  disk.file(PATH).bytes = bytes;
+  const disk = new SimulatedDisk();
+  disk.replace(PATH, bytes);
   const index = await unlessCorrupt(() => SealedIndex.open(disk, PATH));
   if (index === null) return;
   const { header } = index;

@@ -10,9 +10,9 @@ import { FilterSet } from "../../../src/topics/filter-set.js";
 import { TopicBrokers } from "../../../src/topics/registry.js";
 import { EMPTY_MARK, FOREVER, policy, show } from "../../contracts/message-store.stream.js";
 import { ManualClock } from "../../support/manual-clock.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { appended, Driver } from "../state-machine/driver.js";
-import { CrashingDisk } from "../store/crashing-disk.js";
 
 const unused = (): never => {
   throw new Error("not asked here");
@@ -26,7 +26,7 @@ class Home {
   constructor(recentBytesMax: number) {
     this.store = new SegmentStore({
       dir: "/d",
-      disk: new CrashingDisk(),
+      disk: new SimulatedDisk(),
       segmentBytes: 4_000,
       recentBytesMax,
     });

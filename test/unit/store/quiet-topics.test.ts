@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { TopicMarks } from "../../../src/store/segment-catalog.js";
 import { EMPTY_MARK, positions, query, Stream } from "../../contracts/message-store.stream.js";
-import { CrashingDisk } from "./crashing-disk.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { opened, segmentsOf } from "./store-on-disk.js";
 
 const QUIET = 99;
@@ -10,7 +10,7 @@ const quiet = { topics: { ids: [QUIET] } };
 
 /** One message of a quiet topic, `rounds` times those of others, and one of the quiet topic again. */
 async function withOthers(rounds: number, recentBytesMax: number) {
-  const disk = new CrashingDisk();
+  const disk = new SimulatedDisk();
   const store = await opened(disk, EMPTY_MARK, { recentBytesMax });
   const stream = new Stream();
   store.append(stream.batch(QUIET));

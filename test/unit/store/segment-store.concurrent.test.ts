@@ -1,6 +1,6 @@
 /** Readers beside a writer that appends, syncs, seals and lets go: none misses a message that it was not told of, none sees one twice. */
 import { describe, expect, it } from "vitest";
-import type { DiskFile, OpenMode } from "../../../common/disk.js";
+import type { DiskFile, DiskMode } from "../../../common/disk.js";
 import { seededRandom } from "../../../src/runtime/random.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
 import {
@@ -11,7 +11,7 @@ import {
   query,
   Stream,
 } from "../../contracts/message-store.stream.js";
-import { CrashingDisk } from "./crashing-disk.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { opened } from "./store-on-disk.js";
 
 const TOPICS = 8;
@@ -57,7 +57,7 @@ describe("readers beside a writer", () => {
     ["that lets go of the oldest", true],
   ])("%s", async (_, retains) => {
     const { unit } = seededRandom(7);
-    const store = await opened(new CrashingDisk(), EMPTY_MARK, {
+    const store = await opened(new SimulatedDisk(), EMPTY_MARK, {
       segmentBytes: 3_000,
       recentBytesMax: 4_000,
     });
@@ -94,10 +94,10 @@ describe("readers beside a writer", () => {
 
 describe("a read that retention overtakes", () => {
   /** A disk whose reads wait while somebody holds them. */
-  class SlowDisk extends CrashingDisk {
+  class SlowDisk extends SimulatedDisk {
     gate: Promise<void> = Promise.resolve();
 
-    override async open(path: string, mode: OpenMode): Promise<DiskFile> {
+    override async open(path: string, mode: DiskMode): Promise<DiskFile> {
       const file = await super.open(path, mode);
       const read = async (target: Uint8Array, position: number): Promise<number> => {
         await this.gate;
@@ -141,7 +141,7 @@ describe("a read that retention overtakes", () => {
 
 describe("a topic with very many blocks in a segment", () => {
   it("is read from any position", async () => {
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 250_000 });
     const stream = new Stream();
     for (let i = 0; i < 1_500; i += 1) {
@@ -161,7 +161,7 @@ describe("a topic with very many blocks in a segment", () => {
 
 describe("a sync that is asked for while much is being written", () => {
   it("gives a mark that ends where the store ended when it was asked for, whatever came after", async () => {
-    const store = await opened(new CrashingDisk(), EMPTY_MARK, { segmentBytes: 1 << 22 });
+    const store = await opened(new SimulatedDisk(), EMPTY_MARK, { segmentBytes: 1 << 22 });
     const stream = new Stream();
     const topics = Array.from({ length: 3_000 }, (_unused, i) => 1 + (i % TOPICS));
     const ends: [asked: number, given: number][] = [];

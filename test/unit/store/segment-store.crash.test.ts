@@ -7,7 +7,7 @@ import { seededRandom } from "../../../src/runtime/random.js";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, readAll, Stream, show, topicOf } from "../../contracts/message-store.stream.js";
-import { CrashingDisk } from "./crashing-disk.js";
+import { type FaultKind, SimulatedDisk } from "../../support/simulated-disk.js";
 
 const FOREVER = { ageMs: 1e12, bytes: 1e12 };
 
@@ -20,7 +20,7 @@ class Life {
   readonly mayBeTrimmed: number[];
   readonly unit: () => number;
 
-  constructor(disk: CrashingDisk, before: Life | null, unit: () => number) {
+  constructor(disk: SimulatedDisk, before: Life | null, unit: () => number) {
     this.stream = before?.stream ?? new Stream();
     this.mark = before?.mark ?? EMPTY_MARK;
     this.mayBeTrimmed = before?.mayBeTrimmed ?? [0, 0, 0, 0, 0];
@@ -94,23 +94,22 @@ describe("a power loss", () => {
     "between any two calls, life after life (seed %i)",
     async (seed) => {
       const { unit } = seededRandom(seed);
-      let disk = new CrashingDisk();
+      let disk = new SimulatedDisk(unit);
       let life: Life | null = null;
       for (let lives = 0; lives < 12; lives += 1) {
-        disk.dies = true;
         const before: Life | null = life;
         const current: Life = new Life(disk, before, unit);
         life = current;
-        disk.failAt = disk.calls + 1 + Math.floor(unit() * 60);
+        disk.fault = { call: disk.calls + 1 + Math.floor(unit() * 60), kind: "freeze" };
         try {
           await current.open();
           await current.check();
           current.catchUp();
           for (;;) await current.step();
         } catch (error) {
-          if (disk.calls < disk.failAt) throw error;
+          if (disk.calls < disk.fault.call) throw error;
         }
-        disk = disk.afterCrash(unit);
+        disk = disk.afterPowerLoss();
       }
       const last = new Life(disk, life, unit);
       await last.open();
@@ -126,7 +125,7 @@ describe("a power loss", () => {
   it("takes nothing that was synced, at whichever call of a restart it comes", async () => {
     for (let failAt = 1; ; failAt += 1) {
       const { unit } = seededRandom(failAt);
-      const disk = new CrashingDisk();
+      const disk = new SimulatedDisk(unit);
       const first = new Life(disk, null, unit);
       await first.open();
       for (let i = 0; i < 12; i += 1) {
@@ -134,14 +133,13 @@ describe("a power loss", () => {
         if (i === 7) first.mark = await first.store.sync();
       }
       await first.store.sync();
-      disk.dies = true;
-      disk.failAt = disk.calls + failAt;
+      disk.fault = { call: disk.calls + failAt, kind: "freeze" };
       const second = new Life(disk, first, unit);
       const isOpen = await second.open().then(
         () => true,
         () => false,
       );
-      const third = new Life(disk.afterCrash(unit), second, unit);
+      const third = new Life(disk.afterPowerLoss(), second, unit);
       await third.open();
       await third.check();
       if (isOpen) return;
@@ -150,43 +148,41 @@ describe("a power loss", () => {
 });
 
 describe("a disk error", () => {
-  it.each([
+  it.each<[FaultKind, string]>([
     ["EIO", "disk_failed"],
+    ["torn", "disk_failed"],
+    ["lost", "disk_failed"],
     ["ENOSPC", "disk_full"],
-  ])(
-    "%s at any call is told as %s, for good, and loses nothing that was synced",
-    async (systemCode, code) => {
-      for (let failAt = 1; ; failAt += 1) {
-        const { unit } = seededRandom(failAt);
-        const disk = new CrashingDisk();
-        const life = new Life(disk, null, unit);
-        await life.open();
-        disk.failure = Object.assign(new Error(`${systemCode}: no`), { code: systemCode });
-        disk.failAt = disk.calls + failAt;
-        let failed: unknown = null;
-        try {
-          for (let i = 0; i < 12; i += 1) {
-            life.store.append(life.stream.batch(1, 2, 3, 1));
-            life.mark = await life.store.sync();
-          }
-        } catch (error) {
-          failed = error;
+  ])("%s at any call is told as %s, for good, and loses nothing that was synced", async (kind, code) => {
+    for (let failAt = 1; ; failAt += 1) {
+      const { unit } = seededRandom(failAt);
+      const disk = new SimulatedDisk(unit);
+      const life = new Life(disk, null, unit);
+      await life.open();
+      disk.fault = { call: disk.calls + failAt, kind };
+      let failed: unknown = null;
+      try {
+        for (let i = 0; i < 12; i += 1) {
+          life.store.append(life.stream.batch(1, 2, 3, 1));
+          life.mark = await life.store.sync();
         }
-        if (failed === null) return;
-        expect(failed).toMatchObject({ code });
-        life.store.append(life.stream.batch(1));
-        await expect(life.store.sync()).rejects.toMatchObject({ code });
-        await life.store.close();
-        const next = new Life(disk.afterCrash(unit), life, unit);
-        await next.open();
-        await next.check();
+      } catch (error) {
+        failed = error;
       }
-    },
-  );
+      if (failed === null) return;
+      expect(failed).toMatchObject({ code });
+      life.store.append(life.stream.batch(1));
+      await expect(life.store.sync()).rejects.toMatchObject({ code });
+      await life.store.close();
+      const next = new Life(disk.afterPowerLoss(), life, unit);
+      await next.open();
+      await next.check();
+    }
+  });
 });
 
 describe("a snapshot that is taken over", () => {
-  const take = async (disk: CrashingDisk, name: string, topics: number[]): Promise<Life> => {
+  const take = async (disk: SimulatedDisk, name: string, topics: number[]): Promise<Life> => {
     const life = new Life(disk, null, seededRandom(1).unit);
     await life.open();
     life.stream.timeMs += name.length;
@@ -196,9 +192,9 @@ describe("a snapshot that is taken over", () => {
   };
 
   it("counts once the state has its mark, and not before, wherever the power goes", async () => {
-    const source = await take(new CrashingDisk(), "source", [1, 2, 3]);
+    const source = await take(new SimulatedDisk(), "source", [1, 2, 3]);
     const files = source.store.files(source.mark);
-    const sourceDisk = new CrashingDisk();
+    const sourceDisk = new SimulatedDisk();
     const origin = await take(sourceDisk, "source", [1, 2, 3]);
     const read = async (name: string, offset: number, length: number): Promise<Uint8Array> => {
       const file = files.find((known) => known.name === name)!;
@@ -207,10 +203,9 @@ describe("a snapshot that is taken over", () => {
     expect(origin.mark).toEqual(source.mark);
     for (let failAt = 1; ; failAt += 1) {
       const { unit } = seededRandom(failAt);
-      const disk = new CrashingDisk();
+      const disk = new SimulatedDisk(unit);
       const target = await take(disk, "target", [4, 4, 1]);
-      disk.dies = true;
-      disk.failAt = disk.calls + failAt;
+      disk.fault = { call: disk.calls + failAt, kind: "freeze" };
       // The state's mark is what decides: it changes between the two calls.
       let current = target;
       let isDone = false;
@@ -220,9 +215,9 @@ describe("a snapshot that is taken over", () => {
         await target.store.open(origin.mark, topicOf);
         isDone = true;
       } catch (error) {
-        if (disk.calls < disk.failAt) throw error;
+        if (disk.calls < disk.fault.call) throw error;
       }
-      const next = new Life(disk.afterCrash(unit), current, unit);
+      const next = new Life(disk.afterPowerLoss(), current, unit);
       await next.open();
       await next.check();
       expect((await readAll(next.store)).messages.map(show)).toEqual(current.stream.all.map(show));

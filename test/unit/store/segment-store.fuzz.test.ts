@@ -8,7 +8,7 @@ import type { StoreMark, TopicSelection } from "../../../src/store/message-store
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, query, readAll, Stream, show, topicOf } from "../../contracts/message-store.stream.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
-import { CrashingDisk } from "./crashing-disk.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
 
 const TOPICS = 200;
 
@@ -72,7 +72,7 @@ function append(
 describe("segments read as the memory twin does", () => {
   it.each(Array.from({ length: 7 }, (_, seed) => seed))("seed %i", async (seed) => {
     const chance = new Chance(seed);
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const options = {
       dir: "/d",
       disk,
@@ -133,7 +133,7 @@ describe("segments read as the memory twin does", () => {
 describe("retention leaves of every topic a suffix that keeps its limits", () => {
   it.each(Array.from({ length: 4 }, (_, seed) => seed))("seed %i", async (seed) => {
     const chance = new Chance(seed);
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const options = {
       dir: "/d",
       disk,
@@ -189,7 +189,7 @@ describe("retention leaves of every topic a suffix that keeps its limits", () =>
 describe("what is held stays of every topic, unless it was said to be lost", () => {
   it.each(Array.from({ length: 6 }, (_, seed) => seed))("seed %i", async (seed) => {
     const chance = new Chance(seed);
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const options = { dir: "/d", disk, segmentBytes: 3_000 + chance.below(10_000), recentBytesMax: 0 };
     let store = new SegmentStore(options);
     let mark = EMPTY_MARK;

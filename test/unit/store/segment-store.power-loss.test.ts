@@ -3,13 +3,14 @@ import { expect, test } from "vitest";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, Stream, topicOf } from "../../contracts/message-store.stream.js";
 import { Chance } from "../../sim/chance.js";
+import { MountedDisk } from "../../sim/sim-file-ports.js";
 import { SimFiles } from "../../sim/sim-files.js";
-import { namesDisk } from "./names-disk.js";
+import { soundMount } from "../../sim/sound-mount.js";
 
 function storeOn(files: SimFiles, chance: Chance): SegmentStore {
   return new SegmentStore({
     dir: "/d",
-    disk: namesDisk(files, chance),
+    disk: new MountedDisk(soundMount(files, chance)),
     segmentBytes: 1_000,
     recentBytesMax: 0,
   });

@@ -10,7 +10,7 @@ import {
   show,
   topicOf,
 } from "../../contracts/message-store.stream.js";
-import { CrashingDisk } from "./crashing-disk.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { filled, opened } from "./store-on-disk.js";
 
 interface Snapshot {
@@ -35,7 +35,7 @@ async function snapshot(): Promise<Snapshot> {
 }
 
 /** A store that has the first messages of the stream, in segments that end elsewhere than the snapshot's. */
-async function behind(disk: CrashingDisk, stream: Stream, messages: number): Promise<SegmentStore> {
+async function behind(disk: SimulatedDisk, stream: Stream, messages: number): Promise<SegmentStore> {
   const store = await opened(disk, EMPTY_MARK, { segmentBytes: 700 });
   for (let at = 0; at < messages; at += 4) {
     store.append(stream.all.slice(at, at + 4));
@@ -45,13 +45,13 @@ async function behind(disk: CrashingDisk, stream: Stream, messages: number): Pro
 }
 
 /** The checksum of every file. */
-const contents = (disk: CrashingDisk): Map<string, number> =>
+const contents = (disk: SimulatedDisk): Map<string, number> =>
   new Map(disk.paths().map((path) => [path, crc32(disk.file(path).bytes)]));
 
 describe("a store whose messages were replaced", () => {
   it("is left as it is by a round of retention that began before, whatever that had still to write", async () => {
     const { stream, stage } = await snapshot();
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const store = await behind(disk, stream, 8);
     let restored = new Map<string, number>();
     const holds = async (): Promise<() => number> => {
@@ -68,7 +68,7 @@ describe("a store whose messages were replaced", () => {
 
   it("takes no write of the old messages from the moment that it is opened", async () => {
     const { stream, stage } = await snapshot();
-    const store = await behind(new CrashingDisk(), stream, 8);
+    const store = await behind(new SimulatedDisk(), stream, 8);
     const open = await stage(store);
     store.append(stream.all.slice(8, 16));
     const opening = open();
@@ -80,7 +80,7 @@ describe("a store whose messages were replaced", () => {
 
   it("gives every message to whoever reads while it is opened", async () => {
     const { stream, stage } = await snapshot();
-    const store = await behind(new CrashingDisk(), stream, 100);
+    const store = await behind(new SimulatedDisk(), stream, 100);
     const open = await stage(store);
     let isOpening = true;
     const opening = open().finally(() => {

@@ -4,14 +4,14 @@ import { describe, expect, it } from "vitest";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, policy, readAll, show, topicOf } from "../../contracts/message-store.stream.js";
-import type { CrashingDisk } from "./crashing-disk.js";
-import { copy, filled, keepOnly, opened, path, segmentsOf } from "./store-on-disk.js";
+import type { SimulatedDisk } from "../../support/simulated-disk.js";
+import { filled, keepOnly, opened, path, segmentsOf } from "./store-on-disk.js";
 
 describe("a restart", () => {
   it("at every mark there ever was has exactly what the mark covers", async () => {
     const { disk, stream, marks } = await filled();
     for (const mark of [EMPTY_MARK, ...marks]) {
-      const again = copy(disk);
+      const again = disk.copy();
       const store = await opened(again, mark);
       const expected = stream.all.slice(0, mark.position).map(show);
       expect((await readAll(store)).messages.map(show)).toEqual(expected);
@@ -19,7 +19,7 @@ describe("a restart", () => {
       store.append(stream.from(mark.position));
       expect((await readAll(store)).messages).toHaveLength(stream.all.length);
       const end = await store.sync();
-      const third = await opened(copy(again), end);
+      const third = await opened(again.copy(), end);
       expect((await readAll(third, { topics: { ids: [2, 5] } })).messages.map(show)).toEqual(
         stream.all.filter(({ topic }) => topic.id === 2 || topic.id === 5).map(show),
       );
@@ -29,8 +29,8 @@ describe("a restart", () => {
   it("makes an index again that is missing, cut short, damaged or of another segment", async () => {
     const { disk, stream, mark } = await filled();
     const index = disk.file(path(2, "idx"));
-    const damages: ((again: CrashingDisk) => Promise<void> | void)[] = [
-      (again) => again.remove(path(2, "idx")),
+    const damages: ((again: SimulatedDisk) => Promise<void> | void)[] = [
+      (again) => again.unlink(path(2, "idx")),
       (again) => keepOnly(again, path(2, "idx"), 70),
       (again) => keepOnly(again, path(2, "idx"), 0),
       (again) => void again.file(path(2, "idx")).bytes.writeUInt32LE(99, 60),
@@ -38,7 +38,7 @@ describe("a restart", () => {
       (again) => void again.file(path(2, "idx")).bytes.writeUInt32LE(7, index.bytes.length - 36),
     ];
     for (const damage of damages) {
-      const again = copy(disk);
+      const again = disk.copy();
       await damage(again);
       const store = await opened(again, mark);
       expect((await readAll(store, { topics: { ids: [1, 3] } })).messages).toHaveLength(
@@ -50,8 +50,8 @@ describe("a restart", () => {
 
   it("without any index goes by the segments alone", async () => {
     const { disk, stream, mark } = await filled();
-    const again = copy(disk);
-    for (const name of again.paths()) if (name.endsWith(".idx")) await again.remove(name);
+    const again = disk.copy();
+    for (const name of again.paths()) if (name.endsWith(".idx")) await again.unlink(name);
     const store = await opened(again, mark);
     expect((await readAll(store)).messages.map(show)).toEqual(stream.all.map(show));
     expect(store.stats(4).messages).toBe(6);
@@ -59,15 +59,15 @@ describe("a restart", () => {
 
   it("clears away what an interrupted write left aside", async () => {
     const { disk, mark } = await filled();
-    const again = copy(disk);
-    await (await again.open("/d/messages/000000000009.idx.tmp", "create")).write(Buffer.from("half"), 0);
+    const again = disk.copy();
+    await (await again.open("/d/messages/000000000009.idx.tmp", "create")).write([Buffer.from("half")], 0);
     await opened(again, mark);
     expect(again.paths().filter((name) => name.endsWith(".tmp"))).toEqual([]);
   });
 });
 
 describe("damage", () => {
-  type Damage = (disk: CrashingDisk, mark: StoreMark) => void | Promise<void>;
+  type Damage = (disk: SimulatedDisk, mark: StoreMark) => void | Promise<void>;
   const flip =
     (number: number, at: number): Damage =>
     (disk) => {
@@ -80,13 +80,13 @@ describe("damage", () => {
       "a sealed segment is missing",
       "store_corrupt",
       /000002\.seg: the segment is missing/,
-      (disk) => disk.remove(path(2, "seg")),
+      (disk) => disk.unlink(path(2, "seg")),
     ],
     [
       "the mark's segment is missing",
       "store_corrupt",
       /\.seg: the segment is missing/,
-      (disk, mark) => disk.remove(path(mark.segment, "seg")),
+      (disk, mark) => disk.unlink(path(mark.segment, "seg")),
     ],
     [
       "a sealed segment is cut short",

@@ -12,8 +12,8 @@ import {
   show,
   topicOf,
 } from "../../contracts/message-store.stream.js";
-import { CrashingDisk } from "./crashing-disk.js";
-import { copy, filled, opened, segmentsOf } from "./store-on-disk.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
+import { filled, opened, segmentsOf } from "./store-on-disk.js";
 
 describe("retention", () => {
   it("drops whole segments, the oldest first, and nothing while they are held", async () => {
@@ -37,7 +37,7 @@ describe("retention", () => {
   });
 
   it("drops a segment from the middle when only there nothing is left to see", async () => {
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const store = await opened(disk);
     const stream = new Stream();
     for (const id of [1, 2, 2, 2, 1, 1]) {
@@ -65,7 +65,7 @@ describe("retention", () => {
     await store.retain(policy({ bytesMax: 0 }));
     expect(segmentsOf(disk)).toEqual([]);
     expect(store.bytes()).toBe(0);
-    const same = await opened(copy(disk), mark);
+    const same = await opened(disk.copy(), mark);
     expect(await readAll(same)).toEqual({ messages: [], gaps: [mark.position] });
     expect(same.lastPosition).toBe(mark.position);
     store.append(stream.batch(1, 2));
@@ -96,7 +96,7 @@ describe("retention", () => {
   });
 
   it("of a topic that was made after the mark is remembered until the topic is made again", async () => {
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const store = await opened(disk);
     const stream = new Stream();
     store.append(stream.batch(1, 1));
@@ -119,7 +119,7 @@ describe("retention", () => {
   });
 
   it("counts right when a floor lies inside a block, because messages came into other blocks when applied again", async () => {
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const store = await opened(disk);
     const stream = new Stream();
     store.append([stream.message(1)]);
@@ -139,7 +139,7 @@ describe("retention", () => {
     const end = await again.sync();
     const expected = { messages: 3, bytes: 27, firstPosition: 4 };
     expect(again.stats(1)).toEqual(expected);
-    const third = await opened(copy(disk), end);
+    const third = await opened(disk.copy(), end);
     expect(third.stats(1)).toEqual(expected);
     // The block is as old as its newest message: it stays until that is too old, and then goes as a whole.
     await third.retain(byAge(stream.timeMs - 1));
@@ -169,7 +169,7 @@ describe("retention", () => {
   });
 
   it("keeps one list of what it took, however often it takes something, and those that are held", async () => {
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 1 << 20 });
     const stream = new Stream();
     const trim = async (): Promise<string[]> => {
@@ -203,7 +203,7 @@ describe("retention", () => {
 
 describe("memory", () => {
   it("has what is not written, however much that is, and lets go of the rest", async () => {
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 1 << 20, recentBytesMax: 20_000 });
     const stream = new Stream();
     for (let i = 0; i < 200; i += 1) stream.message(1 + (i % 3), { payload: Buffer.alloc(900, i) });
@@ -218,7 +218,7 @@ describe("memory", () => {
   });
 
   it("answers for a topic whose messages are all in it, wherever the reader comes from", async () => {
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { recentBytesMax: 2_000 });
     const stream = new Stream();
     for (let i = 0; i < 50; i += 1) store.append(stream.batch(1, 1));
@@ -233,7 +233,7 @@ describe("memory", () => {
   });
 
   it("writes by itself once there is enough", async () => {
-    const disk = new CrashingDisk();
+    const disk = new SimulatedDisk();
     const store = await opened(disk, EMPTY_MARK, { segmentBytes: 1 << 22 });
     const stream = new Stream();
     store.append([stream.message(1, { payload: Buffer.alloc(300_000, 1) })]);

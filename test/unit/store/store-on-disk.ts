@@ -3,12 +3,12 @@ import { afterEach, expect } from "vitest";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { SegmentStore, type SegmentStoreOptions } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, Stream, topicOf } from "../../contracts/message-store.stream.js";
-import { CrashingDisk } from "./crashing-disk.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
 
 const open: SegmentStore[] = [];
 
 export async function opened(
-  disk: CrashingDisk,
+  disk: SimulatedDisk,
   mark: StoreMark = EMPTY_MARK,
   options: Partial<SegmentStoreOptions> & {
     resolve?: (id: number) => ReturnType<typeof topicOf> | undefined;
@@ -27,11 +27,11 @@ afterEach(async () => {
 
 export const path = (number: number, kind: string): string =>
   `/d/messages/${String(number).padStart(12, "0")}.${kind}`;
-export const keepOnly = (disk: CrashingDisk, name: string, bytes: number): void => {
+export const keepOnly = (disk: SimulatedDisk, name: string, bytes: number): void => {
   const file = disk.file(name);
   file.bytes = file.bytes.subarray(0, bytes);
 };
-export const segmentsOf = (disk: CrashingDisk): number[] =>
+export const segmentsOf = (disk: SimulatedDisk): number[] =>
   disk
     .paths()
     .filter((name) => name.endsWith(".seg"))
@@ -39,12 +39,12 @@ export const segmentsOf = (disk: CrashingDisk): number[] =>
 
 /** Several sealed segments and one that is being written, everything synced. */
 export async function filled(): Promise<{
-  disk: CrashingDisk;
+  disk: SimulatedDisk;
   stream: Stream;
   mark: StoreMark;
   marks: StoreMark[];
 }> {
-  const disk = new CrashingDisk();
+  const disk = new SimulatedDisk();
   const store = await opened(disk);
   const stream = new Stream();
   const marks: StoreMark[] = [];
@@ -57,6 +57,3 @@ export async function filled(): Promise<{
   expect(mark.segment).toBeGreaterThan(4);
   return { disk, stream, mark, marks };
 }
-
-/** The same contents on a disk of its own. */
-export const copy = (disk: CrashingDisk): CrashingDisk => disk.afterCrash(() => 0.9);

@@ -3,28 +3,38 @@
  * not on the disk yet. Every call of the first life with a part of the calls of the second.
  */
 import { describe, expect, it } from "vitest";
-import type { Disk, DiskFile } from "../../../common/disk.js";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, policy, readAll, Stream, show, topicOf } from "../../contracts/message-store.stream.js";
 import { Chance } from "../../sim/chance.js";
+import { MountedDisk } from "../../sim/sim-file-ports.js";
 import { SimFiles } from "../../sim/sim-files.js";
-import { namesDisk } from "./names-disk.js";
+import { soundMount } from "../../sim/sound-mount.js";
 
 const DIR = "/d";
 
 class Died extends Error {}
 
 /** One life's disk, which takes so many calls and then no more. */
-class Life implements Disk {
+class Life {
   readonly store: SegmentStore;
-  readonly #disk: Disk;
   #callsLeft: number;
 
   constructor(files: SimFiles, chance: Chance, callsLeft = Number.POSITIVE_INFINITY) {
     this.#callsLeft = callsLeft;
-    this.#disk = namesDisk(files, chance);
-    this.store = new SegmentStore({ dir: DIR, disk: this, segmentBytes: 300, recentBytesMax: 0 });
+    const mount = soundMount(files, chance);
+    const outcome = mount.faults.outcome.bind(mount.faults);
+    mount.faults.outcome = (call) => {
+      if (this.#callsLeft <= 0) throw new Died("this life is over");
+      this.#callsLeft -= 1;
+      return outcome(call);
+    };
+    this.store = new SegmentStore({
+      dir: DIR,
+      disk: new MountedDisk(mount),
+      segmentBytes: 300,
+      recentBytesMax: 0,
+    });
   }
 
   /** Whether the task came to its end before the calls did. */
@@ -36,31 +46,6 @@ class Life implements Disk {
       if (this.#callsLeft > 0) throw error;
       return false;
     }
-  }
-
-  async open(...args: Parameters<Disk["open"]>): Promise<DiskFile> {
-    const file = await this.#call(() => this.#disk.open(...args));
-    return {
-      read: (target, at) => this.#call(() => file.read(target, at)),
-      write: (bytes, at) => this.#call(() => file.write(bytes, at)),
-      sync: () => this.#call(() => file.sync()),
-      truncate: (bytes) => this.#call(() => file.truncate(bytes)),
-      size: () => this.#call(() => file.size()),
-      close: () => file.close(),
-    };
-  }
-
-  list = (directory: string) => this.#call(() => this.#disk.list(directory));
-  makeDirectory = (directory: string) => this.#call(() => this.#disk.makeDirectory(directory));
-  rename = (from: string, to: string) => this.#call(() => this.#disk.rename(from, to));
-  remove = (path: string) => this.#call(() => this.#disk.remove(path));
-  removeTree = (directory: string) => this.#call(() => this.#disk.removeTree(directory));
-  syncDirectory = (directory: string) => this.#call(() => this.#disk.syncDirectory(directory));
-
-  async #call<T>(task: () => Promise<T>): Promise<T> {
-    if (this.#callsLeft <= 0) throw new Died("this life is over");
-    this.#callsLeft -= 1;
-    return task();
   }
 }
 

@@ -34,7 +34,8 @@ async function live(disk: SimulatedDisk): Promise<Outcome> {
       code: expect.stringMatching(/^disk_/),
     });
   }
-  await log.close();
+  // The fault may also hit the closing of a file.
+  await log.close().catch((error: Error) => expect(error.message).toMatch(/^E[A-Z]+: close/));
   return outcome;
 }
 
