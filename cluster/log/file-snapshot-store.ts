@@ -3,7 +3,7 @@
  * and the parent synced. Numbers count up; the highest is the newest, and the others go once it is durable.
  */
 import { basename, join } from "node:path";
-import { type Disk, readFully, writeFully } from "../../common/disk.js";
+import { type Disk, readFully, readWhole, unlessMissing, writeFully } from "../../common/disk.js";
 import { systemCode } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { assertInvariant, ClusterError, toDiskError } from "../errors.js";
@@ -154,7 +154,7 @@ export class FileSnapshotStore implements SnapshotStore {
   async #load(name: string): Promise<FileSnapshot> {
     const directory = join(this.#dir, name);
     const path = join(directory, MANIFEST_NAME);
-    const bytes = await readWhole(this.#disk, path);
+    const bytes = (await unlessMissing(readWhole(this.#disk, path))) ?? Buffer.alloc(0);
     return new FileSnapshot(this.#disk, directory, decodeManifest(path, bytes, this.#group));
   }
 
@@ -170,21 +170,6 @@ export class FileSnapshotStore implements SnapshotStore {
     const directory = join(this.#dir, name);
     for (const file of await this.#disk.list(directory)) await this.#disk.unlink(join(directory, file));
     await this.#disk.removeDirectory(directory);
-  }
-}
-
-/** The bytes of a small file; none when it is not there. */
-async function readWhole(disk: Disk, path: string): Promise<Buffer> {
-  const file = await disk.open(path, "read").catch((error: unknown) => {
-    if (systemCode(error) === "ENOENT") return null;
-    throw error;
-  });
-  if (file === null) return Buffer.alloc(0);
-  try {
-    const bytes = Buffer.alloc(await file.size());
-    return bytes.subarray(0, await readFully(file, bytes, 0));
-  } finally {
-    await file.close();
   }
 }
 

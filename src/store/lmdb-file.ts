@@ -1,10 +1,12 @@
 /**
- * Looks at an LMDB data file before it is opened: lmdb-js brings the process down on a file that is not one, where a node has to
- * stop with a clear error.
+ * Validates an LMDB data file before LMDB opens it, so that damage ends in `store_corrupt` with its remedy.
  *
- * The file begins with two meta pages: a page header of 24 bytes (its number u64, and its kind), then magic u32, format u32, two addresses,
- * the records of two databases (u32, in the first the page size, and flags u16 come first in each), the number of the last page, and that of
- * the transaction. What the flags say is done: with one bit more LMDB would decipher the pages.
+ * The checksums of the state store cannot replace this check. They see a value only after LMDB has followed the pages to it, and
+ * LMDB trusts its pages: a damaged one can kill the process with SIGSEGV, SIGABRT or SIGBUS. A trial read in a child process is
+ * not enough either, because some damage, as in the lists of free pages, reads cleanly and crashes or corrupts a later commit.
+ *
+ * The file begins with two meta pages: a page header, magic u32, format u32, two addresses, the records of the two trees, the last
+ * page's number and the transaction's. Flags must match exactly, since one more bit would make LMDB decrypt the pages.
  */
 import { access, constants, open } from "node:fs/promises";
 import { damageOf, KIND_AT, LmdbPages } from "./lmdb-tree.js";
