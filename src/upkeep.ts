@@ -5,7 +5,6 @@
 
 import type { RaftNode } from "../cluster/node.js";
 import { LogClock } from "./commands/log-clock.js";
-import type { Submitter } from "./commands/submit.js";
 import type { ServeConfig } from "./config.js";
 import type { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
@@ -13,6 +12,7 @@ import { BehaviourKeeper } from "./replica/behaviour-keeper.js";
 import { Housekeeping } from "./replica/housekeeping.js";
 import { Presence } from "./replica/presence.js";
 import type { Replica } from "./replica/replica.js";
+import type { Submitter } from "./replica/submitter.js";
 import { Timekeeper } from "./replica/timekeeper.js";
 import { TopicKeeper } from "./replica/topic-keeper.js";
 import { systemClock, systemUptimeMs } from "./runtime/clock.js";

@@ -3,9 +3,9 @@
  * them, and all have to answer: an absent member may return with its old release.
  */
 import type { Command } from "../commands/command.js";
-import type { Done } from "../commands/submit.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
+import type { Done } from "./submitter.js";
 
 export interface BehaviourKeeperOptions {
   readonly clock: Clock;

@@ -1,12 +1,12 @@
 /** The gauges of a node, computed at each GET /metrics. */
 import type { RaftNode } from "../../cluster/node.js";
 import type { LogClock } from "../commands/log-clock.js";
-import type { Submitter } from "../commands/submit.js";
 import type { Metrics } from "../runtime/metrics.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { Replica } from "./replica.js";
+import type { Submitter } from "./submitter.js";
 
 export interface GaugeSources {
   readonly raft: RaftNode;

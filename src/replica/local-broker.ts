@@ -10,7 +10,6 @@ import type {
   TopicView,
 } from "../broker.js";
 import type { Command } from "../commands/command.js";
-import type { Done, Submitter } from "../commands/submit.js";
 import { ACCESS_SINCE } from "../state-machine/behaviour.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -24,6 +23,7 @@ import type { SessionEvents } from "./edge-events.js";
 import type { EventIds } from "./event-id.js";
 import type { Presence } from "./presence.js";
 import type { Replica } from "./replica.js";
+import type { Done, Submitter } from "./submitter.js";
 
 export interface LocalBrokerOptions {
   readonly replica: Pick<Replica, "machine" | "accessEvents">;

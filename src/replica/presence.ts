@@ -3,10 +3,10 @@
  * submits a tick when a will or a session expiry is due.
  */
 import type { Command } from "../commands/command.js";
-import type { Done } from "../commands/submit.js";
 import type { ErrorCode } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
+import type { Done } from "./submitter.js";
 
 export interface NodeUp {
   readonly node: string;

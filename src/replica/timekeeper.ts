@@ -5,9 +5,9 @@
 
 import type { Command } from "../commands/command.js";
 import type { LogClock } from "../commands/log-clock.js";
-import type { Done } from "../commands/submit.js";
 import type { Cancel } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
+import type { Done } from "./submitter.js";
 
 export interface TimekeeperOptions {
   readonly clock: LogClock;

@@ -1,12 +1,12 @@
 /**
  * Ends auto-created topics that have been empty for a while. The leader proposes the topics without stored messages;
- * the machine checks that nothing else of them is left (state-machine/ending-topics.ts).
+ * the machine checks that nothing else of them is left (state-machine/topic-commands.ts).
  */
 import type { Command, EmptyTopic } from "../commands/command.js";
-import type { Done } from "../commands/submit.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore } from "../store/message-store.js";
+import type { Done } from "./submitter.js";
 
 export interface TopicKeeperOptions {
   readonly clock: Clock;

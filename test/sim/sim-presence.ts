@@ -1,8 +1,8 @@
 /** Which nodes there are, as a life sees it: wired as src/core.ts wires it. */
 import type { RaftNode } from "../../cluster/node.js";
-import type { Submitter } from "../../src/commands/submit.js";
 import { Presence } from "../../src/replica/presence.js";
 import type { Replica } from "../../src/replica/replica.js";
+import type { Submitter } from "../../src/replica/submitter.js";
 import type { Clock } from "../../src/runtime/clock.js";
 import { silentLogger } from "../../src/runtime/logger.js";
 

@@ -2,8 +2,8 @@
 import type { RaftNode } from "../../cluster/node.js";
 import { reachedByMajority } from "../../cluster/wall-clocks.js";
 import { LogClock } from "../../src/commands/log-clock.js";
-import type { Submitter } from "../../src/commands/submit.js";
 import type { Replica } from "../../src/replica/replica.js";
+import type { Submitter } from "../../src/replica/submitter.js";
 import { Timekeeper } from "../../src/replica/timekeeper.js";
 import { silentLogger } from "../../src/runtime/logger.js";
 import { EPOCH_MS, type SimClock } from "./sim-clock.js";

@@ -1,8 +1,8 @@
 /** What a leader does for all, as a life does it: wired as src/upkeep.ts wires it, for a build that knows the behaviours up to its own. */
 import type { RaftNode } from "../../cluster/node.js";
-import type { Submitter } from "../../src/commands/submit.js";
 import { BehaviourKeeper } from "../../src/replica/behaviour-keeper.js";
 import type { Replica } from "../../src/replica/replica.js";
+import type { Submitter } from "../../src/replica/submitter.js";
 import { TopicKeeper } from "../../src/replica/topic-keeper.js";
 import type { Clock } from "../../src/runtime/clock.js";
 import { silentLogger } from "../../src/runtime/logger.js";

@@ -13,11 +13,11 @@ import type {
 } from "../../src/broker.js";
 import { decodeEnvelope } from "../../src/commands/codec.js";
 import type { Command, PublishCommand } from "../../src/commands/command.js";
-import { Submitter } from "../../src/commands/submit.js";
 import type { ErrorCode } from "../../src/errors.js";
 import { limits } from "../../src/limits.js";
 import { AccessEvents, SessionEvents } from "../../src/replica/edge-events.js";
 import { figuresOf } from "../../src/replica/local-broker.js";
+import { Submitter } from "../../src/replica/submitter.js";
 import { type Clock, systemClock } from "../../src/runtime/clock.js";
 import { createMetrics } from "../../src/runtime/metrics.js";
 import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";

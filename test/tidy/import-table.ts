@@ -105,18 +105,8 @@ export const IMPORT_TABLE: readonly Row[] = [
     ],
   },
 
-  // The only way to change state; carries commands to replication and back.
-  {
-    files: "src/commands/",
-    may: [
-      ...COMMON,
-      RUNTIME,
-      "src/access/",
-      "src/state-machine/effects.ts",
-      "cluster/types.ts",
-      "cluster/errors.ts",
-    ],
-  },
+  // The only way to change state: commands and their encoding.
+  { files: "src/commands/", may: [...COMMON, RUNTIME, "src/access/"] },
 
   // What is kept. One file knows lmdb.
   {

@@ -170,7 +170,7 @@ export const MUTANTS_OF_THE_BROKER: readonly Mutant[] = [
     rule: "ARCHITECTURE: what gets lost is proposed again by its submitter",
     nodes: 3,
     edits: edit(
-      "dist/src/commands/submit.js",
+      "dist/src/replica/submitter.js",
       "this.#wasResendRefused = !this.#inFlight.every(",
       "this.#wasResendRefused = !this.#inFlight.slice(1).every(",
     ),
@@ -181,7 +181,7 @@ export const MUTANTS_OF_THE_BROKER: readonly Mutant[] = [
     rule: "reliability 1: what is acknowledged is where it is said to be",
     nodes: 1,
     edits: edit(
-      "dist/src/commands/submit.js",
+      "dist/src/replica/submitter.js",
       "const result = applied.results[i];",
       "const result = applied.results[(i + 1) % applied.results.length];",
     ),

@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Command } from "../../../src/commands/command.js";
-import type { Done } from "../../../src/commands/submit.js";
 import type { ErrorCode } from "../../../src/errors.js";
 import { type NodeUp, Presence } from "../../../src/replica/presence.js";
+import type { Done } from "../../../src/replica/submitter.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

@@ -2,8 +2,8 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/codec.js";
 import type { Command } from "../../../src/commands/command.js";
-import { Submitter, type SubmitterOptions } from "../../../src/commands/submit.js";
 import type { ErrorCode } from "../../../src/errors.js";
+import { Submitter, type SubmitterOptions } from "../../../src/replica/submitter.js";
 import type { Clock } from "../../../src/runtime/clock.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 

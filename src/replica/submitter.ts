@@ -4,12 +4,12 @@
  * that a batch is as large as the load makes it. A batch that may be lost (another leader, nothing heard for long) is
  * proposed again as it is, until it is applied: the machine takes each sequence once and in order.
  */
+import { EnvelopeEncoder } from "../commands/codec.js";
+import type { Command } from "../commands/command.js";
 import { ERROR_CODES, type ErrorCode, FatalError } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Timing } from "../runtime/metrics.js";
 import type { Applied, CommandResult } from "../state-machine/effects.js";
-import { EnvelopeEncoder } from "./codec.js";
-import type { Command } from "./command.js";
 
 /** Called once with the command's result. */
 export type Done = (result: CommandResult) => void;
