@@ -2,7 +2,7 @@
  * Opens the segments at a mark: removes later data, verifies earlier data, rebuilds lost indexes and counts each topic's messages.
  * The trims file tells dropped segments from missing ones.
  */
-import { type Disk, type DiskFile, readWhole, writeAside } from "../../common/disk.js";
+import { type Disk, type DiskFile, readWhole, unlessMissing, writeAside } from "../../common/disk.js";
 import { FatalError } from "../errors.js";
 import { partAbove } from "./block-reader.js";
 import type { StoreMark } from "./message-store.js";
@@ -51,7 +51,8 @@ export class Recovery {
     for (const name of await this.#disk.list(this.#catalog.directory)) {
       const parsed = parseStoreFileName(name);
       if (parsed !== null) this.#names[parsed.kind].add(parsed.number);
-      else if (name.endsWith(".tmp")) await this.#disk.unlink(`${this.#catalog.directory}/${name}`);
+      else if (name.endsWith(".tmp"))
+        await unlessMissing(this.#disk.unlink(`${this.#catalog.directory}/${name}`));
     }
     const kept = await this.#trims();
     await this.#cutAway(kept.trims);
@@ -103,7 +104,7 @@ export class Recovery {
     await this.#removeSegments((number) => number > segment || isDropped(trims, number));
     const newest = Math.max(0, ...this.#names.trims);
     for (const number of this.#names.trims) {
-      if (number !== newest) await this.#disk.unlink(this.#catalog.path(number, "trims"));
+      if (number !== newest) await unlessMissing(this.#disk.unlink(this.#catalog.path(number, "trims")));
     }
     await this.#disk.syncDirectory(this.#catalog.directory);
   }
@@ -111,7 +112,7 @@ export class Recovery {
   async #removeSegments(goes: (number: number) => boolean): Promise<void> {
     for (const kind of ["idx", "seg"] as const) {
       for (const number of [...this.#names[kind]].filter(goes)) {
-        await this.#disk.unlink(this.#catalog.path(number, kind));
+        await unlessMissing(this.#disk.unlink(this.#catalog.path(number, kind)));
         this.#names[kind].delete(number);
       }
     }
