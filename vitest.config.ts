@@ -15,6 +15,8 @@ export default defineConfig({
     alias: { "@jangada/client": fileURLToPath(new URL("clients/js/src/index.ts", import.meta.url)) },
   },
   test: {
+    // These tests dial only servers of their own, and each of the many processes that they start would spend 50 ms on reading authorities.
+    env: { NODE_EXTRA_CA_CERTS: "" },
     testTimeout: 30_000,
     hookTimeout: 30_000,
     // Of a machine with two cores: many tests wait for timers.

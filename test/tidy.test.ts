@@ -7,7 +7,13 @@ import { FAILURES } from "../src/edges/listen/failures.js";
 import { ERROR_CODES } from "../src/errors.js";
 import { DETERMINISTIC, type Exemption, outsideWorld } from "./tidy/determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./tidy/error-docs.js";
-import { danglingImports, deadFiles, forbiddenImports, importersOf } from "./tidy/import-rules.js";
+import {
+  danglingImports,
+  deadFiles,
+  folderCircles,
+  forbiddenImports,
+  importersOf,
+} from "./tidy/import-rules.js";
 import { IMPORT_TABLE } from "./tidy/import-table.js";
 import { readSources, readText, type SourceFile } from "./tidy/source.js";
 import {
@@ -19,6 +25,7 @@ import {
   nonNullAssertions,
   switchedTests,
   uncheckedTypes,
+  vagueSubjects,
 } from "./tidy/style-rules.js";
 
 const product = readSources("src", "cluster", "common", "clients", "load");
@@ -61,6 +68,10 @@ it("there is something to judge", () => {
 describe("imports", () => {
   it("follow the table", () => {
     expect(forbiddenImports(product, IMPORT_TABLE)).toEqual([]);
+  });
+
+  it("tie no two folders in a circle", () => {
+    expect(folderCircles(core)).toEqual([]);
   });
 
   it("lead somewhere", () => {
@@ -130,6 +141,10 @@ describe("style", () => {
 
   it("has no promise of later and no order to look away", () => {
     expect(everything.flatMap(forbiddenWords)).toEqual([]);
+  });
+
+  it("names the subjects of its comments", () => {
+    expect([...core, ...product.filter(under("clients/"))].flatMap(vagueSubjects)).toEqual([]);
   });
 
   it("opens every file of the product with its idea", () => {

@@ -1,4 +1,5 @@
 /** Rules about who imports whom: the table, the engine's one importer, and files that nobody reaches. */
+import { dirname } from "node:path";
 import type { Row } from "./import-table.js";
 import type { SourceFile } from "./source.js";
 
@@ -62,4 +63,23 @@ export function danglingImports(files: readonly SourceFile[]): string[] {
       .filter(({ target }) => !/^(node|npm):/.test(target) && !paths.has(target))
       .map(({ target, line }) => `${path}:${line}: there is no ${target}`),
   );
+}
+
+/**
+ * Pairs of folders that import each other, types included; a subfolder is a part of its parent. The files directly in src/ are wiring and leaves,
+ * and count one by one.
+ */
+export function folderCircles(files: readonly SourceFile[]): string[] {
+  const folderOf = (path: string): string => (dirname(path) === "src" ? path : dirname(path));
+  const pairs = files.flatMap(({ path, imports }) =>
+    imports.map(({ target }) => [folderOf(path), folderOf(target)] as const),
+  );
+  const known = new Set(pairs.map(String));
+  return [
+    ...new Set(
+      pairs
+        .filter(([from, to]) => from < to && !to.startsWith(`${from}/`) && known.has(`${to},${from}`))
+        .map((pair) => pair.join(" <-> ")),
+    ),
+  ];
 }

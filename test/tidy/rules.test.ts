@@ -1,8 +1,9 @@
 /** Each tidy rule on a small bad example (it can fail) and on a good one (it does not always). */
+
 import { describe, expect, it, test } from "vitest";
 import { outsideWorld } from "./determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./error-docs.js";
-import { danglingImports, deadFiles, forbiddenImports, importersOf } from "./import-rules.js";
+import { danglingImports, deadFiles, folderCircles, forbiddenImports, importersOf } from "./import-rules.js";
 import type { Row } from "./import-table.js";
 import { parseSource, type SourceFile } from "./source.js";
 import {
@@ -14,6 +15,7 @@ import {
   nonNullAssertions,
   switchedTests,
   uncheckedTypes,
+  vagueSubjects,
 } from "./style-rules.js";
 
 const source = (text: string, path = "src/a.ts"): SourceFile => parseSource(path, text);
@@ -193,4 +195,20 @@ describe("error codes", () => {
     expect(wordsOfUnion(source(text), "Code")).toEqual(["a", "b"]);
     expect(thrownCodes([source(text)])).toEqual(["d", "e", "f"]);
   });
+});
+
+it("a circle of types between two folders is found", () => {
+  const importing = (from: string, to: string) =>
+    parseSource(`src/${from}/x.ts`, `import type { X } from "../${to}/x.js";`);
+  expect(folderCircles([importing("a", "b"), importing("b", "a"), importing("b", "c")])).toEqual([
+    "src/a <-> src/b",
+  ]);
+});
+
+it("a vague subject is found in comments, and not in texts", () => {
+  const file = parseSource(
+    "a.ts",
+    '/** Whoever waits. */\nconst a = "nobody";\nconst b = 1; // for somebody',
+  );
+  expect(vagueSubjects(file)).toEqual(["a.ts:1: Whoever", "a.ts:3: somebody"]);
 });

@@ -34,19 +34,14 @@ export function isNode(value: unknown): value is SyntaxNode {
   return typeof value === "object" && value !== null && "type" in value && "start" in value;
 }
 
-/** The nodes right below one. */
-function childrenOf(node: SyntaxNode): SyntaxNode[] {
-  return Object.values(node).flatMap((value): SyntaxNode[] => {
-    if (Array.isArray(value)) return value.filter(isNode);
-    return isNode(value) ? [value] : [];
-  });
-}
-
 /** Calls `visit` for a node and all below it. */
 export function walk(node: SyntaxNode, visit: (node: SyntaxNode, parent: SyntaxNode | null) => void): void {
-  const step = (at: SyntaxNode, parent: SyntaxNode | null): void => {
-    visit(at, parent);
-    for (const child of childrenOf(at)) step(child, at);
+  const step = (at: unknown, parent: SyntaxNode | null): void => {
+    if (Array.isArray(at)) for (const item of at) step(item, parent);
+    else if (isNode(at)) {
+      visit(at, parent);
+      for (const key in at) if (typeof at[key] === "object") step(at[key], at);
+    }
   };
   step(node, null);
 }

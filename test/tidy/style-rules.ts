@@ -114,9 +114,9 @@ export function forbiddenWords(file: SourceFile): string[] {
   return file.text
     .split("\n")
     .flatMap((line, index) =>
-      FORBIDDEN_WORDS.filter((word) => new RegExp(`(^|[^A-Za-z])${word}(?![A-Za-z])`).test(line)).map(
-        (word) => `${file.path}:${index + 1}: ${word}`,
-      ),
+      FORBIDDEN_WORDS.filter(
+        (word) => line.includes(word) && new RegExp(`(^|[^A-Za-z])${word}(?![A-Za-z])`).test(line),
+      ).map((word) => `${file.path}:${index + 1}: ${word}`),
     );
 }
 
@@ -124,4 +124,14 @@ export function forbiddenWords(file: SourceFile): string[] {
 export function missingIdea(file: SourceFile): string[] {
   const text = file.text.replace(/^#![^\n]*\n/, "");
   return text.startsWith("/**") ? [] : [`${file.path}:1: does not open with a doc comment`];
+}
+
+const VAGUE_SUBJECT = /(?:^\s*(?:\/\*)?\*|(?:^|\s)\/\/ ).*?\b(whoever|nobody|somebody|everybody|anybody)\b/i;
+
+/** A comment names the role or the type that it means. */
+export function vagueSubjects({ path, text }: SourceFile): string[] {
+  return text.split("\n").flatMap((line, index) => {
+    const word = VAGUE_SUBJECT.exec(line)?.[1];
+    return word === undefined ? [] : [`${path}:${index + 1}: ${word}`];
+  });
 }

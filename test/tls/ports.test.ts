@@ -1,4 +1,5 @@
 /** Sockets on their way to an edge, under a clock that the test moves. */
+
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import { setImmediate as nextTurn } from "node:timers/promises";
@@ -77,7 +78,7 @@ test("handshakes get their share of the time, a bounded part of a turn, and the 
   expect(begun).toHaveLength(limits.tlsTurnMsMax + 1);
 });
 
-async function openPorts() {
+async function openPorts(socketsMax = 2) {
   const clock = new ManualClock();
   const [lines, refused, accepted]: [Line[], string[], Socket[]] = [[], [], []];
   const file = { place: "", bytes: Buffer.from(server.cert + middle.cert + server.key) };
@@ -87,13 +88,13 @@ async function openPorts() {
     { pair: () => pair, material: () => ({ ...pair, ca: [] }), watch: () => vi.fn() },
     shared,
   );
-  const sockets = new SocketBudget(2);
+  const sockets = new SocketBudget(socketsMax);
   const ports = new Ports({
     ...shared,
     name: "MQTT",
     host,
     sockets,
-    socketsMax: 9,
+    socketsMax: 99,
     plainAnswer: "",
     tls: { service, port: 0 },
     proxyProtocolFrom: [host],
@@ -124,6 +125,22 @@ test("silent sockets count, get no TLS state, and are gone after five seconds", 
   expect(lines).toMatchObject([{ code: "tls_timeout", address: host }]);
   expect(handshake).not.toHaveBeenCalled();
   await eventually(() => expect(release).toHaveBeenCalledTimes(2));
+});
+
+test("a crowd that is silent after its handshake is closed, and a client that has spoken stays", async () => {
+  const { clock, accepted, dial } = await openPorts(99);
+  const count = limits.tlsSilentMax + 2;
+  const clients = Array.from({ length: count }, () =>
+    connectTls({ socket: dial(), host, ca: root.cert }).on("error", vi.fn()),
+  );
+  clients[0]?.write("x");
+  await eventually(() => {
+    clock.turn();
+    expect(accepted).toHaveLength(count);
+    expect(accepted.filter(({ bytesRead }) => bytesRead > 0)).toHaveLength(1);
+  });
+  clock.advance(5_000);
+  expect(accepted.filter(({ destroyed }) => !destroyed).map(({ bytesRead }) => bytesRead)).toEqual([1]);
 });
 
 test("the wait in the queue does not count, and a client that leaves it costs no handshake", async () => {
