@@ -5,7 +5,7 @@
  */
 import { writeFileSync } from "node:fs";
 import { CATALOGUE, type CampaignConditions, SCENARIO_NAMES, type ScenarioName } from "./faults/catalogue.js";
-import type { ScenarioReport } from "./faults/scenario.js";
+import type { ScenarioReport } from "./harness/scenario.js";
 import { Options } from "./lib/options.js";
 import { median } from "./lib/statistics.js";
 import { runMain, seededRandom, setDeadline } from "./lib/support.js";

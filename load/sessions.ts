@@ -16,7 +16,7 @@ import {
 } from "./lib/support.js";
 import { formatMs, formatNumber, renderText, type Table } from "./lib/table.js";
 import { LoopbackTerrain, type Terrain } from "./lib/terrain.js";
-import type { Violation } from "./sessions/audit.js";
+import type { Violation } from "./harness/deliveries.js";
 import { MOVES, type Move, type MovesReport, runMoves } from "./sessions/moves.js";
 import { runWills, type WillsReport } from "./sessions/wills.js";
 

@@ -4,7 +4,7 @@
  * to be flat: what one process holds after collections, and what all nodes take. Exit code 1 for a violation, and for what grows.
  */
 import { writeFileSync } from "node:fs";
-import { Crew } from "./faults/crew.js";
+import { Crew } from "./harness/crew.js";
 import { NamespaceTerrain, namespacesUnavailable } from "./faults/namespaces.js";
 import { Cluster } from "./lib/cluster.js";
 import type { ClusterNode } from "./lib/cluster-node.js";

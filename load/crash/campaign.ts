@@ -12,11 +12,11 @@ import {
   type Stored,
   type StoredTopics,
   type Violation,
-} from "./checker.js";
-import { Follower } from "./follower.js";
-import { History } from "./history.js";
-import { type Publisher, publisherMix } from "./publishers.js";
-import { readStored } from "./stored.js";
+} from "../harness/checker.js";
+import { Follower } from "../harness/follower.js";
+import { History } from "../harness/history.js";
+import { type Publisher, publisherMix } from "../harness/publishers.js";
+import { readStored } from "../harness/stored.js";
 
 export interface CampaignOptions {
   readonly rounds: number;

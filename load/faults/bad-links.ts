@@ -3,7 +3,7 @@ import { delay, waitUntil } from "../lib/support.js";
 import type { Cut } from "../lib/terrain.js";
 import { lastCode, lastLine } from "./members.js";
 import type { NamespaceTerrain } from "./namespaces.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const FLAPS = 12;
 /** A cut shorter than an election, and longer ones. */

@@ -1,6 +1,6 @@
 /** A lot of data in little time: batches of large messages, from several connections, each of them in the history. */
-import type { History } from "../crash/history.js";
-import { isSuccess } from "../crash/publishers.js";
+import type { History } from "../harness/history.js";
+import { isSuccess } from "../harness/publishers.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { HttpConnection, topicPath } from "../lib/http-client.js";
 import { delay } from "../lib/support.js";

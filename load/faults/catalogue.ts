@@ -28,7 +28,7 @@ import {
   runFewFiles,
   runLittleMemory,
 } from "./scarcity.js";
-import type { Conditions, ScenarioReport } from "./scenario.js";
+import type { Conditions, ScenarioReport } from "../harness/scenario.js";
 import {
   type Fault,
   KILL_FOLLOWER,

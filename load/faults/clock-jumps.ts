@@ -8,9 +8,9 @@ import { Child } from "../lib/children.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { HttpConnection, topicPath } from "../lib/http-client.js";
 import { delay, temporaryDirectory, waitUntil } from "../lib/support.js";
-import { ClientStore } from "../sessions/client-store.js";
-import { StrictClient } from "../sessions/strict-client.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
+import { ClientStore } from "../harness/client-store.js";
+import { StrictClient } from "../harness/strict-client.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { ToolTerrain, withVariables } from "./tool-terrain.js";
 
 const HOURS = 25;

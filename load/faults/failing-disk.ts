@@ -9,7 +9,7 @@ import type { ClusterNode } from "../lib/cluster-node.js";
 import { isRoot, missingPrograms, runCommand, UndoList } from "../lib/commands.js";
 import { delay, temporaryDirectory, waitUntil } from "../lib/support.js";
 import { lastCode, lastLine } from "./members.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { ToolTerrain, withVariables } from "./tool-terrain.js";
 
 const ENDED_WITHIN_MS = 30_000;

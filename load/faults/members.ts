@@ -1,5 +1,5 @@
 /** The cluster changes while it is under load: every founder is replaced, it grows to five and shrinks, learners come and go. */
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const GROWN_SIZE = 5;
 const LEARNERS = 2;

@@ -3,7 +3,7 @@
  * is behind, and what comes after the snapshot has to be there all the same, or it would never catch up.
  */
 import { BULK_PAGE, BULK_TOPIC, BulkFlow, publishBulk } from "./bulk.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const MIB = 1024 * 1024;
 const SNAPSHOT_LOG_BYTES = 2 * MIB;

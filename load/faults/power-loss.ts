@@ -4,7 +4,7 @@
  */
 import { delay } from "../lib/support.js";
 import type { PowerTerrain } from "./power.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const JITTER_MS = 3_000;
 const AFTERMATH_ACKNOWLEDGED = 200;

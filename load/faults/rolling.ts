@@ -1,10 +1,10 @@
 /** Every node in turn is stopped politely and started again, under load: nobody who asks a second node is refused. */
-import { isSuccess, payloadOf, settleSingle } from "../crash/publishers.js";
+import { isSuccess, payloadOf, settleSingle } from "../harness/publishers.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { type Answer, HttpConnection, topicPath } from "../lib/http-client.js";
 import { delay } from "../lib/support.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
-import { LOAD_TOPICS, type Trial } from "./trial.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
+import { LOAD_TOPICS, type Trial } from "../harness/trial.js";
 
 /** Acknowledged publishes between two restarts. */
 const BETWEEN_ACKNOWLEDGED = 200;

@@ -3,7 +3,7 @@ import type { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { delay } from "../lib/support.js";
 import type { Cut } from "../lib/terrain.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 export interface Fault {
   readonly victim: (cluster: Cluster) => Promise<ClusterNode>;

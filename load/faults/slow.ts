@@ -7,9 +7,9 @@ import type { ClusterNode } from "../lib/cluster-node.js";
 import { HttpConnection, topicPath } from "../lib/http-client.js";
 import { openSse, type SseStream } from "../lib/sse-stream.js";
 import { delay, waitUntil } from "../lib/support.js";
-import { ClientStore } from "../sessions/client-store.js";
-import { StrictClient } from "../sessions/strict-client.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
+import { ClientStore } from "../harness/client-store.js";
+import { StrictClient } from "../harness/strict-client.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const PAYLOAD_BYTES = 32 * 1024;
 const BATCH = 50;

@@ -4,14 +4,14 @@
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { History } from "../crash/history.js";
+import type { History } from "../harness/history.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import type { LatencyHistogram } from "../lib/statistics.js";
 import { delay, waitUntil } from "../lib/support.js";
 import { formatMs } from "../lib/table.js";
 import { BULK_PAGE, BULK_TOPIC, publishBulk } from "./bulk.js";
 import { PacedPublisher } from "./paced-publisher.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const MEASURE_MS = 15_000;
 const PUBLISHES_PER_SECOND = 200;

@@ -2,7 +2,7 @@
 import { rm } from "node:fs/promises";
 import { waitUntil } from "../lib/support.js";
 import { lastCode, lastLine } from "./members.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "./scenario.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const REFUSAL_TIMEOUT_MS = 30_000;
 

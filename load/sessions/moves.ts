@@ -7,7 +7,7 @@ import type { ClusterNode } from "../lib/cluster-node.js";
 import { median } from "../lib/statistics.js";
 import { delay, waitUntil } from "../lib/support.js";
 import type { Terrain } from "../lib/terrain.js";
-import type { Violation } from "./audit.js";
+import type { Violation } from "../harness/deliveries.js";
 import { Stage } from "./stage.js";
 
 export const MOVES = ["kill-subscriber-node", "kill-leader", "both-move", "graceful"] as const;

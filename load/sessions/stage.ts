@@ -2,8 +2,8 @@
 import type { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { delay, waitUntil } from "../lib/support.js";
-import { Ledger, type Violation, type ViolationKind } from "./audit.js";
-import { httpPublisher, mqttPublisher, type Publisher } from "./publisher.js";
+import { Ledger, type Violation, type ViolationKind } from "../harness/deliveries.js";
+import { httpPublisher, mqttPublisher, type Publisher } from "../harness/retrying-publishers.js";
 import { Subscriber } from "./subscriber.js";
 
 export interface StageOptions {

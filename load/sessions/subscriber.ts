@@ -1,9 +1,9 @@
 /** A subscriber with a session that is kept: what it gets goes to its audit, whichever node it is connected to. */
 import type { ClusterNode } from "../lib/cluster-node.js";
-import { Audit, type Ledger, type Violation } from "./audit.js";
+import { Audit, type Ledger, type Violation } from "../harness/deliveries.js";
 import { keyOf } from "./payload.js";
-import { Seat } from "./seat.js";
-import type { Level } from "./strict-client.js";
+import { Seat } from "../harness/seat.js";
+import type { Level } from "../harness/strict-client.js";
 
 export interface SubscriberTraits {
   readonly name: string;

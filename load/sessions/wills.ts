@@ -9,9 +9,9 @@ import { inParallel } from "../lib/drain-socket.js";
 import { HttpConnection } from "../lib/http-client.js";
 import { delay, waitUntil } from "../lib/support.js";
 import type { Terrain } from "../lib/terrain.js";
-import type { Violation, ViolationKind } from "./audit.js";
-import { ClientStore } from "./client-store.js";
-import { type Level, StrictClient } from "./strict-client.js";
+import type { Violation, ViolationKind } from "../harness/deliveries.js";
+import { ClientStore } from "../harness/client-store.js";
+import { type Level, StrictClient } from "../harness/strict-client.js";
 
 export interface WillConditions {
   readonly terrain: Terrain;

@@ -1,8 +1,8 @@
 /** Clients of the soak that come and go: sessions that begin and run out, wills, shares, QoS 0, topics that are made and deleted. */
 import { HttpConnection, topicPath } from "../lib/http-client.js";
 import { delay } from "../lib/support.js";
-import { ClientStore } from "../sessions/client-store.js";
-import { type Level, StrictClient } from "../sessions/strict-client.js";
+import { ClientStore } from "../harness/client-store.js";
+import { type Level, StrictClient } from "../harness/strict-client.js";
 import { anyNode, FILTER, type SoakLoad } from "./clients.js";
 
 const VISIT_MS = 2_000;

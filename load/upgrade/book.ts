@@ -2,8 +2,8 @@
  * Everything that the clients publish, written down once for all checkers: the history, which stores and streams are held against, and
  * the ledger, which deliveries over MQTT are held against. Pure.
  */
-import { type Attempt, History, keyOf, parseKey } from "../crash/history.js";
-import { Ledger } from "../sessions/audit.js";
+import { type Attempt, History, keyOf, parseKey } from "../harness/history.js";
+import { Ledger } from "../harness/deliveries.js";
 
 export class Book {
   readonly history: History;

@@ -2,13 +2,13 @@
  * All clients of a round and the judgement over it: none was turned away, every node has the same and all of it, and each subscriber got
  * everything once and in order.
  */
-import { checkSameOrder, checkSameStore, checkStore, checkStream, type Stored } from "../crash/checker.js";
-import { readStored } from "../crash/stored.js";
+import { checkSameOrder, checkSameStore, checkStore, checkStream, type Stored } from "../harness/checker.js";
+import { readStored } from "../harness/stored.js";
 import type { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { HttpConnection } from "../lib/http-client.js";
 import { delay, waitUntil } from "../lib/support.js";
-import { Audit } from "../sessions/audit.js";
+import { Audit } from "../harness/deliveries.js";
 import { Book } from "./book.js";
 import { Doors } from "./doors.js";
 import { HttpGuest } from "./http-guest.js";

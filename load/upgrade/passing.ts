@@ -1,7 +1,7 @@
 /** Clients that come once: some die beside a node's end and leave a will, others ask a node for the last message of each topic. */
 import mqtt from "mqtt";
-import type { Attempt } from "../crash/history.js";
-import { keyInPayload, payloadOf } from "../crash/publishers.js";
+import type { Attempt } from "../harness/history.js";
+import { keyInPayload, payloadOf } from "../harness/publishers.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { waitUntil } from "../lib/support.js";
 import type { Book } from "./book.js";

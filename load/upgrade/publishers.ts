@@ -2,8 +2,8 @@
  * Publishers that never give a message up: over MQTT, where MQTT.js sends unanswered ones again when its connection broke, and over
  * HTTP, where a request is asked again with its Idempotency-Key. Each numbers its messages in one row.
  */
-import type { Attempt } from "../crash/history.js";
-import { payloadOf } from "../crash/publishers.js";
+import type { Attempt } from "../harness/history.js";
+import { payloadOf } from "../harness/publishers.js";
 import { topicPath } from "../lib/http-client.js";
 import { delay, waitUntil } from "../lib/support.js";
 import type { Book } from "./book.js";

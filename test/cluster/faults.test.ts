@@ -4,7 +4,7 @@
  */
 import { describe, expect, it } from "vitest";
 import { runAllKilled } from "../../load/faults/power-loss.js";
-import type { Conditions, ScenarioReport } from "../../load/faults/scenario.js";
+import type { Conditions, ScenarioReport } from "../../load/harness/scenario.js";
 import { KILL_LEADER, PARTITION, PAUSE_LEADER, runFaultsInTurn } from "../../load/faults/single-faults.js";
 import { removeDirectory, seededRandom, temporaryDirectory } from "../../load/lib/support.js";
 import { ProxyTerrain } from "./proxy-terrain.js";

@@ -2,7 +2,7 @@
  * `npm run test:corruption [-- --rounds 1 --only TEXT --seed N]`: every kind of file damaged in every way on one of three nodes, `rounds`
  * times each; ends with 1 for a violation.
  */
-import { runCourse } from "../../load/faults/scenario.js";
+import { runCourse } from "../../load/harness/scenario.js";
 import { Options } from "../../load/lib/options.js";
 import { runMain, seededRandom, settleDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import { ArmedTerrain } from "../crash-places/group.js";

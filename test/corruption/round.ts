@@ -3,10 +3,10 @@
  * it serves, or stop with a code that says what is damaged; then it is replaced, as docs/errors.md says. The others must not notice.
  */
 import { readFileSync } from "node:fs";
-import { parseKey } from "../../load/crash/history.js";
-import { keyInPayload, payloadOf } from "../../load/crash/publishers.js";
-import type { Course } from "../../load/faults/scenario.js";
-import { LOAD_TOPICS } from "../../load/faults/trial.js";
+import { parseKey } from "../../load/harness/history.js";
+import { keyInPayload, payloadOf } from "../../load/harness/publishers.js";
+import type { Course } from "../../load/harness/scenario.js";
+import { LOAD_TOPICS } from "../../load/harness/trial.js";
 import type { ClusterNode } from "../../load/lib/cluster-node.js";
 import { readHistory } from "../../load/lib/history-pages.js";
 import { HttpConnection } from "../../load/lib/http-client.js";

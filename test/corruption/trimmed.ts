@@ -3,7 +3,7 @@
  * none of otherwise. It is none of those that the trial fills and checks.
  */
 import { readdirSync } from "node:fs";
-import type { Course } from "../../load/faults/scenario.js";
+import type { Course } from "../../load/harness/scenario.js";
 import type { ClusterNode } from "../../load/lib/cluster-node.js";
 import { HttpConnection, topicPath } from "../../load/lib/http-client.js";
 import { waitUntil } from "../../load/lib/support.js";

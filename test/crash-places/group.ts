@@ -3,7 +3,7 @@
  * comes back a second time. All nodes and subscribers are checked from outside after each round.
  */
 import { existsSync, readFileSync } from "node:fs";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../../load/faults/scenario.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../../load/harness/scenario.js";
 import type { ClusterNode } from "../../load/lib/cluster-node.js";
 import { waitUntil } from "../../load/lib/support.js";
 import { LoopbackTerrain, type Place } from "../../load/lib/terrain.js";

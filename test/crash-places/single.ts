@@ -2,10 +2,10 @@
  * One node: founded on an empty directory, or started on one that has seen much, with an aim and under load until it dies there; then the
  * product's own program is started on what is left, and everything is checked from outside.
  */
-import { checkStore, type Stored, type Violation } from "../../load/crash/checker.js";
-import { History } from "../../load/crash/history.js";
-import { batchPublisher, httpPublisher, mqttPublisher, type Publisher } from "../../load/crash/publishers.js";
-import { readStored } from "../../load/crash/stored.js";
+import { checkStore, type Stored, type Violation } from "../../load/harness/checker.js";
+import { History } from "../../load/harness/history.js";
+import { batchPublisher, httpPublisher, mqttPublisher, type Publisher } from "../../load/harness/publishers.js";
+import { readStored } from "../../load/harness/stored.js";
 import { HttpConnection } from "../../load/lib/http-client.js";
 import { type Server, type ServerOptions, startServer } from "../../load/lib/server.js";
 import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.js";

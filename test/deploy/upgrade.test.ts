@@ -1,7 +1,7 @@
 /** The rolling upgrade in its short form: one round from the last release to this build. And its own checkers, each of which finds the fault that is planted for it. */
 import { describe, expect, it } from "vitest";
 import { run } from "../../load/compose/engine.js";
-import { checkStore } from "../../load/crash/checker.js";
+import { checkStore } from "../../load/harness/checker.js";
 import { Book } from "../../load/upgrade/book.js";
 import { Doors } from "../../load/upgrade/doors.js";
 

@@ -8,8 +8,8 @@ import {
   type Seen,
   type Stored,
   type ViolationKind,
-} from "../../../load/crash/checker.js";
-import { History } from "../../../load/crash/history.js";
+} from "../../../load/harness/checker.js";
+import { History } from "../../../load/harness/history.js";
 
 const TOPICS = ["a", "b"];
 

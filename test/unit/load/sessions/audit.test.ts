@@ -1,6 +1,6 @@
 /** The audit of the sessions campaign: it passes a right history and finds every kind of fault that is planted in it. */
 import { beforeEach, describe, expect, it } from "vitest";
-import { Audit, Ledger, type Violation, type ViolationKind } from "../../../../load/sessions/audit.js";
+import { Audit, Ledger, type Violation, type ViolationKind } from "../../../../load/harness/deliveries.js";
 
 let ledger: Ledger;
 let violations: Violation[];

@@ -3,7 +3,7 @@ import { createServer, type Server } from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { ClusterNode } from "../../../../load/lib/cluster-node.js";
 import { delay } from "../../../../load/lib/support.js";
-import { Seat } from "../../../../load/sessions/seat.js";
+import { Seat } from "../../../../load/harness/seat.js";
 
 const HOST = "127.0.0.1";
 const CONNACK = Buffer.from([0x20, 0x02, 0x00, 0x00]);

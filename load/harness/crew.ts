@@ -5,7 +5,7 @@
 import type { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { delay } from "../lib/support.js";
-import type { Seat } from "../sessions/seat.js";
+import type { Seat } from "./seat.js";
 import { Stage } from "../sessions/stage.js";
 
 export interface CrewOptions {

@@ -1,5 +1,5 @@
 /** What all scenarios have in common: their conditions, their report, and the round in which a fault meets a loaded cluster. */
-import type { Violation } from "../crash/checker.js";
+import type { Violation } from "./checker.js";
 import { Cluster } from "../lib/cluster.js";
 import type { Terrain } from "../lib/terrain.js";
 import { Crew } from "./crew.js";

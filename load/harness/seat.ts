@@ -4,7 +4,7 @@
  */
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { delay, waitUntil } from "../lib/support.js";
-import type { Violation } from "./audit.js";
+import type { Violation } from "./deliveries.js";
 import { ClientStore } from "./client-store.js";
 import { type ClientEvents, type Level, StrictClient } from "./strict-client.js";
 

@@ -12,11 +12,11 @@ import {
   type StoredTopics,
   type Violation,
   type ViolationKind,
-} from "../crash/checker.js";
-import { Follower } from "../crash/follower.js";
-import { History } from "../crash/history.js";
-import { batchPublisher, httpPublisher, mqttPublisher, type Publisher } from "../crash/publishers.js";
-import { readStored } from "../crash/stored.js";
+} from "./checker.js";
+import { Follower } from "./follower.js";
+import { History } from "./history.js";
+import { batchPublisher, httpPublisher, mqttPublisher, type Publisher } from "./publishers.js";
+import { readStored } from "./stored.js";
 import type { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { HttpConnection, topicPath } from "../lib/http-client.js";

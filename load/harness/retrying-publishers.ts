@@ -5,8 +5,8 @@
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { HttpConnection, topicPath } from "../lib/http-client.js";
 import { delay, waitUntil } from "../lib/support.js";
-import type { Ledger, Violation } from "./audit.js";
-import { keyOf, payloadOf } from "./payload.js";
+import type { Ledger, Violation } from "./deliveries.js";
+import { keyOf, payloadOf } from "../sessions/payload.js";
 import { Seat } from "./seat.js";
 import type { Level } from "./strict-client.js";
 
