@@ -3,6 +3,7 @@
  * three nodes under load and everything that may befall them; exit code 1 for a violation, for a scenario that could not run
  * here, and for a tool that does not bite.
  */
+
 import { writeFileSync } from "node:fs";
 import { CATALOGUE, type CampaignConditions, SCENARIO_NAMES, type ScenarioName } from "./faults/catalogue.js";
 import type { ScenarioReport } from "./harness/scenario.js";
@@ -94,7 +95,7 @@ async function main(): Promise<number> {
   const given = new Options(["rounds", "only", "seed", "json", "hold-ms", "pause-ms", "bulk-mib"]);
   const rounds = given.number("rounds", 10);
   const names = given.words("only", SCENARIO_NAMES);
-  const seed = given.number("seed", Math.floor(Math.random() * 2 ** 32), 0);
+  const seed = given.seed();
   setDeadline(names.length * (SCENARIO_SECONDS_MAX + rounds * ROUND_SECONDS_MAX) * 1000, "fault campaign");
   console.log(`fault campaign: ${names.join(", ")}; ${rounds} rounds each, --seed ${seed}`);
   const conditions: CampaignConditions = {

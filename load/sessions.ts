@@ -3,20 +3,14 @@
  * [--json FILE]`: three nodes, sessions on one of them, and that node goes away; exit code 1 for anything lost, doubled at QoS 2, out of
  * order or late.
  */
+
 import { writeFileSync } from "node:fs";
+import { inDirectory, type Violation } from "./harness/campaign.js";
 import { Options } from "./lib/options.js";
 import { median } from "./lib/statistics.js";
-import {
-  keepDirectory,
-  removeDirectory,
-  runMain,
-  seededRandom,
-  setDeadline,
-  temporaryDirectory,
-} from "./lib/support.js";
+import { runMain, seededRandom, setDeadline } from "./lib/support.js";
 import { formatMs, formatNumber, renderText, type Table } from "./lib/table.js";
-import { LoopbackTerrain, type Terrain } from "./lib/terrain.js";
-import type { Violation } from "./harness/deliveries.js";
+import { LoopbackTerrain } from "./lib/terrain.js";
 import { MOVES, type Move, type MovesReport, runMoves } from "./sessions/moves.js";
 import { runWills, type WillsReport } from "./sessions/wills.js";
 
@@ -26,20 +20,6 @@ const VARIANT_SECONDS_MAX = 300;
 const ROUND_SECONDS_MAX = 120;
 
 const isMove = (variant: Variant): variant is Move => variant !== "wills";
-
-/** On a directory of its own, which stays as evidence when something was violated. */
-async function withTerrain<Report extends { readonly violations: readonly Violation[] }>(
-  run: (terrain: Terrain) => Promise<Report>,
-): Promise<Report> {
-  const directory = temporaryDirectory("sessions");
-  const report = await run(new LoopbackTerrain(directory));
-  if (report.violations.length === 0) removeDirectory(directory);
-  else {
-    keepDirectory(directory);
-    console.log(`  data and logs are kept in ${directory}`);
-  }
-  return report;
-}
 
 const worst = (values: readonly number[]): string =>
   formatMs(values.length === 0 ? Number.NaN : Math.max(...values));
@@ -56,9 +36,9 @@ function moveRow(move: Move, report: MovesReport): readonly string[] {
     formatNumber(report.refused),
     formatNumber(report.delivered),
     formatNumber(report.again),
-    countOf(report, "lost"),
+    countOf(report, "missing"),
     countOf(report, "doubled"),
-    countOf(report, "disorder"),
+    countOf(report, "reordered"),
     formatMs(median(report.resumesMs)),
     worst(report.resumesMs),
     formatNumber(report.violations.length),
@@ -98,7 +78,7 @@ async function main(): Promise<number> {
   const given = new Options(["rounds", "only", "seed", "clients", "messages", "pause-ms", "json"]);
   const rounds = given.number("rounds", 10);
   const variants = given.words("only", VARIANTS);
-  const seed = given.number("seed", Math.floor(Math.random() * 2 ** 32), 0);
+  const seed = given.seed();
   setDeadline(
     variants.length * (VARIANT_SECONDS_MAX + rounds * ROUND_SECONDS_MAX) * 1000,
     "sessions campaign",
@@ -113,11 +93,15 @@ async function main(): Promise<number> {
       const figures = { pauseMs: given.number("pause-ms", 5), messages: given.number("messages", 300) };
       moves.set(
         variant,
-        await withTerrain((terrain) => runMoves(variant, { ...shared, ...figures, terrain })),
+        await inDirectory("sessions", (path) =>
+          runMoves([variant], { ...shared, ...figures, terrain: new LoopbackTerrain(path) }),
+        ),
       );
     } else {
       const clients = given.number("clients", 1_000);
-      wills = await withTerrain((terrain) => runWills({ ...shared, clients, terrain }));
+      wills = await inDirectory("sessions", (path) =>
+        runWills({ ...shared, clients, terrain: new LoopbackTerrain(path) }),
+      );
     }
   }
   if (moves.size > 0) console.log(`\n${renderText(movesTable(moves, seed))}`);

@@ -3,25 +3,18 @@
  * or so. Every publisher's row is checked at every watcher as it comes, sessions every few minutes; at the end memory, descriptors and disk have
  * to be flat: what one process holds after collections, and what all nodes take. Exit code 1 for a violation, and for what grows.
  */
+
 import { writeFileSync } from "node:fs";
-import { Crew } from "./harness/crew.js";
 import { NamespaceTerrain, namespacesUnavailable } from "./faults/namespaces.js";
+import { Campaign, inDirectory } from "./harness/campaign.js";
+import { Crew } from "./harness/crew.js";
 import { Cluster } from "./lib/cluster.js";
 import type { ClusterNode } from "./lib/cluster-node.js";
 import { Options } from "./lib/options.js";
-import {
-  delay,
-  keepDirectory,
-  removeDirectory,
-  runMain,
-  seededRandom,
-  setDeadline,
-  temporaryDirectory,
-  waitUntil,
-} from "./lib/support.js";
+import { delay, runMain, seededRandom, setDeadline, waitUntil } from "./lib/support.js";
 import { formatNumber, renderText, type Table } from "./lib/table.js";
 import { LoopbackTerrain, type Terrain } from "./lib/terrain.js";
-import { publishRow, type SoakLoad, Watcher } from "./soak/clients.js";
+import { publishRow, type SoakLoad, type Watcher, watch } from "./soak/clients.js";
 import { Faults, LASTING_NODE } from "./soak/faults.js";
 import { fill } from "./soak/fill.js";
 import { FIGURES, type Sample, type Trend, trendOf } from "./soak/flatness.js";
@@ -44,13 +37,12 @@ const PUBLISH_PAUSE_MS = 30;
 const SESSION_PAUSE_MS = 100;
 const ALL_WITHIN_MS = 90_000;
 const SLOW_WITHIN_MS = 120_000;
-const VIOLATIONS_SHOWN = 20;
 /** Beyond the minutes: filling at the beginning, waiting for everybody at the end. */
 const SETTLING_SECONDS = 900;
 const BYTES_PER_MIB = 1024 * 1024;
 
 class Soak {
-  readonly violations: string[] = [];
+  readonly campaign = new Campaign((line) => this.#say(line));
   readonly samples: Sample[] = [];
   readonly counts: VisitorCounts = { visits: 0, shared: 0, topics: 0, qos0: 0, live: 0 };
   readonly rows: Rows;
@@ -66,19 +58,14 @@ class Soak {
   constructor(cluster: Cluster, random: () => number, canCut: boolean) {
     this.#cluster = cluster;
     this.#random = random;
-    const report = (detail: string): void => this.report(detail);
+    const { report, log } = this.campaign;
     this.rows = new Rows(report);
-    this.crew = new Crew({ cluster, random, report, pauseMs: SESSION_PAUSE_MS });
+    this.crew = new Crew({ cluster, random, report, pauseMs: SESSION_PAUSE_MS, window: 4 });
     const onStarted = ({ id }: ClusterNode): void => {
       this.#bornMs.set(id, performance.now());
     };
     for (const node of cluster.nodes) onStarted(node);
-    this.faults = new Faults({ cluster, random, canCut, report, log: (line) => this.#say(line), onStarted });
-  }
-
-  report(detail: string): void {
-    this.violations.push(detail);
-    if (this.violations.length <= VIOLATIONS_SHOWN) this.#say(`violation: ${detail}`);
+    this.faults = new Faults({ cluster, random, canCut, report, log, onStarted });
   }
 
   #say(line: string): void {
@@ -94,14 +81,15 @@ class Soak {
     await fill(this.#cluster);
     this.#startedMs = performance.now();
     const load: SoakLoad = {
-      cluster: this.#cluster,
+      anyNode: () => this.#cluster.anyNode(this.#random),
       rows: this.rows,
       random: this.#random,
       goesOn: () => this.#goesOn,
     };
-    const watchers = [1, 2, 3].map((at) => new Watcher(load, `watcher-${at}`, false));
-    const slow = [1, 2].map((at) => new Watcher(load, `slow-${at}`, true));
+    const watchers = await Promise.all([1, 2, 3].map((at) => watch(load, `watcher-${at}`, false)));
+    const slow = await Promise.all([1, 2].map((at) => watch(load, `slow-${at}`, true)));
     await this.crew.begin();
+    this.crew.wander();
     this.crew.startLoad();
     const visitors = receiveVisitors(load, this.counts);
     const publishers = Promise.all([
@@ -113,10 +101,10 @@ class Soak {
     await this.#strikeUntil(seconds, faultSeconds);
     this.#goesOn = false;
     await Promise.all([publishers, visitors, sampling, this.crew.stopLoad()]);
-    await this.crew.check("at the end");
+    await this.crew.check();
     await this.#hasAll(watchers, ALL_WITHIN_MS);
     await this.#hasAll(slow, SLOW_WITHIN_MS);
-    for (const watcher of [...watchers, ...slow]) watcher.stop();
+    for (const watcher of [...watchers, ...slow]) watcher.stream.stop();
     await this.#agree();
     await this.crew.close();
   }
@@ -129,9 +117,9 @@ class Soak {
       await this.faults.strike();
       if (strikes % FAULTS_BETWEEN_CHECKS !== 0) continue;
       await this.crew.stopLoad();
-      await this.crew.check(`after ${strikes} faults`);
+      await this.crew.check();
       this.crew.startLoad();
-      this.#say(`${this.rows.acknowledgedCount} in rows, ${this.violations.length} violations`);
+      this.#say(`${this.rows.acknowledgedCount} in rows, ${this.campaign.violations.length} violations`);
     }
   }
 
@@ -157,7 +145,7 @@ class Soak {
   /** All that was published so far, as far as its publishers know. */
   get #published(): number {
     const { rows, counts, crew } = this;
-    return rows.acknowledgedCount + counts.qos0 + counts.topics + (crew.figures["sessionPublishes"] ?? 0);
+    return rows.acknowledgedCount + counts.qos0 + counts.topics + crew.history.acknowledgedCount;
   }
 
   async #countFromHalf(seconds: number): Promise<void> {
@@ -172,24 +160,25 @@ class Soak {
   async #hasAll(watchers: readonly Watcher[], timeoutMs: number): Promise<void> {
     const lacking = (): string[] =>
       watchers.flatMap(({ reader }) =>
-        this.rows.lacking(reader.last).map((what) => `a watcher lacks ${what}`),
+        this.rows.lacking(reader.seen).map((what) => `a watcher lacks ${what}`),
       );
     await waitUntil(() => lacking().length === 0, timeoutMs);
-    for (const what of lacking()) this.report(what);
+    for (const what of lacking()) this.campaign.report("missing", what);
   }
 
   /** With nobody publishing, all nodes end with the same. */
   async #agree(): Promise<void> {
     const behind = await this.#cluster.waitUntilEqual(ALL_WITHIN_MS);
-    if (behind !== null) this.report(behind);
+    if (behind !== null) this.campaign.report("stuck", behind);
   }
 
   /** What is not flat, and what nobody can say anything about, is a violation. */
   judge(seconds: number): readonly Trend[] {
     return FIGURES.flatMap((figure) => {
       const trend = trendOf(this.samples, figure, seconds);
-      if (trend === null) this.report(`${figure}: too few samples`);
-      else if (!trend.isFlat) this.report(`${figure} grows: ${trend.gain.toFixed(1)} over the second half`);
+      if (trend === null) this.campaign.report("stuck", `${figure}: too few samples`);
+      else if (!trend.isFlat)
+        this.campaign.report("grows", `${figure}: ${trend.gain.toFixed(1)} over the second half`);
       return trend ?? [];
     });
   }
@@ -243,39 +232,31 @@ async function main(): Promise<number> {
   const given = new Options(["minutes", "fault-seconds", "seed", "json"]);
   const minutes = given.number("minutes", 60);
   const faultSeconds = given.number("fault-seconds", 60);
-  const seed = given.number("seed", Math.floor(Math.random() * 2 ** 32), 0);
+  const seed = given.seed();
   setDeadline((minutes * 60 + SETTLING_SECONDS) * 1000, "soak");
   const uncuttable = namespacesUnavailable();
   console.log(
     `soak: ${minutes} minutes, --seed ${seed}${uncuttable === null ? "" : `; no cuts: ${uncuttable}`}`,
   );
-  const directory = temporaryDirectory("soak");
-  const terrain: Terrain =
-    uncuttable === null ? await NamespaceTerrain.create(directory) : new LoopbackTerrain(directory);
-  const cluster = await Cluster.start({ size: 3, terrain, flags: FLAGS, nodeArgs: probeArgs() });
-  const soak = new Soak(cluster, seededRandom(seed), uncuttable === null);
-  try {
-    await soak.run(minutes * 60, faultSeconds);
-  } catch (error) {
-    soak.report(error instanceof Error ? error.message : String(error));
-  } finally {
+  const { violations } = await inDirectory("soak", async (directory) => {
+    const terrain: Terrain =
+      uncuttable === null ? await NamespaceTerrain.create(directory) : new LoopbackTerrain(directory);
+    const cluster = await Cluster.start({ size: 3, terrain, flags: FLAGS, nodeArgs: probeArgs() });
+    const soak = new Soak(cluster, seededRandom(seed), uncuttable === null);
+    await soak.campaign.step(() => soak.run(minutes * 60, faultSeconds));
     await cluster.close();
     await terrain.close();
-  }
-  const trends = soak.judge(minutes * 60);
-  const figures = figuresOf(soak, trends);
-  console.log(`\n${renderText(tableOf(trends, minutes))}\n`);
-  for (const [name, value] of Object.entries(figures)) console.log(`${name}: ${formatNumber(value)}`);
-  console.log(`violations: ${soak.violations.length}`);
-  if (soak.violations.length === 0) removeDirectory(directory);
-  else {
-    keepDirectory(directory);
-    console.log(`data and logs are kept in ${directory}`);
-  }
-  const file = given.text("json", "");
-  if (file !== "")
-    writeFileSync(file, `${JSON.stringify({ seed, minutes, trends, figures, samples: soak.samples })}\n`);
-  return soak.violations.length === 0 ? 0 : 1;
+    const trends = soak.judge(minutes * 60);
+    const figures = figuresOf(soak, trends);
+    console.log(`\n${renderText(tableOf(trends, minutes))}\n`);
+    for (const [name, value] of Object.entries(figures)) console.log(`${name}: ${formatNumber(value)}`);
+    console.log(`violations: ${soak.campaign.violations.length}`);
+    const file = given.text("json", "");
+    if (file !== "")
+      writeFileSync(file, `${JSON.stringify({ seed, minutes, trends, figures, samples: soak.samples })}\n`);
+    return soak.campaign;
+  });
+  return violations.length === 0 ? 0 : 1;
 }
 
 runMain(main);

@@ -2,9 +2,11 @@
  * `node dist/load/upgrade.js [--old REF_OR_PATH] [--rounds 1] [--only ORDERS] [--seed N]`: three nodes of the last release under load are
  * replaced by this build, one after the other. Exit code 1 when something was lost, doubled or out of order, or a client was turned away.
  */
+
+import { inDirectory } from "./harness/campaign.js";
 import { Options } from "./lib/options.js";
 import { builtFile } from "./lib/paths.js";
-import { runMain, seededRandom, setDeadline, settleDirectory, temporaryDirectory } from "./lib/support.js";
+import { runMain, seededRandom, setDeadline } from "./lib/support.js";
 import { formatMs, formatNumber, renderText } from "./lib/table.js";
 import { oldProgram } from "./upgrade/old-build.js";
 import { ORDERS, type RoundReport, runRound } from "./upgrade/round.js";
@@ -17,7 +19,7 @@ async function main(): Promise<number> {
   const given = new Options(["old", "rounds", "only", "seed"]);
   const rounds = given.number("rounds", 1);
   const orders = given.words("only", ORDERS);
-  const seed = given.number("seed", Math.floor(Math.random() * 2 ** 32), 0);
+  const seed = given.seed();
   setDeadline((BUILD_SECONDS_MAX + rounds * orders.length * ROUND_SECONDS_MAX) * 1000, "upgrade");
   log(`rolling upgrade, ${rounds} x ${orders.join(", ")}, --seed ${seed}`);
   const to = builtFile("jangada.js");
@@ -26,11 +28,11 @@ async function main(): Promise<number> {
   for (let round = 1; round <= rounds; round++) {
     for (const order of orders) {
       log(`round ${round}, ${order}`);
-      const directory = temporaryDirectory("upgrade");
       // A round of its own can be run again with the same seed, whatever else ran.
       const random = seededRandom(seed + round);
-      const report = await runRound({ order, directory, from, to, random, log });
-      settleDirectory(directory, report.violations.length, log);
+      const report = await inDirectory("upgrade", (directory) =>
+        runRound({ order, directory, from, to, random, log }),
+      );
       reports.push([`${order} ${round}`, report]);
     }
   }

@@ -2,21 +2,15 @@
  * The kill -9 campaign: publishers of three kinds and two subscribers, a node that is killed at a random moment of every
  * round and started again on the same directory, and a complete check from outside after each restart.
  */
-import { HttpConnection, topicPath } from "../lib/http-client.js";
-import { type Server, type ServerOptions, startServer } from "../lib/server.js";
-import { delay, seededRandom, waitUntil } from "../lib/support.js";
-import {
-  checkSameOrder,
-  checkStore,
-  checkStream,
-  type Stored,
-  type StoredTopics,
-  type Violation,
-} from "../harness/checker.js";
+
+import { Campaign, type Violation } from "../harness/campaign.js";
+import { checkStore, type StoredTopics } from "../harness/checker.js";
 import { Follower } from "../harness/follower.js";
 import { History } from "../harness/history.js";
-import { type Publisher, publisherMix } from "../harness/publishers.js";
-import { readStored } from "../harness/stored.js";
+import { checkStreams, readStore } from "../harness/inspect.js";
+import { publisherMix, publishFor } from "../harness/publishers.js";
+import { type Server, startServer } from "../lib/server.js";
+import { delay, seededRandom, waitUntil } from "../lib/support.js";
 
 export interface CampaignOptions {
   readonly rounds: number;
@@ -47,144 +41,79 @@ const EXACT_TOPIC = "crash/praça";
 const KILL_SHARES = [0.1, 0.9] as const;
 const KILL_JITTER_MS = 20;
 const PHASE_TIMEOUT_MS = 120_000;
-const CATCH_UP_TIMEOUT_MS = 60_000;
 
-class Campaign {
-  readonly #options: CampaignOptions;
-  readonly #random: () => number;
-  readonly #history = new History();
-  readonly #publishers: readonly Publisher[] = publisherMix();
-  readonly #violations: Violation[] = [];
-  readonly #restartMs: number[] = [];
-  #followers: readonly Follower[] = [];
-  #topics: StoredTopics = new Map();
-
-  constructor(options: CampaignOptions) {
-    this.#options = options;
-    this.#random = seededRandom(options.seed);
-  }
-
-  async run(): Promise<CampaignReport> {
-    const { dataDir, rounds } = this.#options;
-    let server = await startServer({ dataDir });
-    try {
-      // The same ports after each restart: a subscriber comes back to the address that it knows.
-      const again: ServerOptions = { dataDir, httpPort: server.http.port, mqttPort: server.mqtt.port };
-      await this.#startFollowers(server);
-      for (let round = 1; round <= rounds && this.#violations.length === 0; round++) {
-        await this.#publishUntilKilled(server);
-        server = await startServer(again);
-        this.#restartMs.push(server.readyMs);
-        const killedAt = this.#history.acknowledgedCount;
-        await this.#checkAll(server, `round ${round} after the kill`);
-        const isShort = (): boolean => this.#history.acknowledgedCount < round * this.#options.publishes;
-        await this.#publish(server, isShort);
-        if (isShort()) throw new Error(`the publishers lost their connections\n${server.child.tail}`);
-        this.#options.log(
-          `round ${round}: killed with ${killedAt} acknowledged, ready again in ${server.readyMs.toFixed(0)} ms, ${this.#history.acknowledgedCount} acknowledged, ${this.#violations.length} violations`,
-        );
-      }
-      await this.#checkAll(server, "end");
-      await this.#checkReplay(server);
-    } finally {
-      for (const follower of this.#followers) follower.stop();
-      await server.child.stop("SIGKILL");
-    }
-    return this.#report();
-  }
-
-  async #startFollowers({ http }: Server): Promise<void> {
-    this.#followers = [
-      new Follower("subscriber of #", () => [http], `${topicPath("#")}/stream`, null),
-      new Follower(
-        `subscriber of ${EXACT_TOPIC}`,
-        () => [http],
-        `${topicPath(EXACT_TOPIC)}/stream`,
-        EXACT_TOPIC,
-      ),
-    ];
-    for (const follower of this.#followers) await follower.start();
-  }
-
-  /** Publishes without an end until the node is gone. Throws when it goes by itself. */
-  async #publishUntilKilled(server: Server): Promise<void> {
+export async function runCampaign({
+  rounds,
+  publishes,
+  seed,
+  dataDir,
+  log,
+}: CampaignOptions): Promise<CampaignReport> {
+  const campaign = new Campaign(log);
+  const history = new History();
+  const random = seededRandom(seed);
+  const publishers = publisherMix(12, 4);
+  const restartMs: number[] = [];
+  const followers: Follower[] = [];
+  let store: StoredTopics = new Map();
+  let server = await startServer({ dataDir });
+  const publish = (goOn: () => boolean): Promise<void> =>
+    publishFor(PHASE_TIMEOUT_MS, publishers, server, { history, topics: TOPICS, goOn });
+  const follow = (name: string, filter: string, replays = false): Promise<void> => {
+    const follower = new Follower(
+      `${name} of ${filter}`,
+      filter,
+      () => server.http,
+      campaign.report,
+      replays,
+    );
+    followers.push(follower);
+    return follower.stream.open();
+  };
+  const check = async (when: string): Promise<void> => {
+    store = await readStore(server.http, TOPICS);
+    campaign.reportAll(when, checkStore(history, store));
+    campaign.reportAll(when, await checkStreams(history, followers, store));
+  };
+  for (const filter of ["#", EXACT_TOPIC]) await campaign.step(() => follow("subscriber", filter));
+  await campaign.run(rounds, async (round) => {
     const [low, high] = KILL_SHARES;
-    const share = low + this.#random() * (high - low);
-    const killAt = this.#history.acknowledgedCount + Math.floor(this.#options.publishes * share);
-    const jitterMs = this.#random() * KILL_JITTER_MS;
-    let killed = false;
-    const kill = async (): Promise<void> => {
-      const reached = await waitUntil(
-        () => this.#history.acknowledgedCount >= killAt || server.child.ended,
-        PHASE_TIMEOUT_MS,
-        1,
-      );
-      await delay(jitterMs);
-      killed = reached && !server.child.ended;
-      server.child.signal("SIGKILL");
-    };
-    await Promise.all([kill(), this.#publish(server, () => !server.child.ended), server.child.exited]);
-    if (!killed) throw new Error(`the node ended by itself, or took no publishes\n${server.child.tail}`);
-  }
+    const due = history.acknowledgedCount + Math.floor(publishes * (low + random() * (high - low)));
+    const killing = killWhen(server, () => history.acknowledgedCount >= due, random() * KILL_JITTER_MS);
+    await Promise.all([killing, publish(() => !server.child.ended)]);
+    server = await startServer({ dataDir, httpPort: server.http.port, mqttPort: server.mqtt.port });
+    restartMs.push(server.readyMs);
+    const killedAt = history.acknowledgedCount;
+    await check(`round ${round} after the kill`);
+    const isShort = (): boolean => history.acknowledgedCount < round * publishes;
+    await publish(isShort);
+    if (isShort()) throw new Error(`the publishers lost their connections\n${server.child.tail}`);
+    return `killed with ${killedAt} acknowledged, ready again in ${server.readyMs.toFixed(0)} ms, ${history.acknowledgedCount} acknowledged`;
+  });
+  // A replay from the start has to give the order that the first subscriber saw live.
+  await campaign.step(() => follow("replay", "#", true));
+  await campaign.step(() => check("end"));
+  for (const { stream } of followers) stream.stop();
+  await server.child.stop("SIGKILL");
+  const stored = [...store.values()].flat();
+  return {
+    violations: campaign.violations,
+    attempted: history.attempted,
+    acknowledged: history.acknowledgedCount,
+    refused: history.refusedCount,
+    acknowledgedByKind: countByKind(history),
+    stored: stored.length,
+    storedUnanswered: stored.filter(({ key }) => history.attempt(key)?.outcome === "unknown").length,
+    restartMs,
+  };
+}
 
-  /** Runs every publisher once: until told to stop, or until its connection breaks. */
-  async #publish(server: Server, goOn: () => boolean): Promise<void> {
-    const end = performance.now() + PHASE_TIMEOUT_MS;
-    const plan = { history: this.#history, topics: TOPICS, goOn: () => goOn() && performance.now() < end };
-    await Promise.all(this.#publishers.map((publisher) => publisher.run(server, plan)));
-  }
-
-  async #checkAll(server: Server, when: string): Promise<void> {
-    this.#topics = await readAll(server);
-    const found = checkStore(this.#history, this.#topics);
-    for (const follower of this.#followers) {
-      const topics = this.#topicsOf(follower);
-      const due = [...topics.values()].reduce((sum, stored) => sum + stored.length, 0);
-      await waitUntil(
-        () => follower.seen.length >= due || follower.complaints.length > 0,
-        CATCH_UP_TIMEOUT_MS,
-      );
-      found.push(...checkStream(this.#history, follower.name, follower.seen, topics), ...follower.complaints);
-    }
-    this.#violations.push(...found.map(({ kind, detail }) => ({ kind, detail: `${when}: ${detail}` })));
-  }
-
-  #topicsOf(follower: Follower): StoredTopics {
-    if (follower !== this.#followers[1]) return this.#topics;
-    return new Map([[EXACT_TOPIC, this.#topics.get(EXACT_TOPIC) ?? []]]);
-  }
-
-  /** A newcomer that replays everything from the beginning gets the sequence that the first subscriber got live. */
-  async #checkReplay({ http }: Server): Promise<void> {
-    const live = this.#followers[0]?.seen ?? [];
-    const path = `${topicPath("#")}/stream?from=earliest`;
-    const replay = new Follower("replay of #", () => [http], path, null);
-    await replay.start();
-    await waitUntil(() => replay.seen.length >= live.length, CATCH_UP_TIMEOUT_MS);
-    replay.stop();
-    this.#violations.push(...checkSameOrder("#", live, replay.seen), ...replay.complaints);
-  }
-
-  #report(): CampaignReport {
-    let storedUnanswered = 0;
-    let stored = 0;
-    for (const messages of this.#topics.values()) {
-      stored += messages.length;
-      for (const { key } of messages) {
-        if (this.#history.attempt(key)?.outcome === "unknown") storedUnanswered += 1;
-      }
-    }
-    return {
-      violations: this.#violations,
-      attempted: this.#history.attempted,
-      acknowledged: this.#history.acknowledgedCount,
-      refused: this.#history.refusedCount,
-      acknowledgedByKind: countByKind(this.#history),
-      stored,
-      storedUnanswered,
-      restartMs: this.#restartMs,
-    };
-  }
+async function killWhen({ child }: Server, isDue: () => boolean, jitterMs: number): Promise<void> {
+  const reached = await waitUntil(() => isDue() || child.ended, PHASE_TIMEOUT_MS, 1);
+  await delay(jitterMs);
+  if (!reached || child.ended)
+    throw new Error(`the node ended by itself, or took no publishes\n${child.tail}`);
+  await child.stop("SIGKILL");
 }
 
 /** A publisher's kind is its name up to the dash. */
@@ -195,24 +124,4 @@ function countByKind(history: History): ReadonlyMap<string, number> {
     if (outcome === "ok") counts.set(kind, (counts.get(kind) ?? 0) + 1);
   }
   return counts;
-}
-
-async function readAll({ http }: Server): Promise<StoredTopics> {
-  const connection = new HttpConnection(http);
-  try {
-    const topics = new Map<string, Stored[]>();
-    for (const topic of TOPICS) {
-      const stored: Stored[] = [];
-      topics.set(topic, stored);
-      await readStored(connection, topic, stored);
-    }
-    return topics;
-  } finally {
-    connection.close();
-  }
-}
-
-/** Runs a campaign. Rejects when it cannot be carried through (the node ends by itself, does not start, takes nothing). */
-export function runCampaign(options: CampaignOptions): Promise<CampaignReport> {
-  return new Campaign(options).run();
 }

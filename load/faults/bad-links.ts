@@ -1,9 +1,10 @@
 /** Links that are neither up nor down: cut and healed many times, lossy, doubling; and a member replaced while it is cut off. */
+
+import { lastCode, lastLine } from "../harness/node-ends.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { delay, waitUntil } from "../lib/support.js";
 import type { Cut } from "../lib/terrain.js";
-import { lastCode, lastLine } from "./members.js";
 import type { NamespaceTerrain } from "./namespaces.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const FLAPS = 12;
 /** A cut shorter than an election, and longer ones. */

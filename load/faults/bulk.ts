@@ -1,4 +1,5 @@
 /** A lot of data in little time: batches of large messages, from several connections, each of them in the history. */
+
 import type { History } from "../harness/history.js";
 import { isSuccess } from "../harness/publishers.js";
 import type { ClusterNode } from "../lib/cluster-node.js";

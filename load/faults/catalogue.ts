@@ -1,5 +1,7 @@
 /** All scenarios of the fault campaign: their names, what they need of the machine, and how they are run. */
-import { keepDirectory, removeDirectory, temporaryDirectory } from "../lib/support.js";
+
+import { inDirectory } from "../harness/campaign.js";
+import { type Conditions, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { LoopbackTerrain, type Terrain } from "../lib/terrain.js";
 import { runFlapping, runLossy, runReplacedInPartition } from "./bad-links.js";
 import { ClockTerrain, clocksUnavailable, proveClocks, runClockJumps } from "./clock-jumps.js";
@@ -13,7 +15,7 @@ import {
   shimUnavailable,
   smallDisksUnavailable,
 } from "./failing-disk.js";
-import { runMembers } from "./members.js";
+import { runMembers, runWiped } from "./members.js";
 import { NamespaceTerrain, namespacesUnavailable } from "./namespaces.js";
 import { runNewcomer } from "./newcomer.js";
 import { PowerTerrain, powerUnavailable } from "./power.js";
@@ -28,47 +30,18 @@ import {
   runFewFiles,
   runLittleMemory,
 } from "./scarcity.js";
-import type { Conditions, ScenarioReport } from "../harness/scenario.js";
 import {
   type Fault,
+  faultRound,
   KILL_FOLLOWER,
   KILL_LEADER,
   PARTITION,
   PARTITION_ONE_WAY,
   PAUSE_FOLLOWER,
   PAUSE_LEADER,
-  runSingleFault,
 } from "./single-faults.js";
 import { runSlow } from "./slow.js";
 import { runSnapshot } from "./snapshot.js";
-import { runWiped } from "./wiped.js";
-
-export const SCENARIO_NAMES = [
-  "kill-leader",
-  "kill-follower",
-  "pause-leader",
-  "pause-follower",
-  "partition",
-  "partition-one-way",
-  "flapping",
-  "packet-loss",
-  "packets-doubled",
-  "replaced-in-partition",
-  "power-loss",
-  "power-loss-of-one",
-  "clock-jumps",
-  "failing-disk",
-  "full-disk",
-  "few-descriptors",
-  "little-memory",
-  "slow-subscriber",
-  "members",
-  "newcomer",
-  "rolling",
-  "wiped",
-  "snapshot",
-] as const;
-export type ScenarioName = (typeof SCENARIO_NAMES)[number];
 
 /** Conditions without a terrain: the catalogue knows which one a scenario needs. */
 export interface CampaignConditions extends Omit<Conditions, "terrain"> {
@@ -84,68 +57,36 @@ interface Entry {
   readonly run: (conditions: CampaignConditions) => Promise<ScenarioReport>;
 }
 
-const anywhere = { unavailable: () => null, prove: async () => [] };
-const inNamespaces = { unavailable: namespacesUnavailable, prove: proveNamespaces };
+type Run<Ground> = (conditions: Conditions & CampaignConditions, terrain: Ground) => Promise<ScenarioReport>;
 
-/** Runs on a terrain in a directory of its own, which stays as evidence when something was violated. */
-async function on<Place extends Terrain>(
-  makeTerrain: (directory: string) => Promise<Place>,
-  run: (terrain: Place) => Promise<ScenarioReport>,
-): Promise<ScenarioReport> {
-  const directory = temporaryDirectory("faults");
-  const terrain = await makeTerrain(directory);
-  let report: ScenarioReport;
-  try {
-    report = await run(terrain);
-  } finally {
-    await terrain.close();
-  }
-  if (report.violations.length === 0) {
-    removeDirectory(directory);
-    return report;
-  }
-  keepDirectory(directory);
-  return { ...report, notes: [...report.notes, `data and logs are kept in ${directory}`] };
-}
-
-const loopback = async (directory: string): Promise<Terrain> => new LoopbackTerrain(directory);
-const onNamespaces = (run: (terrain: NamespaceTerrain) => Promise<ScenarioReport>): Promise<ScenarioReport> =>
-  on((directory) => NamespaceTerrain.create(directory), run);
-
-function onLoopback(
-  run: (conditions: Conditions, campaign: CampaignConditions) => Promise<ScenarioReport>,
+function on<Ground extends Terrain>(
+  makeTerrain: (directory: string) => Ground | Promise<Ground>,
+  run: Run<Ground>,
+  prove: Entry["prove"] = async () => [],
+  unavailable: Entry["unavailable"] = () => null,
 ): Entry {
   return {
-    ...anywhere,
-    run: (campaign) => on(loopback, (terrain) => run({ ...campaign, terrain }, campaign)),
+    unavailable,
+    prove,
+    run: (campaign) =>
+      inDirectory("faults", async (directory) => {
+        const terrain = await makeTerrain(directory);
+        return run({ ...campaign, terrain }, terrain).finally(() => terrain.close());
+      }),
   };
 }
 
-function partition(fault: Fault): Entry {
-  return {
-    ...inNamespaces,
-    run: (campaign) => onNamespaces((terrain) => runSingleFault(fault, { ...campaign, terrain })),
-  };
-}
+const onLoopback = (run: Run<Terrain>): Entry => on((path) => new LoopbackTerrain(path), run);
+const inNamespaces = (run: Run<NamespaceTerrain>, prove = proveNamespaces): Entry =>
+  on(NamespaceTerrain.create, run, prove, namespacesUnavailable);
+const lossy = (doubles: boolean): Entry =>
+  inNamespaces(
+    (conditions, terrain) => runLossy(conditions, terrain, doubles),
+    () => proveLossy(doubles),
+  );
 
-function inNamespacesOf(run: (conditions: Conditions) => Promise<ScenarioReport>): Entry {
-  return { ...inNamespaces, run: (campaign) => onNamespaces((terrain) => run({ ...campaign, terrain })) };
-}
-
-function lossy(doubles: boolean): Entry {
-  return {
-    unavailable: namespacesUnavailable,
-    prove: () => proveLossy(doubles),
-    run: (campaign) => onNamespaces((terrain) => runLossy({ ...campaign, terrain }, terrain, doubles)),
-  };
-}
-
-function onTools<Place extends Terrain>(
-  tool: Pick<Entry, "unavailable" | "prove">,
-  makeTerrain: (directory: string) => Promise<Place>,
-  run: (conditions: Omit<Conditions, "terrain">, terrain: Place) => Promise<ScenarioReport>,
-): Entry {
-  return { ...tool, run: (campaign) => on(makeTerrain, (terrain) => run(campaign, terrain)) };
+function single(fault: Fault): Run<Terrain> {
+  return (conditions) => runCourse(conditions, (course, round) => faultRound(fault, course, round));
 }
 
 function withPower(run: typeof runPowerLoss): Entry {
@@ -163,49 +104,32 @@ function withPower(run: typeof runPowerLoss): Entry {
   };
 }
 
-export const CATALOGUE: Readonly<Record<ScenarioName, Entry>> = {
-  "kill-leader": onLoopback((conditions) => runSingleFault(KILL_LEADER, conditions)),
-  "kill-follower": onLoopback((conditions) => runSingleFault(KILL_FOLLOWER, conditions)),
-  "pause-leader": onLoopback((conditions) => runSingleFault(PAUSE_LEADER, conditions)),
-  "pause-follower": onLoopback((conditions) => runSingleFault(PAUSE_FOLLOWER, conditions)),
-  partition: partition(PARTITION),
-  "partition-one-way": partition(PARTITION_ONE_WAY),
-  flapping: inNamespacesOf(runFlapping),
+export const CATALOGUE = {
+  "kill-leader": onLoopback(single(KILL_LEADER)),
+  "kill-follower": onLoopback(single(KILL_FOLLOWER)),
+  "pause-leader": onLoopback(single(PAUSE_LEADER)),
+  "pause-follower": onLoopback(single(PAUSE_FOLLOWER)),
+  partition: inNamespaces(single(PARTITION)),
+  "partition-one-way": inNamespaces(single(PARTITION_ONE_WAY)),
+  flapping: inNamespaces(runFlapping),
   "packet-loss": lossy(false),
   "packets-doubled": lossy(true),
-  "replaced-in-partition": inNamespacesOf(runReplacedInPartition),
+  "replaced-in-partition": inNamespaces(runReplacedInPartition),
   "power-loss": withPower(runPowerLoss),
   "power-loss-of-one": withPower(runPowerLossOfOne),
-  "clock-jumps": onTools(
-    { unavailable: clocksUnavailable, prove: proveClocks },
-    async (directory) => new ClockTerrain(directory),
-    runClockJumps,
-  ),
-  "failing-disk": onTools(
-    { unavailable: shimUnavailable, prove: proveFailingDisk },
-    FailingDiskTerrain.create,
-    runFailingDisk,
-  ),
-  "full-disk": onTools(
-    { unavailable: smallDisksUnavailable, prove: proveSmallDisks },
-    async (directory) => new SmallDiskTerrain(directory),
-    runFullDisk,
-  ),
-  "few-descriptors": onTools(
-    { unavailable: () => null, prove: proveFewFiles },
-    async (directory) => fewFiles(directory),
-    (conditions, terrain) => runFewFiles({ ...conditions, terrain }),
-  ),
-  "little-memory": onTools(
-    { unavailable: () => null, prove: proveLittleMemory },
-    async (directory) => new LittleMemoryTerrain(directory),
-    runLittleMemory,
-  ),
-  "slow-subscriber": onLoopback((conditions) => runSlow(conditions)),
-  members: onLoopback((conditions) => runMembers(conditions)),
+  "clock-jumps": on((path) => new ClockTerrain(path), runClockJumps, proveClocks, clocksUnavailable),
+  "failing-disk": on(FailingDiskTerrain.create, runFailingDisk, proveFailingDisk, shimUnavailable),
+  "full-disk": on((path) => new SmallDiskTerrain(path), runFullDisk, proveSmallDisks, smallDisksUnavailable),
+  "few-descriptors": on(fewFiles, runFewFiles, proveFewFiles),
+  "little-memory": on((path) => new LittleMemoryTerrain(path), runLittleMemory, proveLittleMemory),
+  "slow-subscriber": onLoopback(runSlow),
+  members: onLoopback(runMembers),
   newcomer: onLoopback(runNewcomer),
   rolling: onLoopback(runRolling),
   wiped: onLoopback(runWiped),
   // Gigabytes, so once: a second round would tell nothing new.
-  snapshot: onLoopback((conditions, { bulkBytes }) => runSnapshot({ ...conditions, rounds: 1 }, bulkBytes)),
+  snapshot: onLoopback((conditions) => runSnapshot({ ...conditions, rounds: 1 }, conditions.bulkBytes)),
 };
+
+export type ScenarioName = keyof typeof CATALOGUE;
+export const SCENARIO_NAMES = Object.keys(CATALOGUE) as ScenarioName[];

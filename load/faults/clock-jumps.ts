@@ -2,15 +2,16 @@
  * One node's wall clock jumps by more than any span that users rely on here (a session's hour, a key's day), forward or back, and later
  * back again: no session and no key runs out early, and what is due afterwards is done.
  */
+
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { ClientStore } from "../harness/client-store.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
+import { StrictClient } from "../harness/strict-client.js";
 import { Child } from "../lib/children.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
-import { HttpConnection, topicPath } from "../lib/http-client.js";
+import { askOnce, topicPath } from "../lib/http-client.js";
 import { delay, temporaryDirectory, waitUntil } from "../lib/support.js";
-import { ClientStore } from "../harness/client-store.js";
-import { StrictClient } from "../harness/strict-client.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { ToolTerrain, withVariables } from "./tool-terrain.js";
 
 const HOURS = 25;
@@ -96,23 +97,13 @@ export async function proveClocks(): Promise<readonly string[]> {
 }
 
 async function publishWithKey(node: ClusterNode, key: string): Promise<string> {
-  const connection = new HttpConnection(node.http);
-  try {
-    const headers = { "content-type": "text/plain", "idempotency-key": key };
-    const { status, body } = await connection.ask("POST", `${topicPath(TOPIC)}/messages`, key, headers);
-    return status < 300 ? String((JSON.parse(body) as { offset: number }).offset) : `status ${status}`;
-  } finally {
-    connection.close();
-  }
+  const headers = { "content-type": "text/plain", "idempotency-key": key };
+  const { status, body } = await askOnce(node.http, "POST", `${topicPath(TOPIC)}/messages`, key, headers);
+  return status < 300 ? String((JSON.parse(body) as { offset: number }).offset) : `status ${status}`;
 }
 
 async function hasSession(node: ClusterNode, clientId: string): Promise<boolean> {
-  const connection = new HttpConnection(node.http);
-  try {
-    return (await connection.ask("GET", `/sessions/${clientId}`)).status === 200;
-  } finally {
-    connection.close();
-  }
+  return (await askOnce(node.http, "GET", `/sessions/${clientId}`)).status === 200;
 }
 
 export function runClockJumps(

@@ -2,14 +2,15 @@
  * Disks that fail and disks that are full. A library in front of the system's makes every sync and every write that is to be durable fail
  * while a file exists; a file system of its own fills up and is freed again.
  */
+
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { lastCode, lastLine } from "../harness/node-ends.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { Child } from "../lib/children.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { isRoot, missingPrograms, runCommand, UndoList } from "../lib/commands.js";
 import { delay, temporaryDirectory, waitUntil } from "../lib/support.js";
-import { lastCode, lastLine } from "./members.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { ToolTerrain, withVariables } from "./tool-terrain.js";
 
 const ENDED_WITHIN_MS = 30_000;

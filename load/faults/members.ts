@@ -1,26 +1,20 @@
 /** The cluster changes while it is under load: every founder is replaced, it grows to five and shrinks, learners come and go. */
+
+import { lastCode, lastLine, wipeAndReplace } from "../harness/node-ends.js";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
+const REPLACED = 3;
 const GROWN_SIZE = 5;
 const LEARNERS = 2;
 /** Acknowledged publishes between two changes: what changes, changes under load. */
 const BETWEEN_ACKNOWLEDGED = 100;
 
-export interface MemberPlan {
-  readonly replaced: number;
-  readonly grownSize: number;
-  readonly learners: number;
-}
-
-/** The long campaign's round. */
-export const ALL_CHANGES: MemberPlan = { replaced: 3, grownSize: GROWN_SIZE, learners: LEARNERS };
-
-export function runMembers(conditions: Conditions, plan: MemberPlan = ALL_CHANGES): Promise<ScenarioReport> {
+export function runMembers(conditions: Conditions): Promise<ScenarioReport> {
   return runCourse(conditions, async (course) => {
     course.trial.beginStall([]);
-    await replace(course, plan.replaced);
-    await growAndShrink(course, plan.grownSize);
-    await addLearners(course, plan.learners);
+    await replace(course, REPLACED);
+    await growAndShrink(course, GROWN_SIZE);
+    for (let at = 0; at < LEARNERS; at++) await join(course, true);
     const stallMs = course.endStall();
     // The learners are still there when everything is checked, and go at the beginning of the next round.
     return `members ${course.cluster.nodes.map(({ id }) => id).join(", ")}, stall ${stallMs.toFixed(0)} ms`;
@@ -73,20 +67,12 @@ async function growAndShrink(course: Course, grownSize: number): Promise<void> {
   while (cluster.nodes.length > size) await leave(course, cluster.nodes[0]?.id ?? 0);
 }
 
-async function addLearners(course: Course, count: number): Promise<void> {
-  for (let at = 0; at < count; at++) await join(course, true);
-}
-
-export function lastLine(tail: string): string {
-  return tail.trimEnd().split("\n").at(-1) ?? "";
-}
-
-/** The code in a node's last line; null when that is not a JSON line with one. */
-export function lastCode(tail: string): string | null {
-  try {
-    const { code } = JSON.parse(lastLine(tail)) as { code?: unknown };
-    return typeof code === "string" ? code : null;
-  } catch {
-    return null;
-  }
+export function runWiped(conditions: Conditions): Promise<ScenarioReport> {
+  return runCourse(conditions, async ({ trial, cluster }) => {
+    const victim = await cluster.follower();
+    const successor = await wipeAndReplace(cluster, victim, trial.report);
+    await trial.attend(successor);
+    await trial.waitForAcknowledged(BETWEEN_ACKNOWLEDGED);
+    return `node ${successor.id} took the place of wiped node ${victim.id}`;
+  });
 }

@@ -2,8 +2,9 @@
  * A newcomer to a group that has much and logs much: while the snapshot travels more is logged than the log would keep for somebody who
  * is behind, and what comes after the snapshot has to be there all the same, or it would never catch up.
  */
-import { BULK_PAGE, BULK_TOPIC, BulkFlow, publishBulk } from "./bulk.js";
+
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
+import { BULK_PAGE, BULK_TOPIC, BulkFlow, publishBulk } from "./bulk.js";
 
 const MIB = 1024 * 1024;
 const SNAPSHOT_LOG_BYTES = 2 * MIB;

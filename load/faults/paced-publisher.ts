@@ -1,11 +1,11 @@
 /** QoS 1 publishes at a fixed rate whatever the answers do, each timed from the moment it was due: a stall costs every one of them. */
-import type { Attempt, History } from "../harness/history.js";
-import { payloadOf } from "../harness/publishers.js";
+
+import { type Attempt, type History, payloadOf } from "../harness/history.js";
+import { LOAD_TOPICS } from "../harness/trial.js";
 import { MqttPublisher } from "../lib/mqtt-connection.js";
 import type { Address } from "../lib/server.js";
 import { LatencyHistogram } from "../lib/statistics.js";
 import { waitUntil } from "../lib/support.js";
-import { LOAD_TOPICS } from "../harness/trial.js";
 
 const TICK_MS = 1;
 const PACKET_IDS = 65_535;

@@ -1,15 +1,16 @@
 /** Too few file descriptors, with connections without end; too little memory, with large publishes and subscribers that do not read. */
+
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { join } from "node:path";
+import { ClientStore } from "../harness/client-store.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
+import { StrictClient } from "../harness/strict-client.js";
 import { Child } from "../lib/children.js";
 import { isRoot } from "../lib/commands.js";
 import { HttpConnection, topicPath } from "../lib/http-client.js";
 import { openSse, type SseStream } from "../lib/sse-stream.js";
 import { delay, temporaryDirectory, waitUntil } from "../lib/support.js";
-import { ClientStore } from "../harness/client-store.js";
-import { StrictClient } from "../harness/strict-client.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import { afterShell, ToolTerrain, withVariables } from "./tool-terrain.js";
 
 const FILES_MAX = 200;

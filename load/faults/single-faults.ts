@@ -1,9 +1,10 @@
 /** One node at a time: killed, paused, or cut off, while the others go on; then it comes back. */
+
+import type { Course } from "../harness/scenario.js";
 import type { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { delay } from "../lib/support.js";
 import type { Cut } from "../lib/terrain.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 export interface Fault {
   readonly victim: (cluster: Cluster) => Promise<ClusterNode>;
@@ -45,21 +46,8 @@ export const PARTITION_ONE_WAY: Fault = {
   inject: cutOff((round) => (round % 2 === 1 ? "speaking" : "hearing")),
 };
 
-export function runSingleFault(fault: Fault, conditions: Conditions): Promise<ScenarioReport> {
-  return runFaultsInTurn([fault], conditions);
-}
-
-/** A round each on the same cluster, and again from the first. */
-export function runFaultsInTurn(
-  faults: readonly [Fault, ...Fault[]],
-  conditions: Conditions,
-): Promise<ScenarioReport> {
-  return runCourse(conditions, (course, round) =>
-    runRound(faults[(round - 1) % faults.length] ?? faults[0], course, round),
-  );
-}
-
-async function runRound(fault: Fault, course: Course, round: number): Promise<string> {
+/** `round` counts from 1. Resolves with the line for the log. */
+export async function faultRound(fault: Fault, course: Course, round: number): Promise<string> {
   const { trial, cluster, conditions } = course;
   const victim = await fault.victim(cluster);
   await delay(conditions.random() * JITTER_MS);

@@ -2,14 +2,16 @@
  * Subscribers that stop reading while snapshots are taken and retention goes on: with a kept session among them everybody gets everything in
  * the end; without one each gets what is still there, in order, and is told where something is missing.
  */
+
 import { readFileSync } from "node:fs";
+import { ClientStore } from "../harness/client-store.js";
+import { Numbering } from "../harness/deliveries.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
+import { StrictClient } from "../harness/strict-client.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
-import { HttpConnection, topicPath } from "../lib/http-client.js";
+import { askOnce, HttpConnection, topicPath } from "../lib/http-client.js";
 import { openSse, type SseStream } from "../lib/sse-stream.js";
 import { delay, waitUntil } from "../lib/support.js";
-import { ClientStore } from "../harness/client-store.js";
-import { StrictClient } from "../harness/strict-client.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const PAYLOAD_BYTES = 32 * 1024;
 const BATCH = 50;
@@ -25,51 +27,19 @@ const TRIMMED_WITHIN_MS = 40_000;
 const ALL_WITHIN_MS = 60_000;
 const AFTERMATH_ACKNOWLEDGED = 200;
 
-/** What one subscriber got: numbers that only rise, and gaps that it was told of. */
-class Reader {
-  readonly name: string;
-  last = -1;
-  gaps = 0;
-  missed = 0;
-  readonly #complain: (text: string) => void;
-  #told = false;
-
-  constructor(name: string, complain: (text: string) => void) {
-    this.name = name;
-    this.#complain = complain;
-  }
-
-  /** Says that something is missing before what comes next. */
-  tell(): void {
-    this.#told = true;
-    this.gaps += 1;
-  }
-
-  take(payload: string): void {
-    const number = Number(/\d+/.exec(payload)?.[0]);
-    if (!Number.isInteger(number))
-      this.#complain(`${this.name}: a payload without a number: ${payload.slice(0, 50)}`);
-    if (number <= this.last) this.#complain(`${this.name}: ${number} comes after ${this.last}`);
-    const missing = number - this.last - 1;
-    if (missing > 0 && !this.#told)
-      this.#complain(`${this.name}: ${missing} are missing before ${number}, untold`);
-    this.missed += Math.max(0, missing);
-    this.#told = false;
-    this.last = Math.max(this.last, number);
-  }
-}
+const numberIn = (payload: string): number => Number(/\d+/.exec(payload)?.[0]);
 
 /** Subscribers of one topic that can be stopped and let go on. */
 class Audience {
-  readonly readers: Reader[] = [];
+  readonly readers: Numbering[] = [];
   readonly #streams: SseStream[] = [];
   readonly #clients: StrictClient[] = [];
 
-  async addStream(node: ClusterNode, path: string, isEnvelope: boolean, reader: Reader): Promise<void> {
+  async addStream(node: ClusterNode, path: string, isEnvelope: boolean, reader: Numbering): Promise<void> {
     const stream = await openSse(node.http, `${path}/stream`, null, {
       onEvent: ({ event, data }) => {
-        if (event === "gap") reader.tell();
-        else reader.take(isEnvelope ? (JSON.parse(data) as { payload: string }).payload : data);
+        if (event === "gap") reader.takeGap();
+        else reader.take(numberIn(isEnvelope ? (JSON.parse(data) as { payload: string }).payload : data));
       },
       onClose: () => undefined,
     });
@@ -77,10 +47,10 @@ class Audience {
     this.readers.push(reader);
   }
 
-  async addSession(node: ClusterNode, topic: string, reader: Reader): Promise<void> {
+  async addSession(node: ClusterNode, topic: string, reader: Numbering): Promise<void> {
     const options = { clientId: reader.name, level: 5, clean: true, kept: true } as const;
     const { client } = await StrictClient.open(node.mqtt, options, new ClientStore(), {
-      onMessage: (payload) => reader.take(payload),
+      onMessage: (payload) => reader.take(numberIn(payload)),
     });
     await client.subscribe([topic], 1);
     this.#clients.push(client);
@@ -111,7 +81,7 @@ async function runRound(course: Course, round: number): Promise<string> {
   const audience = new Audience();
   const complain = (text: string): void => trial.report("wrong_answer", `round ${round}: ${text}`);
   for (const node of cluster.nodes) {
-    const reader = (kind: string): Reader => new Reader(`${kind}-${round}-${node.id}`, complain);
+    const reader = (kind: string): Numbering => new Numbering(`${kind}-${round}-${node.id}`, trial.report);
     await audience.addStream(node, topicPath(topic), false, reader("exact"));
     await audience.addStream(node, topicPath("slow/#"), true, reader("wildcard"));
     if (holds) await audience.addSession(node, topic, reader("session"));
@@ -139,10 +109,10 @@ async function runRound(course: Course, round: number): Promise<string> {
 }
 
 async function create(node: ClusterNode, topic: string): Promise<void> {
-  const connection = new HttpConnection(node.http);
   const body = JSON.stringify({ name: topic, retention: { bytes: KEPT_BYTES } });
-  const { status } = await connection.ask("POST", "/topics", body, { "content-type": "application/json" });
-  connection.close();
+  const { status } = await askOnce(node.http, "POST", "/topics", body, {
+    "content-type": "application/json",
+  });
   if (status >= 300) throw new Error(`creating ${topic} was answered with ${status}`);
 }
 

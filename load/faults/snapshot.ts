@@ -2,16 +2,17 @@
  * A follower that is down while gigabytes are published and the log is compacted: it rejoins by snapshot under a load that goes
  * on, and the leader's publish latency meanwhile is held against the latency before.
  */
+
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { History } from "../harness/history.js";
+import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import type { LatencyHistogram } from "../lib/statistics.js";
 import { delay, waitUntil } from "../lib/support.js";
 import { formatMs } from "../lib/table.js";
 import { BULK_PAGE, BULK_TOPIC, publishBulk } from "./bulk.js";
 import { PacedPublisher } from "./paced-publisher.js";
-import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
 
 const MEASURE_MS = 15_000;
 const PUBLISHES_PER_SECOND = 200;

@@ -1,7 +1,6 @@
-/**
- * Holds what a node has stored and what its subscribers received against the history. Pure and linear in the number of
- * messages; a checker that finds nothing in planted faults is worth nothing, so each kind has a test that plants it.
- */
+/** Compares a node's stored messages and its event streams with the history. Pure, and linear in the number of messages. */
+
+import type { Violation } from "./campaign.js";
 import { type History, parseKey } from "./history.js";
 
 /** One message as the node's history shows it. */
@@ -19,26 +18,6 @@ export interface Seen {
   readonly key: string;
 }
 
-export type ViolationKind =
-  | "missing"
-  | "doubled"
-  | "reordered"
-  | "gap"
-  | "phantom"
-  | "refused_but_stored"
-  | "wrong_topic"
-  | "ack_mismatch"
-  | "torn_batch"
-  | "diverged"
-  | "stuck"
-  | "wrong_answer";
-
-export interface Violation {
-  readonly kind: ViolationKind;
-  /** Where and what, for people. */
-  readonly detail: string;
-}
-
 /** Messages of each topic, in the order in which the node gives them. */
 export type StoredTopics = ReadonlyMap<string, readonly Stored[]>;
 
@@ -46,7 +25,7 @@ export type StoredTopics = ReadonlyMap<string, readonly Stored[]>;
  * Whether each publisher's messages come in its order: on one connection always; over connections what was acknowledged comes
  * before what was sent later, and what was left unanswered comes whenever its node gets it through.
  */
-class PublisherOrder {
+export class PublisherOrder {
   readonly #history: History;
   readonly #last = new Map<string, number>();
 
@@ -65,9 +44,9 @@ class PublisherOrder {
     return attempt?.outcome === "ok" ? overall : inSession;
   }
 
-  #raise(who: string, sequence: number): boolean {
-    const last = this.#last.get(who) ?? -1;
-    this.#last.set(who, Math.max(last, sequence));
+  #raise(sender: string, sequence: number): boolean {
+    const last = this.#last.get(sender) ?? -1;
+    this.#last.set(sender, Math.max(last, sequence));
     return sequence > last;
   }
 }

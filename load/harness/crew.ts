@@ -1,116 +1,202 @@
 /**
- * Clients with kept sessions in the middle of the faults: subscribers and publishers at QoS 1 and 2 of both versions that wander from node
- * to node while the load is on, with a goodbye or without one, and never give a message up. Everything is checked when it is off.
+ * Clients that never give a message up: MQTT subscribers and publishers with kept sessions, at QoS 1 and 2 in both protocol versions,
+ * and an HTTP publisher with Idempotency-Keys. The campaign places them on nodes, or lets them wander.
  */
+
 import type { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
-import { delay } from "../lib/support.js";
-import type { Seat } from "./seat.js";
-import { Stage } from "../sessions/stage.js";
+import { waitUntil } from "../lib/support.js";
+import { type Report, waitForMore } from "./campaign.js";
+import { Audit } from "./deliveries.js";
+import { History, keyInPayload, payloadOf } from "./history.js";
+import { checkSessions } from "./inspect.js";
+import { publishUntilAnswered } from "./keyed-publish.js";
+import { Seat } from "./seat.js";
 
 export interface CrewOptions {
   readonly cluster: Cluster;
   readonly random: () => number;
-  /** Between two looks of a publisher at whether it may publish. */
-  readonly pauseMs?: number;
-  /** Hears of every violation. */
-  readonly report: (detail: string) => void;
+  readonly report: Report;
+  /** The interval at which a publisher fills its window. */
+  readonly pauseMs: number;
+  /** The most unanswered publishes of one MQTT publisher. */
+  readonly window: number;
 }
 
-const PAUSE_MS = 25;
-const WINDOW = 4;
-/** How long one stays at a node. */
+const TOPIC = "sessions/load/a";
+/** A message that matches both filters is still delivered once. */
+const OVERLAPPING = ["sessions/#", "sessions/+/a"];
+const KINDS = [
+  { name: "311-qos1", level: 4, qos: 1, filters: ["sessions/load/+"] },
+  { name: "5-qos1", level: 5, qos: 1, filters: OVERLAPPING },
+  { name: "311-qos2", level: 4, qos: 2, filters: OVERLAPPING },
+  { name: "5-qos2", level: 5, qos: 2, filters: [TOPIC] },
+] as const;
+const ACK_DELAY_MS_MAX = 4;
+const TIMEOUT_MS = 60_000;
+/** How long a wandering client stays at a node. */
 const STAY_MS = { min: 500, max: 4_000 } as const;
-const POLITE_CHANCE = 0.3;
+const DISCONNECT_CHANCE = 0.3;
 
 export class Crew {
-  readonly #stage: Stage;
+  readonly history = new History();
+  readonly subscribers: Seat[] = [];
+  readonly #publishers: { readonly seat: Seat; readonly qos: 1 | 2 }[] = [];
+  readonly #audits: Audit[] = [];
   readonly #options: CrewOptions;
-  readonly #seats: Seat[] = [];
-  #isWandering = false;
-  #wanderers: Promise<unknown> = Promise.resolve();
+  readonly #hops = new Map<Seat, NodeJS.Timeout>();
+  #ticker: NodeJS.Timeout | undefined;
+  #wanders = false;
+  #httpNode: ClusterNode | undefined;
+  #httpIsBusy = false;
 
   constructor(options: CrewOptions) {
     this.#options = options;
-    const { cluster, random, pauseMs = PAUSE_MS } = options;
-    this.#stage = new Stage({ cluster, random, log: () => undefined, pauseMs, window: WINDOW });
   }
 
-  /** Everybody connects for the first time, and subscribes. */
+  get #seats(): Seat[] {
+    return [...this.subscribers, ...this.#publishers.map(({ seat }) => seat)];
+  }
+
+  readonly #anyNode = (): ClusterNode | undefined => this.#options.cluster.anyNode(this.#options.random);
+
+  /** Connects the subscribers to the first node and the publishers to the second. */
   async begin(): Promise<void> {
-    const [first, second = first] = this.#options.cluster.running;
+    const { cluster, random, report } = this.#options;
+    const [first, second = first] = cluster.running;
     if (first === undefined || second === undefined) throw new Error("no node runs");
-    await this.#stage.begin(first, second);
-    const next = (): ClusterNode | undefined => this.#anyNode();
-    for (const { seat } of this.#stage.subscribers) {
-      seat.roam(next);
-      this.#seats.push(seat);
+    const ackDelayMs = (): number => Math.floor(random() * ACK_DELAY_MS_MAX);
+    const onDone = ({ payload }: { readonly payload: string }, reason: number): void =>
+      this.#settle(keyInPayload(payload), reason < 0x80);
+    for (const { name, level, qos, filters } of KINDS) {
+      const audit = new Audit(this.history, `sub-${name}`, qos, report);
+      const onMessage = (payload: string): void => audit.deliver(keyInPayload(payload));
+      const seat = new Seat({ name: audit.name, level, ackDelayMs, report, events: { onMessage } });
+      this.#audits.push(audit);
+      this.subscribers.push(seat);
+      this.#publishers.push({
+        seat: new Seat({ name: `pub-${name}`, level, report, events: { onDone } }),
+        qos,
+      });
+      await seat.settle(first, true);
+      const granted = await seat.client?.subscribe(filters, qos);
+      if (granted?.every((one) => one === qos) !== true)
+        throw new Error(`${seat.name} was granted ${granted}`);
     }
-    for (const publisher of this.#stage.publishers) {
-      const seat = publisher.roam(next);
-      if (seat !== null) this.#seats.push(seat);
-    }
+    await this.move(first, second, true);
   }
 
-  #anyNode(): ClusterNode | undefined {
-    const nodes = this.#options.cluster.running.filter(({ paused }) => !paused);
-    return nodes[Math.floor(this.#options.random() * nodes.length)];
+  /** The clients move at once if `now`, and otherwise when their connection breaks. */
+  async move(subscribersTo: ClusterNode, publishersTo: ClusterNode, now: boolean): Promise<void> {
+    this.#httpNode = publishersTo;
+    await Promise.all([
+      ...this.subscribers.map((seat) => seat.settle(subscribersTo, now)),
+      ...this.#publishers.map(({ seat }) => seat.settle(publishersTo, now)),
+    ]);
+  }
+
+  /** From now on the clients change to random nodes while the load is on, with or without a DISCONNECT. */
+  wander(): void {
+    this.#wanders = true;
+    for (const seat of this.#seats) seat.roam(this.#anyNode);
+  }
+
+  /** Keeps the subscribers offline until the returned function is called. */
+  away(): () => void {
+    for (const seat of this.subscribers) {
+      seat.roam(() => undefined);
+      seat.hop(true);
+    }
+    return () => this.wander();
   }
 
   startLoad(): void {
-    this.#isWandering = true;
-    this.#stage.startLoad();
-    this.#wanderers = Promise.all(this.#seats.map((seat) => this.#wander(seat)));
+    this.#ticker = setInterval(() => this.#publish(), this.#options.pauseMs);
+    if (this.#wanders) for (const seat of this.#seats) this.#scheduleHop(seat);
   }
 
-  async #wander(seat: Seat): Promise<void> {
+  #scheduleHop(seat: Seat): void {
     const { random } = this.#options;
-    while (this.#isWandering) {
-      await delay(STAY_MS.min + random() * (STAY_MS.max - STAY_MS.min));
-      if (this.#isWandering) seat.hop(random() < POLITE_CHANCE);
-    }
-  }
-
-  /** Nobody moves any more; resolves when all publishes are answered. */
-  async stopLoad(): Promise<void> {
-    this.#isWandering = false;
-    await this.#wanderers;
-    await this.#stage.stopLoad();
-  }
-
-  /** With the load off and all nodes running: nothing is missing, doubled at QoS 2, or out of order. */
-  async check(when: string): Promise<void> {
-    await this.#stage.check();
-    for (const { kind, detail } of this.#stage.violations.splice(0)) {
-      this.#options.report(`${when}: sessions: ${kind}: ${detail}`);
-    }
-  }
-
-  /** Those that listen say goodbye, and their sessions wait; `back` brings them again. */
-  away(): () => void {
-    let mayCome = false;
-    const next = (): ClusterNode | undefined => (mayCome ? this.#anyNode() : undefined);
-    for (const { seat } of this.#stage.subscribers) {
-      seat.roam(next);
-      seat.hop(true);
-    }
-    return () => {
-      mayCome = true;
+    const hop = (): void => {
+      seat.hop(random() < DISCONNECT_CHANCE);
+      this.#scheduleHop(seat);
     };
+    this.#hops.set(seat, setTimeout(hop, STAY_MS.min + random() * (STAY_MS.max - STAY_MS.min)));
   }
 
-  get figures(): Readonly<Record<string, number>> {
-    const { ledger, delivered } = this.#stage;
+  #publish(): void {
+    for (const { seat, qos } of this.#publishers) {
+      while (seat.client !== undefined && seat.store.outboundCount < this.#options.window) {
+        seat.client.publish(TOPIC, this.#invoke(seat.name, qos).body, qos);
+      }
+    }
+    if (!this.#httpIsBusy) void this.#publishOverHttp();
+  }
+
+  async #publishOverHttp(): Promise<void> {
+    this.#httpIsBusy = true;
+    const publish = { ...this.#invoke("pub-http", 2), topic: TOPIC, query: "?qos=2", type: "text/plain" };
+    const next = (): ClusterNode | undefined => (this.#wanders ? this.#anyNode() : this.#httpNode);
+    this.#settle(publish.key, await publishUntilAnswered(next, publish, this.#options.report));
+    this.#httpIsBusy = false;
+  }
+
+  #invoke(publisher: string, qos: 1 | 2): { readonly key: string; readonly body: string } {
+    const { key, sequence } = this.history.invoke(publisher, this.history.attempted, TOPIC, { qos });
+    return { key, body: payloadOf(key, sequence) };
+  }
+
+  #settle(key: string, isAcknowledged: boolean): void {
+    const attempt = this.history.attempt(key);
+    if (attempt?.outcome !== "unknown") return;
+    if (isAcknowledged) this.history.ok(attempt);
+    else this.history.refused(attempt);
+  }
+
+  #stopTimers(): void {
+    clearInterval(this.#ticker);
+    for (const timer of this.#hops.values()) clearTimeout(timer);
+  }
+
+  /** Resolves when all publishes are answered. */
+  async stopLoad(): Promise<void> {
+    this.#stopTimers();
+    const waiting = (): string[] => [
+      ...this.#publishers.flatMap(({ seat }) => (seat.store.outboundCount > 0 ? [seat.name] : [])),
+      ...(this.#httpIsBusy ? ["pub-http"] : []),
+    ];
+    await waitUntil(() => waiting().length === 0, TIMEOUT_MS);
+    for (const name of waiting()) this.#options.report("stuck", `${name} has publishes without an answer`);
+  }
+
+  /** Waits until every subscriber has `count` more messages. */
+  waitForDelivered(count: number): Promise<void> {
+    return waitForMore(
+      count,
+      this.#audits.map((audit) => [audit.name, () => audit.delivered]),
+      TIMEOUT_MS,
+    );
+  }
+
+  /** Needs the load stopped. */
+  check(): Promise<void> {
+    return checkSessions(this.history, this.#audits, this.#options.report);
+  }
+
+  get figures(): Record<
+    "sessionPublishes" | "sessionDeliveries" | "sessionRepeatsAtQos1" | "sessionsResumed",
+    number
+  > {
     return {
-      sessionPublishes: ledger.acknowledged,
-      sessionDeliveries: delivered.messages,
-      sessionRepeatsAtQos1: delivered.again,
+      sessionPublishes: this.history.acknowledgedCount,
+      sessionDeliveries: this.#audits.reduce((sum, { delivered }) => sum + delivered, 0),
+      sessionRepeatsAtQos1: this.#audits.reduce((sum, { again }) => sum + again, 0),
       sessionsResumed: this.#seats.reduce((sum, { resumed }) => sum + resumed, 0),
     };
   }
 
-  close(): Promise<void> {
-    this.#isWandering = false;
-    return this.#stage.close();
+  async close(): Promise<void> {
+    this.#stopTimers();
+    await Promise.all(this.#seats.map((seat) => seat.leave()));
   }
 }

@@ -1,151 +1,93 @@
-/**
- * What each subscriber was due and what it got, checked as it comes: nothing lost, nothing twice where both ends speak QoS 2, each
- * publisher's messages in its order. Pure: no clock, no socket.
- */
+/** The checks that run as messages arrive, for subscribers that have no event ids or receive too much to keep. Pure. */
 
-export type ViolationKind =
-  | "lost"
-  | "doubled"
-  | "disorder"
-  | "phantom"
-  | "refused_delivered"
-  | "session_lost"
-  | "protocol"
-  | "late"
-  | "stuck";
+import type { Report } from "./campaign.js";
+import { PublisherOrder } from "./checker.js";
+import type { History } from "./history.js";
 
-export interface Violation {
-  readonly kind: ViolationKind;
-  readonly detail: string;
-}
-
-export type Outcome = "unknown" | "acknowledged" | "refused";
-
-interface Published {
-  readonly publisher: string;
-  readonly sequence: number;
-  readonly qos: 1 | 2;
-  outcome: Outcome;
-}
-
-/** Everything that was published in a campaign. */
-export class Ledger {
-  readonly #published = new Map<string, Published>();
-  /** Keys in the order of their acknowledgements. */
-  readonly #acknowledged: string[] = [];
-  #refused = 0;
-
-  /** Throws when the key was used before. */
-  invoke(publisher: string, sequence: number, qos: 1 | 2): string {
-    const key = `${publisher}:${sequence}`;
-    if (this.#published.has(key)) throw new Error(`${key} was published before`);
-    this.#published.set(key, { publisher, sequence, qos, outcome: "unknown" });
-    return key;
-  }
-
-  settle(key: string, outcome: "acknowledged" | "refused"): void {
-    const published = this.#published.get(key);
-    if (published === undefined || published.outcome !== "unknown") return;
-    published.outcome = outcome;
-    if (outcome === "acknowledged") this.#acknowledged.push(key);
-    else this.#refused += 1;
-  }
-
-  of(key: string): Published | undefined {
-    return this.#published.get(key);
-  }
-
-  get acknowledged(): number {
-    return this.#acknowledged.length;
-  }
-
-  get refused(): number {
-    return this.#refused;
-  }
-
-  /** What has no answer yet. */
-  get unsettled(): readonly string[] {
-    if (this.#acknowledged.length + this.#refused === this.#published.size) return [];
-    return [...this.#published].flatMap(([key, { outcome }]) => (outcome === "unknown" ? [key] : []));
-  }
-
-  /** What was acknowledged after the first `from` of them. */
-  acknowledgedFrom(from: number): readonly string[] {
-    return this.#acknowledged.slice(from);
-  }
-}
-
-/** What one subscriber got. */
+/** One MQTT session against the history: no loss, no duplicate where both ends use QoS 2, and each publisher's order. */
 export class Audit {
-  readonly #ledger: Ledger;
-  readonly #name: string;
+  readonly name: string;
+  /** Duplicates that QoS 1 allows. */
+  again = 0;
+  readonly #history: History;
   readonly #qos: 1 | 2;
-  readonly #report: (violation: Violation) => void;
+  readonly #report: Report;
   readonly #seen = new Set<string>();
-  readonly #lastOf = new Map<string, number>();
-  /** How many of the acknowledged ones an earlier look has found there. */
+  readonly #order: PublisherOrder;
+  /** The number of acknowledged messages already found. */
   #settled = 0;
-  #delivered = 0;
-  #doubled = 0;
 
-  constructor(ledger: Ledger, name: string, qos: 1 | 2, report: (violation: Violation) => void) {
-    this.#ledger = ledger;
-    this.#name = name;
+  constructor(history: History, name: string, qos: 1 | 2, report: Report) {
+    this.name = name;
+    this.#history = history;
     this.#qos = qos;
-    this.#report = report;
+    this.#order = new PublisherOrder(history);
+    this.#report = (kind, detail) => report(kind, `${name}: ${detail}`);
   }
 
-  /** Messages, without those that came again. */
+  /** Duplicates are not counted. */
   get delivered(): number {
-    return this.#delivered;
-  }
-
-  /** Those that came again where at least once was agreed. */
-  get again(): number {
-    return this.#doubled;
+    return this.#seen.size;
   }
 
   deliver(key: string): void {
-    const published = this.#ledger.of(key);
-    if (published === undefined) {
-      this.#complain("phantom", `${key} was never published`);
-      return;
-    }
-    const { publisher, sequence, qos, outcome } = published;
-    if (outcome === "refused") this.#complain("refused_delivered", `${key} had been refused`);
-    if (this.#seen.has(key)) {
-      if (qos === 2 && this.#qos === 2) this.#complain("doubled", `${key} came twice`);
-      else this.#doubled += 1;
-      return;
-    }
-    this.#seen.add(key);
-    this.#delivered += 1;
-    const last = this.#lastOf.get(publisher) ?? -1;
-    if (sequence < last) this.#complain("disorder", `${key} came first after ${publisher}:${last}`);
-    this.#lastOf.set(publisher, Math.max(last, sequence));
+    const attempt = this.#history.attempt(key);
+    if (attempt?.outcome === "refused") this.#report("refused_but_stored", `${key} had been refused`);
+    if (attempt === undefined) this.#report("phantom", `${key} was never published`);
+    else if (!this.#seen.has(key)) {
+      this.#seen.add(key);
+      if (!this.#order.rises(key)) this.#report("reordered", `${key} after a later one of its publisher`);
+    } else if (attempt.qos === 2 && this.#qos === 2) this.#report("doubled", `${key} came twice`);
+    else this.again += 1;
   }
 
-  /** How many acknowledged messages it does not have. */
-  get missing(): number {
-    return this.#missing().length;
-  }
-
-  #missing(): readonly string[] {
-    const due = this.#ledger.acknowledgedFrom(this.#settled);
+  /** The keys of acknowledged messages that have not arrived. */
+  missing(): readonly string[] {
+    const due = this.#history.acknowledgedAfter(this.#settled);
     const missing = due.filter((key) => !this.#seen.has(key));
     if (missing.length === 0) this.#settled += due.length;
     return missing;
   }
 
-  /** Reports what is missing as lost. */
-  close(): void {
-    const missing = this.#missing();
-    if (missing.length === 0) return;
-    const shown = missing.slice(0, 5).join(", ");
-    this.#complain("lost", `${missing.length} acknowledged messages: ${shown}`);
+  reportMissing(): void {
+    const missing = this.missing();
+    if (missing.length > 0)
+      this.#report("missing", `${missing.length} acknowledged messages: ${missing.slice(0, 5).join(", ")}`);
+  }
+}
+
+/** One publisher's numbers at one subscriber, in constant memory: they rise by one, and skip only after a gap event. */
+export class Numbering {
+  readonly name: string;
+  last: number;
+  gaps = 0;
+  missed = 0;
+  readonly #report: Report;
+  #maySkip = false;
+
+  constructor(name: string, report: Report, first = 0) {
+    this.name = name;
+    this.last = first - 1;
+    this.#report = (kind, detail) => report(kind, `${name}: ${detail}`);
   }
 
-  #complain(kind: ViolationKind, detail: string): void {
-    this.#report({ kind, detail: `${this.#name}: ${detail}` });
+  takeGap(): void {
+    this.#maySkip = true;
+    this.gaps += 1;
+  }
+
+  take(number: number): void {
+    const { last } = this;
+    if (!Number.isInteger(number) || number < 0)
+      this.#report("phantom", `a payload without a number after ${last}`);
+    else if (number <= last)
+      this.#report(number === last ? "doubled" : "reordered", `${number} comes after ${last}`);
+    else {
+      if (number > last + 1 && !this.#maySkip)
+        this.#report("missing", `${number} comes after ${last}, and no gap was told`);
+      this.missed += number - last - 1;
+      this.last = number;
+    }
+    this.#maySkip = false;
   }
 }

@@ -1,111 +1,106 @@
-/**
- * A subscriber that outlives the node: an SSE stream that is opened again with its last id whenever it breaks, on the next
- * node where there are several, and remembers everything it was ever sent.
- */
+/** Event streams that outlive their node: after a break they reopen with their last event id. */
+
 import type { EventSourceMessage } from "eventsource-parser";
+import { topicPath } from "../lib/http-client.js";
 import type { Address } from "../lib/server.js";
 import { openSse, type SseStream } from "../lib/sse-stream.js";
 import { delay } from "../lib/support.js";
-import type { Seen, Violation } from "./checker.js";
-import { keyInPayload } from "./publishers.js";
-
-interface Envelope {
-  readonly topic: string;
-  readonly payload: string;
-}
+import type { Report } from "./campaign.js";
+import type { Seen } from "./checker.js";
+import { keyInPayload } from "./history.js";
 
 const RETRY_MS = 50;
 
-export class Follower {
-  readonly name: string;
-  /** The exact topic that it follows; null for a filter, whose events are envelopes. */
-  readonly topic: string | null;
-  readonly seen: Seen[] = [];
-  /** What the node said that it should not have: a gap, or a refusal to go on from the last id. */
-  readonly complaints: Violation[] = [];
-  readonly #addresses: () => readonly Address[];
-  readonly #path: string;
+export interface ResumeOptions {
+  readonly path: string;
+  /** The node for the next attempt, given the number of failed attempts so far. */
+  readonly addressAt: (failures: number) => Address | undefined;
+  readonly onEvent: (event: EventSourceMessage) => void;
+  /** Called with each connection. Closing that makes the stream reconnect. */
+  readonly onOpen?: (connection: SseStream) => void;
+  /** Called when a node that is ready refuses to resume. */
+  readonly onRefused?: (detail: string) => void;
+}
+
+export class ResumingStream {
+  #connection: SseStream | undefined;
+  stopped = false;
+  readonly #options: ResumeOptions;
   #lastId: string | null = null;
-  #stream: SseStream | undefined;
-  #seat: number;
-  #stopped = false;
-  #gaveUp = false;
+  #failures = 0;
 
-  /** `addresses` are those of the nodes that are there now; it begins with the one at `seat`. */
-  constructor(
-    name: string,
-    addresses: () => readonly Address[],
-    path: string,
-    topic: string | null,
-    seat = 0,
-  ) {
-    this.name = name;
-    this.#addresses = addresses;
-    this.#path = path;
-    this.topic = topic;
-    this.#seat = seat;
+  constructor(options: ResumeOptions) {
+    this.#options = options;
   }
 
-  /** Opens the first stream. Rejects when that is refused. */
-  async start(): Promise<void> {
-    this.#stream = await this.#open();
+  async open(): Promise<void> {
+    const { path, addressAt, onEvent } = this.#options;
+    const address = addressAt(this.#failures);
+    if (address === undefined) throw new Error("no node is there");
+    this.#connection = await openSse(address, path, this.#lastId, {
+      onEvent: (event) => {
+        this.#lastId = event.id ?? this.#lastId;
+        onEvent(event);
+      },
+      onClose: () => void this.#resume(),
+    });
+    if (this.stopped) this.#connection.close();
+    else this.#options.onOpen?.(this.#connection);
   }
 
-  /** It was told something after which there is no use in coming back. */
-  get gaveUp(): boolean {
-    return this.#gaveUp;
-  }
-
-  /** The complaints since the last call. */
-  takeComplaints(): Violation[] {
-    return this.complaints.splice(0);
-  }
-
-  stop(): void {
-    this.#stopped = true;
-    this.#stream?.close();
-  }
-
-  #open(): Promise<SseStream> {
-    const addresses = this.#addresses();
-    const address = addresses[this.#seat % addresses.length];
-    if (address === undefined) return Promise.reject(new Error("no node is there"));
-    return openSse(address, this.#path, this.#lastId, {
-      onEvent: (event) => this.#take(event),
-      onClose: () => void this.#comeBack(),
+  async #resume(): Promise<void> {
+    await delay(RETRY_MS);
+    if (this.stopped) return;
+    await this.open().catch((error: Error) => {
+      this.#failures += 1;
+      if (/answered (?!503)/.test(error.message))
+        this.#options.onRefused?.(`after id ${this.#lastId}: ${error.message}`);
+      void this.#resume();
     });
   }
 
-  async #comeBack(): Promise<void> {
-    while (!this.#stopped) {
-      await delay(RETRY_MS);
-      try {
-        this.#stream = await this.#open();
-        return;
-      } catch (error) {
-        const text = error instanceof Error ? error.message : String(error);
-        // 503 is a node that is not ready yet; no answer is a node that is not there.
-        this.#seat += 1;
-        if (!text.includes("answered") || text.includes("answered 503")) continue;
-        this.complaints.push({ kind: "gap", detail: `${this.name}: after id ${this.#lastId}: ${text}` });
-        this.#gaveUp = true;
-        return;
-      }
-    }
+  stop(): void {
+    this.stopped = true;
+    this.#connection?.close();
+  }
+}
+
+/** A subscriber that keeps every event for the checker. A gap event or a refusal to resume is a violation. */
+export class Follower {
+  readonly name: string;
+  /** Null for a filter, whose events are envelopes. */
+  readonly topic: string | null;
+  readonly seen: Seen[] = [];
+  readonly stream: ResumingStream;
+
+  constructor(
+    name: string,
+    filter: string,
+    addressAt: ResumeOptions["addressAt"],
+    report: Report,
+    replays = false,
+  ) {
+    this.name = name;
+    this.topic = filter.endsWith("#") ? null : filter;
+    this.stream = new ResumingStream({
+      path: `${topicPath(filter)}/stream${replays ? "?from=earliest" : ""}`,
+      addressAt,
+      onEvent: ({ event = "message", id = "", data }) => {
+        if (event !== "message") return report("gap", `${name}: event ${event}: ${data}`);
+        const { topic, payload } =
+          this.topic === null
+            ? (JSON.parse(data) as { topic: string; payload: string })
+            : { topic: filter, payload: data };
+        this.seen.push({ id, topic, key: keyInPayload(payload) });
+      },
+      onRefused: (detail) => {
+        report("gap", `${name}: ${detail}`);
+        this.stream.stop();
+      },
+    });
   }
 
-  #take(event: EventSourceMessage): void {
-    if (event.event !== undefined && event.event !== "message") {
-      this.complaints.push({ kind: "gap", detail: `${this.name}: event ${event.event}: ${event.data}` });
-      return;
-    }
-    const id = event.id ?? "";
-    this.#lastId = id;
-    if (this.topic !== null) {
-      this.seen.push({ id, topic: this.topic, key: keyInPayload(event.data) });
-      return;
-    }
-    const { topic, payload } = JSON.parse(event.data) as Envelope;
-    this.seen.push({ id, topic, key: keyInPayload(payload) });
+  get gaveUp(): boolean {
+    return this.stream.stopped;
   }
 }

@@ -1,11 +1,8 @@
-/**
- * What the publishers did, as a history of invoke / ok / refused / unknown: an attempt without an answer may or may not have
- * been committed. Pure: no clock, no socket.
- */
+/** Every publish of a campaign with its outcome. A publish without an answer may or may not be committed. Pure. */
 
 export type Outcome = "unknown" | "ok" | "refused";
 
-/** One message that somebody tried to publish. */
+/** One message that a publisher tried to send. */
 export interface Attempt {
   /** Unique in the whole campaign; it is in the payload. */
   readonly key: string;
@@ -17,6 +14,7 @@ export interface Attempt {
   readonly topic: string;
   /** Messages of one NDJSON publish share it: they are committed together or not at all. */
   readonly batch: string | null;
+  readonly qos: 1 | 2;
   outcome: Outcome;
   /** What the acknowledgement said, where it says anything (HTTP does, a PUBACK does not). */
   ackId: string | null;
@@ -35,16 +33,32 @@ export function parseKey(key: string): { readonly publisher: string; readonly se
   return { publisher: key.slice(0, colon), sequence };
 }
 
-/** What an attempt may say of itself besides its publisher, number and topic. */
+/** The payload that carries a key; its length varies so that records end everywhere in a block. */
+export function payloadOf(key: string, sequence: number): string {
+  return JSON.stringify({ key, pad: "x".repeat(20 + (sequence % 97)) });
+}
+
+/** The key in a payload, or the text itself when there is none. */
+export function keyInPayload(payload: string): string {
+  try {
+    const { key } = JSON.parse(payload) as { key?: unknown };
+    return typeof key === "string" ? key : payload;
+  } catch {
+    return payload;
+  }
+}
+
 export interface AttemptTraits {
   readonly batch?: string;
   readonly session?: number;
+  readonly qos?: 1 | 2;
 }
 
 export class History {
   readonly #attempts = new Map<string, Attempt>();
   readonly #onOk: (attempt: Attempt) => void;
-  #acknowledged = 0;
+  /** Keys in the order of their acknowledgements. */
+  readonly #acknowledged: string[] = [];
   #refused = 0;
 
   /** `onOk` hears each acknowledgement as it comes. */
@@ -63,6 +77,7 @@ export class History {
       session: traits.session ?? 0,
       topic,
       batch: traits.batch ?? null,
+      qos: traits.qos ?? 1,
       outcome: "unknown",
       ackId: null,
       ackOffset: null,
@@ -71,16 +86,15 @@ export class History {
     return attempt;
   }
 
-  /** It was acknowledged. */
   ok(attempt: Attempt, ackId: string | null = null, ackOffset: number | null = null): void {
     attempt.outcome = "ok";
     attempt.ackId = ackId;
     attempt.ackOffset = ackOffset;
-    this.#acknowledged += 1;
+    this.#acknowledged.push(attempt.key);
     this.#onOk(attempt);
   }
 
-  /** It was answered with an error: it must not be there. */
+  /** A refused message must not be stored. */
   refused(attempt: Attempt): void {
     attempt.outcome = "refused";
     this.#refused += 1;
@@ -94,12 +108,21 @@ export class History {
     return this.#attempts.values();
   }
 
+  /** The keys acknowledged after the first `count`. */
+  acknowledgedAfter(count: number): readonly string[] {
+    return this.#acknowledged.slice(count);
+  }
+
+  get unanswered(): readonly string[] {
+    return [...this.attempts()].filter(({ outcome }) => outcome === "unknown").map(({ key }) => key);
+  }
+
   get attempted(): number {
     return this.#attempts.size;
   }
 
   get acknowledgedCount(): number {
-    return this.#acknowledged;
+    return this.#acknowledged.length;
   }
 
   get refusedCount(): number {

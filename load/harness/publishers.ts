@@ -1,13 +1,13 @@
 /**
- * The publishers of the campaign: single HTTP publishes, NDJSON batches, and MQTT QoS 1 with a window. Each writes down what
- * it tries and what it is told, goes on until it is told to stop, and leaves what was not answered as unknown when its
- * connection breaks.
+ * Publishers that send each message once: over HTTP, singly or as NDJSON, and over MQTT at QoS 1. When the connection breaks,
+ * unanswered publishes stay unknown in the history.
  */
+
 import { type Answer, HttpConnection, topicPath } from "../lib/http-client.js";
 import { MqttPublisher } from "../lib/mqtt-connection.js";
 import type { Address } from "../lib/server.js";
 import { delay } from "../lib/support.js";
-import type { Attempt, History } from "./history.js";
+import { type Attempt, type History, payloadOf } from "./history.js";
 
 export interface PublisherPlan {
   readonly history: History;
@@ -32,21 +32,6 @@ export interface Publisher {
   run(addresses: Addresses, plan: PublisherPlan): Promise<void>;
 }
 
-/** The payload that carries a key; its length varies so that records end everywhere in a block. */
-export function payloadOf(key: string, sequence: number): string {
-  return JSON.stringify({ key, pad: "x".repeat(20 + (sequence % 97)) });
-}
-
-/** The key in a payload, or the text itself when there is none. */
-export function keyInPayload(payload: string): string {
-  try {
-    const { key } = JSON.parse(payload) as { key?: unknown };
-    return typeof key === "string" ? key : payload;
-  } catch {
-    return payload;
-  }
-}
-
 interface SingleAnswer {
   readonly id: string;
   readonly offset: number;
@@ -67,22 +52,6 @@ function topicAt(topics: readonly string[], at: number): string {
   return topics[at % topics.length] ?? "";
 }
 
-/** Sends a publish; null when the connection broke before the whole answer was there. */
-async function ask(
-  connection: HttpConnection,
-  topic: string,
-  contentType: string,
-  body: string,
-): Promise<Answer | null> {
-  try {
-    return await connection.ask("POST", `${topicPath(topic)}/messages`, body, {
-      "content-type": contentType,
-    });
-  } catch {
-    return null;
-  }
-}
-
 /** Notes an answer that is an error: 4xx and 503 say that nothing was taken, any other says nothing. */
 async function settleRefused(
   { history, refusedPauseMs = REFUSED_PAUSE_MS }: PublisherPlan,
@@ -97,40 +66,10 @@ async function settleRefused(
 
 export const isSuccess = ({ status }: Answer): boolean => status >= 200 && status < 300;
 
-/** What an acknowledged single publish says of it. */
+/** Records the id and offset of an acknowledged single publish. */
 export function settleSingle(history: History, attempt: Attempt, body: string): void {
   const { id, offset } = JSON.parse(body) as SingleAnswer;
   history.ok(attempt, id, offset);
-}
-
-async function pause({ pauseMs = 0 }: PublisherPlan): Promise<void> {
-  if (pauseMs > 0) await delay(pauseMs);
-}
-
-/** One message a request. */
-export function httpPublisher(name: string, seat: number): Publisher {
-  let sequence = 0;
-  let session = 0;
-  return {
-    name,
-    async run({ http }, plan) {
-      const { history, topics, goOn } = plan;
-      const connection = new HttpConnection(http);
-      session += 1;
-      while (goOn()) {
-        const topic = topicAt(topics, sequence + seat);
-        const attempt = history.invoke(name, sequence, topic, { session });
-        sequence += 1;
-        const body = payloadOf(attempt.key, attempt.sequence);
-        const answer = await ask(connection, topic, "application/json", body);
-        if (answer === null) break;
-        if (isSuccess(answer)) settleSingle(history, attempt, answer.body);
-        else await settleRefused(plan, [attempt], answer);
-        await pause(plan);
-      }
-      connection.close();
-    },
-  };
 }
 
 /** Throws when the answer does not fit the batch. */
@@ -146,14 +85,14 @@ function settleBatch(history: History, attempts: readonly Attempt[], body: strin
   }
 }
 
-/** `size` messages a request, as NDJSON. */
-export function batchPublisher(name: string, seat: number, size: number): Publisher {
+/** `size` messages a request; more than one are sent as NDJSON. */
+export function httpPublisher(name: string, seat: number, size = 1): Publisher {
   let sequence = 0;
   let session = 0;
   return {
     name,
     async run({ http }, plan) {
-      const { history, topics, goOn } = plan;
+      const { history, topics, goOn, pauseMs = 0 } = plan;
       const connection = new HttpConnection(http);
       session += 1;
       while (goOn()) {
@@ -161,14 +100,18 @@ export function batchPublisher(name: string, seat: number, size: number): Publis
         const [first, batch] = [sequence, `${name}/${sequence}`];
         sequence += size;
         const attempts = Array.from({ length: size }, (_, at) =>
-          history.invoke(name, first + at, topic, { batch, session }),
+          history.invoke(name, first + at, topic, size === 1 ? { session } : { batch, session }),
         );
-        const body = attempts.map((attempt) => `${payloadOf(attempt.key, attempt.sequence)}\n`).join("");
-        const answer = await ask(connection, topic, "application/x-ndjson", body);
+        const [type, end] = size === 1 ? ["application/json", ""] : ["application/x-ndjson", "\n"];
+        const body = attempts.map((attempt) => payloadOf(attempt.key, attempt.sequence) + end).join("");
+        const answer = await connection
+          .ask("POST", `${topicPath(topic)}/messages`, body, { "content-type": type })
+          .catch(() => null);
         if (answer === null) break;
-        if (isSuccess(answer)) settleBatch(history, attempts, answer.body);
-        else await settleRefused(plan, attempts, answer);
-        await pause(plan);
+        if (!isSuccess(answer)) await settleRefused(plan, attempts, answer);
+        else if (size > 1) settleBatch(history, attempts, answer.body);
+        else for (const attempt of attempts) settleSingle(history, attempt, answer.body);
+        if (pauseMs > 0) await delay(pauseMs);
       }
       connection.close();
     },
@@ -218,13 +161,25 @@ export function mqttPublisher(name: string, seat: number, window: number): Publi
   };
 }
 
-/** A mix of all three. */
-export function publisherMix(): Publisher[] {
+/** Two batch publishers, and the given numbers of the other kinds. */
+export function publisherMix(http: number, mqtt: number): Publisher[] {
   const of = (count: number, make: (at: number) => Publisher): Publisher[] =>
     Array.from({ length: count }, (_, at) => make(at));
   return [
-    ...of(12, (at) => httpPublisher(`http-${at}`, at)),
-    ...of(2, (at) => batchPublisher(`batch-${at}`, at + 1, 10)),
-    ...of(4, (at) => mqttPublisher(`mqtt-${at}`, at, 20)),
+    ...of(http, (at) => httpPublisher(`http-${at}`, at)),
+    ...of(2, (at) => httpPublisher(`batch-${at}`, at + 1, 10)),
+    ...of(mqtt, (at) => mqttPublisher(`mqtt-${at}`, at, 20)),
   ];
+}
+
+/** Runs the publishers on one node until `ms` have passed, `goOn` is false or their connections break. */
+export async function publishFor(
+  ms: number,
+  publishers: readonly Publisher[],
+  node: Addresses,
+  plan: PublisherPlan,
+): Promise<void> {
+  const end = performance.now() + ms;
+  const goOn = (): boolean => plan.goOn() && performance.now() < end;
+  await Promise.all(publishers.map((publisher) => publisher.run(node, { ...plan, goOn })));
 }

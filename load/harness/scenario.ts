@@ -1,7 +1,8 @@
-/** What all scenarios have in common: their conditions, their report, and the round in which a fault meets a loaded cluster. */
-import type { Violation } from "./checker.js";
+/** The course of a scenario on a cluster: load, a fault, no load, a complete check, round after round. */
+
 import { Cluster } from "../lib/cluster.js";
 import type { Terrain } from "../lib/terrain.js";
+import type { Violation } from "./campaign.js";
 import { Crew } from "./crew.js";
 import { Trial } from "./trial.js";
 
@@ -65,8 +66,8 @@ export class Course {
     return overallMs;
   }
 
-  report(rounds: number): ScenarioReport {
-    const { history, violations } = this.trial;
+  report(): ScenarioReport {
+    const { history, violations, rounds } = this.trial;
     return {
       ...{ rounds, roundsNotRun: this.conditions.rounds - rounds },
       attempted: history.attempted,
@@ -101,35 +102,29 @@ export async function runCourse(
 ): Promise<ScenarioReport> {
   const cluster = await Cluster.start({ size, terrain: conditions.terrain, flags });
   const trial = new Trial({ cluster, log: conditions.log, pauseMs: conditions.pauseMs });
-  const report = (detail: string): void => trial.report("wrong_answer", detail);
-  const crew = withSessions ? new Crew({ cluster, random: conditions.random, report }) : null;
+  const { random } = conditions;
+  const crew = withSessions
+    ? new Crew({ cluster, random, report: trial.report, pauseMs: 25, window: 4 })
+    : null;
   const course = new Course(trial, crew, conditions);
-  let done = 0;
-  try {
-    await trial.attendAll();
+  await trial.step(async () => {
+    for (const node of cluster.nodes) await trial.attend(node);
     await crew?.begin();
-    while (done < conditions.rounds && trial.violations.length === 0) {
-      const number = done + 1;
-      trial.startLoad();
-      crew?.startLoad();
-      await trial.waitForAcknowledged(ROUND_WARM_UP_ACKNOWLEDGED);
-      const told = await round(course, number);
-      await Promise.all([trial.stopLoad(), crew?.stopLoad()]);
-      await trial.check(`round ${number}`);
-      await crew?.check(`round ${number}`);
-      done = number;
-      conditions.log(`  round ${number}: ${told}; ${trial.history.acknowledgedCount} acknowledged`);
-    }
-    if (trial.violations.length === 0) {
-      trial.forgetReadings();
-      await trial.check("end");
-    }
-  } catch (error) {
-    trial.report("stuck", error instanceof Error ? error.message : String(error));
-  } finally {
-    await conditions.terrain.heal();
-    await crew?.close();
-    await trial.close();
-  }
-  return course.report(done);
+    crew?.wander();
+  });
+  await trial.run(conditions.rounds, async (number) => {
+    trial.startLoad();
+    crew?.startLoad();
+    await trial.waitForAcknowledged(ROUND_WARM_UP_ACKNOWLEDGED);
+    const told = await round(course, number);
+    await Promise.all([trial.stopLoad(), crew?.stopLoad()]);
+    await Promise.all([trial.check(`round ${number}`), crew?.check()]);
+    return `${told}; ${trial.history.acknowledgedCount} acknowledged`;
+  });
+  trial.forgetReadings();
+  await trial.step(() => trial.check("end"));
+  await conditions.terrain.heal();
+  await crew?.close();
+  await trial.close();
+  return course.report();
 }

@@ -2,9 +2,10 @@
  * One client of the campaign with its store: it stays connected to the node that it is told to use, connecting again and again until it
  * is let in, and writes down when it was away and whether its session was still there.
  */
+
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { delay, waitUntil } from "../lib/support.js";
-import type { Violation } from "./deliveries.js";
+import type { Report } from "./campaign.js";
 import { ClientStore } from "./client-store.js";
 import { type ClientEvents, type Level, StrictClient } from "./strict-client.js";
 
@@ -13,7 +14,7 @@ export interface SeatOptions {
   readonly level: Level;
   readonly ackDelayMs?: () => number;
   readonly events: Omit<ClientEvents, "onClose" | "onComplaint">;
-  readonly report: (violation: Violation) => void;
+  readonly report: Report;
 }
 
 const RETRY_MS = 25;
@@ -31,7 +32,6 @@ export class Seat {
   #work: Promise<void> = Promise.resolve();
   /** When the last connection was accepted, on the clock of `performance.now()`. */
   connectedAtMs = Number.NaN;
-  refusals = 0;
   /** Connections on which the session of an earlier one went on. */
   resumed = 0;
   #next: (() => ClusterNode | undefined) | undefined;
@@ -110,14 +110,11 @@ export class Seat {
         {
           ...events,
           onClose: over,
-          onComplaint: (what) => report({ kind: "protocol", detail: `node ${node.id} to ${name}: ${what}` }),
+          onComplaint: (what) => report("protocol", `node ${node.id} to ${name}: ${what}`),
         },
       );
       if (sessionPresent !== this.#wasHere) {
-        report({
-          kind: "session_lost",
-          detail: `${name} at node ${node.id}: session present ${sessionPresent}`,
-        });
+        report("session_lost", `${name} at node ${node.id}: session present ${sessionPresent}`);
       }
       if (this.#wasHere) this.resumed += 1;
       this.#wasHere = true;
@@ -128,7 +125,6 @@ export class Seat {
       if (this.#isLeaving) client.disconnect();
       return closed;
     } catch {
-      this.refusals += 1;
       return null;
     }
   }

@@ -1,26 +1,16 @@
-/**
- * A cluster under load and under watch: publishers and subscribers on all nodes, a history of what was acknowledged, and a
- * complete check of every node from outside whenever the load has been stopped.
- */
+/** A campaign on a cluster: publishers and event streams on all nodes, and a complete check of every node while the load is stopped. */
+
 import { monitorEventLoopDelay } from "node:perf_hooks";
-import {
-  checkSameOrder,
-  checkSameStore,
-  checkStore,
-  checkStream,
-  type Stored,
-  type StoredTopics,
-  type Violation,
-  type ViolationKind,
-} from "./checker.js";
-import { Follower } from "./follower.js";
-import { History } from "./history.js";
-import { batchPublisher, httpPublisher, mqttPublisher, type Publisher } from "./publishers.js";
-import { readStored } from "./stored.js";
 import type { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
-import { HttpConnection, topicPath } from "../lib/http-client.js";
-import { delay, waitUntil } from "../lib/support.js";
+import type { Address } from "../lib/server.js";
+import { delay } from "../lib/support.js";
+import { Campaign, waitForMore } from "./campaign.js";
+import type { Stored, StoredTopics } from "./checker.js";
+import { Follower } from "./follower.js";
+import { History } from "./history.js";
+import { checkStores, checkStreams, readStore } from "./inspect.js";
+import { httpPublisher, mqttPublisher, type Publisher } from "./publishers.js";
 import { type Stall, StallMeter } from "./stall-meter.js";
 
 export const LOAD_TOPICS = ["faults/a", "faults/b", "faults/c/deep/er", "faults/praça"];
@@ -32,9 +22,7 @@ const RECONNECT_MS = 50;
 const REFUSED_PAUSE_MS = 50;
 /** A publish is answered within 10 s, whatever happens; then its publisher stops. */
 const STOP_TIMEOUT_MS = 30_000;
-const VIOLATIONS_SHOWN = 20;
 const EQUAL_TIMEOUT_MS = 60_000;
-const CATCH_UP_TIMEOUT_MS = 60_000;
 
 export interface TrialOptions {
   readonly cluster: Cluster;
@@ -53,9 +41,8 @@ interface Audience {
   readonly home: number;
 }
 
-export class Trial {
+export class Trial extends Campaign {
   readonly cluster: Cluster;
-  readonly violations: Violation[] = [];
   readonly history: History;
   readonly #options: TrialOptions;
   readonly #meter = new StallMeter();
@@ -72,6 +59,7 @@ export class Trial {
   #ownDelayMs = 0;
 
   constructor(options: TrialOptions) {
+    super(options.log);
     this.#options = options;
     this.cluster = options.cluster;
     this.history = new History(({ publisher }) => {
@@ -82,36 +70,33 @@ export class Trial {
 
   /** Subscribers and publishers of a node that has none yet. */
   async attend(node: ClusterNode): Promise<void> {
-    const addresses = (): ClusterNode["http"][] => this.cluster.running.map(({ http }) => http);
     const seat = this.cluster.running.indexOf(node);
-    const [all, exact] = [`${topicPath(FILTER)}/stream`, `${topicPath(EXACT_TOPIC)}/stream`];
-    // One who joins late begins at the beginning: everybody has to end with the same.
-    const from = this.history.attempted === 0 ? "" : "?from=earliest";
-    const followers = [
-      new Follower(`subscriber of ${FILTER} at ${node.id}`, addresses, `${all}${from}`, null, seat),
-      new Follower(
-        `subscriber of ${EXACT_TOPIC} at ${node.id}`,
-        addresses,
-        `${exact}${from}`,
-        EXACT_TOPIC,
-        seat,
-      ),
-    ];
-    for (const follower of followers) await follower.start();
-    this.#followers.push(...followers.map((follower) => ({ follower, home: node.id })));
+    const addressAt = (failures: number): Address | undefined => {
+      const { running } = this.cluster;
+      return running[(seat + failures) % running.length]?.http;
+    };
+    // A late subscriber replays from the start, so that all streams can be compared.
+    const replays = this.history.attempted > 0;
+    for (const filter of [FILTER, EXACT_TOPIC]) {
+      const follower = new Follower(
+        `subscriber of ${filter} at ${node.id}`,
+        filter,
+        addressAt,
+        this.report,
+        replays,
+      );
+      await follower.stream.open();
+      this.#followers.push({ follower, home: node.id });
+    }
     const publishers = [
       httpPublisher(`http-${node.id}a`, node.id),
       httpPublisher(`http-${node.id}b`, node.id + 1),
-      batchPublisher(`batch-${node.id}`, node.id, BATCH_SIZE),
+      httpPublisher(`batch-${node.id}`, node.id, BATCH_SIZE),
       mqttPublisher(`mqtt-${node.id}`, node.id, MQTT_WINDOW),
     ];
     const seats = publishers.map((publisher) => ({ publisher, home: node.id }));
     this.#seats.push(...seats);
     if (this.#publishing) this.#load.push(...seats.map((seat) => this.#roam(seat)));
-  }
-
-  async attendAll(): Promise<void> {
-    for (const node of this.cluster.nodes) await this.attend(node);
   }
 
   /** A topic that somebody else fills and that is checked with the others; its pages are of `pageLimit` records. */
@@ -186,15 +171,7 @@ export class Trial {
 
   /** Waits for so many more acknowledgements. */
   async waitForAcknowledged(count: number, timeoutMs = 60_000): Promise<void> {
-    const due = this.history.acknowledgedCount + count;
-    if (await waitUntil(() => this.history.acknowledgedCount >= due, timeoutMs)) return;
-    const had = this.history.acknowledgedCount;
-    throw new Error(`${had} of ${due} publishes were acknowledged within ${timeoutMs} ms`);
-  }
-
-  report(kind: ViolationKind, detail: string): void {
-    this.violations.push({ kind, detail });
-    if (this.violations.length <= VIOLATIONS_SHOWN) this.#options.log(`  violation: ${kind}: ${detail}`);
+    await waitForMore(count, [["acknowledged", () => this.history.acknowledgedCount]], timeoutMs);
   }
 
   /** With the load stopped and all nodes running: every node and every subscriber has everything, once, in one order. */
@@ -204,18 +181,18 @@ export class Trial {
       this.report("stuck", `${when}: ${behind}`);
       return;
     }
-    const found: Violation[] = [];
-    for (const node of this.cluster.nodes) {
-      const store = await this.#read(node);
-      found.push(...named(`node ${node.id}`, checkStore(this.history, store)));
+    const stores = new Map<number, StoredTopics>();
+    for (const { id, http } of this.cluster.nodes) {
+      const store = this.#stores.get(id) ?? new Map<string, Stored[]>();
+      this.#stores.set(id, store);
+      for (const [topic, pageLimit] of this.#extraTopics) await readStore(http, [topic], store, pageLimit);
+      stores.set(id, await readStore(http, LOAD_TOPICS, store));
     }
-    const [first, ...others] = this.cluster.nodes;
-    for (const other of others) {
-      const pair = `nodes ${first?.id} and ${other.id}`;
-      found.push(...checkSameStore(pair, this.#storeOf(first), this.#storeOf(other)));
-    }
-    found.push(...(await this.#checkFollowers(this.#storeOf(first))));
-    for (const { kind, detail } of found) this.report(kind, `${when}: ${detail}`);
+    this.reportAll(when, checkStores(this.history, stores));
+    const [first] = stores.values();
+    const followed = new Map(LOAD_TOPICS.map((topic) => [topic, first?.get(topic) ?? []]));
+    const followers = this.#followers.map(({ follower }) => follower);
+    this.reportAll(when, await checkStreams(this.history, followers, followed));
     this.#dismiss();
   }
 
@@ -224,7 +201,7 @@ export class Trial {
     const belongs = ({ home }: { readonly home: number }): boolean =>
       this.cluster.nodes.some(({ id }) => id === home);
     this.#seats = this.#seats.filter(belongs);
-    for (const { follower } of this.#followers.filter((one) => !belongs(one))) follower.stop();
+    for (const { follower } of this.#followers.filter((one) => !belongs(one))) follower.stream.stop();
     this.#followers = this.#followers.filter(belongs);
   }
 
@@ -233,55 +210,11 @@ export class Trial {
     this.#stores.clear();
   }
 
-  #storeOf(node: ClusterNode | undefined): StoredTopics {
-    return this.#stores.get(node?.id ?? 0) ?? new Map();
-  }
-
-  /** Reads on from where the last reading of this node ended. */
-  async #read(node: ClusterNode): Promise<StoredTopics> {
-    const store = this.#stores.get(node.id) ?? new Map<string, Stored[]>();
-    this.#stores.set(node.id, store);
-    const connection = new HttpConnection(node.http);
-    try {
-      for (const topic of [...LOAD_TOPICS, ...this.#extraTopics.keys()]) {
-        const stored = store.get(topic) ?? [];
-        store.set(topic, stored);
-        await readStored(connection, topic, stored, this.#extraTopics.get(topic));
-      }
-    } finally {
-      connection.close();
-    }
-    return store;
-  }
-
-  async #checkFollowers(store: StoredTopics): Promise<Violation[]> {
-    const found: Violation[] = [];
-    const ofFilter = new Map(LOAD_TOPICS.map((topic) => [topic, store.get(topic) ?? []]));
-    const ofTopic = new Map([[EXACT_TOPIC, store.get(EXACT_TOPIC) ?? []]]);
-    for (const { follower } of this.#followers) {
-      const topics = follower.topic === null ? ofFilter : ofTopic;
-      const due = [...topics.values()].reduce((sum, stored) => sum + stored.length, 0);
-      await waitUntil(() => follower.seen.length >= due || follower.gaveUp, CATCH_UP_TIMEOUT_MS);
-      found.push(...checkStream(this.history, follower.name, follower.seen, topics));
-      found.push(...follower.takeComplaints());
-    }
-    const ofAll = this.#followers.map(({ follower }) => follower).filter(({ topic }) => topic === null);
-    const [first, ...others] = ofAll;
-    for (const other of others) {
-      found.push(...checkSameOrder(`${first?.name}, ${other.name}`, first?.seen ?? [], other.seen));
-    }
-    return found;
-  }
-
-  /** Ends publishers and subscribers; the cluster is its owner's. */
+  /** Ends the clients and the nodes. */
   async close(): Promise<void> {
     this.#publishing = false;
-    for (const { follower } of this.#followers) follower.stop();
+    for (const { follower } of this.#followers) follower.stream.stop();
     await this.cluster.close();
     await Promise.all(this.#load);
   }
-}
-
-function named(who: string, violations: readonly Violation[]): Violation[] {
-  return violations.map(({ kind, detail }) => ({ kind, detail: `${who}: ${detail}` }));
 }

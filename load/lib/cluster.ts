@@ -37,14 +37,7 @@ export class Cluster {
     const places: [number, Place][] = [];
     for (let id = 1; id <= options.size; id++) places.push([id, await options.terrain.place(id)]);
     const founders = places
-      .map(
-        ([
-          id,
-          {
-            advertised: { host, port },
-          },
-        ]) => `${id}=${host}:${port}`,
-      )
+      .map(([id, { advertised }]) => `${id}=${advertised.host}:${advertised.port}`)
       .join(",");
     for (const [id, place] of places) {
       const flags = ["--initial-cluster", founders, ...cluster.#flags];
@@ -67,6 +60,12 @@ export class Cluster {
 
   get running(): readonly ClusterNode[] {
     return this.nodes.filter((node) => node.running);
+  }
+
+  /** A random node that runs and is not paused. */
+  anyNode(random: () => number): ClusterNode | undefined {
+    const nodes = this.running.filter(({ paused }) => !paused);
+    return nodes[Math.floor(random() * nodes.length)];
   }
 
   /** Throws for one that does not belong. */

@@ -67,3 +67,9 @@ export class HttpConnection {
 export function topicPath(topic: string): string {
   return `/topics/${encodeURIComponent(topic)}`;
 }
+
+/** One request on a connection of its own. */
+export function askOnce(address: Address, ...asked: Parameters<HttpConnection["ask"]>): Promise<Answer> {
+  const connection = new HttpConnection(address);
+  return connection.ask(...asked).finally(() => connection.close());
+}

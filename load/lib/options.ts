@@ -43,6 +43,11 @@ export class Options {
     return value;
   }
 
+  /** `--seed`, or a random one. */
+  seed(): number {
+    return this.number("seed", Math.floor(Math.random() * 2 ** 32), 0);
+  }
+
   /** A text that is not empty. */
   text(name: string, fallback: string): string {
     const given = this.#values[name];

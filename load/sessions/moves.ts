@@ -2,13 +2,14 @@
  * Rounds in which a node goes away under subscribers, and in some under publishers too; they go on elsewhere, and nothing is lost,
  * doubled or out of order.
  */
+
+import { Campaign, pick, type Violation } from "../harness/campaign.js";
+import { Crew } from "../harness/crew.js";
+import { stopCleanly } from "../harness/node-ends.js";
 import { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
-import { median } from "../lib/statistics.js";
 import { delay, waitUntil } from "../lib/support.js";
 import type { Terrain } from "../lib/terrain.js";
-import type { Violation } from "../harness/deliveries.js";
-import { Stage } from "./stage.js";
 
 export const MOVES = ["kill-subscriber-node", "kill-leader", "both-move", "graceful"] as const;
 export type Move = (typeof MOVES)[number];
@@ -48,116 +49,63 @@ const JITTER_MS = 300;
 const EQUAL_TIMEOUT_MS = 60_000;
 const RESUME_TIMEOUT_MS = 30_000;
 
-/** Who goes away, who stays, and where the subscribers go. */
 async function placesOf(move: Move, cluster: Cluster, random: () => number): Promise<Places> {
   const leader = await cluster.leader();
   const others = cluster.nodes.filter((node) => node !== leader);
-  const choose = <T>(list: readonly T[]): T => {
-    const chosen = list[Math.floor(random() * list.length)];
-    if (chosen === undefined) throw new Error("there is nothing to choose from");
-    return chosen;
-  };
   const victim =
-    move === "kill-leader" ? leader : choose(move === "kill-subscriber-node" ? others : cluster.nodes);
+    move === "kill-leader" ? leader : pick(move === "kill-subscriber-node" ? others : cluster.nodes, random);
   const rest = cluster.nodes.filter((node) => node !== victim);
-  const refuge = choose(rest);
+  const refuge = pick(rest, random);
   const publishers = move === "both-move" ? victim : (rest.find((node) => node !== refuge) ?? refuge);
   return { victim, publishers, refuge };
 }
 
-class Course {
-  readonly #move: Move;
-  readonly #cluster: Cluster;
-  readonly #conditions: Conditions;
-  readonly stage: Stage;
-  readonly resumesMs: number[] = [];
-
-  constructor(move: Move, cluster: Cluster, conditions: Conditions) {
-    this.#move = move;
-    this.#cluster = cluster;
-    this.#conditions = conditions;
-    const { random, log, pauseMs } = conditions;
-    this.stage = new Stage({ cluster, random, log, pauseMs });
-  }
-
-  async begin(): Promise<void> {
-    const { victim, publishers } = await placesOf(this.#move, this.#cluster, this.#conditions.random);
-    await this.stage.begin(victim, publishers);
-  }
-
-  async round(number: number): Promise<void> {
-    const { stage } = this;
-    const { random, messages, log } = this.#conditions;
-    const { victim, publishers, refuge } = await placesOf(this.#move, this.#cluster, random);
-    const before = stage.delivered;
-    const acknowledgedBefore = stage.ledger.acknowledged;
-    await stage.seat(victim, publishers);
-    stage.startLoad();
-    await stage.waitForDelivered(messages);
+/** The moves take turns, one in each round, on one cluster. */
+export async function runMoves(
+  moves: readonly [Move, ...Move[]],
+  conditions: Conditions,
+): Promise<MovesReport> {
+  const { terrain, random, log, pauseMs, messages } = conditions;
+  const cluster = await Cluster.start({ size: 3, terrain });
+  const campaign = new Campaign(log);
+  const { report, violations } = campaign;
+  const crew = new Crew({ cluster, random, report, pauseMs, window: 20 });
+  const resumesMs: number[] = [];
+  await campaign.step(() => crew.begin());
+  await campaign.run(conditions.rounds, async (round) => {
+    const move = moves[(round - 1) % moves.length] ?? moves[0];
+    const { victim, publishers, refuge } = await placesOf(move, cluster, random);
+    await crew.move(victim, publishers, true);
+    crew.startLoad();
+    await crew.waitForDelivered(messages);
     await delay(random() * JITTER_MS);
-    const resumesMs = await this.#takeAway(victim, refuge, publishers === victim ? refuge : publishers);
-    await stage.waitForDelivered(messages);
-    await stage.stopLoad();
-    await victim.start();
-    const behind = await this.#cluster.waitUntilEqual(EQUAL_TIMEOUT_MS);
-    if (behind !== null) stage.report("stuck", behind);
-    await stage.check();
-    const after = stage.delivered;
-    this.resumesMs.push(...resumesMs);
-    log(
-      `  round ${number}: node ${victim.id} went away, subscribers to ${refuge.id}: ` +
-        `${stage.ledger.acknowledged - acknowledgedBefore} acknowledged, ` +
-        `${after.messages - before.messages} delivered, ${after.again - before.again} again at QoS 1, ` +
-        `resumed after ${median(resumesMs).toFixed(0)} ms, the last after ${Math.max(...resumesMs).toFixed(0)} ms`,
-    );
-  }
-
-  /** Resolves with how long each subscriber was away. */
-  async #takeAway(
-    victim: ClusterNode,
-    refuge: ClusterNode,
-    publishers: ClusterNode,
-  ): Promise<readonly number[]> {
-    const { stage } = this;
-    await stage.nextPlace(refuge, publishers);
+    await crew.move(refuge, publishers === victim ? refuge : publishers, false);
     const goneAtMs = performance.now();
-    if (this.#move === "graceful") {
-      const code = await victim.stop();
-      if (code !== 0) stage.report("stuck", `node ${victim.id} ended with ${code} at SIGTERM`);
-    } else await victim.kill();
-    const seats = stage.subscribers.map(({ seat }) => seat);
-    await waitUntil(() => seats.every((seat) => seat.home === refuge), RESUME_TIMEOUT_MS, 5);
-    for (const seat of seats) {
-      if (seat.home !== refuge) stage.report("late", `${seat.name} was not let in at node ${refuge.id}`);
+    await (move === "graceful" ? stopCleanly(victim, report) : victim.kill());
+    await waitUntil(() => crew.subscribers.every(({ home }) => home === refuge), RESUME_TIMEOUT_MS, 5);
+    for (const { home, name } of crew.subscribers) {
+      if (home !== refuge) report("late", `${name} was not let in at node ${refuge.id}`);
     }
-    return seats.map((seat) => seat.connectedAtMs - goneAtMs);
-  }
-}
-
-/** Ends with the first round that violates something, or that cannot be carried through, which is a violation too. */
-export async function runMoves(move: Move, conditions: Conditions): Promise<MovesReport> {
-  const cluster = await Cluster.start({ size: 3, terrain: conditions.terrain });
-  const course = new Course(move, cluster, conditions);
-  const { stage } = course;
-  let done = 0;
-  try {
-    await course.begin();
-    while (done < conditions.rounds && stage.violations.length === 0) {
-      await course.round(done + 1);
-      done += 1;
-    }
-  } catch (error) {
-    stage.report("stuck", error instanceof Error ? error.message : String(error));
-  } finally {
-    await stage.close();
-    await cluster.close();
-  }
-  const { messages: delivered, again } = stage.delivered;
+    const awayMs = crew.subscribers.map(({ connectedAtMs }) => connectedAtMs - goneAtMs);
+    resumesMs.push(...awayMs);
+    await crew.waitForDelivered(messages);
+    await crew.stopLoad();
+    await victim.start();
+    const behind = await cluster.waitUntilEqual(EQUAL_TIMEOUT_MS);
+    if (behind !== null) report("stuck", behind);
+    await crew.check();
+    return `${move}: subscribers from node ${victim.id} to ${refuge.id} in ${Math.max(...awayMs).toFixed(0)} ms; ${crew.history.acknowledgedCount} acknowledged`;
+  });
+  await crew.close();
+  await cluster.close();
   return {
-    ...{ rounds: done, roundsNotRun: conditions.rounds - done, delivered, again },
-    acknowledged: stage.ledger.acknowledged,
-    refused: stage.ledger.refused,
-    resumesMs: course.resumesMs,
-    violations: stage.violations,
+    rounds: campaign.rounds,
+    roundsNotRun: conditions.rounds - campaign.rounds,
+    delivered: crew.figures.sessionDeliveries,
+    again: crew.figures.sessionRepeatsAtQos1,
+    acknowledged: crew.history.acknowledgedCount,
+    refused: crew.history.refusedCount,
+    resumesMs,
+    violations,
   };
 }

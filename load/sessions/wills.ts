@@ -1,17 +1,17 @@
 /**
- * A node that dies with a thousand clients on it whose wills are the only trace of them: each is published once, soon, whatever their
- * keep-alive (none of them has one); those who said goodbye before leave none.
+ * A node dies with many clients that have a will and no keep-alive. Each will has to be published once, and soon.
+ * A client that sent DISCONNECT before leaves none.
  */
 
+import { Campaign, pick, type Violation } from "../harness/campaign.js";
+import { ClientStore } from "../harness/client-store.js";
+import { type Level, StrictClient } from "../harness/strict-client.js";
 import { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { inParallel } from "../lib/drain-socket.js";
-import { HttpConnection } from "../lib/http-client.js";
+import { askOnce } from "../lib/http-client.js";
 import { delay, waitUntil } from "../lib/support.js";
 import type { Terrain } from "../lib/terrain.js";
-import type { Violation, ViolationKind } from "../harness/deliveries.js";
-import { ClientStore } from "../harness/client-store.js";
-import { type Level, StrictClient } from "../harness/strict-client.js";
 
 export interface WillConditions {
   readonly terrain: Terrain;
@@ -64,22 +64,15 @@ class Watcher {
 
 /** Waits until a node knows that a client is gone. */
 async function closed(node: ClusterNode, clientId: string): Promise<void> {
-  const connection = new HttpConnection(node.http);
-  try {
-    const deadlineMs = performance.now() + TIMEOUT_MS;
-    while (performance.now() < deadlineMs) {
-      const { status, body } = await connection.ask("GET", `/sessions/${clientId}`);
-      if (status === 404 || JSON.parse(body).connected === false) return;
-      await delay(10);
-    }
-  } finally {
-    connection.close();
-  }
+  const isClosed = async (): Promise<boolean> => {
+    const { status, body } = await askOnce(node.http, "GET", `/sessions/${clientId}`);
+    return status === 404 || JSON.parse(body).connected === false;
+  };
+  if (await waitUntil(isClosed, TIMEOUT_MS)) return;
   throw new Error(`${clientId} said goodbye, and is still connected`);
 }
 
-class WillsCourse {
-  readonly violations: Violation[] = [];
+class WillsCourse extends Campaign {
   readonly firstMs: number[] = [];
   readonly lastMs: number[] = [];
   wills = 0;
@@ -87,13 +80,9 @@ class WillsCourse {
   readonly #conditions: WillConditions;
 
   constructor(cluster: Cluster, conditions: WillConditions) {
+    super(conditions.log);
     this.#cluster = cluster;
     this.#conditions = conditions;
-  }
-
-  report(kind: ViolationKind, detail: string): void {
-    this.violations.push({ kind, detail });
-    this.#conditions.log(`  violation: ${kind}: ${detail}`);
   }
 
   async #connectAll(node: ClusterNode, round: number, count: number): Promise<StrictClient[]> {
@@ -109,11 +98,10 @@ class WillsCourse {
     return clients;
   }
 
-  async round(number: number): Promise<void> {
-    const { clients: count, random, log } = this.#conditions;
+  async round(number: number): Promise<string> {
+    const { clients: count, random } = this.#conditions;
     const { nodes } = this.#cluster;
-    const victim = nodes[Math.floor(random() * nodes.length)];
-    if (victim === undefined) throw new Error("there are no nodes");
+    const victim = pick(nodes, random);
     const watchers: Watcher[] = [];
     for (const node of nodes.filter((one) => one !== victim)) {
       const watcher = new Watcher();
@@ -137,9 +125,7 @@ class WillsCourse {
     await this.#cluster.leader();
     this.wills += due;
     const [first, last] = [this.firstMs.at(-1) ?? Number.NaN, this.lastMs.at(-1) ?? Number.NaN];
-    log(
-      `  round ${number}: node ${victim.id} died, ${due} wills, the first after ${first.toFixed(0)} ms, the last after ${last.toFixed(0)} ms`,
-    );
+    return `node ${victim.id} died, ${due} wills, the first after ${first.toFixed(0)} ms, the last after ${last.toFixed(0)} ms`;
   }
 
   #judge({ heardAtMs, again }: Watcher, due: number, killedAtMs: number, round: number): void {
@@ -148,7 +134,7 @@ class WillsCourse {
     this.firstMs.push(Math.min(...times));
     this.lastMs.push(last);
     const mine = [...heardAtMs.keys()].filter((payload) => payload.startsWith(`will-${round}-`));
-    if (mine.length < due) this.report("lost", `${due - mine.length} of ${due} wills did not come`);
+    if (mine.length < due) this.report("missing", `${due - mine.length} of ${due} wills did not come`);
     const polite = mine.filter((payload) => Number(payload.split("-")[2]) % POLITE_EACH === 0);
     if (polite.length > 0) this.report("phantom", `${polite.join(", ")}: said goodbye, and left a will`);
     if (again.length > 0) this.report("doubled", `${again.slice(0, 5).join(", ")} came twice`);
@@ -156,21 +142,11 @@ class WillsCourse {
   }
 }
 
-/** Ends with the first round that violates something, or that cannot be carried through, which is a violation too. */
 export async function runWills(conditions: WillConditions): Promise<WillsReport> {
   const cluster = await Cluster.start({ size: 3, terrain: conditions.terrain });
   const course = new WillsCourse(cluster, conditions);
-  let done = 0;
-  try {
-    while (done < conditions.rounds && course.violations.length === 0) {
-      await course.round(done + 1);
-      done += 1;
-    }
-  } catch (error) {
-    course.report("stuck", error instanceof Error ? error.message : String(error));
-  } finally {
-    await cluster.close();
-  }
-  const { firstMs, lastMs, wills, violations } = course;
-  return { rounds: done, roundsNotRun: conditions.rounds - done, firstMs, lastMs, wills, violations };
+  await course.run(conditions.rounds, (number) => course.round(number));
+  await cluster.close();
+  const { firstMs, lastMs, wills, violations, rounds } = course;
+  return { rounds, roundsNotRun: conditions.rounds - rounds, firstMs, lastMs, wills, violations };
 }

@@ -1,7 +1,10 @@
 /**
- * What an hour of messages has to be, checked as it comes and in little memory: each publisher numbers its messages in one row, and every
- * watcher sees each row without a hole, a repeat or a change of order, and under each id the same message as everybody else. Pure.
+ * The soak's check in bounded memory: each publisher numbers its messages in one row, every watcher sees each row whole and in
+ * order, and an event id names the same message for all watchers. Pure.
  */
+
+import type { Report } from "../harness/campaign.js";
+import { Numbering } from "../harness/deliveries.js";
 
 /** A payload is `row:number pad`. */
 const KEY = /^([\w-]+):(\d+) /;
@@ -17,10 +20,10 @@ export class Rows {
   /** The last number of each row that was acknowledged. */
   readonly #acknowledged = new Map<string, number>();
   readonly #agreed = new Map<string, string>();
-  readonly #report: (detail: string) => void;
+  readonly report: Report;
 
-  constructor(report: (detail: string) => void) {
-    this.#report = report;
+  constructor(report: Report) {
+    this.report = report;
   }
 
   acknowledged(row: string, number: number): void {
@@ -33,15 +36,12 @@ export class Rows {
     return sum;
   }
 
-  report(detail: string): void {
-    this.#report(detail);
-  }
-
   /** Under one id is one message, whoever shows it. */
-  agree(who: string, id: string, key: string): void {
+  agree(watcher: string, id: string, key: string): void {
     const known = this.#agreed.get(id);
     if (known !== undefined) {
-      if (known !== key) this.#report(`${who}: id ${id} is ${key}, and was ${known} elsewhere`);
+      if (known !== key)
+        this.report("diverged", `${watcher}: id ${id} is ${key}, and was ${known} elsewhere`);
       return;
     }
     this.#agreed.set(id, key);
@@ -51,9 +51,9 @@ export class Rows {
   }
 
   /** What one who has seen these last numbers lacks. */
-  lacking(seen: ReadonlyMap<string, number>): readonly string[] {
+  lacking(seen: ReadonlyMap<string, Numbering>): readonly string[] {
     return [...this.#acknowledged].flatMap(([row, last]) => {
-      const has = seen.get(row) ?? -1;
+      const has = seen.get(row)?.last ?? -1;
       return has >= last ? [] : [`${row}: ${has} of ${last}`];
     });
   }
@@ -61,14 +61,11 @@ export class Rows {
 
 /** How far one watcher is in every row. */
 export class RowReader {
-  readonly last = new Map<string, number>();
-  taken = 0;
-  gaps = 0;
+  readonly seen = new Map<string, Numbering>();
   readonly #name: string;
   readonly #rows: Rows;
   /** Whether holes are allowed where a gap was told: one that stops reading may be overtaken by retention. */
   readonly #mayMiss: boolean;
-  readonly #excused = new Set<string>();
 
   constructor(name: string, rows: Rows, mayMiss: boolean) {
     this.#name = name;
@@ -77,27 +74,21 @@ export class RowReader {
   }
 
   tellGap(detail: string): void {
-    this.gaps += 1;
-    if (!this.#mayMiss) this.#rows.report(`${this.#name}: a gap: ${detail}`);
-    for (const row of this.last.keys()) this.#excused.add(row);
+    if (!this.#mayMiss) this.#rows.report("gap", `${this.#name}: a gap: ${detail}`);
+    for (const row of this.seen.values()) row.takeGap();
   }
 
   take(id: string, payload: string): void {
     const [, row, digits] = KEY.exec(payload) ?? [];
     if (row === undefined) {
-      this.#rows.report(`${this.#name}: nobody published "${payload.slice(0, 40)}"`);
+      this.#rows.report("phantom", `${this.#name}: nobody published "${payload.slice(0, 40)}"`);
       return;
     }
     const number = Number(digits);
-    const last = this.last.get(row);
-    this.taken += 1;
     this.#rows.agree(this.#name, id, `${row}:${number}`);
-    this.last.set(row, Math.max(last ?? -1, number));
-    const isExcused = this.#excused.delete(row);
-    // Of a row that it meets for the first time it may have missed the beginning.
-    if (last === undefined || number === last + 1) return;
-    if (number <= last) this.#rows.report(`${this.#name}: ${row}:${number} comes after ${last}`);
-    else if (!isExcused)
-      this.#rows.report(`${this.#name}: ${row}:${number} comes after ${last}, and no gap was told`);
+    // The watcher may have subscribed after the row began.
+    const numbering = this.seen.get(row) ?? new Numbering(`${this.#name}: ${row}`, this.#rows.report, number);
+    this.seen.set(row, numbering);
+    numbering.take(number);
   }
 }

@@ -1,9 +1,10 @@
 /** Clients of the soak that come and go: sessions that begin and run out, wills, shares, QoS 0, topics that are made and deleted. */
+
+import { ClientStore } from "../harness/client-store.js";
+import { type ClientEvents, type Level, StrictClient } from "../harness/strict-client.js";
 import { HttpConnection, topicPath } from "../lib/http-client.js";
 import { delay } from "../lib/support.js";
-import { ClientStore } from "../harness/client-store.js";
-import { type Level, StrictClient } from "../harness/strict-client.js";
-import { anyNode, FILTER, type SoakLoad } from "./clients.js";
+import { FILTER, type SoakLoad } from "./clients.js";
 
 const VISIT_MS = 2_000;
 const VISITORS_PER_VISIT = 5;
@@ -42,7 +43,7 @@ async function visits(load: SoakLoad, counts: VisitorCounts): Promise<void> {
   while (load.goesOn()) {
     await delay(VISIT_MS);
     for (let at = 0; at < VISITORS_PER_VISIT; at++) {
-      const node = anyNode(load);
+      const node = load.anyNode();
       if (node === undefined) continue;
       const level: Level = at % 2 === 0 ? 5 : 4;
       const clientId = `visitor-${counts.visits}`;
@@ -68,44 +69,45 @@ async function visits(load: SoakLoad, counts: VisitorCounts): Promise<void> {
   }
 }
 
-/** One that subscribes anew at another node every now and then. */
-async function member(
+/** Connects a clean session to one random node after another. `use` runs until `stays` turns false. */
+async function roam(
+  load: SoakLoad,
+  identity: { readonly clientId: string; readonly level: Level },
+  events: ClientEvents,
+  use: (client: StrictClient, stays: () => boolean) => Promise<void>,
+): Promise<void> {
+  for (; load.goesOn(); await delay(RETRY_MS)) {
+    const node = load.anyNode();
+    if (node === undefined) continue;
+    try {
+      const options = { ...identity, clean: true, kept: false };
+      const { client } = await StrictClient.open(node.mqtt, options, new ClientStore(), events);
+      const endMs = performance.now() + SHARE_STAY_MS * (0.5 + load.random());
+      await use(client, () => client.isOpen && load.goesOn() && performance.now() < endMs);
+      client.disconnect();
+    } catch {
+      // A fault has hit the node.
+    }
+  }
+}
+
+function member(
   load: SoakLoad,
   clientId: string,
   filter: string,
   qos: 0 | 1,
   onMessage: () => void,
 ): Promise<void> {
-  while (load.goesOn()) {
-    const node = anyNode(load);
-    if (node === undefined) {
-      await delay(RETRY_MS);
-      continue;
-    }
-    let isOver = false;
-    try {
-      const options = { clientId, level: 5, clean: true, kept: false } as const;
-      const onClose = (): void => {
-        isOver = true;
-      };
-      const { client } = await StrictClient.open(node.mqtt, options, new ClientStore(), {
-        onMessage,
-        onClose,
-      });
-      await Promise.race([client.subscribe([filter], qos), delay(VISIT_MS)]);
-      const endMs = performance.now() + SHARE_STAY_MS * (0.5 + load.random());
-      while (!isOver && load.goesOn() && performance.now() < endMs) await delay(RETRY_MS);
-      client.disconnect();
-    } catch {
-      await delay(RETRY_MS);
-    }
-  }
+  return roam(load, { clientId, level: 5 }, { onMessage }, async (client, stays) => {
+    await Promise.race([client.subscribe([filter], qos), delay(VISIT_MS)]);
+    while (stays()) await delay(RETRY_MS);
+  });
 }
 
 async function topics(load: SoakLoad, counts: VisitorCounts): Promise<void> {
   for (let at = 0; load.goesOn(); at++) {
     const topic = `passing/${at}`;
-    const node = anyNode(load);
+    const node = load.anyNode();
     const connection = node === undefined ? null : new HttpConnection(node.http);
     try {
       await connection?.ask("POST", `${topicPath(topic)}/messages?retain=true`, "here", {
@@ -125,27 +127,11 @@ async function topics(load: SoakLoad, counts: VisitorCounts): Promise<void> {
 /** Fire and forget, over QoS 0. */
 async function qos0(load: SoakLoad, counts: VisitorCounts): Promise<void> {
   const payload = "x".repeat(LOOSE.payloadBytes);
-  while (load.goesOn()) {
-    const node = anyNode(load);
-    let isOver = node === undefined;
-    try {
-      if (node !== undefined) {
-        const onClose = (): void => {
-          isOver = true;
-        };
-        const options = { clientId: "soak-qos0", level: 4, clean: true, kept: false } as const;
-        const { client } = await StrictClient.open(node.mqtt, options, new ClientStore(), { onClose });
-        const endMs = performance.now() + SHARE_STAY_MS;
-        while (!isOver && load.goesOn() && performance.now() < endMs) {
-          for (let at = 0; at < LOOSE.burst; at++) client.publishLoose("loose/qos0", payload);
-          counts.qos0 += LOOSE.burst;
-          await delay(LOOSE.pauseMs);
-        }
-        client.disconnect();
-      }
-    } catch {
-      isOver = true;
+  await roam(load, { clientId: "soak-qos0", level: 4 }, {}, async (client, stays) => {
+    while (stays()) {
+      for (let at = 0; at < LOOSE.burst; at++) client.publishLoose("loose/qos0", payload);
+      counts.qos0 += LOOSE.burst;
+      await delay(LOOSE.pauseMs);
     }
-    if (isOver) await delay(RETRY_MS);
-  }
+  });
 }

@@ -1,8 +1,8 @@
 /**
- * The run: everybody reads for a while, then some more come who do not read while the others go on, then those read too. The
- * server's resident memory is sampled all the time, and what the sampled and the stalled subscribers receive is checked
- * message by message.
+ * Three phases: all subscribers read, more join and do not read, then these read too. The server's resident memory is sampled
+ * throughout, and the sampled and stalled subscribers are checked message by message.
  */
+
 import { HttpConnection, topicPath } from "../lib/http-client.js";
 import { bytesInKernel, peakResidentMib, residentMib } from "../lib/machine.js";
 import { MEASURED_BASE, numberedPayload } from "../lib/sequence.js";
@@ -52,10 +52,6 @@ class Publishing {
   constructor(server: Server, plan: StalledPlan) {
     this.#connection = new HttpConnection(server.http);
     this.#plan = plan;
-  }
-
-  get last(): number {
-    return MEASURED_BASE + this.sentAtMs.length - 1;
   }
 
   /** Publishes on schedule for so long. Throws when a publish is not acknowledged. */
@@ -111,26 +107,11 @@ function kernelHeldShare(stallers: readonly Stallable[], due: number): number {
   return most / due;
 }
 
-async function catchUp(stallers: readonly Stallable[], last: number): Promise<number> {
+async function catchUp(stallers: readonly Stallable[]): Promise<number> {
   const startedAt = performance.now();
   for (const staller of stallers) staller.resume();
-  const settled = ({ receiver }: Stallable): boolean => receiver.hasReached(last) || receiver.fault !== null;
-  await waitUntil(() => stallers.every(settled), CATCH_UP_MS_MAX);
+  await waitUntil(() => stallers.every(({ receiver }) => receiver.isSettled), CATCH_UP_MS_MAX);
   return performance.now() - startedAt;
-}
-
-function faultsOf(group: readonly Stallable[], last: number): string[] {
-  return group.flatMap(({ receiver }) => {
-    const verdict = receiver.verdict(last);
-    return verdict.ok ? [] : [`${receiver.name}: ${verdict.why}`];
-  });
-}
-
-function countHow(stallers: readonly Stallable[], last: number, how: string): number {
-  return stallers.filter(({ receiver }) => {
-    const verdict = receiver.verdict(last);
-    return verdict.ok && verdict.how === how;
-  }).length;
 }
 
 async function crowdReport(
@@ -174,12 +155,13 @@ export async function runStalled(
       `baseline done, ${stallers.length} more that do not read, server at ${resident.at(-1)?.toFixed(0)} MiB`,
     );
     await publishing.publishFor(plan.stalledSeconds);
-    await waitUntil(() => sampled.every((one) => one.receiver.hasReached(publishing.last)), SETTLE_MS);
+    await waitUntil(() => sampled.every((one) => one.receiver.isSettled), SETTLE_MS);
     const [sseStalled, mqttStalled] = bothLatencies(sampled);
     const due = plan.stalledSeconds * plan.publishesPerSecond * plan.payloadBytes;
     const heldShare = kernelHeldShare(stallers, due);
     log(`they read again, server at ${resident.at(-1)?.toFixed(0)} MiB`);
-    const catchUpMs = await catchUp(stallers, publishing.last);
+    const catchUpMs = await catchUp(stallers);
+    const served = stallers.map(({ receiver }) => receiver).filter(({ fault }) => fault === undefined);
     const published = publishing.sentAtMs.length;
     return {
       residentMib: resident,
@@ -190,9 +172,9 @@ export async function runStalled(
       ...(await crowdReport(subscribers, published, plan.payloadBytes)),
       catchUpMs,
       kernelHeldShare: heldShare,
-      faults: [...faultsOf(sampled, publishing.last), ...faultsOf(stallers, publishing.last)],
-      stalledEverything: countHow(stallers, publishing.last, "everything"),
-      stalledGap: countHow(stallers, publishing.last, "an explicit gap"),
+      faults: [...sampled, ...stallers].flatMap(({ receiver }) => receiver.fault ?? []),
+      stalledEverything: served.filter(({ gaps }) => gaps === 0).length,
+      stalledGap: served.filter(({ gaps }) => gaps > 0).length,
     };
   } finally {
     clearInterval(sampling);

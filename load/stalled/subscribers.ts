@@ -3,7 +3,7 @@
 import { topicPath } from "../lib/http-client.js";
 import { Loader } from "../lib/loader.js";
 import { openMqttDrain } from "../lib/mqtt-drain.js";
-import { MEASURED_BASE } from "../lib/sequence.js";
+import { MEASURED_BASE, readSequence, SEQUENCE_AT, sequenceIn } from "../lib/sequence.js";
 import type { Server } from "../lib/server.js";
 import { openSse } from "../lib/sse-stream.js";
 import type { StalledPlan } from "./plan.js";
@@ -30,7 +30,7 @@ async function openSseReceiver(server: Server, topic: string, receiver: Receiver
   const stream = await openSse(server.http, `${topicPath(topic)}/stream`, null, {
     onEvent: (event) => {
       if (event.event === "gap") receiver.takeGap();
-      else receiver.takeText(event.data);
+      else receiver.take(sequenceIn(event.data) - MEASURED_BASE);
     },
     onClose: () => receiver.takeClose(),
   });
@@ -49,7 +49,7 @@ async function openMqttReceiver(
     clientId: receiver.name,
     filter: topic,
     qos,
-    onPayload: (payload) => receiver.takeBytes(payload),
+    onPayload: (payload) => receiver.take(readSequence(payload, SEQUENCE_AT) - MEASURED_BASE),
     onClose: () => receiver.takeClose(),
   });
   return {
@@ -71,12 +71,12 @@ async function openReceivers(
 ): Promise<Stallable[]> {
   const opened: Stallable[] = [];
   for (let at = 0; at < counts.sse; at++) {
-    const receiver = new Receiver(`${kind}-sse-${at}`, MEASURED_BASE, sentAtMs);
+    const receiver = new Receiver(`${kind}-sse-${at}`, sentAtMs);
     opened.push(await openSseReceiver(server, topic, receiver));
   }
   for (let at = 0; at < counts.mqtt; at++) {
     const qos = at % 2 === 0 ? 0 : 1;
-    const receiver = new Receiver(`${kind}-mqtt-qos${qos}-${at}`, MEASURED_BASE, sentAtMs);
+    const receiver = new Receiver(`${kind}-mqtt-qos${qos}-${at}`, sentAtMs);
     opened.push(await openMqttReceiver(server, topic, qos, receiver));
   }
   return opened;

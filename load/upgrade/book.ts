@@ -1,42 +1,13 @@
-/**
- * Everything that the clients publish, written down once for all checkers: the history, which stores and streams are held against, and
- * the ledger, which deliveries over MQTT are held against. Pure.
- */
+/** The history of an upgrade, whose QoS 1 publishers resend after a broken connection and so may store a message twice. Pure. */
+
 import { type Attempt, History, keyOf, parseKey } from "../harness/history.js";
-import { Ledger } from "../harness/deliveries.js";
 
-export class Book {
-  readonly history: History;
-  readonly ledger = new Ledger();
-
-  /** `onAcknowledged` hears each acknowledgement as it comes. */
-  constructor(onAcknowledged: () => void = () => undefined) {
-    this.history = new History(onAcknowledged);
-  }
-
-  /** A message is about to be published. */
-  invoke(publisher: string, sequence: number, topic: string, qos: 1 | 2): Attempt {
-    this.ledger.invoke(publisher, sequence, qos);
-    return this.history.invoke(publisher, sequence, topic);
-  }
-
-  /** It has to be there, once; `id` and `offset` are those of its acknowledgement, where that has any. */
-  acknowledged(attempt: Attempt, id: string | null = null, offset: number | null = null): void {
-    this.history.ok(attempt, id, offset);
-    this.ledger.settle(attempt.key, "acknowledged");
-  }
-
-  /** It must not be there. */
-  refused(attempt: Attempt): void {
-    this.history.refused(attempt);
-    this.ledger.settle(attempt.key, "refused");
-  }
-
+export class Book extends History {
   /** A connection broke with this publish unanswered at QoS 1: its client sends it again, as a message of its own. */
   sentAgain({ publisher, sequence, topic }: Attempt): void {
     for (let copy = 1; ; copy++) {
-      if (this.history.attempt(copyKey(publisher, sequence, copy)) !== undefined) continue;
-      this.history.invoke(copyName(publisher, copy), sequence, topic);
+      if (this.attempt(copyKey(publisher, sequence, copy)) !== undefined) continue;
+      this.invoke(copyName(publisher, copy), sequence, topic);
       return;
     }
   }
@@ -44,7 +15,7 @@ export class Book {
   /** The number of the last message of a topic that was acknowledged; -1 for none. */
   lastOf(topic: string): number {
     let last = -1;
-    for (const attempt of this.history.attempts()) {
+    for (const attempt of this.attempts()) {
       if (attempt.topic === topic && attempt.outcome === "ok") last = Math.max(last, attempt.sequence);
     }
     return last;
@@ -59,7 +30,7 @@ export class Book {
       const parsed = copy === 0 ? null : parseKey(record.key);
       if (parsed === null) return record;
       const key = copyKey(parsed.publisher, parsed.sequence, copy);
-      return this.history.attempt(key) === undefined ? record : { ...record, key };
+      return this.attempt(key) === undefined ? record : { ...record, key };
     });
   }
 }

@@ -2,13 +2,14 @@
  * All clients of a round and the judgement over it: none was turned away, every node has the same and all of it, and each subscriber got
  * everything once and in order.
  */
-import { checkSameOrder, checkSameStore, checkStore, checkStream, type Stored } from "../harness/checker.js";
-import { readStored } from "../harness/stored.js";
+
+import { type Campaign, type ViolationKind, waitForMore } from "../harness/campaign.js";
+import type { StoredTopics } from "../harness/checker.js";
+import { Audit } from "../harness/deliveries.js";
+import { checkSessions, checkStores, checkStreams, readStore } from "../harness/inspect.js";
 import type { Cluster } from "../lib/cluster.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
-import { HttpConnection } from "../lib/http-client.js";
-import { delay, waitUntil } from "../lib/support.js";
-import { Audit } from "../harness/deliveries.js";
+import { waitUntil } from "../lib/support.js";
 import { Book } from "./book.js";
 import { Doors } from "./doors.js";
 import { HttpGuest } from "./http-guest.js";
@@ -31,12 +32,8 @@ const PAUSE_MS = 40;
 const NEVER_SECONDS = 3_600;
 const PROGRESS_TIMEOUT_MS = 120_000;
 const CATCH_UP_TIMEOUT_MS = 60_000;
-/** A second copy comes soon behind the last message. */
-const QUIET_MS = 500;
-const VIOLATIONS_SHOWN = 20;
 
 export class Crowd {
-  readonly violations: string[] = [];
   readonly ackedAtMs: number[] = [];
   readonly book = new Book(() => this.ackedAtMs.push(performance.now()));
   readonly doors = new Doors((detail) => this.report(detail));
@@ -46,18 +43,16 @@ export class Crowd {
   /** Of each session, and one of the members of the share together. */
   readonly #audits: Audit[] = [];
   readonly #streams: StreamReader[] = [];
-  readonly #log: (line: string) => void;
+  readonly #campaign: Campaign;
   #isOver = false;
 
-  constructor(cluster: Cluster, log: (line: string) => void) {
+  constructor(cluster: Cluster, campaign: Campaign) {
     this.#cluster = cluster;
-    this.#log = log;
+    this.#campaign = campaign;
   }
 
-  report(detail: string): void {
-    if (this.#isOver) return;
-    this.violations.push(detail);
-    if (this.violations.length <= VIOLATIONS_SHOWN) this.#log(`  violation: ${detail}`);
+  report(detail: string, kind: ViolationKind = "wrong_answer"): void {
+    if (!this.#isOver) this.#campaign.report(kind, detail);
   }
 
   /** All nodes, beginning elsewhere for each client. */
@@ -104,11 +99,9 @@ export class Crowd {
     ] as const;
     for (const [seat, [level, qos]] of sessions.entries()) {
       const name = `session-${level}-qos${qos}`;
-      const audit = new Audit(this.book.ledger, name, qos, ({ kind, detail }) =>
-        this.report(`${kind}: ${detail}`),
-      );
+      const audit = new Audit(this.book, name, qos, (kind, detail) => this.report(detail, kind));
       this.#audits.push(audit);
-      const never = level === 5 ? this.book.invoke(`will-of-${name}`, 0, WILLS_TOPIC, 2) : null;
+      const never = level === 5 ? this.book.invoke(`will-of-${name}`, 0, WILLS_TOPIC, { qos: 2 }) : null;
       if (never !== null) this.book.refused(never);
       const guest = this.#mqttGuest(
         name,
@@ -123,8 +116,8 @@ export class Crowd {
 
   /** Its members are not equally fast: the order that a session alone has is not theirs together. */
   async #beginShare(): Promise<void> {
-    const audit = new Audit(this.book.ledger, "share", 2, ({ kind, detail }) => {
-      if (kind !== "disorder") this.report(`${kind}: ${detail}`);
+    const audit = new Audit(this.book, "share", 2, (kind, detail) => {
+      if (kind !== "reordered") this.report(detail, kind);
     });
     this.#audits.push(audit);
     for (const seat of [0, 1, 2]) {
@@ -161,14 +154,10 @@ export class Crowd {
   async waitForProgress(count: number): Promise<void> {
     const all = [
       ...this.#publishers.map((publisher) => [publisher.name, () => publisher.acknowledged] as const),
-      ...this.#audits.map((audit, at) => [`audit ${at}`, () => audit.delivered] as const),
+      ...this.#audits.map((audit) => [audit.name, () => audit.delivered] as const),
       ...this.#streams.map(({ name, seen }) => [name, () => seen.length] as const),
     ];
-    const before = all.map(([, figure]) => figure());
-    const behind = (): string[] =>
-      all.flatMap(([name, figure], at) => (figure() < (before[at] ?? 0) + count ? [name] : []));
-    if (await waitUntil(() => behind().length === 0, PROGRESS_TIMEOUT_MS)) return;
-    throw new Error(`no ${count} messages within ${PROGRESS_TIMEOUT_MS} ms: ${behind().join(", ")}`);
+    await waitForMore(count, all, PROGRESS_TIMEOUT_MS);
   }
 
   async stopLoad(): Promise<void> {
@@ -186,51 +175,26 @@ export class Crowd {
 
   /** With the load off and all nodes running: everything is everywhere, once. */
   async check(): Promise<void> {
-    await waitUntil(() => this.#audits.every(({ missing }) => missing === 0), CATCH_UP_TIMEOUT_MS);
-    await delay(QUIET_MS);
-    for (const audit of this.#audits) audit.close();
-    for (const key of this.book.ledger.unsettled) this.report(`${key} has no answer`);
+    const { book } = this;
+    await checkSessions(book, this.#audits, this.#campaign.report);
     const behind = await this.#cluster.waitUntilEqual(CATCH_UP_TIMEOUT_MS);
-    if (behind !== null) this.report(behind);
-    const stores = [];
+    if (behind !== null) this.report(behind, "stuck");
+    const stores = new Map<number, StoredTopics>();
     for (const node of this.#cluster.nodes) {
-      stores.push([node, await this.#read(node)] as const);
+      const store = await readStore(node.http, ALL_TOPICS);
+      stores.set(node.id, new Map([...store].map(([topic, stored]) => [topic, book.tellApart(stored)])));
       await this.checkRetained(node);
     }
-    await this.#checkStores(stores);
-  }
-
-  async #read(node: ClusterNode): Promise<ReadonlyMap<string, readonly Stored[]>> {
-    const connection = new HttpConnection(node.http);
-    try {
-      const store = new Map<string, readonly Stored[]>();
-      for (const topic of ALL_TOPICS) {
-        const stored: Stored[] = [];
-        await readStored(connection, topic, stored);
-        store.set(topic, this.book.tellApart(stored));
-      }
-      return store;
-    } finally {
-      connection.close();
-    }
-  }
-
-  async #checkStores(
-    stores: readonly (readonly [ClusterNode, ReadonlyMap<string, readonly Stored[]>])[],
-  ): Promise<void> {
-    const { history } = this.book;
-    const [first, ...others] = stores;
-    if (first === undefined) throw new Error("there are no nodes");
-    const [{ id }, store] = first;
-    const found = checkStore(history, store);
-    for (const [node, its] of others) found.push(...checkSameStore(`nodes ${id} and ${node.id}`, store, its));
-    const due = [...store.values()].reduce((sum, stored) => sum + stored.length, 0);
-    await waitUntil(() => this.#streams.every(({ seen }) => seen.length >= due), CATCH_UP_TIMEOUT_MS);
-    for (const { name, seen } of this.#streams) {
-      found.push(...checkStream(history, name, this.book.tellApart(seen), store));
-      found.push(...checkSameOrder(name, this.#streams[0]?.seen ?? [], seen));
-    }
-    for (const { kind, detail } of found) this.report(`${kind}: ${detail}`);
+    this.#campaign.reportAll("end", checkStores(book, stores));
+    const streams = this.#streams.map(({ name, seen }) => ({
+      name,
+      topic: null,
+      get seen() {
+        return book.tellApart(seen);
+      },
+    }));
+    const [first = new Map()] = stores.values();
+    this.#campaign.reportAll("end", await checkStreams(book, streams, first));
   }
 
   /** Ends all clients, in the middle of their work too: their complaints do not count any more. */

@@ -1,7 +1,7 @@
 /** Clients that come once: some die beside a node's end and leave a will, others ask a node for the last message of each topic. */
+
 import mqtt from "mqtt";
-import type { Attempt } from "../harness/history.js";
-import { keyInPayload, payloadOf } from "../harness/publishers.js";
+import { type Attempt, keyInPayload, payloadOf } from "../harness/history.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { waitUntil } from "../lib/support.js";
 import type { Book } from "./book.js";
@@ -27,7 +27,7 @@ export async function admitMortal(
   level: 4 | 5,
   book: Book,
 ): Promise<() => Promise<void>> {
-  const will = book.invoke(name, 0, WILLS_TOPIC, 2);
+  const will = book.invoke(name, 0, WILLS_TOPIC, { qos: 2 });
   const client = await mqtt.connectAsync({
     ...node.mqtt,
     clientId: name,
@@ -38,7 +38,7 @@ export async function admitMortal(
   });
   return async () => {
     await client.endAsync(true);
-    book.acknowledged(will);
+    book.ok(will);
   };
 }
 
@@ -62,7 +62,7 @@ export async function retainedComplaints(
   }
   return [...due].flatMap(([topic, last]) => {
     const key = given.get(topic) ?? "nothing";
-    const attempt = book.history.attempt(key);
+    const attempt = book.attempt(key);
     const isLast = attempt?.topic === topic && attempt.sequence >= last;
     return isLast
       ? []

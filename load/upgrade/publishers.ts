@@ -2,8 +2,8 @@
  * Publishers that never give a message up: over MQTT, where MQTT.js sends unanswered ones again when its connection broke, and over
  * HTTP, where a request is asked again with its Idempotency-Key. Each numbers its messages in one row.
  */
-import type { Attempt } from "../harness/history.js";
-import { payloadOf } from "../harness/publishers.js";
+
+import { type Attempt, payloadOf } from "../harness/history.js";
 import { topicPath } from "../lib/http-client.js";
 import { delay, waitUntil } from "../lib/support.js";
 import type { Book } from "./book.js";
@@ -66,7 +66,7 @@ export class MqttPublisher implements Publisher {
   #publish(): void {
     const { book, topics, retain, report } = this.#plan;
     const topic = topics[this.#sequence % topics.length] ?? "";
-    const attempt = book.invoke(this.name, this.#sequence, topic, this.#qos);
+    const attempt = book.invoke(this.name, this.#sequence, topic, { qos: this.#qos });
     this.#sequence += 1;
     this.#underWay.add(attempt);
     const payload = payloadOf(attempt.key, attempt.sequence);
@@ -77,7 +77,7 @@ export class MqttPublisher implements Publisher {
         report(`${attempt.key} was refused: ${error.message}`);
         return;
       }
-      book.acknowledged(attempt);
+      book.ok(attempt);
       this.acknowledged += 1;
     });
   }
@@ -126,9 +126,9 @@ export class HttpPublisher implements Publisher {
     const { book, topics, pauseMs, report } = this.#plan;
     for (let sequence = 0; this.#goesOn; sequence++) {
       const topic = topics[sequence % topics.length] ?? "";
-      const attempt = book.invoke(this.name, sequence, topic, 2);
+      const attempt = book.invoke(this.name, sequence, topic, { qos: 2 });
       const { id, offset } = await this.#ask(this.#guest, attempt);
-      book.acknowledged(attempt, id, offset);
+      book.ok(attempt, id, offset);
       this.acknowledged += 1;
       if (sequence % REPEATED_EACH === 0) {
         const again = await this.#ask(this.#doubter, attempt);

@@ -3,6 +3,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { longestPause } from "../compose/verdict.js";
+import { Campaign, type Violation } from "../harness/campaign.js";
 import { Cluster } from "../lib/cluster.js";
 import { ClusterNode } from "../lib/cluster-node.js";
 import { isReady, waitUntil } from "../lib/support.js";
@@ -27,7 +28,7 @@ export interface RoundOptions {
 }
 
 export interface RoundReport {
-  readonly violations: readonly string[];
+  readonly violations: readonly Violation[];
   readonly acknowledged: number;
   /** Connections that ended with their node, and attempts that failed at one that was not there. */
   readonly ended: number;
@@ -138,7 +139,7 @@ class Round {
   async #end(node: ClusterNode, isKilled: boolean): Promise<void> {
     const { doors, book } = this.#crowd;
     const other = this.#cluster.nodes.find((one) => one !== node) ?? node;
-    const wills = `${book.history.attempted}-at-${node.id}`;
+    const wills = `${book.attempted}-at-${node.id}`;
     const mortals = [
       await admitMortal(node, `mortal-5-${wills}`, 5, book),
       await admitMortal(other, `mortal-4-${wills}`, 4, book),
@@ -191,24 +192,22 @@ class Round {
 export async function runRound(options: RoundOptions): Promise<RoundReport> {
   const terrain = new BuildTerrain(options.directory, options.from);
   const cluster = await Cluster.start({ size: NODES, terrain });
-  const crowd = new Crowd(cluster, options.log);
+  const campaign = new Campaign(options.log);
+  const crowd = new Crowd(cluster, campaign);
   const startedAtMs = performance.now();
-  try {
+  await campaign.step(async () => {
     await new Round(options, terrain, cluster, crowd).run();
     const { encrypted, plain } = terrain.wiretap.links;
     options.log(`  links between the nodes: ${encrypted} encrypted, ${plain} plain`);
     if (plain > 0 || encrypted === 0) crowd.report("the upgraded nodes do not encrypt every link");
-  } catch (error) {
-    crowd.report(error instanceof Error ? error.message : String(error));
-  } finally {
-    await crowd.close();
-    await cluster.close();
-    terrain.wiretap.close();
-  }
-  const { violations, book, doors, ackedAtMs } = crowd;
+  });
+  await crowd.close();
+  await cluster.close();
+  terrain.wiretap.close();
+  const { book, doors, ackedAtMs } = crowd;
   return {
-    violations,
-    acknowledged: book.history.acknowledgedCount,
+    violations: campaign.violations,
+    acknowledged: book.acknowledgedCount,
     ended: doors.ended,
     refused: doors.refused,
     pauseMs: longestPause(ackedAtMs, startedAtMs),

@@ -1,9 +1,10 @@
 /** Subscribers that outlive their node: sessions and shares of MQTT.js, which acknowledge late, and streams of `eventsource`, which come back with their last id. */
+
 import { EventSource } from "eventsource";
 import type { Seen } from "../harness/checker.js";
-import { keyInPayload } from "../harness/publishers.js";
-import { topicPath } from "../lib/http-client.js";
 import type { Audit } from "../harness/deliveries.js";
+import { keyInPayload } from "../harness/history.js";
+import { topicPath } from "../lib/http-client.js";
 import type { Doors } from "./doors.js";
 import type { HttpGuest } from "./http-guest.js";
 import type { MqttGuest } from "./mqtt-guest.js";

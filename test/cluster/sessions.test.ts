@@ -2,7 +2,8 @@
  * Sessions on three real nodes, one of which goes away, the short version (the long one is `npm run test:sessions`): what was
  * acknowledged is with every subscriber, once at QoS 2, in order; and the wills of a dead node's clients come, each once.
  */
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { afterEach, beforeEach, expect, it } from "vitest";
 import { removeDirectory, seededRandom, temporaryDirectory } from "../../load/lib/support.js";
 import { LoopbackTerrain } from "../../load/lib/terrain.js";
 import { MOVES, runMoves } from "../../load/sessions/moves.js";
@@ -24,17 +25,13 @@ const conditions = () => ({
   log: (line: string) => lines.push(line),
 });
 
-describe("kept sessions go on elsewhere, with nothing lost, doubled or out of order:", () => {
-  it.each(MOVES)(
-    "%s",
-    async (move) => {
-      const report = await runMoves(move, { ...conditions(), pauseMs: 10, messages: 100 });
-      expect(report.violations, lines.join("\n")).toEqual([]);
-      expect(report.rounds).toBe(1);
-      expect(report.delivered).toBe(4 * report.acknowledged);
-    },
-    TIMEOUT_MS,
-  );
+it("kept sessions go on elsewhere, with nothing lost, doubled or out of order", {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const report = await runMoves(MOVES, { ...conditions(), rounds: MOVES.length, pauseMs: 10, messages: 100 });
+  expect(report.violations, lines.join("\n")).toEqual([]);
+  expect(report.rounds).toBe(MOVES.length);
+  expect(report.delivered).toBe(4 * report.acknowledged);
 });
 
 it(

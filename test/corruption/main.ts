@@ -2,9 +2,11 @@
  * `npm run test:corruption [-- --rounds 1 --only TEXT --seed N]`: every kind of file damaged in every way on one of three nodes, `rounds`
  * times each; ends with 1 for a violation.
  */
-import { runCourse } from "../../load/harness/scenario.js";
+
+import { inDirectory } from "../../load/harness/campaign.js";
+import { type Course, runCourse } from "../../load/harness/scenario.js";
 import { Options } from "../../load/lib/options.js";
-import { runMain, seededRandom, settleDirectory, temporaryDirectory } from "../../load/lib/support.js";
+import { runMain, seededRandom } from "../../load/lib/support.js";
 import { ArmedTerrain } from "../crash-places/group.js";
 import { type Damage, damagesOf, FILE_KINDS, type FileKind } from "./damage.js";
 import { corruptionRound, type Outcome } from "./round.js";
@@ -36,11 +38,7 @@ async function runKind(
   const plan = damages.flatMap((damage) => Array.from({ length: rounds }, () => damage));
   /** Where a violation was: the course ends with its round. */
   let last = plan[0];
-  // Small files, unarmed.
-  const directory = temporaryDirectory("corruption");
-  const terrain = new ArmedTerrain(directory);
   const conditions = {
-    terrain,
     rounds: plan.length,
     random: seededRandom(seed),
     log,
@@ -48,7 +46,7 @@ async function runKind(
     aftermathMs: 0,
     pauseMs: 1,
   };
-  const report = await runCourse(conditions, async (course, round) => {
+  const damageAndRestart = async (course: Course, round: number): Promise<string> => {
     const damage = plan[round - 1];
     last = damage;
     if (damage === undefined) throw new Error(`there is no damage for round ${round}`);
@@ -59,9 +57,11 @@ async function runKind(
     counts.set(damage, count);
     count[outcome] += 1;
     return told;
-  });
-  for (const { kind: violation, detail } of report.violations) log(`  ${violation}: ${detail}`);
-  settleDirectory(directory, report.violations.length, log);
+  };
+  // The nodes of this terrain have small files. None is armed.
+  const report = await inDirectory("corruption", (directory) =>
+    runCourse({ ...conditions, terrain: new ArmedTerrain(directory) }, damageAndRestart),
+  );
   return damages.map((damage) => {
     const figures = counts.get(damage) ?? { "no such file": 0, "went on": 0, stopped: 0, "refused reads": 0 };
     const tried = figures["went on"] + figures.stopped + figures["refused reads"];
@@ -73,7 +73,7 @@ async function runKind(
 async function main(): Promise<number> {
   const given = new Options(["rounds", "only", "seed"]);
   const rounds = given.number("rounds", 1);
-  const seed = given.number("seed", Math.floor(Math.random() * 2 ** 32));
+  const seed = given.seed();
   const only = given.text("only", " ").trim();
   const rows: Row[] = [];
   for (const kind of Object.keys(FILE_KINDS) as FileKind[]) {

@@ -2,9 +2,9 @@
  * A round: one of three nodes is killed under load, a file of it is damaged, and it is started again. It may go on, with nothing wrong that
  * it serves, or stop with a code that says what is damaged; then it is replaced, as docs/errors.md says. The others must not notice.
  */
+
 import { readFileSync } from "node:fs";
-import { parseKey } from "../../load/harness/history.js";
-import { keyInPayload, payloadOf } from "../../load/harness/publishers.js";
+import { keyInPayload, parseKey, payloadOf } from "../../load/harness/history.js";
 import type { Course } from "../../load/harness/scenario.js";
 import { LOAD_TOPICS } from "../../load/harness/trial.js";
 import type { ClusterNode } from "../../load/lib/cluster-node.js";

@@ -2,6 +2,7 @@
  * A topic of its own that keeps little, so that retention takes something away and writes that down: the lists of trims, which there are
  * none of otherwise. It is none of those that the trial fills and checks.
  */
+
 import { readdirSync } from "node:fs";
 import type { Course } from "../../load/harness/scenario.js";
 import type { ClusterNode } from "../../load/lib/cluster-node.js";

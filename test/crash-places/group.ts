@@ -2,6 +2,7 @@
  * One of three nodes: it is down until it needs a snapshot, or just long enough, and comes back with an aim, dies there under load, and
  * comes back a second time. All nodes and subscribers are checked from outside after each round.
  */
+
 import { existsSync, readFileSync } from "node:fs";
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../../load/harness/scenario.js";
 import type { ClusterNode } from "../../load/lib/cluster-node.js";
@@ -69,8 +70,7 @@ async function comeBackArmed(
 /** The caller's rounds are its aims. */
 export type GroupConditions = Omit<Conditions, "terrain" | "rounds">;
 
-export interface GroupReport {
-  readonly report: ScenarioReport;
+export interface GroupReport extends ScenarioReport {
   readonly hits: readonly Aim[];
   /** Rounds that were begun, finished or not. */
   readonly begun: number;
@@ -95,14 +95,14 @@ export async function runGroup(
     await course.trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
     return `node ${victim.id} ${isHit ? "died" : "did not die"} at passing ${aim.ordinal} of "${aim.point}"`;
   });
-  return { report, hits, begun };
+  return { ...report, hits, begun };
 }
 
 /** What three nodes pass while one after the other is away and comes back. */
 export async function pointsOfGroup(
   conditions: GroupConditions,
   terrain: ArmedTerrain,
-): Promise<{ readonly points: ReadonlySet<string>; readonly report: ScenarioReport }> {
+): Promise<ScenarioReport & { readonly points: ReadonlySet<string> }> {
   const points = new Set<string>();
   const report = await runCourse({ ...conditions, terrain, rounds: 2 }, async (course) => {
     const victim = await course.cluster.follower();
@@ -116,5 +116,5 @@ export async function pointsOfGroup(
     }
     return `${points.size} points`;
   });
-  return { points, report };
+  return { ...report, points };
 }

@@ -2,15 +2,11 @@
  * `npm run test:crash-places -- [--ordinals 1,2,10] [--only TEXT] [--seed N] [--skip-single] [--skip-group]`: a node killed at every point that
  * it passes, alone and as one of three; ends with 1 for a violation, and for a named point that no round came to.
  */
+
 import { CRASH_POINTS } from "../../cluster/ready-loop.js";
+import { Campaign, inDirectory } from "../../load/harness/campaign.js";
 import { Options } from "../../load/lib/options.js";
-import {
-  removeDirectory,
-  runMain,
-  seededRandom,
-  settleDirectory,
-  temporaryDirectory,
-} from "../../load/lib/support.js";
+import { removeDirectory, runMain, seededRandom, temporaryDirectory } from "../../load/lib/support.js";
 import type { Aim } from "./armed.js";
 import { ArmedTerrain, type GroupConditions, pointsOfGroup, runGroup } from "./group.js";
 import { SingleNode } from "./single.js";
@@ -33,35 +29,30 @@ async function alone(table: Table, only: string, ordinals: readonly number[]): P
   removeDirectory(first);
   log(`one node: ${points.length} points`);
   for (const point of points) {
-    for (const ordinal of ordinals) await oneDirectory(table, { point, ordinal });
+    for (const ordinal of ordinals)
+      await inDirectory("crash-places", (path) => twoLives(table, { point, ordinal }, path));
   }
 }
 
-/** A directory on which something was violated is left as it is. */
-async function oneDirectory(table: Table, aim: Aim): Promise<void> {
-  const directory = temporaryDirectory("crash-places");
+async function twoLives(table: Table, aim: Aim, directory: string): Promise<Campaign> {
   const node = new SingleNode(directory);
-  let found = 0;
-  for (const when of ["founding", "again"]) {
+  const campaign = new Campaign(log);
+  await campaign.run(2, async () => {
     const { hit, acknowledged, violations } = await node.crashAt(aim);
-    found = violations.length;
-    table.add("one node", aim.point, hit, found);
-    log(
-      `  ${when}: ${aim.point} ${aim.ordinal}: ${hit ? "died" : "not reached"}, ${acknowledged} acknowledged, ${found} violations`,
-    );
-    for (const { kind, detail } of violations.slice(0, 5)) log(`    ${kind}: ${detail}`);
-    if (found > 0) break;
-  }
-  settleDirectory(directory, found, log);
+    table.add("one node", aim.point, hit, violations.length);
+    campaign.reportAll(aim.point, violations);
+    return `${aim.point} ${aim.ordinal}: ${hit ? "died" : "not reached"}, ${acknowledged} acknowledged`;
+  });
+  return campaign;
 }
 
 async function ofThree(table: Table, only: string, ordinals: readonly number[], seed: number): Promise<void> {
   const conditions = { random: seededRandom(seed), log, holdMs: 0, aftermathMs: 0, pauseMs: 4 };
-  const directory = temporaryDirectory("crash-places");
-  const { points: passed, report } = await pointsOfGroup(conditions, new ArmedTerrain(directory));
-  const { length: found } = report.violations;
+  const { points: passed, violations } = await inDirectory("crash-places", (directory) =>
+    pointsOfGroup(conditions, new ArmedTerrain(directory)),
+  );
+  const { length: found } = violations;
   if (found > 0) table.add("one of three", "unarmed", true, found);
-  settleDirectory(directory, found, log);
   const points = [...new Set([...CRASH_POINTS, ...passed])].filter((point) => point.includes(only));
   const aims: Aim[] = points.flatMap((point) => ordinals.map((ordinal) => ({ point, ordinal })));
   log(`one of three: ${points.length} points`);
@@ -74,15 +65,15 @@ async function ofThree(table: Table, only: string, ordinals: readonly number[], 
 
 /** Gives how many of the aims had their round. */
 async function oneGroup(table: Table, conditions: GroupConditions, aims: readonly Aim[]): Promise<number> {
-  const directory = temporaryDirectory("crash-places");
-  const { report, hits, begun } = await runGroup(conditions, new ArmedTerrain(directory), aims);
-  const { length: found } = report.violations;
+  const { violations, hits, begun } = await inDirectory("crash-places", (directory) =>
+    runGroup(conditions, new ArmedTerrain(directory), aims),
+  );
+  const { length: found } = violations;
   for (const [at, aim] of aims.slice(0, begun).entries()) {
     const isLast = at === begun - 1;
     table.add("one of three", aim.point, hits.includes(aim), isLast ? found : 0);
   }
   if (begun === 0) table.add("one of three", "no group", true, found);
-  settleDirectory(directory, found, log);
   return begun;
 }
 

@@ -2,11 +2,12 @@
  * One node: founded on an empty directory, or started on one that has seen much, with an aim and under load until it dies there; then the
  * product's own program is started on what is left, and everything is checked from outside.
  */
-import { checkStore, type Stored, type Violation } from "../../load/harness/checker.js";
+
+import { messageOf, type Violation } from "../../load/harness/campaign.js";
+import { checkStore } from "../../load/harness/checker.js";
 import { History } from "../../load/harness/history.js";
-import { batchPublisher, httpPublisher, mqttPublisher, type Publisher } from "../../load/harness/publishers.js";
-import { readStored } from "../../load/harness/stored.js";
-import { HttpConnection } from "../../load/lib/http-client.js";
+import { readStore } from "../../load/harness/inspect.js";
+import { publisherMix, publishFor } from "../../load/harness/publishers.js";
 import { type Server, type ServerOptions, startServer } from "../../load/lib/server.js";
 import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.js";
 
@@ -27,11 +28,7 @@ export class SingleNode {
   readonly #dataDir: string;
   readonly #loadMsMax: number;
   readonly #history = new History();
-  readonly #publishers: readonly Publisher[] = [
-    ...[0, 1, 2, 3, 4, 5].map((at) => httpPublisher(`http-${at}`, at)),
-    ...[0, 1].map((at) => batchPublisher(`batch-${at}`, at, 10)),
-    ...[0, 1].map((at) => mqttPublisher(`mqtt-${at}`, at, 20)),
-  ];
+  readonly #publishers = publisherMix(6, 2);
 
   /** `loadMsMax`: a node that has not come to its point by then is taken as one that does not. */
   constructor(dataDir: string, loadMsMax = LOAD_MS_MAX) {
@@ -50,7 +47,7 @@ export class SingleNode {
       violations.push(...(await this.#check()));
     } catch (error) {
       // A node that does not come back, or cannot be read, is what is looked for: no reason to end the campaign.
-      violations.push({ kind: "stuck", detail: textOf(error) });
+      violations.push({ kind: "stuck", detail: messageOf(error) });
     }
     return { hit, violations, acknowledged: this.#history.acknowledgedCount };
   }
@@ -93,37 +90,23 @@ export class SingleNode {
   }
 
   async #publish(server: Server, loadMs: number): Promise<void> {
-    const end = performance.now() + loadMs;
-    const goOn = (): boolean => !server.child.ended && performance.now() < end;
-    const plan = { history: this.#history, topics: TOPICS, goOn };
-    await Promise.all(this.#publishers.map((publisher) => publisher.run(server, plan)));
+    const plan = { history: this.#history, topics: TOPICS, goOn: () => !server.child.ended };
+    await publishFor(loadMs, this.#publishers, server, plan);
   }
 
   /** On the product's own program: what is there, and that it takes more. */
   async #check(): Promise<readonly Violation[]> {
     const server = await startServer(this.#options());
-    const connection = new HttpConnection(server.http);
     try {
       const before = this.#history.acknowledgedCount;
       await this.#publish(server, AFTERWARDS_MS);
-      const topics = new Map<string, Stored[]>();
-      for (const topic of TOPICS) {
-        const stored: Stored[] = [];
-        topics.set(topic, stored);
-        await readStored(connection, topic, stored);
-      }
-      const found = checkStore(this.#history, topics);
+      const found = checkStore(this.#history, await readStore(server.http, TOPICS));
       if (this.#history.acknowledgedCount > before) return found;
       return [...found, { kind: "stuck", detail: "nothing is taken after the restart" }];
     } catch (error) {
-      throw new Error(`after the restart: ${textOf(error)}\n${server.child.tail}`);
+      throw new Error(`after the restart: ${messageOf(error)}\n${server.child.tail}`);
     } finally {
-      connection.close();
       await server.child.stop("SIGKILL");
     }
   }
-}
-
-function textOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
 }

@@ -1,4 +1,5 @@
 /** The rolling upgrade in its short form: one round from the last release to this build. And its own checkers, each of which finds the fault that is planted for it. */
+
 import { describe, expect, it } from "vitest";
 import { run } from "../../load/compose/engine.js";
 import { checkStore } from "../../load/harness/checker.js";
@@ -76,28 +77,28 @@ describe("the book", () => {
   /** One acknowledged message, stored twice. */
   const storedTwice = (book: Book): ReturnType<typeof checkStore> => {
     const records = [0, 1].map((offset) => ({ id: `id-${offset}`, offset, key: "p:0" }));
-    return checkStore(book.history, new Map([["t", book.tellApart(records)]]));
+    return checkStore(book, new Map([["t", book.tellApart(records)]]));
   };
 
   it("lets a message be there twice whose client sent it again at QoS 1", () => {
     const book = new Book();
-    const attempt = book.invoke("p", 0, "t", 1);
+    const attempt = book.invoke("p", 0, "t", { qos: 1 });
     book.sentAgain(attempt);
-    book.acknowledged(attempt);
+    book.ok(attempt);
     expect(storedTwice(book)).toEqual([]);
   });
 
   it("lets no other be there twice", () => {
     const book = new Book();
-    book.acknowledged(book.invoke("p", 0, "t", 2));
+    book.ok(book.invoke("p", 0, "t", { qos: 2 }));
     expect(storedTwice(book).map(({ kind }) => kind)).toEqual(["doubled"]);
   });
 
   it("knows the last message of a topic that was acknowledged", () => {
     const book = new Book();
     expect(book.lastOf("t")).toBe(-1);
-    for (const sequence of [0, 1]) book.acknowledged(book.invoke("p", sequence, "t", 2));
-    book.invoke("p", 2, "t", 2);
+    for (const sequence of [0, 1]) book.ok(book.invoke("p", sequence, "t", { qos: 2 }));
+    book.invoke("p", 2, "t", { qos: 2 });
     expect(book.lastOf("t")).toBe(1);
   });
 });

@@ -1,4 +1,5 @@
 /** Some of the calls of `npm run test:disk-calls`, which lets every one fail. */
+
 import { open, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
@@ -25,14 +26,14 @@ describe("a disk call that fails", () => {
 
 describe("a file of which a sync failed", () => {
   /** Writes and syncs one part after the other, to the same file; gives what is there when the disk is as a disk would be. */
-  async function heldAfter(parts: readonly [at: number, text: string][], failing: number): Promise<string> {
+  async function heldAfter(offsets: number[], parts: string[], failing: number): Promise<string> {
     const directory = temporaryDirectory("disk-calls");
     const path = join(directory, "file");
     // Each part is a write and a sync, behind the call that opens.
     const disk = new FailingCalls(directory, 1 + 2 * failing, "EIO");
     const file = await open(path, "w+");
-    for (const [at, text] of parts) {
-      await file.write(Buffer.from(text), 0, text.length, at);
+    for (const [at, text] of parts.entries()) {
+      await file.write(Buffer.from(text), 0, text.length, offsets[at]);
       await file.datasync().catch(() => undefined);
     }
     await file.close();
@@ -43,39 +44,12 @@ describe("a file of which a sync failed", () => {
     return text;
   }
 
-  test("holds what was synced before", async () => {
-    expect(
-      await heldAfter(
-        [
-          [0, "one"],
-          [3, "two"],
-        ],
-        2,
-      ),
-    ).toBe("one");
-    expect(await heldAfter([[0, "one"]], 1)).toBe("");
-  });
-
-  test("has not got it back by a later sync, but what was written then", async () => {
-    expect(
-      await heldAfter(
-        [
-          [0, "one"],
-          [3, "two"],
-          [6, "three"],
-        ],
-        2,
-      ),
-    ).toBe("one\0\0\0three");
-    expect(
-      await heldAfter(
-        [
-          [0, "......"],
-          [0, "one"],
-          [3, "two"],
-        ],
-        2,
-      ),
-    ).toBe("...two");
+  test.each([
+    ["keeps the bytes synced before", [0, 3], ["one", "two"], 2, "one"],
+    ["is empty if that was its first sync", [0], ["one"], 1, ""],
+    ["has a hole after a later sync", [0, 3, 6], ["one", "two", "three"], 2, "one\0\0\0three"],
+    ["has its old bytes after a later sync", [0, 0, 3], ["......", "one", "two"], 2, "...two"],
+  ])("%s", async (_, offsets, parts, failing, held) => {
+    expect(await heldAfter(offsets, parts, failing)).toBe(held);
   });
 });

@@ -2,10 +2,14 @@
  * A short life of a whole node over a disk of which one call fails: it starts, takes publishes, makes a checkpoint, snapshots, cuts its
  * log, stops. It may go on or stop with its code; afterwards, on a disk that is well, everything acknowledged is there, once.
  */
+
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as wait } from "node:timers/promises";
+import { checkStore, type Stored } from "../../load/harness/checker.js";
+import { History } from "../../load/harness/history.js";
+import type { HistoryRecord } from "../../load/lib/history-pages.js";
 import { defaultConfig, type ServeConfig } from "../../src/config.js";
 import { type RunningNode, startNode } from "../../src/node.js";
 import { silentLogger } from "../../src/runtime/logger.js";
@@ -17,7 +21,7 @@ const TOPICS = ["t/a", "t/b", "t/c"];
 /** A round is a publish to each topic; between some of them a checkpoint falls. */
 const ROUNDS = 6;
 const ROUND_PAUSE_MS = 110;
-const BODY_BYTES = 1_500;
+const PADDING = ".".repeat(1_495);
 const STOP_MS = 5_000;
 const ANSWER_MS = 3_000;
 
@@ -42,15 +46,9 @@ export interface RunOutcome {
   readonly violations: readonly string[];
 }
 
-interface Attempt {
-  readonly topic: string;
-  readonly body: string;
-  isAcknowledged: boolean;
-}
-
 class ScriptedRun {
   readonly #config: ServeConfig;
-  readonly #attempts: Attempt[] = [];
+  readonly #history = new History();
   readonly #violations: string[] = [];
 
   constructor(dataDir: string) {
@@ -66,7 +64,7 @@ class ScriptedRun {
       calls: disk.calls,
       failed: disk.failed,
       end,
-      acknowledged: this.#attempts.filter(({ isAcknowledged }) => isAcknowledged).length,
+      acknowledged: this.#history.acknowledgedCount,
       violations: this.#violations,
     };
   }
@@ -84,7 +82,7 @@ class ScriptedRun {
       failure = error;
     });
     for (let round = 0; round < ROUNDS && failure === null; round += 1) {
-      for (const topic of TOPICS) await this.#publish(node, topic, `${topic} ${round}`);
+      for (const topic of TOPICS) await this.#publish(node, topic, round);
       await wait(ROUND_PAUSE_MS);
     }
     if (failure !== null) this.#checkHonest("run", failure);
@@ -102,16 +100,15 @@ class ScriptedRun {
     return failure === null ? "went on" : "stopped itself";
   }
 
-  async #publish(node: RunningNode, topic: string, text: string): Promise<void> {
-    const attempt: Attempt = { topic, body: text.padEnd(BODY_BYTES, "."), isAcknowledged: false };
-    this.#attempts.push(attempt);
+  async #publish(node: RunningNode, topic: string, round: number): Promise<void> {
+    const attempt = this.#history.invoke(topic, round, topic);
     try {
       const answer = await fetch(`http://${node.http}/topics/${encodeURIComponent(topic)}/messages`, {
         method: "POST",
-        body: attempt.body,
+        body: attempt.key + PADDING,
         signal: AbortSignal.timeout(ANSWER_MS),
       });
-      attempt.isAcknowledged = answer.ok;
+      if (answer.ok) this.#history.ok(attempt);
       await answer.arrayBuffer();
     } catch {
       // Not answered: it may be there or not.
@@ -133,7 +130,10 @@ class ScriptedRun {
       return;
     }
     try {
-      for (const topic of TOPICS) this.#compare(topic, await this.#stored(node, topic));
+      const store = new Map<string, readonly Stored[]>();
+      for (const topic of TOPICS) store.set(topic, await this.#stored(node, topic));
+      for (const { kind, detail } of checkStore(this.#history, store))
+        this.#violations.push(`${kind}: ${detail}`);
     } catch (error) {
       this.#violations.push(`it cannot be read afterwards: ${String(error)}`);
     }
@@ -142,22 +142,17 @@ class ScriptedRun {
     });
   }
 
-  async #stored(node: RunningNode, topic: string): Promise<readonly string[]> {
+  async #stored(node: RunningNode, topic: string): Promise<readonly Stored[]> {
     const answer = await fetch(`http://${node.http}/topics/${encodeURIComponent(topic)}/messages?limit=1000`);
     if (answer.status === 404) return [];
     if (!answer.ok) throw new Error(`${topic}: ${answer.status} ${await answer.text()}`);
-    const { messages } = (await answer.json()) as { messages: { payload: string }[] };
-    return messages.map(({ payload }) => payload);
-  }
-
-  /** Everything acknowledged, in order, once; of what was never answered perhaps some. */
-  #compare(topic: string, stored: readonly string[]): void {
-    let next = 0;
-    for (const { body, isAcknowledged } of this.#attempts.filter((attempt) => attempt.topic === topic)) {
-      if (stored[next] === body) next += 1;
-      else if (isAcknowledged) this.#violations.push(`${topic} has lost "${body.slice(0, 8)}"`);
-    }
-    if (next < stored.length) this.#violations.push(`${topic} has ${stored.length} where ${next} belong`);
+    const { messages } = (await answer.json()) as { messages: HistoryRecord[] };
+    // A payload with damaged padding has no known key, and is reported as a phantom.
+    return messages.map(({ id, offset, payload = "" }) => ({
+      id,
+      offset,
+      key: payload.endsWith(PADDING) ? payload.slice(0, -PADDING.length) : `damaged ${payload.slice(0, 8)}`,
+    }));
   }
 }
 

@@ -1,4 +1,5 @@
 /** Which call fails, in run after run, and what came of it. */
+
 import { closedTwice, type Failure } from "./failing-calls.js";
 import { type RunOutcome, scriptedRun } from "./scripted-run.js";
 
@@ -11,7 +12,6 @@ export interface SweepOptions {
   readonly step: number;
   /** Runs at a time: most of a run is waiting. */
   readonly width: number;
-  readonly onRun?: (at: number, outcome: RunOutcome) => void;
 }
 
 /** Figures of one kind of failure. */
@@ -26,22 +26,21 @@ export interface SweepReport {
   readonly violations: readonly string[];
 }
 
-/** The next runs end before the call that is to fail: so many in a row mean that the script is over. */
+/** The script is over when the runs for this many call numbers in a row end before their call. */
 const BEYOND_THE_END = 8;
 
 /** Goes on until the script makes no more calls than were tried. */
-export async function sweep({ failure, first, step, width, onRun }: SweepOptions): Promise<SweepReport> {
+export async function sweep({ failure, first, step, width }: SweepOptions): Promise<SweepReport> {
   const outcomes: [number, RunOutcome][] = [];
   let at = first - step;
   let misses = 0;
   const work = async (): Promise<void> => {
-    while (misses < BEYOND_THE_END) {
+    while (misses * step < BEYOND_THE_END) {
       at += step;
       const mine = at;
       const outcome = await scriptedRun(mine, failure);
       outcomes.push([mine, outcome]);
       misses = outcome.calls < mine ? misses + 1 : 0;
-      onRun?.(mine, outcome);
     }
   };
   await Promise.all(Array.from({ length: width }, work));

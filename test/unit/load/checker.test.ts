@@ -1,5 +1,7 @@
-/** The checker of the kill -9 campaign: it passes a right history and finds every kind of fault that is planted in it. */
+/** The checker of all campaigns passes a correct history and finds every kind of planted fault. */
+
 import { describe, expect, it } from "vitest";
+import { Campaign, type ViolationKind } from "../../../load/harness/campaign.js";
 import {
   checkSameOrder,
   checkSameStore,
@@ -7,9 +9,9 @@ import {
   checkStream,
   type Seen,
   type Stored,
-  type ViolationKind,
 } from "../../../load/harness/checker.js";
 import { History } from "../../../load/harness/history.js";
+import { checkStores, checkStreams } from "../../../load/harness/inspect.js";
 
 const TOPICS = ["a", "b"];
 
@@ -57,121 +59,29 @@ describe("checkStore", () => {
     expect(checkStore(history, topics)).toEqual([]);
   });
 
-  const planted: readonly (readonly [string, ViolationKind, (world: World) => void])[] = [
-    ["an acknowledged message that is not there", "missing", ({ topics }) => void topics.get("a")!.pop()],
-    [
-      "an empty topic",
-      "missing",
-      ({ topics }) => {
-        topics.set("a", []);
-      },
-    ],
-    [
-      "a message that is there twice",
-      "doubled",
-      ({ topics }) => {
-        const stored = topics.get("a")!;
-        stored.push({ id: "id-again", offset: stored.length, key: stored[2]!.key });
-      },
-    ],
-    [
-      "a message that is in two topics",
-      "doubled",
-      ({ topics }) => {
-        const stored = topics.get("b")!;
-        stored.push({ id: "id-again", offset: stored.length, key: topics.get("a")![0]!.key });
-      },
-    ],
-    [
-      "one id for two messages",
-      "doubled",
-      ({ history, topics }) => {
-        const attempt = history.invoke("p9", 1, "a");
-        topics.get("a")!.push({ id: "id-0", offset: 6, key: attempt.key });
-      },
-    ],
-    [
-      "a gap in the offsets",
-      "gap",
-      ({ topics }) => {
-        topics.get("a")!.splice(2, 1);
-      },
-    ],
-    [
-      "offsets that do not begin at 0",
-      "gap",
-      ({ topics }) => {
-        topics.get("a")!.shift();
-      },
-    ],
-    [
-      "one offset for two messages",
-      "reordered",
-      ({ history, topics }) => {
-        const attempt = history.invoke("p9", 1, "a");
-        topics.get("a")!.push({ id: "id-new", offset: 5, key: attempt.key });
-      },
-    ],
-    [
-      "two messages of one publisher in the wrong order",
-      "reordered",
-      ({ history, topics }) => {
-        const first = history.invoke("p9", 1, "a");
-        const second = history.invoke("p9", 2, "a");
-        topics.get("a")!.push({ id: "id-x", offset: 6, key: second.key });
-        topics.get("a")!.push({ id: "id-y", offset: 7, key: first.key });
-      },
-    ],
-    [
-      "a message that nobody published",
-      "phantom",
-      ({ topics }) => {
-        topics.get("a")!.push({ id: "id-x", offset: 6, key: "nobody:1" });
-      },
-    ],
-    [
-      "a message that was refused",
-      "refused_but_stored",
-      ({ history, topics }) => {
-        const attempt = history.invoke("p9", 1, "a");
-        history.refused(attempt);
-        topics.get("a")!.push({ id: "id-x", offset: 6, key: attempt.key });
-      },
-    ],
-    [
-      "a message in another topic than its own",
-      "wrong_topic",
-      ({ history, topics }) => {
-        const attempt = history.invoke("p9", 1, "b");
-        topics.get("a")!.push({ id: "id-x", offset: 6, key: attempt.key });
-      },
-    ],
-    [
-      "an id that is not the acknowledged one",
-      "ack_mismatch",
-      ({ topics }) => {
-        const stored = topics.get("a")!;
-        stored[3] = { ...stored[3]!, id: "id-other" };
-      },
-    ],
-    [
-      "an offset that is not the acknowledged one",
-      "ack_mismatch",
-      ({ history, topics }) => {
-        const attempt = history.invoke("p9", 1, "a");
-        history.ok(attempt, "id-x", 7);
-        topics.get("a")!.push({ id: "id-x", offset: 6, key: attempt.key });
-      },
-    ],
-    [
-      "half of a batch",
-      "torn_batch",
-      ({ history, topics }) => {
-        const attempt = history.invoke("p9", 1, "b", { batch: "torn" });
-        history.invoke("p9", 2, "b", { batch: "torn" });
-        topics.get("b")!.push({ id: "id-x", offset: 6, key: attempt.key });
-      },
-    ],
+  /** Stores one more record in topic "a", which has six. */
+  const add = ({ topics }: World, key: string, id = "id-x", offset = 6) =>
+    topics.get("a")!.push({ id, offset, key });
+  const sent = ({ history }: World, sequence = 1, topic = "a", traits = {}) =>
+    history.invoke("p9", sequence, topic, traits);
+  const batch = { batch: "torn" };
+
+  const planted: readonly (readonly [string, ViolationKind, (world: World) => unknown])[] = [
+    ["an acknowledged message that is not there", "missing", (w) => w.topics.get("a")!.pop()],
+    ["an empty topic", "missing", (w) => w.topics.set("a", [])],
+    ["a message that is there twice", "doubled", (w) => add(w, "p0:0")],
+    ["a message that is in two topics", "doubled", (w) => add(w, "p1:1")],
+    ["one id for two messages", "doubled", (w) => add(w, sent(w).key, "id-0")],
+    ["a gap in the offsets", "gap", (w) => w.topics.get("a")!.splice(2, 1)],
+    ["offsets that do not begin at 0", "gap", (w) => w.topics.get("a")!.shift()],
+    ["one offset for two messages", "reordered", (w) => add(w, sent(w).key, "id-x", 5)],
+    ["two messages swapped", "reordered", (w) => [add(w, sent(w, 2).key), add(w, sent(w).key, "id-y", 7)]],
+    ["a message that was never published", "phantom", (w) => add(w, "p9:1")],
+    ["a refused message", "refused_but_stored", (w) => [w.history.refused(sent(w)), add(w, "p9:1")]],
+    ["a message in another topic than its own", "wrong_topic", (w) => add(w, sent(w, 1, "b").key)],
+    ["a changed id", "ack_mismatch", (w) => [w.history.ok(sent(w), "id-y", 6), add(w, "p9:1")]],
+    ["a changed offset", "ack_mismatch", (w) => [w.history.ok(sent(w), "id-x", 7), add(w, "p9:1")]],
+    ["half of a batch", "torn_batch", (w) => [add(w, sent(w, 1, "a", batch).key), sent(w, 2, "a", batch)]],
   ];
 
   it.each(planted)("finds %s", (_, kind, plant) => {
@@ -320,4 +230,33 @@ describe("checkSameStore", () => {
     expect(kindsOf(checkSameStore("s", one, other))).toEqual(["diverged"]);
     expect(kindsOf(checkSameStore("s", other, one))).toEqual(["diverged"]);
   });
+});
+
+it("checkStores looks at every node", () => {
+  const [{ history, topics }, other] = [rightWorld(), rightWorld().topics];
+  const stores = new Map([
+    [1, topics],
+    [2, other],
+  ]);
+  expect(checkStores(history, stores)).toEqual([]);
+  other.get("a")!.pop();
+  expect(kindsOf(checkStores(history, stores))).toEqual(["missing", "diverged"]);
+});
+
+it("checkStreams compares a stream with its own topics, and the streams of a filter with each other", async () => {
+  const { history, topics, seen } = rightWorld();
+  const beside = async (topic: string | null, its: Seen[]) => {
+    const second = { name: "second", topic, seen: its, gaveUp: true };
+    return kindsOf(await checkStreams(history, [{ name: "first", topic: null, seen }, second], topics));
+  };
+  const ofA = seen.filter(({ topic }) => topic === "a");
+  expect(await beside("a", ofA)).toEqual([]);
+  expect(await beside("a", ofA.slice(1))).toEqual(["missing"]);
+  expect(await beside(null, [seen[1]!, seen[0]!, ...seen.slice(2)])).toEqual(["reordered"]);
+});
+
+it("a round that throws is a violation, and the last round of its campaign", async () => {
+  const campaign = new Campaign(() => undefined);
+  await campaign.run(3, async (round) => (round === 2 ? Promise.reject(new Error("no leader")) : "done"));
+  expect([campaign.rounds, campaign.violations]).toEqual([1, [{ kind: "stuck", detail: "no leader" }]]);
 });

@@ -1,4 +1,5 @@
 /** The judges of the soak find what is planted: holes, repeats, changes of order, and what grows; and nothing where all is well. */
+
 import { beforeEach, describe, expect, it } from "vitest";
 import { type Sample, slopeWithin, trendOf } from "../../../load/soak/flatness.js";
 import { payloadOf, RowReader, Rows } from "../../../load/soak/rows.js";
@@ -18,7 +19,7 @@ describe("rows", () => {
   beforeEach(() => {
     found = [];
     position = 0;
-    rows = new Rows((detail) => found.push(detail));
+    rows = new Rows((_, detail) => found.push(detail));
   });
 
   it("pass when each is whole, whoever else publishes in between", () => {
@@ -28,13 +29,13 @@ describe("rows", () => {
     take(one, "a", 2);
     rows.acknowledged("a", 2);
     rows.acknowledged("b-1", 8);
-    expect([found, rows.lacking(one.last), one.taken, rows.acknowledgedCount]).toEqual([[], [], 5, 12]);
+    expect([found, rows.lacking(one.seen), rows.acknowledgedCount]).toEqual([[], [], 12]);
   });
 
   it.each<[string, readonly number[], string]>([
-    ["a hole", [0, 1, 3], "one: a:3 comes after 1, and no gap was told"],
-    ["a repeat", [0, 1, 1], "one: a:1 comes after 1"],
-    ["another order", [0, 2, 1], "one: a:1 comes after 2"],
+    ["a hole", [0, 1, 3], "one: a: 3 comes after 1, and no gap was told"],
+    ["a repeat", [0, 1, 1], "one: a: 1 comes after 1"],
+    ["another order", [0, 2, 1], "one: a: 1 comes after 2"],
   ])("show %s", (_name, numbers, what) => {
     take(reader(), "a", ...numbers);
     expect(found).toContain(what);
@@ -45,7 +46,7 @@ describe("rows", () => {
     take(one, "a", 0, 1);
     rows.acknowledged("a", 3);
     rows.acknowledged("b", 0);
-    expect(rows.lacking(one.last)).toEqual(["a: 1 of 3", "b: -1 of 0"]);
+    expect(rows.lacking(one.seen)).toEqual(["a: 1 of 3", "b: -1 of 0"]);
   });
 
   it("show another message under the same id, and one that nobody published", () => {

@@ -1,9 +1,9 @@
 /** A client of the campaign that goes away: whenever it is told to, also while a node lets it in. */
 import { createServer, type Server } from "node:net";
 import { afterEach, expect, test } from "vitest";
+import { Seat } from "../../../../load/harness/seat.js";
 import { ClusterNode } from "../../../../load/lib/cluster-node.js";
 import { delay } from "../../../../load/lib/support.js";
-import { Seat } from "../../../../load/harness/seat.js";
 
 const HOST = "127.0.0.1";
 const CONNACK = Buffer.from([0x20, 0x02, 0x00, 0x00]);

@@ -2,9 +2,9 @@
 import { createServer, type Server, type Socket } from "node:net";
 import { generate, type Packet, parser } from "mqtt-packet";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { waitUntil } from "../../../../load/lib/support.js";
 import { ClientStore } from "../../../../load/harness/client-store.js";
 import { type ClientEvents, StrictClient } from "../../../../load/harness/strict-client.js";
+import { waitUntil } from "../../../../load/lib/support.js";
 
 /** Accepts every connection, and leaves the rest to the test. */
 class Played {
