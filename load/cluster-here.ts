@@ -67,7 +67,7 @@ function endOrGiveUp(end: () => void): () => void {
   };
 }
 
-/** Shows the nodes until somebody wants the end. */
+/** Shows the nodes until the user quits. */
 async function watch(members: readonly Member[]): Promise<number> {
   const keys = new KeyReader();
   const terminal = process.stdout.isTTY ? new TerminalScreen(process.stdout) : null;
@@ -88,7 +88,7 @@ async function watch(members: readonly Member[]): Promise<number> {
       const member = members.find(({ plan }) => plan.id === command.nodeId);
       void member?.carryOut(command.deed).then(draw);
     });
-    // Nobody could start them again.
+    // Without a terminal the user cannot restart the nodes.
     if (!process.stdin.isTTY)
       void Promise.all(members.map((member) => member.exited)).then(() => resolveEnd());
   });

@@ -1,7 +1,8 @@
 /**
  * `npm run test:compose`: brings docker-compose.cluster.yml up with a running container engine, lets clients write and read through
- * the load balancer while the leader and a follower are killed, cut off and paused, and holds what they got against what they were
- * promised. `-- --only TEXT` does only what has the text in its name, `--keep` leaves the containers. Images come from the same variables as the compose file's (BASE_IMAGE, LB_IMAGE, BROKER_IMAGE); ports are free ones.
+ * the load balancer while the leader and a follower are killed, cut off and paused, and compares deliveries with acknowledgements. `--
+ * --only TEXT` selects faults by name, `--keep` leaves the containers. Images come from the same variables as the compose file's
+ * (BASE_IMAGE, LB_IMAGE, BROKER_IMAGE); ports are free ones.
  */
 import { EventReader, HttpWriter, MqttReader, MqttWriter } from "./compose/clients.js";
 import { Engine } from "./compose/engine.js";
@@ -51,7 +52,6 @@ interface Clients {
   readonly events: EventReader[];
 }
 
-/** Who takes part in a fault. */
 interface Stage {
   readonly faults: Faults;
   readonly clients: Clients;
@@ -90,7 +90,7 @@ async function bringUp(engine: Engine, faults: Faults, base: string, report: Rep
 
 /**
  * One fault under load: how long writers and streams stood still, and that the group is whole again. While a minority suffers, the
- * others go on; when it is the majority, everybody goes on after it is healed.
+ * others go on; when it is the majority, the clients go on after it is healed.
  */
 async function suffer(
   what: string,
@@ -135,7 +135,7 @@ async function suffer(
   );
 }
 
-/** Whether everybody got on since then. */
+/** Whether every client has made progress. */
 function haveMoved({ http, mqtt, events }: Clients, sinceMs: number): boolean {
   const moments = [http.ackedAtMs, mqtt.ackedAtMs, ...events.map(({ receivedAtMs }) => receivedAtMs)];
   return moments.every((moment) => (moment.at(-1) ?? 0) > sinceMs);
@@ -145,7 +145,7 @@ function payloadsOf({ received }: EventReader, topic: string): string[] {
   return received.filter((message) => message.topic === topic).map(({ payload }) => payload);
 }
 
-/** Ends the writers and waits until every reader has what they wrote. */
+/** Ends the writers and waits until every reader has their messages. */
 async function drain({ http, mqtt, events }: Clients): Promise<void> {
   await http.stop();
   mqtt.pause();
@@ -154,7 +154,7 @@ async function drain({ http, mqtt, events }: Clients): Promise<void> {
     payloadsOf(reader, TOPICS.http).length >= http.written.length &&
     atLeastOnce(payloadsOf(reader, TOPICS.mqtt), mqtt.acked).complaints.length === 0;
   await waitUntil(() => events.every(hasAll), DRAIN_TIMEOUT_MS, 200);
-  // What comes twice may come late.
+  // A duplicate may arrive late.
   await delay(MOVED_MS);
 }
 
@@ -204,7 +204,7 @@ async function judgeWriters(clients: Clients, faults: Faults, report: Report): P
   );
 }
 
-/** Everything that is done to the group, one after another; or what has `only` in its name. */
+/** Runs the faults that have `only` in their name, one after another. */
 async function sufferAll(stage: Stage, only: string): Promise<void> {
   const { faults, clients } = stage;
   for (const role of ["leader", "follower"] as const) {

@@ -29,7 +29,7 @@ function addressOf(text: string): Address {
   return { host: text.slice(0, colon), port: Number(text.slice(colon + 1)) };
 }
 
-/** A node of its own for each suite: what one leaves behind is no other's business. */
+/** Each suite gets a fresh node, so that suites cannot affect each other. */
 async function startTarget(broker: string): Promise<Target> {
   if (broker !== "") return { address: addressOf(broker), stop: async () => undefined };
   const { child, mqtt } = await startServer({
@@ -39,10 +39,9 @@ async function startTarget(broker: string): Promise<Target> {
   return { address: mqtt, stop: () => child.stop() };
 }
 
-/** What each suite needs, and how it runs. */
 interface Entry {
   readonly name: string;
-  /** The option that names the checkout; null for what is ours. */
+  /** The option that names the checkout; null for the project's own suite. */
   readonly checkout: "paho" | "mosquitto" | "mqttjs" | null;
   readonly run: (checkout: string, address: Address) => Promise<SuiteReport>;
 }

@@ -27,10 +27,10 @@ const OVERHEAD_SECONDS_MAX = 120;
 interface Sample {
   readonly requestsPerSecond: number;
   readonly p99Ms: number;
-  /** Of one core, the app and what it needs together. */
+  /** Of one core, the app and its servers together. */
   readonly cpuShare: number;
   readonly memoryMib: number;
-  /** What each browser had got when the load ended, of what was said. */
+  /** The share of all words that each browser had when the load ended. */
   readonly heardShare: number;
 }
 

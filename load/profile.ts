@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { repositoryRoot } from "./lib/paths.js";
 
-/** What we read of a .cpuprofile. Times are microseconds. */
+/** The used part of a .cpuprofile. Times are microseconds. */
 export interface CpuProfile {
   readonly nodes: readonly {
     readonly id: number;
@@ -19,7 +19,7 @@ export interface CpuProfile {
 
 export interface SelfTime {
   readonly name: string;
-  /** File and line, "" for what is inside the engine. */
+  /** File and line, "" for code inside the engine. */
   readonly place: string;
   readonly ms: number;
   /** Of the time in which the thread was not idle. */

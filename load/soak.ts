@@ -1,7 +1,7 @@
 /**
- * `npm run soak -- [--minutes 60] [--fault-seconds 60] [--seed N] [--json FILE]`: three nodes under everything at once, with a fault every minute
- * or so. Every publisher's row is checked at every watcher as it comes, sessions every few minutes; at the end memory, descriptors and disk have
- * to be flat: what one process holds after collections, and what all nodes take. Exit code 1 for a violation, and for what grows.
+ * `npm run soak -- [--minutes 60] [--fault-seconds 60] [--seed N] [--json FILE]`: three nodes under everything at once, with a fault
+ * every minute or so. Every publisher's row is checked at every watcher as it comes, sessions every few minutes; at the end memory,
+ * descriptors and disk have to be flat. Exit code 1 for a violation or growth.
  */
 
 import { writeFileSync } from "node:fs";
@@ -37,7 +37,7 @@ const PUBLISH_PAUSE_MS = 30;
 const SESSION_PAUSE_MS = 100;
 const ALL_WITHIN_MS = 90_000;
 const SLOW_WITHIN_MS = 120_000;
-/** Beyond the minutes: filling at the beginning, waiting for everybody at the end. */
+/** Beyond the minutes: filling at the beginning, waiting for the subscribers at the end. */
 const SETTLING_SECONDS = 900;
 const BYTES_PER_MIB = 1024 * 1024;
 
@@ -166,13 +166,13 @@ class Soak {
     for (const what of lacking()) this.campaign.report("missing", what);
   }
 
-  /** With nobody publishing, all nodes end with the same. */
+  /** With the load stopped, all nodes reach the same index. */
   async #agree(): Promise<void> {
     const behind = await this.#cluster.waitUntilEqual(ALL_WITHIN_MS);
     if (behind !== null) this.campaign.report("stuck", behind);
   }
 
-  /** What is not flat, and what nobody can say anything about, is a violation. */
+  /** A figure that grows or has too few samples is a violation. */
   judge(seconds: number): readonly Trend[] {
     return FIGURES.flatMap((figure) => {
       const trend = trendOf(this.samples, figure, seconds);

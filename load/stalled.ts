@@ -1,6 +1,6 @@
 /**
- * `npm run load -- [--sse 1000] [--mqtt 1000] [--stalled 20] [--seconds 60] [--baseline 15] [--rate 10] [--bytes 16384]`:
- * stalled subscribers cost a cursor, not memory, and slow nobody down. Exit code 1 when that is not so.
+ * `npm run load -- [--sse 1000] [--mqtt 1000] [--stalled 20] [--seconds 60] [--baseline 15] [--rate 10] [--bytes 16384]`: stalled
+ * subscribers cost a cursor, not memory, and do not slow the others. Exit code 1 when that is not so.
  */
 import { canPin } from "./lib/children.js";
 import { Options } from "./lib/options.js";

@@ -1,4 +1,4 @@
-/** What can be done to a node from the keyboard: a letter, then the node's number. */
+/** Keyboard commands: a letter, then the node's number. */
 
 export type Deed = "kill" | "stop" | "pause" | "start";
 
@@ -20,7 +20,7 @@ export class KeyReader {
     return this.#letter;
   }
 
-  /** Takes what was typed; gives the commands that are complete. */
+  /** Returns the commands that the typed text completes. */
   feed(text: string): KeyCommand[] {
     const commands: KeyCommand[] = [];
     for (const key of text) {

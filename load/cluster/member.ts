@@ -1,4 +1,4 @@
-/** One node of the cluster on this machine: its process, its log file, and what it said when it was last asked. */
+/** One node of the cluster on this machine: its process, its log file, and its last status. */
 import { createWriteStream, type WriteStream } from "node:fs";
 import { Child } from "../lib/children.js";
 import { builtFile } from "../lib/paths.js";
@@ -117,7 +117,7 @@ export class Member {
     };
   }
 
-  /** What somebody decided meanwhile (pause, stop) or what happened (death) stays. */
+  /** A pause, stop or exit in the meantime takes precedence. */
   #becomes(state: ProcessState): void {
     if (this.#process === "starting" || this.#process === "up" || this.#process === "silent")
       this.#process = state;

@@ -1,4 +1,4 @@
-/** What one node says about itself, taken from `GET /cluster?consistency=local` and `GET /metrics`. */
+/** A node's status, taken from `GET /cluster?consistency=local` and `GET /metrics`. */
 
 /** The group as one node sees it. */
 export interface GroupView {

@@ -45,7 +45,7 @@ export function planNodes(options: ClusterOptions): readonly PlannedNode[] {
   });
 }
 
-/** What is wrong with the ports, null when nothing is: each at most 65535 and given once. */
+/** Null when each port is at most 65535 and given once. */
 export function portComplaint(nodes: readonly PlannedNode[]): string | null {
   const taken = new Map<number, string>();
   for (const { port, flag } of portsOf(nodes)) {
@@ -73,7 +73,7 @@ function isFree(port: number): Promise<boolean> {
   });
 }
 
-/** The first port that somebody else has, as a sentence; null when all are free. */
+/** The first port that is in use, as a sentence; null when all are free. */
 export async function takenPort(nodes: readonly PlannedNode[]): Promise<string | null> {
   for (const { port, flag, what } of portsOf(nodes)) {
     if (!(await isFree(port)))
@@ -83,8 +83,8 @@ export async function takenPort(nodes: readonly PlannedNode[]): Promise<string |
 }
 
 /**
- * Makes the directory, or says why the one that is there belongs to another cluster: members know each other by their peer
- * addresses, so those and the number of founders stay what they were.
+ * Makes the directory, or says why the one that is there belongs to another cluster: members know each other by their peer addresses,
+ * so those and the number of founders cannot change.
  */
 export function claimDirectory({ dataDir, nodes, peerPort }: ClusterOptions): string | null {
   mkdirSync(dataDir, { recursive: true });

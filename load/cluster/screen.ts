@@ -1,7 +1,7 @@
 /** Where the picture goes: redrawn in place on a terminal; elsewhere a line per node, every few seconds and when it has changed. */
 import { cutTo, type NodeStatus, newestCommit, nodeLine, picture } from "./status-lines.js";
 
-/** What a terminal is to us, so that tests can be one. */
+/** The part of a terminal that the screen uses; tests replace it. */
 export interface Output {
   readonly isTTY?: boolean | undefined;
   readonly columns?: number | undefined;
@@ -12,7 +12,7 @@ const DEFAULT_COLUMNS = 120;
 const UP = (rows: number): string => (rows === 0 ? "" : `\u001b[${rows}A`);
 const CLEAR_BELOW = "\u001b[J";
 
-/** Draws over what it drew before. */
+/** Each frame overwrites the previous one. */
 export class TerminalScreen {
   readonly #output: Output;
   #rows = 0;

@@ -76,7 +76,7 @@ export function newestCommit(nodes: readonly NodeStatus[]): number {
   return known.length === 0 ? Number.NaN : Math.max(...known);
 }
 
-/** One node; its lag is what it has not applied of what the group has committed. */
+/** A node's lag is the number of committed entries that it has not applied. */
 export function nodeLine(node: NodeStatus, commitIndex: number): string {
   const lag = Math.max(0, commitIndex - node.appliedIndex);
   return COLUMNS.map(({ cell, width }) => pad(cell(node, lag), width))

@@ -1,4 +1,4 @@
-/** Clients as applications write them, all through the load balancer: what they lose or get twice is the broker's doing. */
+/** Clients as applications write them, all through the load balancer: a loss or a duplicate is the broker's doing. */
 import { EventSource } from "eventsource";
 import mqtt, { type MqttClient } from "mqtt";
 import { delay } from "../lib/support.js";
@@ -12,11 +12,11 @@ const MQTT_TIMEOUT_MS = 5_000;
 
 /** Publishes over HTTP, one message after another, repeating each under its key until it is answered 201. */
 export class HttpWriter {
-  /** What was acknowledged, in order. */
+  /** Acknowledged payloads, in order. */
   readonly written: string[] = [];
   /** When each was acknowledged. */
   readonly ackedAtMs: number[] = [];
-  /** Answers other than 201, and failed requests, by what they were. */
+  /** Answers other than 201, and failed requests, by status or error name. */
   readonly repeats = new Map<string, number>();
   readonly #url: string;
   #isOver = false;
@@ -80,11 +80,11 @@ function connectMqtt(url: string, clientId: string): Promise<MqttClient> {
   });
 }
 
-/** Publishes over MQTT at QoS 1; the library sends again what was not acknowledged when the connection broke. */
+/** Publishes at QoS 1. MQTT.js resends unacknowledged messages after a reconnect. */
 export class MqttWriter {
   readonly acked = new Set<string>();
   readonly ackedAtMs: number[] = [];
-  /** What the library itself gave up and told us so: published while it was connecting, which then failed. */
+  /** Publishes that MQTT.js gave up because a connection attempt failed. */
   failed = 0;
   connects = 1;
   readonly #client: MqttClient;
@@ -123,7 +123,7 @@ export class MqttWriter {
     }, PERIOD_MS);
   }
 
-  /** Publishes no more; what is on its way may still be acknowledged. */
+  /** Publishes no more; messages in flight may still be acknowledged. */
   pause(): void {
     clearInterval(this.#timer);
   }
@@ -133,7 +133,7 @@ export class MqttWriter {
   }
 }
 
-/** Subscribes over MQTT with a clean session: it gets what comes while it is connected. */
+/** Subscribes over MQTT with a clean session: it gets messages only while it is connected. */
 export class MqttReader {
   readonly payloads: string[] = [];
   readonly #client: MqttClient;

@@ -6,7 +6,7 @@ const COMPOSE_FILE = "docker-compose.cluster.yml";
 const OUTPUT_BYTES_MAX = 16 * 1024 * 1024;
 const COMMAND_TIMEOUT_MS = 60_000;
 
-/** Runs a program in the repository's root; gives what it printed. Rejects with its last words when it fails or takes too long. */
+/** Runs a program in the repository's root; gives its output. Rejects with its last words when it fails or takes too long. */
 export function run(
   program: string,
   args: readonly string[],
@@ -44,7 +44,7 @@ export class Engine {
     this.#env = env;
   }
 
-  /** Finds an engine that answers. Throws with what is missing. */
+  /** Finds an engine that answers. Throws if there is none. */
   static async find(project: string, env: Readonly<Record<string, string>>): Promise<Engine> {
     if (findProgram("docker") === null) throw new Error("there is no docker on this machine");
     await run("docker", ["version"], {}, COMMAND_TIMEOUT_MS);
@@ -58,7 +58,7 @@ export class Engine {
     return new Engine(["docker-compose", ...rest], env);
   }
 
-  /** What answers: names and versions. */
+  /** The engine's names and versions. */
   async describe(): Promise<string> {
     const version = await this.docker("version", "--format", "{{.Server.Version}}");
     const [program = "", ...args] = this.#compose.slice(0, -4);
@@ -106,7 +106,7 @@ export class Engine {
     );
   }
 
-  /** Runs JavaScript inside a container of the node's image; gives what it printed. */
+  /** Runs JavaScript inside a container of the node's image; gives its output. */
   evaluate(container: string, script: string): Promise<string> {
     return this.docker("exec", container, "node", "--eval", script);
   }

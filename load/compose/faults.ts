@@ -1,4 +1,4 @@
-/** What is done to the containers, and how it is undone. */
+/** Faults of containers, and their repair. */
 import { askScript, type Engine } from "./engine.js";
 
 const SERVICES = ["node1", "node2", "node3"] as const;
@@ -12,7 +12,7 @@ export interface Victim {
 
 export type Role = "leader" | "follower";
 
-/** Does it, and gives what undoes it. */
+/** Injects the fault and returns the function that heals it. */
 export type Fault = (victim: Victim) => Promise<() => Promise<void>>;
 
 interface View {
@@ -75,7 +75,7 @@ export class Faults {
 
   /** Pauses two of three: nothing can be committed until they go on. */
   async pauseMajority(): Promise<() => Promise<void>> {
-    // Chosen first: a paused container tells nothing, and who leads changes when one is paused.
+    // Chosen first: a paused container tells nothing, and the leader changes when one is paused.
     const victims = [await this.choose("leader"), await this.choose("follower")];
     const undo = await Promise.all(victims.map((victim) => this.#pause(victim)));
     return async () => {

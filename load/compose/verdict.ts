@@ -1,4 +1,4 @@
-/** Judges what writers were promised against what a reader received. Pure. */
+/** Compares the writers' acknowledgements with a reader's messages. Pure. */
 
 /** One message as the stream gave it. */
 export interface Received {
@@ -42,7 +42,7 @@ export interface AtLeastOnce {
   readonly doubles: number;
 }
 
-/** A writer that sends again what was not acknowledged when its connection broke: each at least once, nothing else. */
+/** A writer that resends unacknowledged messages when its connection broke: each at least once, nothing else. */
 export function atLeastOnce(payloads: readonly string[], written: Iterable<string>): AtLeastOnce {
   const counts = new Map<string, number>();
   for (const payload of payloads) counts.set(payload, (counts.get(payload) ?? 0) + 1);

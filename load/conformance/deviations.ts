@@ -1,6 +1,6 @@
 /**
- * What we fail on purpose: tests of others that ask for more than the standard does, or for something else, each with the clause
- * that we hold against it. Everything that fails and is not here is a failure.
+ * Deliberate failures: tests of others that ask for more than the standard does, or for something else, each with the clause that we
+ * hold against it. Everything that fails and is not here is a failure.
  */
 import { MQTTJS_TESTS, PAHO_5, SEQUENCES } from "./names.js";
 

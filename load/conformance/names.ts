@@ -1,4 +1,4 @@
-/** The suites by name: in the table of results, and in the list of what we fail on purpose. */
+/** The suites by name: in the table of results, and in the list of deliberate failures. */
 export const PAHO_311 = "Paho 3.1.1";
 export const PAHO_5 = "Paho 5.0";
 export const SEQUENCES = "mosquitto packet sequences";

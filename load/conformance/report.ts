@@ -1,4 +1,4 @@
-/** What every suite of the conformance run reports, and how it is shown: one row a suite, then each failure by name. */
+/** The report of a conformance run: one row for each suite, then each failure by name. */
 import { groupBy } from "../lib/group-by.js";
 import type { Table } from "../lib/table.js";
 import { type Deviation, deviationOf } from "./deviations.js";

@@ -1,4 +1,4 @@
-/** The three versions of the live app, each with what it needs, as processes that can be measured together. */
+/** The three versions of the live app, each with its servers, as processes that can be measured together. */
 import { Child } from "../lib/children.js";
 import { builtFile, findProgram } from "../lib/paths.js";
 import { type Address, startServer } from "../lib/server.js";

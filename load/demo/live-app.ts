@@ -1,6 +1,6 @@
 /**
- * A small live app: a page on which everybody sees at once what anybody says. Its three versions differ in how a word gets from the one who says
- * it to the others; what they share is here. Prints {"msg":"ready","app":"host:port","events":"host:port","path":...}.
+ * A small live app: a page on which each visitor's words appear to all visitors at once. Its three versions differ in how a word gets
+ * from its sender to the others; their common code is here. Prints {"msg":"ready","app":"host:port","events":"host:port","path":...}.
  */
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 
@@ -8,7 +8,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 export interface Wire {
   /** Where browsers listen: an address of its own, or `null` for this app's `/events`. */
   readonly stream: { readonly address: string; readonly path: string } | null;
-  /** Takes a word, JSON as it came. Resolves when the one who said it may go on. */
+  /** Takes a word, JSON as it came. Resolves when the sender may go on. */
   say(word: string): Promise<void>;
 }
 

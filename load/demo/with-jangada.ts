@@ -1,4 +1,4 @@
-/** The live app with Jangada: the app hands on what is said, browsers listen at the broker. All is kept, and comes again to who was away. */
+/** The live app with Jangada: the app publishes, browsers listen at the broker. A browser that was offline gets the words that it missed. */
 import { connectAsync } from "mqtt";
 import { Listeners, serveLiveApp } from "./live-app.js";
 

@@ -1,4 +1,4 @@
-/** All scenarios of the fault campaign: their names, what they need of the machine, and how they are run. */
+/** All scenarios of the fault campaign: their names, their requirements, and how they are run. */
 
 import { inDirectory } from "../harness/campaign.js";
 import { type Conditions, runCourse, type ScenarioReport } from "../harness/scenario.js";
@@ -45,14 +45,14 @@ import { runSnapshot } from "./snapshot.js";
 
 /** Conditions without a terrain: the catalogue knows which one a scenario needs. */
 export interface CampaignConditions extends Omit<Conditions, "terrain"> {
-  /** What is published while a node is down, in the snapshot scenario. */
+  /** Bytes published while a node is down, in the snapshot scenario. */
   readonly bulkBytes: number;
 }
 
 interface Entry {
   /** Why it cannot run here; null when it can. */
   readonly unavailable: () => string | null;
-  /** Shows that its tool bites; resolves with what does not hold. */
+  /** Checks that the fault's tool has its effect; resolves with the failed checks. */
   readonly prove: () => Promise<readonly string[]>;
   readonly run: (conditions: CampaignConditions) => Promise<ScenarioReport>;
 }

@@ -1,6 +1,6 @@
 /**
- * One node's wall clock jumps by more than any span that users rely on here (a session's hour, a key's day), forward or back, and later
- * back again: no session and no key runs out early, and what is due afterwards is done.
+ * One node's wall clock jumps by more than any span that users rely on here (a session's hour, a key's day), forward or back, and
+ * later back again: no session and no key runs out early, and later deadlines still fire.
  */
 
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";

@@ -187,7 +187,7 @@ export class SmallDiskTerrain extends ToolTerrain {
     rmSync(this.#filler(id), { force: true });
   }
 
-  /** Resolves with what does not hold. */
+  /** Resolves with the failed checks. */
   async proveOn(id: number): Promise<readonly string[]> {
     await this.place(id);
     await this.fill(id);
@@ -217,7 +217,7 @@ export async function proveSmallDisks(): Promise<readonly string[]> {
   }
 }
 
-/** It refuses what it cannot keep, or stops and says why; when there is room it goes on, or is started again. */
+/** The node refuses publishes that it cannot store, or stops and says why; when there is room it goes on, or is started again. */
 export function runFullDisk(
   conditions: Omit<Conditions, "terrain">,
   terrain: SmallDiskTerrain,

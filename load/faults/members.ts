@@ -6,7 +6,7 @@ import { type Conditions, type Course, runCourse, type ScenarioReport } from "..
 const REPLACED = 3;
 const GROWN_SIZE = 5;
 const LEARNERS = 2;
-/** Acknowledged publishes between two changes: what changes, changes under load. */
+/** Acknowledged publishes between two changes, so that each happens under load. */
 const BETWEEN_ACKNOWLEDGED = 100;
 
 export function runMembers(conditions: Conditions): Promise<ScenarioReport> {
@@ -45,7 +45,7 @@ async function leave(course: Course, id: number): Promise<void> {
 
 async function replace(course: Course, count: number): Promise<void> {
   const { cluster } = course;
-  // Learners of the round before go first: a cluster's voters are what is replaced.
+  // Learners of the round before go first: only voters are replaced.
   for (const id of await learners(course)) await leave(course, id);
   const old = cluster.nodes.slice(0, count).map(({ id }) => id);
   for (const id of old) {

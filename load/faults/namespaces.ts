@@ -13,7 +13,7 @@ const OUR_HOST = 254;
 const NODES_PREFIX_BITS = 25;
 const ID_MAX = 127;
 
-/** What is missing here, in words; null when namespaces can be made. */
+/** The missing requirement; null when namespaces can be made. */
 export function namespacesUnavailable(): string | null {
   if (!isRoot()) return "network namespaces need root";
   const missing = missingPrograms("ip", "iptables");
@@ -117,7 +117,7 @@ export class NamespaceTerrain implements Terrain {
     if (cut !== "hearing") await drop("OUTPUT", "-o", "eth0", "-d", nodes);
   }
 
-  /** So much of what comes from peers is lost, and of what is not so much comes twice, which TCP has to make good: late and in bursts. */
+  /** Drops the share `lost` of the packets from peers and duplicates a share of the rest, so TCP delivers late and in bursts. */
   async disturb(id: number, lost: number, doubled: number): Promise<void> {
     const nodes = `${this.#net}.0/${NODES_PREFIX_BITS}`;
     const some = (share: number): readonly string[] => [

@@ -1,6 +1,6 @@
 /**
- * A newcomer to a group that has much and logs much: while the snapshot travels more is logged than the log would keep for somebody who
- * is behind, and what comes after the snapshot has to be there all the same, or it would never catch up.
+ * A node joins a large, busy group. While its snapshot travels, the group logs more than it normally keeps for a lagging member. The
+ * entries after the snapshot have to stay, or the node would never catch up.
  */
 
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
@@ -12,7 +12,7 @@ const FLAGS = ["--retention-bytes", "4GiB", "--snapshot-log-bytes", String(SNAPS
 /** Some seconds of a transfer. */
 const BULK_BYTES = 400 * MIB;
 const FLOW_BYTES_PER_SECOND = 10 * MIB;
-/** Of what is logged between two snapshots, the log keeps this many times for one who is behind, whatever he would get instead. */
+/** For a lagging member the log keeps this multiple of the bytes between two snapshots. */
 const KEPT_FACTOR = 8;
 
 export function runNewcomer(conditions: Conditions): Promise<ScenarioReport> {

@@ -61,7 +61,7 @@ export class PacedPublisher {
     this.latencies.add(performance.now() - publish.dueMs);
   }
 
-  /** Publishes no more and waits for what is not answered yet. Throws when the connection was lost. */
+  /** Publishes no more and waits for the outstanding answers. Throws when the connection was lost. */
   async stop(): Promise<void> {
     clearInterval(this.#timer);
     await waitUntil(() => this.#waiting.size === 0 || this.#closed, LAST_ANSWERS_TIMEOUT_MS);

@@ -1,6 +1,6 @@
 /**
- * All nodes lose power in one moment, under load, and come back with what was on their disks; or, where there is no power to cut, all
- * their processes are killed in one moment.
+ * All nodes lose power in one moment, under load, and come back with their synced data; or, where there is no power to cut, all their
+ * processes are killed in one moment.
  */
 
 import { type Conditions, type Course, runCourse, type ScenarioReport } from "../harness/scenario.js";
@@ -17,7 +17,7 @@ export function runPowerLoss(conditions: Conditions, terrain: PowerTerrain): Pro
 }
 
 /**
- * One node loses its power while another, the leader, stands still: the third is alone, the first comes back with what was on its disk, and
+ * One node loses its power while another, the leader, stands still: the third is alone, the first comes back with its synced data, and
  * the leader wakes up among others that have gone on.
  */
 export function runPowerLossOfOne(conditions: Conditions, terrain: PowerTerrain): Promise<ScenarioReport> {
@@ -43,7 +43,7 @@ export function runPowerLossOfOne(conditions: Conditions, terrain: PowerTerrain)
 export async function killAll({ trial, cluster, conditions }: Course, power?: PowerTerrain): Promise<string> {
   await delay(conditions.random() * JITTER_MS);
   await power?.cutPower();
-  // Whoever is acknowledged now was lied to: nothing is written any more.
+  // The disks take no more writes, so a publish that is acknowledged from here on is lost.
   await Promise.all(cluster.nodes.map((node) => node.kill()));
   await power?.restorePower();
   const before = performance.now();

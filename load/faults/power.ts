@@ -1,6 +1,6 @@
 /**
- * Disks that lose power: each node's data directory on an ext4 file system of its own in a loop-mounted file, all shut down in
- * one moment by ioctl without a last flush. What was not synced is gone when they are mounted again.
+ * Disks that lose power: each node's data directory on an ext4 file system of its own in a loop-mounted file, all shut down in one
+ * moment by ioctl without a last flush. Unsynced data is gone when they are mounted again.
  */
 import { mkdirSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -27,7 +27,7 @@ for directory in directories:
 print("off", flush=True)
 `;
 
-/** What is missing here, in words; null when disks can be made and cut off. */
+/** The missing requirement; null when disks can be made and cut off. */
 export function powerUnavailable(): string | null {
   if (!isRoot()) return "loop-mounted file systems need root";
   const missing = missingPrograms("mkfs.ext4", "losetup", "mount", "umount", "python3");
@@ -82,7 +82,7 @@ export class PowerTerrain extends LoopbackTerrain {
     await helper.exited;
   }
 
-  /** The disks are mounted anew; nobody may have a file of theirs open. */
+  /** The disks are mounted anew; no process may have a file of theirs open. */
   async restorePower(ids: readonly number[] = [...this.#disks.keys()]): Promise<void> {
     for (const { image, mountedAt } of this.#of(ids)) {
       await unmount(mountedAt);
@@ -98,8 +98,8 @@ export class PowerTerrain extends LoopbackTerrain {
 }
 
 /**
- * Somebody else on this machine who copied the mounts for a moment (a container that starts) still holds the file system that is off,
- * and mounting the image would give that one again.
+ * Another process that copied the mounts for a moment (a container that starts) still holds the file system that is off, and mounting
+ * the image would give that one again.
  */
 async function waitUntilReleased(image: string): Promise<void> {
   const released = await waitUntil(

@@ -1,6 +1,6 @@
 /**
- * The tools of the campaign proven on something simpler than a cluster: a cut cuts what it says and nothing else, and a power loss
- * loses what was not synced and nothing else. A fault that does nothing would pass every check.
+ * Tests of the fault tools without a cluster: a cut blocks only its direction, and a power loss drops only unsynced data. A fault
+ * without effect would pass every check.
  */
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync, readFileSync, writeSync } from "node:fs";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ import { PowerTerrain } from "./power.js";
 
 const UDP_PORT = 9000;
 const HEARD_WITHIN_MS = 1_000;
-/** A host that says what it hears over UDP, speaks when told to, and accepts TCP connections. */
+/** A host that prints each datagram's sender, sends one on request, and accepts TCP connections. */
 const HOST_PROGRAM = `
 const [host, port] = [process.argv[1], Number(process.argv[2])];
 const udp = require("node:dgram").createSocket("udp4");
@@ -22,7 +22,7 @@ udp.bind(port, host, () => require("node:net").createServer((s) => s.destroy()).
 require("node:readline").createInterface(process.stdin).on("line", (to) => udp.send("hello", port, to.trim()));
 `;
 
-/** What a cut of host 1 leaves: whether 2 hears 1, and 1 hears 2. */
+/** After a cut of host 1: whether 2 hears 1, and 1 hears 2. */
 const LEFT: Readonly<Record<Cut | "none", readonly [boolean, boolean]>> = {
   none: [true, true],
   both: [false, false],
@@ -76,7 +76,7 @@ class Host {
   }
 }
 
-/** Resolves with what does not hold, in words. */
+/** Resolves with the failed checks. */
 export async function proveNamespaces(): Promise<readonly string[]> {
   const terrain = await NamespaceTerrain.create(temporaryDirectory("proof"));
   const complaints: string[] = [];
@@ -106,7 +106,7 @@ export async function proveNamespaces(): Promise<readonly string[]> {
 
 const DATAGRAMS = 500;
 
-/** Resolves with what does not hold, in words: losses lose some and not all, doubling makes more of them. */
+/** Resolves with the failed checks: loss drops some datagrams but not all, and duplication adds some. */
 export async function proveLossy(doubles: boolean): Promise<readonly string[]> {
   const terrain = await NamespaceTerrain.create(temporaryDirectory("proof"));
   const complaints: string[] = [];
@@ -133,7 +133,7 @@ export async function proveLossy(doubles: boolean): Promise<readonly string[]> {
   return complaints;
 }
 
-/** Writes a file in small steps; what is synced and what is not lie in one directory. */
+/** Writes a file in small steps. */
 function write(file: string, sync: boolean): void {
   const handle = openSync(file, "w");
   for (let at = 0; at < 100; at++) writeSync(handle, `line ${at}\n`);
@@ -145,7 +145,7 @@ function readOrEmpty(file: string): string {
   return existsSync(file) ? readFileSync(file, "utf8") : "";
 }
 
-/** Resolves with what does not hold, in words. */
+/** Resolves with the failed checks. */
 export async function provePowerLoss(): Promise<readonly string[]> {
   const terrain = new PowerTerrain();
   const complaints: string[] = [];

@@ -24,7 +24,7 @@ const FLOODERS = 24;
 const STALLED = 20;
 const AFTERMATH_ACKNOWLEDGED = 200;
 const SMALL_FILES = ["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"];
-/** More than any machine floods a node with here: what is acknowledged has to be there at the end. */
+/** More than any machine floods a node with here: every acknowledged message has to be there at the end. */
 const KEPT = "16GiB";
 const FLAGS = [...SMALL_FILES, "--snapshot-log-bytes", "34MiB", "--retention-bytes", KEPT];
 
@@ -47,7 +47,7 @@ export async function proveFewFiles(): Promise<readonly string[]> {
   return child.tail === "EMFILE" ? [] : [`opening ${FILES_MAX} files gives ${child.tail}, not EMFILE`];
 }
 
-/** Clients take all the connections that a node gives: it goes on with what it has, and takes new ones when they have gone. */
+/** Clients take all the connections that a node gives: it goes on with its open connections, and takes new ones when they have gone. */
 export function runFewFiles(conditions: Conditions): Promise<ScenarioReport> {
   return runCourse(conditions, async (course) => {
     const { trial, cluster } = course;
@@ -225,7 +225,7 @@ export function runLittleMemory(
   );
 }
 
-/** The topic is there before anybody subscribes. */
+/** Creates the topic before the first subscription. */
 async function publishOne({ cluster }: Course): Promise<void> {
   const connection = new HttpConnection((await cluster.leader()).http);
   await connection.ask("POST", `${topicPath(FLOOD_TOPIC)}/messages`, "first", {

@@ -8,7 +8,7 @@ import type { Cut } from "../lib/terrain.js";
 
 export interface Fault {
   readonly victim: (cluster: Cluster) => Promise<ClusterNode>;
-  /** Resolves when it has happened, with what heals it. `round` counts from 1. */
+  /** Resolves with the function that heals the fault. `round` counts from 1. */
   readonly inject: (cluster: Cluster, victim: ClusterNode, round: number) => Promise<() => Promise<void>>;
 }
 

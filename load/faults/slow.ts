@@ -1,6 +1,6 @@
 /**
- * Subscribers that stop reading while snapshots are taken and retention goes on: with a kept session among them everybody gets everything in
- * the end; without one each gets what is still there, in order, and is told where something is missing.
+ * Subscribers stop reading while snapshots and retention go on. If one has a kept session, all get every message in the end; otherwise
+ * each gets the remaining messages in order, with a gap event for the rest.
  */
 
 import { readFileSync } from "node:fs";
@@ -17,7 +17,7 @@ const PAYLOAD_BYTES = 32 * 1024;
 const BATCH = 50;
 const BATCHES = 80;
 const MESSAGES = BATCH * BATCHES;
-/** Of which this much is kept, unless somebody needs more. */
+/** The topic's retention, unless a kept session needs more. */
 const KEPT_BYTES = 4 * 1024 * 1024;
 const FLAGS = [
   ...["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"],

@@ -2,14 +2,14 @@
 import { findProgram } from "../lib/paths.js";
 import { LoopbackTerrain, type Place } from "../lib/terrain.js";
 
-/** What is changed of a node's place. */
+/** Returns the changes to a node's place. */
 export type Equipment = (id: number, place: Place) => Promise<Partial<Place>>;
 
 export class ToolTerrain extends LoopbackTerrain {
   readonly #equip: Equipment;
   readonly #putAway: () => Promise<void>;
 
-  /** `putAway` undoes what `equip` did, when the nodes have ended. */
+  /** `putAway` undoes `equip`, when the nodes have ended. */
   constructor(directory: string, equip: Equipment, putAway = async (): Promise<void> => undefined) {
     super(directory);
     this.#equip = equip;

@@ -22,8 +22,8 @@ export interface Seen {
 export type StoredTopics = ReadonlyMap<string, readonly Stored[]>;
 
 /**
- * Whether each publisher's messages come in its order: on one connection always; over connections what was acknowledged comes
- * before what was sent later, and what was left unanswered comes whenever its node gets it through.
+ * A publisher's messages keep their order on one connection. Across connections only acknowledged messages do: a node may commit an
+ * unanswered one at any later time.
  */
 export class PublisherOrder {
   readonly #history: History;
@@ -139,7 +139,7 @@ export function checkStore(history: History, topics: StoredTopics): Violation[] 
   return found;
 }
 
-/** Where two sequences of ids part: what one has too much, too little or elsewhere. */
+/** Finds the ids that a stream has in excess, lacks, or has out of order. */
 function compareIds(name: string, expected: readonly Stored[], seen: readonly Seen[]): Violation[] {
   const found: Violation[] = [];
   const received = new Set<string>();

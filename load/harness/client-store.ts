@@ -1,6 +1,7 @@
 /**
- * What an MQTT client keeps when its connection breaks: its own publishes that are not done, and the identifiers of QoS 2 messages that
- * it has and that the server has not released (MQTT-4.1.0-1). A client that keeps this may expect everything exactly once.
+ * The state that an MQTT client keeps when its connection breaks: its own publishes that are not done, and the identifiers of QoS 2
+ * messages that it has and that the server has not released (MQTT-4.1.0-1). A client that keeps this may expect everything exactly
+ * once.
  */
 
 /** A publish of the client's own, under way. */
@@ -9,7 +10,7 @@ export interface Outbound {
   readonly topic: string;
   readonly payload: string;
   readonly qos: 1 | 2;
-  /** PUBREC has come: what is sent again from here on is PUBREL. */
+  /** After PUBREC the client resends PUBREL, not PUBLISH. */
   isReceived: boolean;
 }
 

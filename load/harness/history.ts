@@ -9,14 +9,14 @@ export interface Attempt {
   readonly publisher: string;
   /** Rises with each attempt of this publisher, over all topics. */
   readonly sequence: number;
-  /** Rises with each connection of this publisher. What one connection left unanswered may come after what a later one sent. */
+  /** Rises with each connection of the publisher. */
   readonly session: number;
   readonly topic: string;
   /** Messages of one NDJSON publish share it: they are committed together or not at all. */
   readonly batch: string | null;
   readonly qos: 1 | 2;
   outcome: Outcome;
-  /** What the acknowledgement said, where it says anything (HTTP does, a PUBACK does not). */
+  /** From an HTTP acknowledgement; a PUBACK has neither id nor offset. */
   ackId: string | null;
   ackOffset: number | null;
 }

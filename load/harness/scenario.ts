@@ -37,7 +37,7 @@ export interface ScenarioReport {
   readonly figures: Readonly<Record<string, number>>;
 }
 
-/** What a scenario does to its cluster, and what it learns besides. */
+/** A running scenario: its cluster, clients and figures. */
 export class Course {
   readonly trial: Trial;
   /** Null where no sessions take part. */
@@ -91,10 +91,7 @@ export interface CourseOptions {
 
 const ROUND_WARM_UP_ACKNOWLEDGED = 200;
 
-/**
- * Founds a cluster and runs rounds on it: load, what `round` does, no load, a complete check. Ends with the first round that
- * violates something, or that cannot be carried through, which is a violation too.
- */
+/** Founds a cluster and runs rounds on it until the first violation. `round` injects the fault under load. */
 export async function runCourse(
   conditions: Conditions,
   round: (course: Course, number: number) => Promise<string>,

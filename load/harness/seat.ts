@@ -92,7 +92,7 @@ export class Seat {
     }
   }
 
-  /** Resolves with what resolves when the connection is over; null when it was refused. */
+  /** Resolves when the connection has ended; with null if it was refused. */
   async #connect(node: ClusterNode): Promise<Promise<void> | null> {
     const { name, level, events, ackDelayMs, report } = this.#options;
     let over: () => void = () => undefined;
@@ -121,7 +121,7 @@ export class Seat {
       this.#client = client;
       this.#home = node;
       this.connectedAtMs = performance.now();
-      // Told to leave while it was let in: nobody else would say goodbye on this connection, and its end would be waited for for ever.
+      // `leave` was called during the handshake and is waiting for this connection to end.
       if (this.#isLeaving) client.disconnect();
       return closed;
     } catch {

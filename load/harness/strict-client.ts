@@ -1,6 +1,6 @@
 /**
- * One connection of an MQTT client that does what the standard asks of a client and nothing else, on a store that outlives the
- * connection, and that complains of whatever a server must not do.
+ * One connection of an MQTT client that follows the standard strictly and reports a server's protocol errors. Its store outlives the
+ * connection.
  */
 import { connect, type Socket } from "node:net";
 import {
@@ -27,7 +27,7 @@ export interface Will {
 export interface ClientOptions {
   readonly clientId: string;
   readonly level: Level;
-  /** Throws away what the server has of an earlier session. */
+  /** Discards an earlier session on the server. */
   readonly clean: boolean;
   /** Whether the session outlives the connection. */
   readonly kept: boolean;
@@ -43,7 +43,7 @@ export interface ClientEvents {
   readonly onMessage?: (payload: string, packet: IPublishPacket) => void;
   /** A publish is done: acknowledged, or refused with a reason (5.0). */
   readonly onDone?: (publish: Outbound, reason: number) => void;
-  /** The server did what it must not. */
+  /** The server broke the protocol. */
   readonly onComplaint?: (what: string) => void;
   /** The connection is gone; nothing follows. */
   readonly onClose?: () => void;
@@ -78,7 +78,7 @@ export class StrictClient {
   }
 
   /**
-   * Connects, and sends again what the store has under way. Resolves with the client and whether the server knew the session; rejects
+   * Connects, and resends the store's unfinished publishes. Resolves with the client and whether the server knew the session; rejects
    * when it refuses or does not answer.
    */
   static open(
@@ -131,7 +131,7 @@ export class StrictClient {
   #resume(sessionPresent: boolean): void {
     if (!sessionPresent) {
       this.#store.inbound.clear();
-      // The server has forgotten what it received: released or not, a publish begins anew.
+      // The server has forgotten the session: released or not, a publish begins anew.
       for (const outbound of this.#store.outbound) outbound.isReceived = false;
     }
     for (const outbound of this.#store.outbound) {
@@ -147,7 +147,7 @@ export class StrictClient {
     return outbound;
   }
 
-  /** QoS 0: nobody hears of it again. */
+  /** Publishes at QoS 0. */
   publishLoose(topic: string, payload: string): void {
     this.#send({ cmd: "publish", topic, payload, qos: 0, dup: false, retain: false });
   }
@@ -156,7 +156,7 @@ export class StrictClient {
     this.#send({ cmd: "publish", messageId: packetId, topic, payload, qos, dup, retain: false });
   }
 
-  /** Resolves with what was granted. */
+  /** Resolves with the granted QoS of each filter. */
   subscribe(filters: readonly string[], qos: QoS): Promise<readonly number[]> {
     this.#lastSubscribeId += 1;
     const messageId = this.#lastSubscribeId;
@@ -173,7 +173,7 @@ export class StrictClient {
     this.#socket.destroySoon();
   }
 
-  /** Stops reading, so that what is sent waits at the other end; and goes on. */
+  /** Stops or resumes reading the socket. */
   stall(isStalled: boolean): void {
     if (isStalled) this.#socket.pause();
     else this.#socket.resume();
@@ -224,7 +224,7 @@ export class StrictClient {
     const { qos, messageId = 0, payload, dup } = packet;
     if (qos === 2) {
       if (this.#store.inbound.has(messageId)) {
-        // MQTT-2.2.1-4: an identifier is in use until PUBCOMP; what comes again is marked.
+        // MQTT-2.2.1-4: an identifier is in use until PUBCOMP; a resent PUBLISH has DUP set.
         if (!dup) this.#complain(`used identifier ${messageId} again before its exchange was over`);
       } else {
         this.#store.inbound.add(messageId);

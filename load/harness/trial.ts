@@ -50,7 +50,7 @@ export class Trial extends Campaign {
   readonly #whereabouts = new Map<string, number>();
   #seats: Seat[] = [];
   #followers: Audience[] = [];
-  /** What was read of each node so far. */
+  /** The records read so far, by node id and topic. */
   readonly #stores = new Map<number, Map<string, Stored[]>>();
   readonly #extraTopics = new Map<string, number>();
   #load: Promise<void>[] = [];
@@ -99,7 +99,7 @@ export class Trial extends Campaign {
     if (this.#publishing) this.#load.push(...seats.map((seat) => this.#roam(seat)));
   }
 
-  /** A topic that somebody else fills and that is checked with the others; its pages are of `pageLimit` records. */
+  /** A topic that the scenario fills and that is checked with the others; its pages are of `pageLimit` records. */
   include(topic: string, pageLimit: number): void {
     this.#extraTopics.set(topic, pageLimit);
   }
@@ -205,7 +205,7 @@ export class Trial extends Campaign {
     this.#followers = this.#followers.filter(belongs);
   }
 
-  /** Forgets what was read, so that the next check reads every node from its first message. */
+  /** Makes the next check read every node from its first message. */
   forgetReadings(): void {
     this.#stores.clear();
   }

@@ -21,7 +21,7 @@ export function handleSignalsYourself(): void {
 export function hookExit(): void {
   if (hooked) return;
   hooked = true;
-  // Before the directories in which they write are removed, whoever came first.
+  // Children have to end before their directories are removed.
   process.prependOnceListener("exit", () => {
     for (const child of live) child.signal("SIGKILL");
   });

@@ -32,7 +32,7 @@ export class ClusterNode {
   #server: Server | undefined;
   #paused = false;
 
-  /** `flags` are those of membership (who founds, whom to join) and of the test, `nodeArgs` those of Node itself. */
+  /** `flags` go to `jangada serve`, `nodeArgs` to Node itself. */
   constructor(id: number, place: Place, flags: readonly string[], nodeArgs: readonly string[] = []) {
     this.id = id;
     this.place = place;
@@ -135,7 +135,7 @@ export class ClusterNode {
     this.child.signal("SIGCONT");
   }
 
-  /** What it says of itself without asking others; null when it does not answer in time. */
+  /** The node's local view; null when it does not answer in time. */
   async status(): Promise<ClusterStatus | null> {
     if (!this.running || this.#paused) return null;
     const connection = new HttpConnection(this.http, STATUS_TIMEOUT_MS);

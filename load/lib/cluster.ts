@@ -139,7 +139,7 @@ export class Cluster {
     throw new Error(`node ${id} was removed and went on running`);
   }
 
-  /** A node belongs no more, and whoever asked for that sees to it that it stops. */
+  /** Drops a node from the list; the caller has to stop its process. */
   forget(id: number): void {
     this.#nodes.delete(id);
   }
@@ -183,7 +183,7 @@ export class Cluster {
     throw new Error(`${what}: ${last}`);
   }
 
-  /** Waits until every node runs and has applied all that any has committed; says in words what is behind otherwise. */
+  /** Waits until every node runs and has applied all that any has committed; after a timeout, resolves with each node's position. */
   async waitUntilEqual(timeoutMs: number): Promise<string | null> {
     let seen: readonly ClusterStatus[] = [];
     const equal = await waitUntil(

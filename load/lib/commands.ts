@@ -1,9 +1,9 @@
-/** Programs of the system that a load program runs to the end: `ip`, `mount` and the like; and what must be undone at exit. */
+/** Programs of the system that a load program runs to the end: `ip`, `mount` and the like; and the clean-up at exit. */
 import { execFile, execFileSync } from "node:child_process";
 import { hookExit } from "./children.js";
 import { findProgram } from "./paths.js";
 
-/** Runs a program and resolves with what it printed. Rejects with its complaint. */
+/** Runs a program and resolves with its output. Rejects with its complaint. */
 export function runCommand(program: string, ...args: readonly string[]): Promise<string> {
   return new Promise((resolve, reject) => {
     execFile(findProgram(program) ?? program, args, (error, printed, complaint) => {
@@ -25,7 +25,7 @@ export function isRoot(): boolean {
 
 type Undo = readonly [program: string, ...args: string[]];
 
-/** Commands that undo what was done, the last first: one after another when asked to, at once when the program ends before. */
+/** Clean-up commands, the last first: one after another when asked to, at once when the program ends before. */
 export class UndoList {
   readonly #undos: Undo[] = [];
   readonly #atExit = (): void => {
@@ -33,7 +33,7 @@ export class UndoList {
       try {
         execFileSync(findProgram(program) ?? program, args, { stdio: "ignore" });
       } catch {
-        // It may be gone with what was undone before it.
+        // An earlier clean-up command may have removed the resource.
       }
     }
   };

@@ -1,6 +1,6 @@
 /**
- * A socket that is only drained: all of them read into one buffer, so that a byte costs nothing but its copy out of the
- * kernel. What is read is valid until the callback returns.
+ * A socket that is only drained: all of them read into one buffer, so that a byte costs nothing but its copy out of the kernel. The
+ * bytes are valid until the callback returns.
  */
 import type { OnReadOpts, Socket } from "node:net";
 import type { Address } from "./server.js";

@@ -34,7 +34,7 @@ export class HttpConnection {
     this.#timeoutMs = timeoutMs;
   }
 
-  /** Rejects when the connection breaks before the whole answer is there: nobody knows then what became of the request. */
+  /** Rejects when the connection breaks before the whole answer is there: the request's outcome is then unknown. */
   ask(
     method: "GET" | "POST" | "DELETE",
     path: string,

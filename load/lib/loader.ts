@@ -38,7 +38,7 @@ export class Loader {
     return new Loader(await Child.start("nice", ["-n", "19", process.execPath, file]));
   }
 
-  /** Runs a command there; `Result` is what that loader documents for it. Rejects with the loader's own error. */
+  /** Runs a command there; `Result` is the type that the loader documents for it. Rejects with the loader's own error. */
   async ask<Result>(command: string, args: object = {}, timeoutMs = 30_000): Promise<Result> {
     this.#lastId += 1;
     const id = this.#lastId;

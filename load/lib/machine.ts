@@ -1,4 +1,4 @@
-/** What a result depends on: the machine, the commit, the versions; and what a process uses, from /proc. */
+/** The context of a result: the machine, the commit, the versions; and a process's resource use, from /proc. */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 import { cpus, release, totalmem, type } from "node:os";

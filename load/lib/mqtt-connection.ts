@@ -1,4 +1,4 @@
-/** One MQTT 3.1.1 connection that publishes at QoS 1 and tells what became of each publish. */
+/** One MQTT 3.1.1 connection that publishes at QoS 1 and reports each PUBACK. */
 import { connect, type Socket } from "node:net";
 import {
   CONNACK,

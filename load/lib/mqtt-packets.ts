@@ -93,7 +93,7 @@ export class PacketReader {
     this.#onPacket = onPacket;
   }
 
-  /** Takes the next bytes; what is left of them is copied, so `bytes` may be reused. */
+  /** Takes the next bytes; the remainder is copied, so `bytes` may be reused. */
   feed(bytes: Buffer): void {
     this.#pieces.feed(bytes, (data, at) => this.#takePacket(data, at));
   }

@@ -1,10 +1,10 @@
-/** Bytes of a stream come in any pieces: cuts them into wholes, and keeps what is left of one piece for the next. */
+/** Splits a byte stream into frames, and keeps the remainder of a chunk for the next. */
 
 export class Pieces {
   #rest: Buffer = Buffer.alloc(0);
 
   /**
-   * Takes the next bytes. `take` handles what begins at `at` and gives where it ends, or -1 when it is not complete. What is left is
+   * Takes the next bytes. `take` handles the frame at `at` and gives where it ends, or -1 when it is not complete. The remainder is
    * copied, so `bytes` may be reused.
    */
   feed(bytes: Buffer, take: (data: Buffer, at: number) => number): void {

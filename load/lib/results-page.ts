@@ -1,6 +1,6 @@
 /**
- * load/RESULTS.md has a part for each program that generates one. A part begins with its mark; writing one leaves the others as
- * they are. What stands before the first mark is the part of `npm run bench`.
+ * load/RESULTS.md has a part for each program that generates one. A part begins with its mark; writing one leaves the others as they
+ * are. The text before the first mark is the part of `npm run bench`.
  */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

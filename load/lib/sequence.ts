@@ -52,7 +52,7 @@ export interface SequenceReport {
   readonly largest: number;
 }
 
-/** What one reader received of one run. */
+/** The numbers that one reader received in one run. */
 export class SequenceTally {
   #base = 0;
   #seen = new Uint8Array(1 << 16);

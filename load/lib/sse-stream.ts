@@ -1,4 +1,4 @@
-/** One SSE stream, parsed; whoever wants to come back remembers the last id. */
+/** One parsed SSE stream. It does not reconnect. */
 import { request } from "node:http";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import type { Address } from "./server.js";
@@ -18,7 +18,7 @@ export interface SseStream {
   readonly localPort: number;
 }
 
-/** Opens a stream; resolves with the answer's head. Rejects when it is not 200 (the text says what it is) or not there. */
+/** Opens a stream; resolves with the answer's head. Rejects when it is not 200 (the message has the status) or not there. */
 export function openSse(
   address: Address,
   path: string,
@@ -40,7 +40,7 @@ export function openSse(
       const parser = createParser({ onEvent: handlers.onEvent });
       response.setEncoding("utf8");
       response.on("data", (text: string) => parser.feed(text));
-      // A killed node breaks the stream: that is what "close" tells.
+      // A killed node breaks the stream, which "close" reports.
       response.on("error", () => undefined);
       response.once("close", handlers.onClose);
       resolve({

@@ -42,7 +42,7 @@ export function delay(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
-/** Whether a node, or who stands in front of some, says that it takes traffic. */
+/** Whether a node or its load balancer takes traffic. */
 export async function isReady(url: string): Promise<boolean> {
   return (await fetch(`${url}/readyz`).catch(() => null))?.ok === true;
 }

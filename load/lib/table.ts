@@ -30,7 +30,7 @@ export function renderMarkdown(table: Table): string {
   return [`## ${table.title}\n`, line(table.columns), rule, ...table.rows.map(line), ...notes].join("\n");
 }
 
-/** 1234567 as "1,234,567"; below 100 with one decimal; "-" for what was not measured. */
+/** 1234567 as "1,234,567"; below 100 with one decimal; "-" for a missing value. */
 export function formatNumber(value: number | null | undefined): string {
   if (value === null || value === undefined || Number.isNaN(value)) return "-";
   if (Math.abs(value) < 100 && !Number.isInteger(value)) return value.toFixed(1);

@@ -3,7 +3,7 @@ import { join } from "node:path";
 import type { Address } from "./server.js";
 import { stablePort } from "./support.js";
 
-/** What a node can do no more after a cut: exchange anything with its peers, hear them, be heard by them. */
+/** The directions in which a node loses its peers: both, inbound or outbound. */
 export type Cut = "both" | "hearing" | "speaking";
 
 /** All that a node is told about where it is. */
@@ -11,7 +11,7 @@ export interface Place {
   readonly http: Address;
   readonly mqtt: Address;
   readonly peer: Address;
-  /** What its peers dial; the same as `peer` where nothing is in between. */
+  /** The address that its peers dial; the same as `peer` where nothing is in between. */
   readonly advertised: Address;
   readonly dataDir: string;
   /** Everything that it prints is kept here. */

@@ -32,9 +32,9 @@ export interface WillsReport {
   readonly violations: readonly Violation[];
 }
 
-/** What the project promises. */
+/** The promised time from a node's death to its clients' wills. */
 const WITHIN_MS = 5_000;
-/** What is published twice is so soon after the first. */
+/** A duplicate arrives within this time. */
 const QUIET_MS = 2_000;
 const TIMEOUT_MS = 30_000;
 const WIDTH = 50;

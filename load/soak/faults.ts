@@ -1,6 +1,6 @@
 /**
- * One fault after another, by chance: kill, pause, restart, a cut where there is something to cut, and now and then a member that comes back
- * without its disk. The first node is never restarted: what a process gathers in an hour shows in it.
+ * One fault after another, by chance: kill, pause, restart, a cut where there is something to cut, and now and then a member that
+ * comes back without its disk. The first node is never restarted, so a slow leak shows there.
  */
 
 import { pick, type Report } from "../harness/campaign.js";
@@ -48,7 +48,7 @@ export class Faults {
     await this.#perform(kind, victim);
     this.counts[kind] += 1;
     const behind = await cluster.waitUntilEqual(EQUAL_TIMEOUT_MS);
-    // Under load somebody is always an entry behind: what counts is that all answer.
+    // Under load some node is always an entry behind, so all nodes only have to answer.
     if (behind !== null && (await cluster.statuses()).length < cluster.nodes.length)
       this.#options.report("stuck", `after ${kind}: ${behind}`);
   }

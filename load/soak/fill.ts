@@ -1,6 +1,6 @@
 /**
  * Before the soak's clock runs, everything with a ceiling that an hour would only just reach is filled up to it: remembered
- * Idempotency-Keys, the newest messages in memory, what retention keeps. What grows after that has no ceiling.
+ * Idempotency-Keys, the newest messages in memory, stored messages. A figure that grows after that has no ceiling.
  */
 import type { Cluster } from "../lib/cluster.js";
 import { HttpConnection, topicPath } from "../lib/http-client.js";

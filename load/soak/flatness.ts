@@ -1,10 +1,10 @@
 /**
- * Whether what nodes take still grows at the end: the slope over the second half of a run. Nodes restart, and one that has just started
- * takes less: each sample is held against others of the same node at the same age, so that only what grows from life to life, or goes on
- * growing within a long life, is seen. What is held after a collection is asked of the node that is never restarted alone. Pure.
+ * Whether the nodes' resource use still grows at the end: the slope over the second half of a run. Nodes restart, and one that has
+ * just started takes less: each sample is held against others of the same node at the same age, so that only growth across restarts or
+ * within a long life is seen. Live memory is sampled only on the node that never restarts. Pure.
  */
 
-/** What may be gained over the second half, however long it is: what has no end passes any bound, and more messages only make it pass sooner. */
+/** The growth allowed over the second half, whatever its length: a leak exceeds any fixed bound in the end. */
 const GAIN_MAX = {
   "live heap, MiB": 3,
   /** Up to 32 MiB of the log's newest entries come and go as it is cut. */
@@ -17,7 +17,7 @@ const GAIN_MAX = {
   sockets: 8,
   /** Segments are whole files: one more or less of the log and of the store. */
   "disk, MiB": 48,
-  /** V8 takes more before it collects, and the allocator keeps what it had: what is held is judged above. */
+  /** Generous, since V8 collects late and the allocator keeps freed pages. Live memory has its own bounds above. */
   "rss, MiB": 128,
 } as const;
 

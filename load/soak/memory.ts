@@ -1,4 +1,4 @@
-/** What a node holds after a collection, asked for from outside: the probe inside prints it at a signal. */
+/** A node's live memory after a collection, asked for from outside: the probe inside prints it at a signal. */
 import type { Child } from "../lib/children.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { builtFile } from "../lib/paths.js";
@@ -6,9 +6,9 @@ import { builtFile } from "../lib/paths.js";
 export interface Memory {
   /** Objects. */
   readonly heapMiB: number;
-  /** What objects hold outside of the heap: buffers. */
+  /** Buffers, which lie outside the heap. */
   readonly buffersMiB: number;
-  /** All of the process that is neither the heap nor a file's: those buffers, what libraries took, what the allocator keeps of what was freed. */
+  /** Anonymous memory outside the heap: buffers, native libraries, and freed pages that the allocator keeps. */
   readonly outsideMiB: number;
   /** Timers, sockets, requests under way. */
   readonly resources: number;

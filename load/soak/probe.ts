@@ -1,6 +1,6 @@
 /**
- * Runs inside the node that lives longest, loaded before the product (`node --expose-gc --import`): at SIGUSR2 it throws away what is
- * garbage and prints one line of what is left. What is measured is what is held, whenever V8 would have cared to collect.
+ * Loaded into a node before the product (`node --expose-gc --import`). At SIGUSR2 it collects garbage and prints the live memory, so
+ * the figure does not depend on V8's timing.
  */
 import { readFileSync } from "node:fs";
 import { MEMORY_LINE, type Memory } from "./memory.js";
@@ -25,7 +25,7 @@ function measure(): Memory {
 
 process.on("SIGUSR2", () => {
   globalThis.gc?.();
-  // What the first collection finalised gives its buffers back now, and the second takes what held on to them.
+  // The finalizers of the first collection release their buffers now; the second collects their holders.
   setImmediate(() => {
     globalThis.gc?.();
     process.stdout.write(`${JSON.stringify({ msg: MEMORY_LINE, ...measure() })}\n`);

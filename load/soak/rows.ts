@@ -36,7 +36,7 @@ export class Rows {
     return sum;
   }
 
-  /** Under one id is one message, whoever shows it. */
+  /** An event id names the same message for every watcher. */
   agree(watcher: string, id: string, key: string): void {
     const known = this.#agreed.get(id);
     if (known !== undefined) {
@@ -50,7 +50,7 @@ export class Rows {
     if (oldest !== undefined) this.#agreed.delete(oldest);
   }
 
-  /** What one who has seen these last numbers lacks. */
+  /** The rows in which a watcher is behind the acknowledgements. */
   lacking(seen: ReadonlyMap<string, Numbering>): readonly string[] {
     return [...this.#acknowledged].flatMap(([row, last]) => {
       const has = seen.get(row)?.last ?? -1;

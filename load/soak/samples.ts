@@ -1,4 +1,4 @@
-/** What each node takes of its machine, every few seconds, from outside: descriptors, sockets, disk, memory; and what the lasting one holds. */
+/** Samples of each node's descriptors, sockets, disk and memory, and of the lasting node's live memory. */
 import { readdirSync, readFileSync, readlinkSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { Cluster } from "../lib/cluster.js";
@@ -75,7 +75,7 @@ export function sampleAll(
   });
 }
 
-/** What a node holds after a collection. */
+/** A node's live memory after a collection. */
 export async function sampleHeld(
   node: ClusterNode,
   atSeconds: number,

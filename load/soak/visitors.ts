@@ -13,10 +13,9 @@ const SHARE_MEMBERS = 3;
 const SHARE_STAY_MS = 20_000;
 const TOPIC_LIFE_MS = 5_000;
 const RETRY_MS = 250;
-/** Many and cheap: what each publish would leave behind adds up. */
+/** Many cheap publishes, so that a small leak in each adds up. */
 const LOOSE = { payloadBytes: 200, burst: 10, pauseMs: 20 } as const;
 
-/** What they did, for the report. */
 export interface VisitorCounts {
   visits: number;
   shared: number;

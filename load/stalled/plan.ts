@@ -12,7 +12,7 @@ export interface StalledPlan {
   readonly qos1: number;
   readonly payloadBytes: number;
   readonly publishesPerSecond: number;
-  /** Before anybody stalls: what latency is compared with. */
+  /** The phase without stalled subscribers, whose latency is the reference. */
   readonly baselineSeconds: number;
   readonly stalledSeconds: number;
 }
@@ -26,7 +26,7 @@ export interface PhaseLatency {
   readonly p99Ms: number;
 }
 
-/** The others do not slow down: within a half at the median and twice at p99, plus what the machine's own noise is worth. */
+/** The others do not slow down: within a half at the median and twice at p99, plus a margin for noise. */
 export function keepsPace(baseline: PhaseLatency, stalled: PhaseLatency): boolean {
   return stalled.p50Ms <= baseline.p50Ms * 1.5 + 10 && stalled.p99Ms <= baseline.p99Ms * 2 + 50;
 }

@@ -21,18 +21,18 @@ export interface StalledReport {
   readonly mqttBaseline: PhaseLatency;
   readonly mqttStalled: PhaseLatency;
   readonly published: number;
-  /** How far behind schedule the publisher was at its worst: a server that answers late slows everybody. */
+  /** How far behind schedule the publisher was at its worst: a server that answers late slows all subscribers. */
   readonly publisherLateMs: number;
-  /** Bytes that the crowd received, MiB, and their share of what is due (headers come on top of it). */
+  /** Bytes that the crowd received, MiB, and their share of the payload bytes due (headers come on top of it). */
   readonly crowdMib: number;
   readonly crowdShare: number;
   readonly crowdClosed: number;
-  /** What is wrong with sampled or stalled subscribers; empty when nothing is. */
+  /** The first fault of each sampled or stalled subscriber. */
   readonly faults: readonly string[];
   /** How many of the stalled ones received everything, and how many were told of a gap. */
   readonly stalledEverything: number;
   readonly stalledGap: number;
-  /** What the kernel held for a stalled one, of what was published meanwhile; at 1 the server was never told to wait. */
+  /** The share of a stalled subscriber's bytes that the kernel buffered; at 1 the server met no backpressure. */
   readonly kernelHeldShare: number;
   readonly catchUpMs: number;
 }

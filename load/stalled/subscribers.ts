@@ -82,7 +82,7 @@ async function openReceivers(
   return opened;
 }
 
-/** Everybody who reads all the time. */
+/** Opens the subscribers that never stall. */
 export async function openSubscribers(
   server: Server,
   topic: string,

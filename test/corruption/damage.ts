@@ -1,4 +1,4 @@
-/** What can befall the bytes of a file while nobody looks: kinds of files of a data directory, kinds of damage, and doing it. */
+/** The kinds of files in a data directory, and the ways to damage them. */
 import {
   closeSync,
   fstatSync,
@@ -20,7 +20,7 @@ export const FILE_KINDS = {
   "spare segment of the log": /^groups\/\d+\/log\/spare-\d+\.free$/,
   "snapshot's state": /^groups\/\d+\/snapshots\/snapshot-\d+\/state\.bin$/,
   "snapshot's manifest": /^groups\/\d+\/snapshots\/snapshot-\d+\/manifest\.json$/,
-  /** Links to the store's own, and copies of what it still writes to. */
+  /** Links to the store's own, and copies of the files that it still writes to. */
   "snapshot's messages": /^groups\/\d+\/snapshots\/snapshot-\d+\/\d+\.(seg|idx|trims)$/,
   "message segment": /^groups\/\d+\/messages\/\d+\.seg$/,
   "index of messages": /^groups\/\d+\/messages\/\d+\.idx$/,
@@ -48,10 +48,10 @@ export function damagesOf(kind: FileKind): readonly Damage[] {
 
 const SECTOR_BYTES = 512;
 const PAGE_BYTES = 4_096;
-/** The part of a damage that is done away from the others' first pages: headers are a small part of a file and most of what can go wrong. */
+/** The chance that damage aims at a file's first page: headers are small, but hold most of the structure. */
 const HEAD_CHANCE = 0.25;
 
-/** Damages one file of the kind; says what was done, `null` when there is no such file or it is too small for that. */
+/** Damages one file of the kind; returns a description, `null` when there is no such file or it is too small for that. */
 export function damageOne(root: string, kind: FileKind, damage: Damage, random: () => number): string | null {
   const bytesMin = damage === "pages swapped" ? 2 * PAGE_BYTES : 0;
   const names = readdirSync(root, { recursive: true, encoding: "utf8" }).filter(

@@ -14,7 +14,7 @@ import { trimOnAll } from "./trimmed.js";
 
 /** So much is there before the first damage: segments that are closed, and snapshots. */
 const FILLED = 4_000;
-/** However slow the machine is: nothing has befallen anybody yet. */
+/** Generous for slow machines: no fault has begun yet. */
 const FILLED_TIMEOUT_MS = 300_000;
 
 interface Row {

@@ -1,6 +1,7 @@
 /**
- * A round: one of three nodes is killed under load, a file of it is damaged, and it is started again. It may go on, with nothing wrong that
- * it serves, or stop with a code that says what is damaged; then it is replaced, as docs/errors.md says. The others must not notice.
+ * A round: one of three nodes is killed under load, a file of it is damaged, and it is started again. It may go on, with nothing wrong
+ * that it serves, or stop with a code that names the damaged part; then it is replaced, as docs/errors.md says. The others must not
+ * notice.
  */
 
 import { readFileSync } from "node:fs";
@@ -26,7 +27,7 @@ function codesOf(node: ClusterNode, from: number): readonly string[] {
     .flatMap((line) => /"code":"([a-z_]+)"/.exec(line)?.[1] ?? []);
 }
 
-/** Reads all that a node has; gives what it would not read, and reports what it read wrong. */
+/** Reads all of a node's messages and reports wrong payloads. Resolves with the error of a refused read, or null. */
 async function readAll({ trial }: Course, node: ClusterNode): Promise<string | null> {
   const connection = new HttpConnection(node.http);
   try {
@@ -54,7 +55,7 @@ async function replace({ trial, cluster }: Course, victim: ClusterNode): Promise
   await trial.attend(await cluster.add());
 }
 
-/** What became of the node; reports what must not be to the trial. */
+/** Resolves with the damaged node's outcome; violations go to the trial. */
 export async function corruptionRound(
   course: Course,
   round: number,

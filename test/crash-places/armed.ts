@@ -1,4 +1,4 @@
-/** Starting the node that kills itself (node.ts), and reading what it wrote of its points. */
+/** Starting the node that kills itself (node.ts), and reading the points that it printed. */
 import { withVariables } from "../../load/faults/tool-terrain.js";
 import { builtFile } from "../../load/lib/paths.js";
 

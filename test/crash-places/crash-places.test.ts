@@ -7,7 +7,7 @@ import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import { SingleNode } from "./single.js";
 import { Table } from "./table.js";
 
-/** All of them are passed; how soon depends on what else the machine does. */
+/** The node passes every place below; a busy machine only delays that. */
 const LOAD_MS_MAX = 60_000;
 const PLACES = [
   "before rename ./node.json.tmp",

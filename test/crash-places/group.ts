@@ -12,7 +12,7 @@ import { type Aim, isCrash, launcherOf, passedIn, program } from "./armed.js";
 
 const HIT_TIMEOUT_MS = 6_000;
 const POLL_MS = 10;
-/** So much that the others have compacted what it would need. */
+/** Enough for the other nodes to compact the entries that the absent node needs. */
 const ABSENT_ACKNOWLEDGED = 4_000;
 const AFTERMATH_ACKNOWLEDGED = 50;
 
@@ -98,7 +98,7 @@ export async function runGroup(
   return { ...report, hits, begun };
 }
 
-/** What three nodes pass while one after the other is away and comes back. */
+/** The points that three nodes pass while a follower leaves and returns. */
 export async function pointsOfGroup(
   conditions: GroupConditions,
   terrain: ArmedTerrain,

@@ -20,7 +20,7 @@ function log(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
-/** Each pair has a directory of its own (so the first passings are those of a founding), and then one more round on what is left. */
+/** Each aim gets a new directory and two lives: the founding, and a restart on the files left. */
 async function alone(table: Table, only: string, ordinals: readonly number[]): Promise<void> {
   const first = temporaryDirectory("crash-places");
   const node = new SingleNode(first);

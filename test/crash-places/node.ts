@@ -38,7 +38,7 @@ const config = loadConfig({
 if (config === "help") throw new Error("no help here");
 const root = resolve(config.dataDir);
 
-/** A file by what it is, for names with numbers; null for one that is not the node's. */
+/** A path with its numbers masked; null for a path outside the data directory. */
 function kindOf(path: unknown): string | null {
   const text = String(path);
   if (text !== root && !text.startsWith(`${root}/`)) return null;
@@ -99,7 +99,7 @@ LmdbStateStore.prototype.replace = async function replaced(...parameters): Promi
   at("after replacing the state");
 };
 
-/** The named points are an option that nobody gives: it is found where options inherit it from. */
+/** The product never sets the `crashPoint` option, so its options object inherits this one. */
 Object.defineProperty(Object.prototype, "crashPoint", { value: at, enumerable: false });
 
 process.exit(await runNode({ ...config, ...SIZES }));

@@ -1,6 +1,6 @@
 /**
- * One node: founded on an empty directory, or started on one that has seen much, with an aim and under load until it dies there; then the
- * product's own program is started on what is left, and everything is checked from outside.
+ * One node: founded on an empty directory, or started on one that has seen much, with an aim and under load until it dies there; then
+ * the product's own program is started on the same directory, and everything is checked from outside.
  */
 
 import { messageOf, type Violation } from "../../load/harness/campaign.js";
@@ -46,7 +46,7 @@ export class SingleNode {
       });
       violations.push(...(await this.#check()));
     } catch (error) {
-      // A node that does not come back, or cannot be read, is what is looked for: no reason to end the campaign.
+      // A node that does not restart or cannot be read is a finding; the campaign goes on.
       violations.push({ kind: "stuck", detail: messageOf(error) });
     }
     return { hit, violations, acknowledged: this.#history.acknowledgedCount };
@@ -94,7 +94,7 @@ export class SingleNode {
     await publishFor(loadMs, this.#publishers, server, plan);
   }
 
-  /** On the product's own program: what is there, and that it takes more. */
+  /** Restarts with the product's own program, which has to hold the history and take new publishes. */
   async #check(): Promise<readonly Violation[]> {
     const server = await startServer(this.#options());
     try {

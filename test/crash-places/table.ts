@@ -1,7 +1,4 @@
-/**
- * What came of all rounds, point by point, of one node and of one of three; and which of the product's named points no round came to: a
- * point that nobody dies at proves nothing, so that it is told as loudly as a violation.
- */
+/** The results by crash point and scope. A named point that no round reached is untested, and fails the campaign like a violation. */
 import { CRASH_POINTS, type CrashPoint } from "../../cluster/ready-loop.js";
 
 export type Scope = "one node" | "one of three";

@@ -25,7 +25,7 @@ describe("a disk call that fails", () => {
 });
 
 describe("a file of which a sync failed", () => {
-  /** Writes and syncs one part after the other, to the same file; gives what is there when the disk is as a disk would be. */
+  /** Writes and syncs the parts in turn, and returns the content that a real disk would hold. */
   async function heldAfter(offsets: number[], parts: string[], failing: number): Promise<string> {
     const directory = temporaryDirectory("disk-calls");
     const path = join(directory, "file");

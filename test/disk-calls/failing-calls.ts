@@ -1,7 +1,7 @@
 /**
- * Node's own file calls, of this process, below one directory: counted, and one of them made to fail. It stands below everything that the
- * product has, whether that goes through a port or not; LMDB alone writes by itself and is not seen here, nor are the few calls that wait
- * (readSync, statSync). After a sync that failed, a file holds what was synced.
+ * Node's own file calls, of this process, below one directory: counted, and one of them made to fail. It stands below everything that
+ * the product has, whether that goes through a port or not; LMDB alone writes by itself and is not seen here, nor are the few calls
+ * that wait (readSync, statSync). After a sync that failed, a file holds only its synced bytes.
  */
 import fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
@@ -51,7 +51,7 @@ function errorOf(code: Exclude<Failure, "short">, what: string): Error {
   return Object.assign(new Error(`${code}: made to fail, ${what}`), { code });
 }
 
-/** Half of a write, by what is given behind the descriptor; null for what is no write, or cannot be halved. */
+/** The arguments for half of a write; null for another call, or a write that cannot be halved. */
 function halved(name: string, given: readonly unknown[]): unknown[] | null {
   if (!WRITES.has(name)) return null;
   const [data, ...rest] = given;
@@ -63,7 +63,7 @@ function halved(name: string, given: readonly unknown[]): unknown[] | null {
   return typeof length === "number" ? [data, offset, Math.max(1, length >> 1), ...others] : null;
 }
 
-/** What a write writes, and where; null for one that does not say it. */
+/** A write's bytes and position; null if the arguments do not give them. */
 function writtenBy(given: readonly unknown[]): { readonly bytes: Buffer; readonly position: number } | null {
   const [data, offset, length, position] = given;
   if (Array.isArray(data) && typeof offset === "number")
@@ -73,15 +73,15 @@ function writtenBy(given: readonly unknown[]): { readonly bytes: Buffer; readonl
   return { bytes: Buffer.from(data.subarray(offset, offset + length)), position };
 }
 
-/** One call, by what decides whether it can fail in a way. */
+/** The traits of a call that decide how it can fail. */
 interface Made {
   readonly name: string;
   readonly isByPath: boolean;
-  /** What is given behind the descriptor. */
+  /** The arguments after the descriptor. */
   readonly given: readonly unknown[];
 }
 
-/** What becomes of a call: it goes through, fails, or is done by half. */
+/** A call fails, is halved, or goes through (null). */
 type Fate = { readonly code: Exclude<Failure, "short"> } | { readonly given: unknown[] } | null;
 
 /** The calls below one directory. */
@@ -104,7 +104,7 @@ export class FailingCalls {
     watched.add(this);
   }
 
-  /** Whoever made the calls is gone. From here on the disk is well, and holds no more than a disk would. */
+  /** Called after the node has stopped: ends the failures, and drops the bytes of a failed sync. */
   end(): void {
     watched.delete(this);
     this.lost.settle(this.#directory);
@@ -114,7 +114,7 @@ export class FailingCalls {
     return typeof path === "string" && path.startsWith(this.#directory);
   }
 
-  /** Counts a call; says what is to become of it. */
+  /** Counts a call and decides its fate. */
   next(made: Made): Fate {
     this.calls += 1;
     if (this.#at === 0 || this.calls < this.#at || this.failed !== "") return null;
@@ -188,7 +188,7 @@ interface Hearing {
   readonly done: (...result: unknown[]) => unknown;
 }
 
-/** The callback of a call that goes through: what it made durable is written down first. */
+/** Wraps the callback of a call that goes through, to record the durable bytes first. */
 function heard(
   owner: FailingCalls,
   descriptor: number,

@@ -1,6 +1,6 @@
 /**
- * What a sync that failed leaves behind. The bytes stay in the system's cache, so that whoever ignores the failure reads them still, and
- * never notices; a disk has none of them. Here the file is put back to what was synced, when the node that wrote it is gone.
+ * After a failed sync the bytes stay in the page cache, so a program that ignores the failure still reads them, though the disk has
+ * none. This module resets the file to its synced content after the node has stopped.
  */
 import { fstatSync, readdirSync, readFileSync, type StatOptions, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,14 +8,14 @@ import { join } from "node:path";
 const EXACT = { bigint: true } as const satisfies StatOptions;
 const EMPTY = Buffer.alloc(0);
 
-/** A sync that was begun, with what the file held then. */
+/** A sync in progress, with the file's content at its start. */
 export interface BegunSync {
   readonly file: string;
   readonly content: Buffer;
 }
 
 interface Loss {
-  /** What was synced, and what the file held, when the sync failed. */
+  /** The synced and the cached content when the sync failed. */
   readonly synced: Buffer;
   readonly content: Buffer;
 }
@@ -37,7 +37,7 @@ export class LostBytes {
     this.#synced.set(file, loss === undefined ? content : without(content, loss));
   }
 
-  /** What was in the cache alone is gone for good: the system takes it for written, and no later sync writes it. */
+  /** Unsynced data is gone for good: the system takes it for written, and no later sync writes it. */
   failed({ file, content }: BegunSync): void {
     this.#losses.set(file, { synced: this.#synced.get(file) ?? EMPTY, content });
   }
@@ -77,7 +77,7 @@ function identityOf({ ino, birthtimeNs }: { readonly ino: bigint; readonly birth
   return `${ino} ${birthtimeNs}`;
 }
 
-/** A later sync's content as it is on the disk: what the failed one was to write, and nobody wrote again, is as it was before. */
+/** The disk's content after a later sync: ranges of the failed sync keep their old bytes unless they were written again. */
 function without(content: Buffer, loss: Loss): Buffer {
   const kept = Buffer.from(content);
   for (let at = 0; at < Math.min(kept.length, loss.content.length); at += 1) {

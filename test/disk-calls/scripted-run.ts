@@ -15,7 +15,7 @@ import { type RunningNode, startNode } from "../../src/node.js";
 import { silentLogger } from "../../src/runtime/logger.js";
 import { FailingCalls, type Failure } from "./failing-calls.js";
 
-/** What a node may say when its disk has failed it. */
+/** The error codes allowed after a disk failure. */
 const HONEST: ReadonlySet<string> = new Set(["disk_failed", "disk_full", "directory_unusable"]);
 const TOPICS = ["t/a", "t/b", "t/c"];
 /** A round is a publish to each topic; between some of them a checkpoint falls. */
@@ -40,7 +40,6 @@ export interface RunOutcome {
   readonly calls: number;
   /** The name of the call that failed; "" when the run ended before it. */
   readonly failed: string;
-  /** What the node made of it. */
   readonly end: "went on" | "stopped itself" | "did not start";
   readonly acknowledged: number;
   readonly violations: readonly string[];

@@ -1,4 +1,4 @@
-/** Which call fails, in run after run, and what came of it. */
+/** Fails one call after another, each in a run of its own, and counts the outcomes. */
 
 import { closedTwice, type Failure } from "./failing-calls.js";
 import { type RunOutcome, scriptedRun } from "./scripted-run.js";

@@ -1,4 +1,4 @@
-/** What an MQTT.js client may rely on in 3.1.1 and 5.0 alike. */
+/** Guarantees for an MQTT.js client in both 3.1.1 and 5.0. */
 import { deepEqual, equal } from "node:assert/strict";
 import type { IClientOptions } from "mqtt";
 import { type Clients, publishAll } from "./clients.js";
@@ -126,7 +126,7 @@ async function keptSession(clients: Clients): Promise<void> {
   equal(clean.connack.sessionPresent, false);
 }
 
-/** The client keeps its store: what it had not got acknowledged it sends again, and nothing comes twice at QoS 2. */
+/** The client keeps its store: it resends unacknowledged messages, and nothing comes twice at QoS 2. */
 async function reconnecting(clients: Clients): Promise<void> {
   const topic = clients.name("store");
   const subscriber = await clients.open();

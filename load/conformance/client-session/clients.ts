@@ -1,4 +1,4 @@
-/** MQTT.js clients of one specification: opened as applications open them, with what they receive collected, and all closed in the end. */
+/** MQTT.js clients of one specification: opened as applications open them, with their messages collected, and all closed in the end. */
 import { EventEmitter, once } from "node:events";
 import mqtt, { type IClientOptions, type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt";
 import type { Address } from "../../lib/server.js";
@@ -35,7 +35,7 @@ export class Client {
       this.received.push({ topic, payload: payload.toString(), qos, retain, dup, properties });
       this.#changes.emit("change");
     });
-    // What befalls a client is told by what it does not receive; an error that nobody hears would end the program.
+    // A failure shows as a missing message; an error without a listener would end the program.
     client.on("error", () => undefined);
   }
 
@@ -87,7 +87,6 @@ export class Client {
 
 let lastName = 0;
 
-/** What a specification gets in hand. */
 export class Clients {
   readonly version: Version;
   readonly #address: Address;
@@ -151,12 +150,12 @@ export function publishAll(
   qos: 1 | 2,
 ): Promise<unknown> {
   const all = Promise.all(payloads.map((payload) => client.publishAsync(topic, payload, { qos })));
-  // Whoever waits for something else first must not die of a refusal meanwhile.
+  // Avoids an unhandled rejection while the caller awaits something else.
   all.catch(() => undefined);
   return all;
 }
 
-/** Waits for what no event tells. */
+/** Polls a condition that has no event. */
 export async function eventually(isTrue: () => boolean, what: string): Promise<void> {
   if (!(await waitUntil(isTrue, PATIENCE_MS))) throw new Error(`${what}: never came true`);
 }

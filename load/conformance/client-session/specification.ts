@@ -1,9 +1,9 @@
-/** A specification of what a client session does: run against any broker, by the conformance run and by the tests alike. */
+/** A specification of a client session's behaviour: run against any broker, by the conformance run and by the tests alike. */
 import type { Clients, Version } from "./clients.js";
 
 export interface Specification {
   readonly name: string;
-  /** Throws what does not hold. */
+  /** Throws when an assertion fails. */
   readonly run: (clients: Clients) => Promise<void>;
 }
 

@@ -12,10 +12,10 @@ export const SPECIFICATIONS: Readonly<Record<Version, readonly Specification[]>>
   5: [...BOTH_VERSIONS, ...VERSION_5],
 };
 
-/** Busy machines are slow: only what waits for ever has to be ended. */
+/** Generous for busy machines: the limit only has to end a hang. */
 const SPECIFICATION_MS_MAX = 60_000;
 
-/** Runs one specification; throws what does not hold, or that it does not end. */
+/** Throws when the specification fails or times out. */
 export async function runSpecification(
   address: Address,
   version: Version,

@@ -1,4 +1,4 @@
-/** What an MQTT.js client may rely on in 5.0 besides. */
+/** Further guarantees for an MQTT.js client in 5.0. */
 import { deepEqual, equal, match, ok } from "node:assert/strict";
 import type { IDisconnectPacket, IPublishPacket, Packet } from "mqtt";
 import { type Clients, eventually, publishAll } from "./clients.js";

@@ -41,7 +41,7 @@ interface Publish {
   readonly retain?: boolean;
 }
 
-/** What a test leaves behind on the broker. */
+/** Left on the broker by a test. */
 const retained = new Set<string>();
 
 function addressOfBroker(): Address {
@@ -49,7 +49,7 @@ function addressOfBroker(): Address {
   return { host: broker.slice(0, colon), port: Number(broker.slice(colon + 1)) };
 }
 
-/** What stands for the connection on the server's side: the tests' own kind, over a relay. */
+/** The server-side connection object that the tests expect, backed by a relay. */
 function connectionOf(socket: Socket): Connection {
   if (current !== "") say({ test: current, event: "relayed" });
   const Constructor = require("mqtt-connection") as new (stream: Relay) => Connection;
@@ -72,7 +72,7 @@ function connectionOf(socket: Socket): Connection {
     published.add(keyOf(packet));
   });
   const publish = connection.publish.bind(connection);
-  // A test that sends its client's publish back does what the broker has done already.
+  // The broker has already delivered a publish that the test echoes to its client.
   connection.publish = (packet, ...rest) =>
     published.has(keyOf(packet)) ? undefined : publish(packet, ...rest);
   return connection;

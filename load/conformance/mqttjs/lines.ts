@@ -1,4 +1,4 @@
-/** What the gateway writes down, and how it is read: one line for each thing that happens to a test. */
+/** The gateway's output: one line for each event of a test. */
 import { z } from "zod";
 
 const LINE = z.object({
@@ -17,7 +17,7 @@ export interface Outcome {
   relayed: boolean;
 }
 
-/** Undefined for what is printed besides. */
+/** Undefined for other output. */
 export function testLine(text: string): TestLine | undefined {
   return text.startsWith('@{"test":') ? LINE.parse(JSON.parse(text.slice(1))) : undefined;
 }

@@ -1,5 +1,5 @@
 /**
- * A connection of a client under test, passed on to the broker. The test sees what the client sends, may put publishes of its own
+ * A connection of a client under test, passed on to the broker. The test sees the client's packets, may put publishes of its own
  * between the broker's packets, and may break the connection off, as it does with the mock server that it was written for.
  */
 import { connect, type Socket } from "node:net";
@@ -40,7 +40,7 @@ class Packets {
   }
 }
 
-/** Hears what the client sends; what is written to it goes to the client. */
+/** Reads come from the client, and writes go to the client. */
 export class Relay extends Duplex {
   readonly #client: Socket;
   readonly #broker: Socket;

@@ -1,6 +1,6 @@
 /**
  * MQTT.js's own client tests against a broker, from a checkout of it with its dependencies installed. Its tests play with a server of
- * their own; where that server only does what every broker does, a gateway puts the broker in its place.
+ * their own; where that server acts as an ordinary broker, a gateway puts the broker in its place.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";

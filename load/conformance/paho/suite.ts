@@ -10,10 +10,10 @@ import { PAHO_5, PAHO_311 } from "../names.js";
 import { type Failure, notRun, type Skipped, type SuiteReport } from "../report.js";
 import { DRIVER } from "./driver.js";
 
-/** What a broker needs to be told for these suites: a keep-alive of 60 s at most, and a filter that nobody may subscribe to. */
+/** The suites expect a keep-alive of at most 60 s and one forbidden filter. */
 export const PAHO_FLAGS = ["--max-keep-alive", "60s", "--deny-subscribe", "test/nosubscribe"] as const;
 
-/** Some tests wait for what never comes when they fail. */
+/** Some tests hang when they fail. */
 const TEST_MS_MAX = 90_000;
 
 const FILES: Readonly<Record<string, string>> = {
@@ -33,7 +33,7 @@ interface Suite {
   readonly address: Address;
 }
 
-/** What the driver prints for us, the last of it; or why there is nothing. */
+/** The driver's last result, or the reason why there is none. */
 async function runDriver(suite: Suite, test: string): Promise<{ readonly line: unknown } | string> {
   const { host, port } = suite.address;
   const args = ["-c", DRIVER, suite.script, host, String(port), test];

@@ -18,7 +18,7 @@ export interface Answer {
   readonly body: Buffer;
 }
 
-/** What is compared. */
+/** The parts of a packet that are compared. */
 interface Parts {
   readonly packetId: number;
   /** Everything but the identifier that has to agree. */
@@ -107,7 +107,7 @@ function connackParts({ body }: Answer): Parts {
 const SUCCESS = 0;
 const NO_MATCHING_SUBSCRIBERS = 0x10;
 
-/** A server that knows that nobody subscribes MAY say so (MQTT 5.0, 3.4.2.1 and 3.5.2.1); reason strings are its own. */
+/** A server MAY report "no matching subscribers" (MQTT 5.0, 3.4.2.1 and 3.5.2.1); reason strings are its own. */
 function acknowledgementParts({ body }: Answer): Parts {
   const reason = body.length > 2 ? body.readUInt8(2) : SUCCESS;
   return {

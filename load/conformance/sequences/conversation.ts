@@ -4,7 +4,7 @@ import { PacketReader } from "../../lib/mqtt-packets.js";
 import type { Address } from "../../lib/server.js";
 import type { Answer } from "./answer.js";
 
-/** What came next: a packet, the end of the connection, or nothing in time. */
+/** A packet, the end of the connection, or nothing in time. */
 export type Heard = Answer | "closed" | "silence";
 
 export class Conversation {

@@ -71,7 +71,7 @@ function stepOf(message: Message): Step {
   }
 }
 
-/** The sequences of one file's text, in its order. Throws when it is not what we know. */
+/** The sequences of one file's text, in its order. Throws for an unknown format. */
 export function sequencesOf(file: string, text: string): readonly Sequence[] {
   return FILE.parse(JSON.parse(text))
     .filter(({ disable }) => disable !== true)

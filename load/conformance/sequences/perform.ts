@@ -53,7 +53,7 @@ class Performance {
   readonly #options: PerformOptions;
   readonly #conversation: Conversation;
   readonly #ids = new ChosenIds();
-  /** What came before its turn. */
+  /** Packets that arrived before their turn. */
   readonly #early: Answer[] = [];
   #isConnected = false;
   #sentConnect = false;
@@ -121,7 +121,7 @@ class Performance {
     }
   }
 
-  /** Of the other stream than what is wanted, and wanted later. */
+  /** Whether the packet belongs to the other stream and is expected later. */
   #mayBeEarly(wanted: Answer, got: Answer, later: readonly Step[]): boolean {
     const isPublish = ({ first }: Answer): boolean => first >> 4 === PUBLISH;
     if (isPublish(wanted) === isPublish(got)) return false;
@@ -169,7 +169,7 @@ class Performance {
         helper.send(generate({ cmd: "pubrel", messageId: 1 }));
         await expect(7);
       }
-      // At QoS 0 nothing tells that it is there, but the answer to what comes behind it.
+      // QoS 0 has no acknowledgement; the PINGRESP shows that the broker has read the publish.
       helper.send(PINGREQ);
       await expect(13);
     } finally {
@@ -178,7 +178,7 @@ class Performance {
   }
 }
 
-/** Performs a sequence; resolves with what was not as the file has it, or null. */
+/** Performs a sequence; resolves with the deviation from the file, or null. */
 export async function perform(sequence: Sequence, options: PerformOptions): Promise<string | null> {
   const conversation = await Conversation.open(options.address);
   try {

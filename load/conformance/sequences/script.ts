@@ -2,7 +2,7 @@
 
 const WIDTHS: Readonly<Record<string, number>> = { i: 1, H: 2, k: 2, m: 2, s: 2, L: 4 };
 
-/** A variable byte integer; values beyond what the standard allows give five bytes, which is what some tests want. */
+/** A variable byte integer; values beyond the standard's maximum give five bytes, as some tests need. */
 function variableBytes(value: number): number[] {
   const bytes: number[] = [];
   let rest = value;

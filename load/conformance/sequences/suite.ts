@@ -15,7 +15,7 @@ const WIDTH = 8;
 const PATIENCE_MS = 5_000;
 const SUBACK_FIRST = 0x90;
 
-/** Whether another sequence at the same time could change what happens. */
+/** Whether another sequence at the same time could change the outcome. */
 function isSociable({ connects, steps }: Sequence): boolean {
   return (
     !connects ||
