@@ -115,7 +115,8 @@ export async function runCourse(
     await trial.waitForAcknowledged(ROUND_WARM_UP_ACKNOWLEDGED);
     const told = await round(course, number);
     await Promise.all([trial.stopLoad(), crew?.stopLoad()]);
-    await Promise.all([trial.check(`round ${number}`), crew?.check()]);
+    await trial.check(`round ${number}`);
+    await crew?.check();
     return `${told}; ${trial.history.acknowledgedCount} acknowledged`;
   });
   trial.forgetReadings();
