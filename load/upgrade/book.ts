@@ -2,6 +2,8 @@
 
 import { type Attempt, History, keyOf, parseKey } from "../harness/history.js";
 
+const COPY_MARK = "~";
+
 export class Book extends History {
   /** A connection broke with this publish unanswered at QoS 1: its client sends it again, as a message of its own. */
   sentAgain({ publisher, sequence, topic }: Attempt): void {
@@ -10,6 +12,11 @@ export class Book extends History {
       this.invoke(copyName(publisher, copy), sequence, topic);
       return;
     }
+  }
+
+  /** The answer to a resent publish is recorded for its original, so a copy never has one. */
+  override get unanswered(): readonly string[] {
+    return super.unanswered.filter((key) => !key.includes(COPY_MARK));
   }
 
   /** The number of the last message of a topic that was acknowledged; -1 for none. */
@@ -36,7 +43,7 @@ export class Book extends History {
 }
 
 function copyName(publisher: string, copy: number): string {
-  return `${publisher}~${copy}`;
+  return `${publisher}${COPY_MARK}${copy}`;
 }
 
 function copyKey(publisher: string, sequence: number, copy: number): string {

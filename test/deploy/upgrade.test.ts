@@ -84,7 +84,9 @@ describe("the book", () => {
     const book = new Book();
     const attempt = book.invoke("p", 0, "t", { qos: 1 });
     book.sentAgain(attempt);
+    expect(book.unanswered).toEqual(["p:0"]);
     book.ok(attempt);
+    expect(book.unanswered).toEqual([]);
     expect(storedTwice(book)).toEqual([]);
   });
 
