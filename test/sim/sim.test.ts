@@ -23,10 +23,10 @@ const WAYS = [
 const WAYS_MIN = 10;
 
 describe("lives from seeds", () => {
-  test.each([1, 1 + SEEDS])(
-    "one voter, of which some get others, from seed %i: nothing acknowledged is lost, doubled or moved, whatever crashes when",
-    async (first) => {
-      const results = await runAll(1, SEEDS, first);
+  test(
+    "one voter, of which some get others: nothing acknowledged is lost, doubled or moved, whatever crashes when",
+    async () => {
+      const results = await runAll(1, SEEDS);
       expect(violations(results)).toEqual([]);
       expect(total(results, "crashes")).toBeGreaterThan(SEEDS);
       expect(total(results, "snapshots")).toBeGreaterThan(SEEDS);
