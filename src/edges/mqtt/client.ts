@@ -108,7 +108,8 @@ export class Client implements PacketHandler, ConnectedClient {
     this.#keepAlive = new KeepAlive({
       clock: context.clock,
       keepAliveSeconds,
-      isHeld: () => connection.isHeldBy(SERVER_HOLDS),
+      // A client whose DISCONNECT waits in the pacer sends no more pings.
+      isHeld: () => connection.isHeldBy(SERVER_HOLDS) || this.hasUnhandled,
       onSilent: () => connection.refuse("keep_alive_timeout", "no packet within 1.5 times the keep-alive"),
     });
   }
