@@ -1,5 +1,5 @@
 /** The node's /access routes: requests with checked answers, and the output that the access commands share. */
-import { z } from "zod";
+import * as z from "zod";
 import { quoted } from "../../../clients/format.js";
 import type { AccessGrant } from "../../access/model.js";
 import { toggle } from "../../config/kinds.js";

@@ -1,7 +1,7 @@
 /** The HTTP edge with the real gate and authenticator, a clock in the test's hand, and the users root (in @admins), ann and bob. */
 import { createHmac } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
-import { type AccessChange, NO_LIMITS, type Right, type UserLimits } from "../../../src/access/model.js";
+import type { AccessChange } from "../../../src/access/model.js";
 import type { HttpEdgeOptions } from "../../../src/edges/http/server.js";
 import { createLogger } from "../../../src/runtime/logger.js";
 import { createAuthenticator } from "../../../src/security/authenticator.js";
@@ -39,23 +39,7 @@ export const user = (name: string): AccessChange => ({
   groups: [],
   blocked: false,
 });
-export const grant = (to: string, right: Right, filter: string): AccessChange => ({
-  op: "grant",
-  to,
-  right,
-  filter,
-});
-export const revoke = (to: string, right: Right, filter: string): AccessChange => ({
-  op: "revoke",
-  to,
-  right,
-  filter,
-});
-export const limit = (to: string, limits: Partial<UserLimits>): AccessChange => ({
-  op: "set-limits",
-  to,
-  limits: { ...NO_LIMITS, ...limits },
-});
+export { grant, limit, revoke } from "../../unit/access/changes.js";
 
 /** `line` is a method and a path. `outcome` is the code of a problem, or else the status. */
 export async function ask(url: string, line: string, headers: Headers = {}, sent?: unknown) {
