@@ -15,7 +15,8 @@ import { jangada, LOAD_CPU, type Running } from "./contestants.js";
 import type { BenchOptions } from "./rounds.js";
 import { GRANTS_TARGET } from "./targets.js";
 
-const WARM_UP_MS = 2_000;
+/** The two nodes and their optimising compilers share one core. */
+const WARM_UP_MS = 7_000;
 const PAIRS_PER_ROUND = 2;
 const SUBSCRIBERS = 20;
 /** Each for reading and writing. The load uses the last. */
@@ -29,9 +30,19 @@ interface Workload {
   readonly protocol: "mqtt" | "http";
   readonly loader: string;
   readonly args: object;
+  /** The open node gets the same bytes and ignores the login, which leaves out the cost of a longer request. */
+  readonly logsInAtBoth?: boolean;
   /** Messages that went through, and failures. */
   count(report: unknown): readonly [number, number];
 }
+
+const HTTP: Workload = {
+  name: "HTTP publishes, 50 connections",
+  protocol: "http",
+  loader: "http-load",
+  args: { path: "/topics/load%2Fshop%2F0/messages", connections: 50, base: MEASURED_BASE },
+  count: ({ answered, refused }: HttpLoadReport) => [answered, refused],
+};
 
 const WORKLOADS: readonly Workload[] = [
   {
@@ -48,13 +59,8 @@ const WORKLOADS: readonly Workload[] = [
     args: { topic: "load/shop/0", subscribers: SUBSCRIBERS, samples: 0, window: 2_000 },
     count: ({ published, delivered }: FanoutReport) => [published, published * SUBSCRIBERS - delivered],
   },
-  {
-    name: "HTTP publishes, 50 connections",
-    protocol: "http",
-    loader: "http-load",
-    args: { path: "/topics/load%2Fshop%2F0/messages", connections: 50, base: MEASURED_BASE },
-    count: ({ answered, refused }: HttpLoadReport) => [answered, refused],
-  },
+  HTTP,
+  { ...HTTP, name: "the same, Authorization sent to both", logsInAtBoth: true },
 ];
 
 /** Processor time of the node per message, in nanoseconds. */
@@ -97,7 +103,10 @@ async function measurePair(workload: Workload, options: BenchOptions): Promise<[
     const account = await administrator.addUser("shop");
     for (const filter of FILTERS) await administrator.grant("shop", ["read", "write"], filter);
     const both = (ms: number): Promise<[number, number]> =>
-      Promise.all([costOf(workload, open, ms), costOf(workload, closed, ms, account)]);
+      Promise.all([
+        costOf(workload, open, ms, workload.logsInAtBoth ? account : undefined),
+        costOf(workload, closed, ms, account),
+      ]);
     await both(WARM_UP_MS);
     const costs = await both(options.seconds * 1000);
     await checkStored(closed, account);
