@@ -1,4 +1,5 @@
 /** Runs one node from start to exit code, and logs the ready line and the reason for the exit. */
+
 import { asError } from "../../common/errors.js";
 import { readClusterSecret } from "../config/secret-file.js";
 import type { ServeConfig } from "../config.js";
@@ -9,6 +10,7 @@ import { type RunningNode, startNode } from "../node.js";
 import { systemClock } from "../runtime/clock.js";
 import { createLogger, type Logger, type LogLevel } from "../runtime/logger.js";
 import { greeting } from "./greeting.js";
+import { keepTickShape } from "./tick-shape.js";
 
 async function loggerFor(level: LogLevel): Promise<Logger> {
   if (!process.stdout.isTTY) return createLogger(level);
@@ -18,6 +20,7 @@ async function loggerFor(level: LogLevel): Promise<Logger> {
 
 /** Runs a node until it is told to stop or has to; gives the exit code. Throws `ConfigError` for a bad secret or TLS file, before anything runs. */
 export async function runNode(config: ServeConfig): Promise<number> {
+  keepTickShape();
   const secret = config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile);
   // No --log-level silences the ready line or a fatal one.
   const loud = await loggerFor("info");
