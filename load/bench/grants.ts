@@ -2,7 +2,7 @@
  * The cost of access control per message: a user with ten grants against an open node. Both nodes run at the same time on one core,
  * so the scheduler interleaves them and the machine's noise hits both alike. Each pair is new processes, since compilers differ by run.
  */
-import { type Account, Administrator, basic } from "../lib/accounts.js";
+import { type Account, Administrator, basic, post } from "../lib/accounts.js";
 import { Loader } from "../lib/loader.js";
 import { cpuSeconds } from "../lib/machine.js";
 import { MEASURED_BASE } from "../lib/sequence.js";
@@ -101,7 +101,11 @@ async function measurePair(workload: Workload, options: BenchOptions): Promise<[
   try {
     const administrator = await Administrator.first(closed.http);
     const account = await administrator.addUser("shop");
-    for (const filter of FILTERS) await administrator.grant("shop", ["read", "write"], filter);
+    for (const [at, filter] of FILTERS.entries()) {
+      await administrator.grant("shop", ["read", "write"], filter);
+      // V8 specialises the HTTP server of a node that has only ever seen one route, so the open node is managed too.
+      if (open.http !== null) await post(open.http, "/topics", { name: `other/${at}` });
+    }
     const both = (ms: number): Promise<[number, number]> =>
       Promise.all([
         costOf(workload, open, ms, workload.logsInAtBoth ? account : undefined),

@@ -15,7 +15,7 @@ export function basic({ name, password }: Account): string {
   return `Basic ${Buffer.from(`${name}:${password}`).toString("base64")}`;
 }
 
-async function post(address: Address, path: string, body: object, account?: Account): Promise<string> {
+export async function post(address: Address, path: string, body: object, account?: Account): Promise<string> {
   const login = account === undefined ? {} : { authorization: basic(account) };
   const headers = { "content-type": "application/json", ...login };
   const url = `http://${address.host}:${address.port}${path}`;
