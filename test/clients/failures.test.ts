@@ -217,7 +217,10 @@ describe("a subscription", () => {
       for (const [i, text] of texts.entries()) {
         await publisher.publish("moves", text);
         // Two of the three die under it.
-        if (i === 100 || i === 200) await doors.get(open.at(-1) ?? "")?.close();
+        if (i !== 100 && i !== 200) continue;
+        // The wait before a reconnect is random, and may outlast a hundred publishes.
+        await expect.poll(() => open, { timeout: 10_000 }).toHaveLength(i / 100);
+        await doors.get(open.at(-1) ?? "")?.close();
       }
       expect((await reading).map((message) => message.text())).toEqual(texts);
       expect(new Set(open).size).toBe(3);
