@@ -8,6 +8,7 @@ export const ANONYMOUS = "@anonymous";
 export const USERS = "@users";
 /** Every right. Tokens and certificates never confer it. */
 export const ADMINS = "@admins";
+export const BUILT_IN_GROUPS: readonly string[] = [ADMINS, ANONYMOUS, EVERYONE, USERS];
 
 export interface User {
   readonly name: string;

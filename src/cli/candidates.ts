@@ -1,8 +1,8 @@
 /** The words that can complete a command line: from the commands' own tables, and names from the node. */
 
 import { parseArgs } from "node:util";
+import { BUILT_IN_GROUPS } from "../access/model.js";
 import { limits } from "../limits.js";
-import { BUILT_IN_GROUPS } from "./access/names.js";
 import type { CliCommand } from "./command.js";
 import { address, fieldsOf, jsonOf, request } from "./http.js";
 import { logIn, type NodeOptions } from "./login/log-in.js";

@@ -1,14 +1,13 @@
 /** From the claims of a token with a good signature to its user, groups and end. */
 import type { JWTPayload } from "jose";
 import { isGroupName, isUserName } from "../access/check.js";
-import { ADMINS, ANONYMOUS, EVERYONE, type Login, USERS } from "../access/model.js";
+import { BUILT_IN_GROUPS, type Login } from "../access/model.js";
 import { JangadaError } from "../errors.js";
 import type { IssuerSettings } from "./issuers.js";
 import { isRecord } from "./token-keys.js";
 
 export type Bearer = Pick<Login, "user" | "groups" | "expiresAtMs">;
 
-const BUILT_IN: readonly string[] = [ADMINS, ANONYMOUS, EVERYONE, USERS];
 /** These list their values with spaces between. In any other claim a space is part of the name. */
 const SCOPE_CLAIMS = ["scope", "scp"];
 /** The year 5138. An `exp` in milliseconds lies beyond it, and would make a token last for ever. */
@@ -59,5 +58,7 @@ export function conferredGroups(names: readonly unknown[]): string[] {
   const groups = names
     .filter((name) => typeof name === "string")
     .map((name) => (name.startsWith("@") ? name : `@${name}`));
-  return [...new Set(groups)].filter((group) => isGroupName(group) && !BUILT_IN.includes(group)).sort();
+  return [...new Set(groups)]
+    .filter((group) => isGroupName(group) && !BUILT_IN_GROUPS.includes(group))
+    .sort();
 }

@@ -10,10 +10,10 @@ export const SLICE_TIMEOUT_MS = 600_000;
 const HOSTILE_MS_MIN = 250;
 const HOSTILE_MS_MAX = 750;
 
-/** Shorter than short lives, so many from a seed on. */
-export async function runAll(nodes: Size, seeds: number, first = 1): Promise<RunResult[]> {
+/** Shorter than short lives, so many from seed 1 on. */
+export async function runAll(nodes: Size, seeds: number): Promise<RunResult[]> {
   const results: RunResult[] = [];
-  for (let seed = first; seed < first + seeds; seed += 1) {
+  for (let seed = 1; seed <= seeds; seed += 1) {
     const hostileMs = HOSTILE_MS_MIN + ((seed * 89) % (HOSTILE_MS_MAX - HOSTILE_MS_MIN));
     results.push(await run({ length: "short", seed, nodes, profile: { hostileMs } }));
   }

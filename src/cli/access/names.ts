@@ -1,8 +1,6 @@
 /** Groups and rights as people type them. */
-import { ADMINS, ANONYMOUS, EVERYONE, type Right, USERS } from "../../access/model.js";
+import { ANONYMOUS, EVERYONE, type Right, USERS } from "../../access/model.js";
 import { ConfigError } from "../../errors.js";
-
-export const BUILT_IN_GROUPS: readonly string[] = [ADMINS, ANONYMOUS, EVERYONE, USERS];
 
 export function listOf(text: string): string[] {
   return text.split(",").flatMap((word) => word.trim() || []);

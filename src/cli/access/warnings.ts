@@ -1,12 +1,12 @@
 /** Warnings about changes that are valid but probably unintended. */
 import { covers, expand, overlap } from "../../access/filters.js";
-import { ADMINS, ANONYMOUS, EVERYONE, type Right, USERS } from "../../access/model.js";
+import { ADMINS, ANONYMOUS, BUILT_IN_GROUPS, EVERYONE, type Right, USERS } from "../../access/model.js";
 import { suggestion } from "../../config/nearest.js";
 import { ClientFailure } from "../failure.js";
 import { isOpen } from "../node-facts.js";
 import { note, oneLine } from "../output.js";
 import { findUser, grantsTo, grantWords, usersOf } from "./api.js";
-import { BUILT_IN_GROUPS, subjectsOf } from "./names.js";
+import { subjectsOf } from "./names.js";
 
 type Warnings = AsyncIterable<string> | readonly string[];
 

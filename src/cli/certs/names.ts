@@ -3,8 +3,9 @@ import type { X509Certificate } from "node:crypto";
 import { isIP } from "node:net";
 import { domainToASCII } from "node:url";
 import { isGroupName, isUserName } from "../../access/check.js";
+import { BUILT_IN_GROUPS } from "../../access/model.js";
 import { ConfigError } from "../../errors.js";
-import { BUILT_IN_GROUPS, groupOf, listOf } from "../access/names.js";
+import { groupOf, listOf } from "../access/names.js";
 import { oneLine } from "../output.js";
 
 /** Characters of a CN or an O (RFC 5280, A.1). */

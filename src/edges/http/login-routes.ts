@@ -1,6 +1,8 @@
 /** /login and /logout: a client asks for its own rights, and a browser trades a password or a token for a cookie. */
+
 import type { FastifyInstance, FastifyRequest } from "fastify";
-import { ANONYMOUS, EVERYONE, type Login, NO_LOGIN, USERS } from "../../access/model.js";
+import { isImpliedGroup } from "../../access/check.js";
+import { type Login, NO_LOGIN } from "../../access/model.js";
 import { JangadaError } from "../../errors.js";
 import { loginBody } from "./access/bodies.js";
 import { cookieName, setCookie } from "./access/headers.js";
@@ -11,8 +13,9 @@ import { schemas } from "./schemas-access.js";
 
 function loginJson({ broker, gate }: HttpContext, login: Login): object {
   const { isAdmin, read, write } = gate.rightsOf(login);
-  const implied = [login.user, EVERYONE, ANONYMOUS, USERS];
-  const groups = broker.access.subjectsOf(login).filter((subject) => !implied.includes(subject));
+  const groups = broker.access
+    .subjectsOf(login)
+    .filter((subject) => subject !== login.user && !isImpliedGroup(subject));
   return { open: gate.isOpen, user: login.user || null, groups, admin: isAdmin, read, write };
 }
 
