@@ -2,10 +2,10 @@
  * Admits or refuses peers, and remembers the address and tag from each handshake. A tag is drawn with the data directory: a
  * known id with another tag has lost its votes and entries, and is refused for good.
  */
-import { ClusterError } from "./errors.js";
+import { ClusterError } from "./base/errors.js";
+import type { NodeId, Roster } from "./base/types.js";
 import type { MetPeer } from "./member-changes.js";
 import type { PeerIdentity } from "./transport/handshake.js";
-import type { NodeId, Roster } from "./types.js";
 
 /** The reason for refusing a peer. Only `member_unknown` is temporary. */
 export type Refusal = "wrong_cluster" | "member_removed" | "member_wiped" | "member_unknown";

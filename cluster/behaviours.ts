@@ -2,10 +2,11 @@
  * Asks the members for the newest behaviour that they know. A behaviour numbers the state machine's rules and grows from
  * release to release. Releases that know only the first do not answer.
  */
+
+import type { NodeId } from "./base/types.js";
 import type { Calls } from "./calls.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 import type { Membership } from "./membership.js";
-import type { NodeId } from "./types.js";
 
 /** The behaviour that every release knows. */
 const FIRST = 1;

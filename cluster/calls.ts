@@ -1,8 +1,8 @@
 /** Requests to peers, each with a deadline: operations of the leader, and snapshot bytes. Only the deadline reveals a lost frame. */
 import { asError } from "../common/errors.js";
-import { ClusterError, type ClusterErrorCode } from "./errors.js";
+import { ClusterError, type ClusterErrorCode } from "./base/errors.js";
+import type { GroupId, NodeId } from "./base/types.js";
 import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport/transport.js";
-import type { GroupId, NodeId } from "./types.js";
 
 /** The caller may keep the view `bytes`. */
 export interface CallAnswer {

@@ -11,8 +11,8 @@ import engineRawNode from "@coaty/consensus.raft/ported/rawnode.js";
 import engineStorage from "@coaty/consensus.raft/ported/storage.js";
 import engineTracker from "@coaty/consensus.raft/ported/tracker/state.js";
 import engineUtil from "@coaty/consensus.raft/ported/util.js";
-import { assertInvariant, ClusterError, invariantError } from "./errors.js";
-import type { LogStore } from "./log/log-store.js";
+import { assertInvariant, invariantError } from "../common/errors.js";
+import { ClusterError } from "./base/errors.js";
 import {
   type ConfState,
   type Entry,
@@ -24,7 +24,8 @@ import {
   PEER_MESSAGE_KINDS,
   type PeerMessage,
   type SnapshotMeta,
-} from "./types.js";
+} from "./base/types.js";
+import type { LogStore } from "./log/log-store.js";
 
 export { pb };
 export const { StateLeader, StateFollower } = engineRaft.StateType;

@@ -1,7 +1,8 @@
 /** The leader's queue of batches that followers have sent. A batch may be dropped: its submitter sends it until it is applied. */
+
+import type { NodeId } from "./base/types.js";
+import type { WarningGate } from "./base/warning-gate.js";
 import type { RaftCore } from "./raft-core.js";
-import type { NodeId } from "./types.js";
-import type { WarningGate } from "./warning-gate.js";
 
 export interface ForwardedProposalsOptions {
   readonly core: Pick<RaftCore, "isLeader" | "append">;

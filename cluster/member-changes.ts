@@ -2,12 +2,13 @@
  * Membership changes, one at a time: any node takes the request and the leader carries it out. The leader also records the
  * members' tags and addresses, and promotes learners that have caught up.
  */
+
+import { ClusterError } from "./base/errors.js";
+import { isNodeId, type LogIndex, type Member, type MembershipChange, type NodeId } from "./base/types.js";
 import { type Calls, pause } from "./calls.js";
-import { ClusterError } from "./errors.js";
 import type { Membership } from "./membership.js";
 import type { CoreStatus } from "./raft-core.js";
 import type { CallParams } from "./transport/transport.js";
-import { isNodeId, type LogIndex, type Member, type MembershipChange, type NodeId } from "./types.js";
 
 /** A peer's address and tag, from its handshake. */
 export interface MetPeer {

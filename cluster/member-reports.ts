@@ -1,9 +1,10 @@
 /** The leader's view of each member, which any node can request. */
+
+import { ClusterError } from "./base/errors.js";
+import type { LogIndex, NodeId } from "./base/types.js";
 import type { Calls } from "./calls.js";
-import { ClusterError } from "./errors.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 import type { CoreStatus } from "./raft-core.js";
-import type { LogIndex, NodeId } from "./types.js";
 
 export interface MemberReport {
   /** Highest entry known to be on the member's disk. */

@@ -3,7 +3,7 @@
  * applied meanwhile, so the changes since the log's base are remembered.
  */
 
-import { assertInvariant } from "./errors.js";
+import { assertInvariant } from "../common/errors.js";
 import {
   type ConfState,
   EMPTY_CONF_STATE,
@@ -13,7 +13,7 @@ import {
   type NodeId,
   type PeerMessage,
   type Roster,
-} from "./types.js";
+} from "./base/types.js";
 
 /** The membership from one entry on. */
 interface Moment {

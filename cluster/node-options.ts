@@ -1,21 +1,12 @@
 /** The options and the status of a `RaftNode`. */
 
+import type { ConfState, GroupId, LogIndex, NodeId, Roster, Ticker } from "./base/types.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { CoreStatus } from "./raft-core.js";
 import type { CrashPoint } from "./ready-loop.js";
 import type { StateMachine } from "./state-machine.js";
 import type { Transport } from "./transport/transport.js";
-import type { ConfState, GroupId, LogIndex, NodeId, Roster } from "./types.js";
-
-/** The embedder's clock. `every` and `after` return a function that cancels the timer. */
-export interface Ticker {
-  every(periodMs: number, task: () => void): () => void;
-  after(delayMs: number, task: () => void): () => void;
-  monotonicMs(): number;
-  /** Wall clock, in milliseconds since 1970, as reported to peers. May jump. */
-  nowMs(): number;
-}
 
 export interface RaftNodeLimits {
   readonly tickMs: number;

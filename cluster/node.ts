@@ -1,9 +1,11 @@
 /** A member of a Raft group: recovers log, snapshots and state machine, connects the core to the peers and runs the Ready loop. */
 import { asError } from "../common/errors.js";
 import { Acquaintances, type Refusal, removedError } from "./acquaintances.js";
+import { ClusterError } from "./base/errors.js";
+import type { LogIndex, MembershipChange, NodeId, PeerMessage } from "./base/types.js";
+import { WarningGate } from "./base/warning-gate.js";
 import { Behaviours } from "./behaviours.js";
 import { Calls } from "./calls.js";
-import { ClusterError } from "./errors.js";
 import { ForwardedProposals } from "./forwarded-proposals.js";
 import { MemberChanges } from "./member-changes.js";
 import { type MemberReport, MemberReports } from "./member-reports.js";
@@ -18,9 +20,7 @@ import { SnapshotReceiver } from "./snapshot-receiver.js";
 import { SnapshotSender } from "./snapshot-sender.js";
 import type { PeerIdentity } from "./transport/handshake.js";
 import type { PeerFrame, PeerView } from "./transport/transport.js";
-import type { LogIndex, MembershipChange, NodeId, PeerMessage } from "./types.js";
 import { WallClocks } from "./wall-clocks.js";
-import { WarningGate } from "./warning-gate.js";
 
 /** Ticks between two runs of the periodic membership and snapshot checks. */
 const CHORE_TICKS = 4;

@@ -17,7 +17,21 @@
  *    membership. Never call its `withProgress`, which destroys the record of messages in flight.
  * 8. Give the engine the real log as its storage, and never answer "snapshot temporarily unavailable": it would throw (engine.ts).
  */
-import { changeOf } from "./change-data.js";
+
+import { assertInvariant } from "../common/errors.js";
+import {
+  type ConfState,
+  EMPTY_HARD_STATE,
+  type Entry,
+  type GroupId,
+  type HardState,
+  type LogIndex,
+  type MembershipChange,
+  type NodeId,
+  type PeerMessage,
+  type SnapshotMeta,
+  type Term,
+} from "./base/types.js";
 import {
   checkChange,
   createEngine,
@@ -41,22 +55,9 @@ import {
   toEngineEntry,
   toEngineMessage,
 } from "./engine.js";
-import { assertInvariant } from "./errors.js";
+import { changeOf } from "./log/change-data.js";
 import type { LogStore } from "./log/log-store.js";
 import type { Transport } from "./transport/transport.js";
-import {
-  type ConfState,
-  EMPTY_HARD_STATE,
-  type Entry,
-  type GroupId,
-  type HardState,
-  type LogIndex,
-  type MembershipChange,
-  type NodeId,
-  type PeerMessage,
-  type SnapshotMeta,
-  type Term,
-} from "./types.js";
 
 export interface CoreOptions extends EngineOptions {
   readonly group: GroupId;

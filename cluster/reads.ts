@@ -3,11 +3,12 @@
  * asking node reads once it has applied that far. Followers ask by a call, not through the engine (engine rule 5). Reads
  * that arrive during an attempt share the next one.
  */
+
+import { ClusterError } from "./base/errors.js";
+import type { LogIndex, NodeId } from "./base/types.js";
 import { type Calls, pause } from "./calls.js";
-import { ClusterError } from "./errors.js";
 import { isCount } from "./log/snapshot-meta.js";
 import type { CoreStatus } from "./raft-core.js";
-import type { LogIndex, NodeId } from "./types.js";
 
 export interface ReadsOptions {
   readonly id: NodeId;

@@ -3,14 +3,8 @@
  * (Raft thesis, section 10.2). A leader's appends and heartbeats leave before its own write: followers write at the same time. Named
  * crash points stand where a crash must be harmless. Nothing is applied, and so nothing acknowledged, before it is on disk.
  */
-import { changeOf } from "./change-data.js";
-import { assertInvariant, invariantError } from "./errors.js";
-import type { LogStore } from "./log/log-store.js";
-import type { SnapshotStore } from "./log/snapshot-store.js";
-import type { Membership } from "./membership.js";
-import type { CoreReady, RaftCore } from "./raft-core.js";
-import type { SnapshotKeeper } from "./snapshot-keeper.js";
-import type { CommittedEntry, StateMachine } from "./state-machine.js";
+
+import { assertInvariant, invariantError } from "../common/errors.js";
 import {
   type Entry,
   EntryKind,
@@ -19,7 +13,14 @@ import {
   type MembershipChange,
   type NodeId,
   type PeerMessage,
-} from "./types.js";
+} from "./base/types.js";
+import { changeOf } from "./log/change-data.js";
+import type { LogStore } from "./log/log-store.js";
+import type { SnapshotStore } from "./log/snapshot-store.js";
+import type { Membership } from "./membership.js";
+import type { CoreReady, RaftCore } from "./raft-core.js";
+import type { SnapshotKeeper } from "./snapshot-keeper.js";
+import type { CommittedEntry, StateMachine } from "./state-machine.js";
 
 /** Where a test or a fault campaign may stop the process. Between any two of them a crash must lose nothing acknowledged. */
 export const CRASH_POINTS = [

@@ -1,11 +1,6 @@
 /** Reconciles log, newest snapshot and state machine at a start. If data is missing, the start fails and names it. */
-import { DAMAGE_REMEDY } from "../common/errors.js";
-import { changeOf } from "./change-data.js";
-import { assertInvariant, ClusterError } from "./errors.js";
-import type { LogStore, RecoveredLog } from "./log/log-store.js";
-import type { SnapshotStore } from "./log/snapshot-store.js";
-import type { Membership } from "./membership.js";
-import type { StateMachine } from "./state-machine.js";
+import { assertInvariant, DAMAGE_REMEDY } from "../common/errors.js";
+import { ClusterError } from "./base/errors.js";
 import {
   type ConfState,
   EntryKind,
@@ -14,7 +9,12 @@ import {
   type NodeId,
   type Roster,
   type SnapshotMeta,
-} from "./types.js";
+} from "./base/types.js";
+import { changeOf } from "./log/change-data.js";
+import type { LogStore, RecoveredLog } from "./log/log-store.js";
+import type { SnapshotStore } from "./log/snapshot-store.js";
+import type { Membership } from "./membership.js";
+import type { StateMachine } from "./state-machine.js";
 
 export interface Stores {
   readonly log: LogStore;

@@ -4,13 +4,13 @@
  * entries that a member needs.
  */
 import { systemCode } from "../common/errors.js";
-import type { ClusterError } from "./errors.js";
+import type { ClusterError } from "./base/errors.js";
+import type { LogIndex, NodeId, SnapshotMeta } from "./base/types.js";
 import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { Membership } from "./membership.js";
 import type { CoreStatus } from "./raft-core.js";
 import type { StateMachine } from "./state-machine.js";
-import type { LogIndex, NodeId, SnapshotMeta } from "./types.js";
 
 export interface SnapshotKeeperOptions {
   readonly log: LogStore;

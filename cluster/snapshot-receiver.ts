@@ -5,13 +5,13 @@
 
 import { crc32 } from "node:zlib";
 import { asError } from "../common/errors.js";
+import { ClusterError, isSnapshotDamage } from "./base/errors.js";
+import type { LogIndex, NodeId, PeerMessage, SnapshotMeta } from "./base/types.js";
 import { type Calls, pause } from "./calls.js";
-import { ClusterError, isSnapshotDamage } from "./errors.js";
 import { fieldsOf, isCount, parseMeta } from "./log/snapshot-meta.js";
 import type { SnapshotFile, SnapshotSink, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
 import { SNAPSHOT_METHODS } from "./snapshot-sender.js";
 import type { CallParams } from "./transport/transport.js";
-import type { LogIndex, NodeId, PeerMessage, SnapshotMeta } from "./types.js";
 
 export interface SnapshotReceiverOptions {
   readonly calls: Calls;

@@ -2,12 +2,13 @@
  * Serves the newest snapshot to peers, in pieces and at a limited rate, and reports each offer's outcome to the core (engine
  * rule 4). A snapshot stays on disk while a peer reads it.
  */
+
+import { ClusterError, isSnapshotDamage } from "./base/errors.js";
+import type { LogIndex, NodeId } from "./base/types.js";
 import { type CallAnswer, type Calls, pause } from "./calls.js";
-import { ClusterError, isSnapshotDamage } from "./errors.js";
 import { plainMeta } from "./log/snapshot-meta.js";
 import type { HeldSnapshot, SnapshotSource, SnapshotStore } from "./log/snapshot-store.js";
 import type { CallParams } from "./transport/transport.js";
-import type { LogIndex, NodeId } from "./types.js";
 
 export const SNAPSHOT_METHODS = {
   open: "snapshot-open",

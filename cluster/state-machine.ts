@@ -2,8 +2,9 @@
  * Port: the application that replication drives. Opaque bytes come in one agreed order; the application turns them into
  * state. The Ready loop is the only caller of `apply` and `restore`, one call at a time.
  */
+
+import type { LogIndex, Term } from "./base/types.js";
 import type { SnapshotSink, SnapshotSource } from "./log/snapshot-store.js";
-import type { LogIndex, Term } from "./types.js";
 
 /** A committed entry as the state machine sees it. `data` is empty for a new leader's entry and for membership changes. */
 export interface CommittedEntry {

@@ -1,8 +1,8 @@
 /** The time by the voters' wall clocks: each node reports its own, and the leader takes the latest that a majority has reached. */
+
+import type { NodeId, Ticker } from "./base/types.js";
 import type { Calls } from "./calls.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
-import type { Ticker } from "./node-options.js";
-import type { NodeId } from "./types.js";
 
 const METHOD = "wall-clock";
 const TIMEOUT_MS = 1_000;

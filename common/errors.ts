@@ -1,4 +1,4 @@
-/** Helpers for thrown values, and the remedy that every report of damaged data ends with. */
+/** Helpers for thrown values, the error that stops a node, and the remedy that every report of damaged data ends with. */
 
 /** The thrown value as an `Error`; any other value becomes the message of a new one. */
 export function asError(thrown: unknown): Error {
@@ -18,3 +18,24 @@ export function isDiskFull(error: unknown): boolean {
 /** A member must not return from a backup: the copy lacks votes and entries that the member acknowledged and that its peers rely on. */
 export const DAMAGE_REMEDY =
   "in a cluster remove the member and join with a new --node-id and an empty --data-dir, alone restore the directory from a backup";
+
+/** The node cannot go on or cannot start (port taken, directory locked, log corrupt): exit code 1 and one line. */
+export class FatalError extends Error {
+  readonly code: string;
+
+  constructor(code: string, message: string, options?: ErrorOptions) {
+    super(message, options);
+    this.name = "FatalError";
+    this.code = code;
+  }
+}
+
+/** Stays on in production: stopping is safer than serving wrong data. Throws `FatalError` with code `invariant`. */
+export function assertInvariant(condition: boolean, message: string): asserts condition {
+  if (!condition) throw invariantError(message);
+}
+
+/** For checks that run for every entry: `assertInvariant` would build the message even when the check passes. */
+export function invariantError(message: string): FatalError {
+  return new FatalError("invariant", message);
+}

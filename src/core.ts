@@ -3,7 +3,7 @@
  * Nothing is decided here.
  */
 import { setTimeout as wait } from "node:timers/promises";
-import { ClusterError } from "../cluster/errors.js";
+import { ClusterError } from "../cluster/base/errors.js";
 import { FileSnapshotStore } from "../cluster/log/file-snapshot-store.js";
 import { SegmentLog } from "../cluster/log/segment-log.js";
 import { RaftNode } from "../cluster/node.js";

@@ -88,18 +88,4 @@ export class ConfigError extends Error {
   }
 }
 
-/** The node cannot go on or cannot start (port taken, directory locked, log corrupt): exit code 1 and one line. */
-export class FatalError extends Error {
-  readonly code: string;
-
-  constructor(code: string, message: string, options?: ErrorOptions) {
-    super(message, options);
-    this.name = "FatalError";
-    this.code = code;
-  }
-}
-
-/** Stays on in production: stopping is safer than serving wrong data. Throws `FatalError` with code `invariant`. */
-export function assertInvariant(condition: boolean, message: string): asserts condition {
-  if (!condition) throw new FatalError("invariant", message);
-}
+export { assertInvariant, FatalError } from "../common/errors.js";

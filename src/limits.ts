@@ -106,7 +106,7 @@ assertInvariant(
 assertInvariant(limits.inflightMax < limits.unsettledMax, "a window must fit into what may be unsettled");
 assertInvariant(
   limits.publishesInFlightMax < limits.unreleasedMax,
-  "whoever stays within the window of his publishes can release them all",
+  "a client that stays within the window of its publishes can release them all",
 );
 assertInvariant(limits.unsettledMax < 65_535 / 2, "packet identifiers are 16 bits (MQTT 3.1.1, 2.3.1)");
 assertInvariant(

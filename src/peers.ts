@@ -3,11 +3,11 @@
  * is a group of one.
  */
 import { createHash } from "node:crypto";
+import { EMPTY_CONF_STATE, type Member, type NodeId } from "../cluster/base/types.js";
 import type { NodeView, Origin } from "../cluster/node-options.js";
 import type { PeerIdentity, RefusalCode } from "../cluster/transport/handshake.js";
 import { TcpTransport } from "../cluster/transport/tcp-transport.js";
 import type { PeerView, Transport } from "../cluster/transport/transport.js";
-import { EMPTY_CONF_STATE, type Member, type NodeId } from "../cluster/types.js";
 import type { JoinTicket, NewMember } from "./cluster-control.js";
 import { joinPeer, peerSettings } from "./config/peer-address.js";
 import { readClusterSecret } from "./config/secret-file.js";

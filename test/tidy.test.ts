@@ -54,12 +54,6 @@ const EXEMPT: readonly Exemption[] = [
   { path: "src/replica/data-directory.ts", reason: "makes and locks the directory, before anything runs" },
 ];
 
-/** Files that no program reaches yet, with the reason; each must still be unreached. */
-const AHEAD: readonly Exemption[] = [];
-
-/** Memory twins, which only tests use and contract suites hold to the real ones. */
-const TWINS = /\/memory-[a-z-]+\.ts$/;
-
 it("there is something to judge", () => {
   expect(core.length).toBeGreaterThan(20);
   expect(tests.map(({ path }) => path)).toContain("test/tidy.test.ts");
@@ -71,7 +65,12 @@ describe("imports", () => {
   });
 
   it("tie no two folders in a circle", () => {
-    expect(folderCircles(core)).toEqual([]);
+    expect(
+      folderCircles([
+        ...core,
+        ...product.filter(under("clients/")).filter((file) => !under("clients/dashboard/")(file)),
+      ]),
+    ).toEqual([]);
   });
 
   it("lead somewhere", () => {
@@ -95,19 +94,9 @@ describe("imports", () => {
     expect(fromTests.map(({ path }) => path)).toEqual([]);
   });
 
-  const corePaths = core.map(({ path }) => path);
-  const ahead = AHEAD.map(({ path }) => path);
-
-  it("reach every file from the program or the load programs", () => {
-    const entries = product.map(({ path }) => path).filter((path) => /^(load|clients)\//.test(path));
-    const judged = corePaths.filter((path) => !TWINS.test(path));
-    expect(deadFiles(everything, ["src/cli/jangada.ts", ...entries], judged)).toEqual(ahead);
-  });
-
-  it("reach every memory twin, and what is ahead of its program, from tests", () => {
-    const entries = tests.map(({ path }) => path);
-    const judged = [...corePaths.filter((path) => TWINS.test(path)), ...ahead];
-    expect(deadFiles(everything, entries, judged)).toEqual([]);
+  it("reach every file from the program", () => {
+    const judged = core.map(({ path }) => path);
+    expect(deadFiles(everything, ["src/cli/jangada.ts"], judged)).toEqual([]);
   });
 });
 
@@ -176,7 +165,7 @@ describe("docs/errors.md", () => {
     const codes = new Set([
       ...Object.keys(ERROR_CODES),
       ...Object.keys(FAILURES),
-      ...wordsOfUnion(find("cluster/errors.ts"), "ClusterErrorCode"),
+      ...wordsOfUnion(find("cluster/base/errors.ts"), "ClusterErrorCode"),
       ...wordsOfUnion(find("src/edges/mqtt/packets/refusal.ts"), "RefusalCode"),
       ...thrownCodes(core),
     ]);

@@ -24,7 +24,7 @@ import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { asError, systemCode } from "../../common/errors.js";
 import { isUnsupported, LOCAL_DISK_REMEDY } from "../../common/node-disk.js";
-import { ClusterError } from "../errors.js";
+import { ClusterError } from "../base/errors.js";
 
 /** A lock that is held. Dies with the process. */
 export interface DirectoryLock {

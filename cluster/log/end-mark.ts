@@ -9,7 +9,7 @@
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, readFully, writeFully } from "../../common/disk.js";
-import { ClusterError } from "../errors.js";
+import { ClusterError } from "../base/errors.js";
 
 export const END_MARK_NAME = "end.mark";
 

@@ -2,8 +2,8 @@
  * Term and place of every entry since the log's base: three typed columns in chunks, 16 bytes an entry and no object. Contiguous
  * from `first` to `next - 1`; grows and is cut at the end, lets go at the front.
  */
-import { assertInvariant, invariantError } from "../errors.js";
-import type { LogIndex, Term } from "../types.js";
+import { assertInvariant, invariantError } from "../../common/errors.js";
+import type { LogIndex, Term } from "../base/types.js";
 
 const CHUNK_ENTRIES = 4096;
 /** Places are multiples of 8, so 32 bits reach 32 GiB into a segment. */

@@ -2,9 +2,9 @@
  * Old entries, read back from the segments at once: the engine asks for them in the middle of a step. Whole frames are read and both
  * checksums compared, so that damage that came after the start is found and not sent to a follower.
  */
-import { DAMAGE_REMEDY } from "../../common/errors.js";
-import { assertInvariant, ClusterError } from "../errors.js";
-import type { Entry, LogIndex } from "../types.js";
+import { assertInvariant, DAMAGE_REMEDY } from "../../common/errors.js";
+import { ClusterError } from "../base/errors.js";
+import type { Entry, LogIndex } from "../base/types.js";
 import type { EntryIndex } from "./entry-index.js";
 import { FrameReader } from "./frame-reader.js";
 import { type RecordView, readRecord } from "./record.js";

@@ -4,10 +4,10 @@
  */
 import { basename, join } from "node:path";
 import { type Disk, readFully, readWhole, unlessMissing, writeFully } from "../../common/disk.js";
-import { systemCode } from "../../common/errors.js";
+import { assertInvariant, systemCode } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
-import { assertInvariant, ClusterError, toDiskError } from "../errors.js";
-import type { GroupId, SnapshotMeta } from "../types.js";
+import { ClusterError, toDiskError } from "../base/errors.js";
+import type { GroupId, SnapshotMeta } from "../base/types.js";
 import { decodeManifest, encodeManifest, MANIFEST_NAME, type SnapshotManifest } from "./snapshot-manifest.js";
 import type {
   HeldSnapshot,

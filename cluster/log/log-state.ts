@@ -2,8 +2,15 @@
  * The log's state in memory: hard state, base, and term and place of each entry. Recovery and append drive it with the same
  * calls; it does no I/O. The tests' memory log shares the checks.
  */
-import { assertInvariant, ClusterError, invariantError } from "../errors.js";
-import { EMPTY_HARD_STATE, type HardState, type LogIndex, type SnapshotMeta, type Term } from "../types.js";
+import { assertInvariant, invariantError } from "../../common/errors.js";
+import { ClusterError } from "../base/errors.js";
+import {
+  EMPTY_HARD_STATE,
+  type HardState,
+  type LogIndex,
+  type SnapshotMeta,
+  type Term,
+} from "../base/types.js";
 import { EntryIndex } from "./entry-index.js";
 import type { LogAppend } from "./log-store.js";
 

@@ -3,7 +3,7 @@
  * asks for terms and entries in the middle of a step. Implementations: segment-log.ts (disk), and a memory twin in
  * test/support. One contract suite runs on both.
  */
-import type { Entry, HardState, LogIndex, SnapshotMeta, Term } from "../types.js";
+import type { Entry, HardState, LogIndex, SnapshotMeta, Term } from "../base/types.js";
 
 /** The durable part of one Ready, written atomically as one checksummed frame. */
 export interface LogAppend {

@@ -2,7 +2,7 @@
  * The newest entries, kept in memory so that a read near the head of the log never touches the disk. A contiguous run that
  * ends at the log's last entry (or is empty), bounded by bytes.
  */
-import type { Entry, LogIndex } from "../types.js";
+import type { Entry, LogIndex } from "../base/types.js";
 
 /** Approximate memory of an entry besides its payload, so that many small entries are bounded too. */
 const ENTRY_OVERHEAD_BYTES = 128;

@@ -7,7 +7,7 @@
  *     per entry: f64 term, u8 kind, u32 length
  *     the entries' data one after the other, then zeros to a multiple of 8
  */
-import { assertInvariant } from "../errors.js";
+import { assertInvariant } from "../../common/errors.js";
 import {
   type Entry,
   EntryKind,
@@ -15,7 +15,7 @@ import {
   type LogIndex,
   type SnapshotMeta,
   type Term,
-} from "../types.js";
+} from "../base/types.js";
 import { isCount, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 
 /** The contents of one frame. */

@@ -10,8 +10,8 @@
 import { join } from "node:path";
 import type { Disk } from "../../common/disk.js";
 import { DAMAGE_REMEDY } from "../../common/errors.js";
-import { ClusterError, toDiskError } from "../errors.js";
-import type { GroupId } from "../types.js";
+import { ClusterError, toDiskError } from "../base/errors.js";
+import type { GroupId } from "../base/types.js";
 import { END_MARK_NAME, provenSequence } from "./end-mark.js";
 import { FrameReader } from "./frame-reader.js";
 import { LogState } from "./log-state.js";

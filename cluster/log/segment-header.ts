@@ -8,8 +8,8 @@
  */
 import { crc32 } from "node:zlib";
 import { DAMAGE_REMEDY } from "../../common/errors.js";
-import { ClusterError } from "../errors.js";
-import type { GroupId, HardState, LogIndex, SnapshotMeta } from "../types.js";
+import { ClusterError } from "../base/errors.js";
+import type { GroupId, HardState, LogIndex, SnapshotMeta } from "../base/types.js";
 import { ALIGNMENT, roundUp } from "./record.js";
 import { fieldsOf, isCount, parseHardState, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 

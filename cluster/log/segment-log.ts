@@ -5,9 +5,10 @@
  */
 import { join } from "node:path";
 import { type Disk, writeFully } from "../../common/disk.js";
+import { assertInvariant, invariantError } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
-import { assertInvariant, type ClusterError, invariantError, toDiskError } from "../errors.js";
-import type { Entry, GroupId, LogIndex, SnapshotMeta, Term } from "../types.js";
+import { toDiskError } from "../base/errors.js";
+import type { Entry, GroupId, LogIndex, SnapshotMeta, Term } from "../base/types.js";
 import { EndMark } from "./end-mark.js";
 import { ByteBudget, readEntries } from "./entry-reader.js";
 import { FRAME_HEADER_BYTES, FrameEncoder } from "./frame.js";
@@ -62,7 +63,7 @@ export class SegmentLog implements LogStore {
   #turn: Promise<void> = Promise.resolve();
   /** Dropping of old segments: one after the other, oldest first, beside the appends. */
   #dropping: Promise<void> = Promise.resolve();
-  #failure: ClusterError | null = null;
+  #failure: Error | null = null;
   /** `null` where writes are left to the operating system: nothing is known to be on the disk then. */
   #endMark: EndMark | null = null;
   #isMarkingEnd = false;
@@ -332,7 +333,7 @@ export class SegmentLog implements LogStore {
     return this.#dropping;
   }
 
-  #fail(error: unknown, doing: string): ClusterError {
+  #fail(error: unknown, doing: string): Error {
     this.#failure ??= toDiskError(error, doing);
     return this.#failure;
   }

@@ -1,7 +1,7 @@
 /** A snapshot's list of files (pure): JSON with its own checksum. */
 import { crc32 } from "node:zlib";
-import { ClusterError } from "../errors.js";
-import type { GroupId, SnapshotMeta } from "../types.js";
+import { ClusterError } from "../base/errors.js";
+import type { GroupId, SnapshotMeta } from "../base/types.js";
 import { fieldsOf, isCount, parseJson, parseMeta, plainMeta } from "./snapshot-meta.js";
 import type { SnapshotFile } from "./snapshot-store.js";
 

@@ -2,7 +2,7 @@
  * Text form of hard state and snapshot markers where they are written rarely (segment headers, markers, manifests): JSON
  * under the enclosing format's checksum. Reading gives `null` for anything that is not exactly the shape.
  */
-import type { ConfState, HardState, Member, NodeId, Roster, SnapshotMeta } from "../types.js";
+import type { ConfState, HardState, Member, NodeId, Roster, SnapshotMeta } from "../base/types.js";
 
 /** Exactly the fields of a marker, whatever else the caller's object carries. */
 export function plainMeta(meta: SnapshotMeta): SnapshotMeta {

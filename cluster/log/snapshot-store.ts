@@ -3,7 +3,7 @@
  * a manifest and renamed into place, so that it is there complete or not at all. Implementations: file-snapshot-store.ts
  * (disk), and a memory twin in test/support.
  */
-import type { SnapshotMeta } from "../types.js";
+import type { SnapshotMeta } from "../base/types.js";
 
 /** Receives the files of one snapshot while it is taken. Names are plain (`[a-z0-9.-]+`), one level. */
 export interface SnapshotSink {

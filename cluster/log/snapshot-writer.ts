@@ -6,8 +6,8 @@
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { type Disk, type DiskFile, readFully, writeFully } from "../../common/disk.js";
-import { systemCode } from "../../common/errors.js";
-import { assertInvariant, ClusterError, toDiskError } from "../errors.js";
+import { assertInvariant, systemCode } from "../../common/errors.js";
+import { ClusterError, toDiskError } from "../base/errors.js";
 import { isFileName } from "./snapshot-manifest.js";
 import type { SnapshotFile, SnapshotSink } from "./snapshot-store.js";
 

@@ -13,8 +13,8 @@
  * a view of it.
  */
 import { crc32 } from "node:zlib";
-import { ClusterError } from "../errors.js";
-import type { GroupId } from "../types.js";
+import { ClusterError } from "../base/errors.js";
+import type { GroupId } from "../base/types.js";
 import { decodeMessage, encodeMessageParts } from "./message-codec.js";
 import type { CallParams, PeerFrame, RequestFrame, ResponseFrame } from "./transport.js";
 

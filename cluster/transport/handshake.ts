@@ -14,7 +14,7 @@
  * cannot be talked down to a plain connection.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
-import { isNodeId, type NodeId } from "../types.js";
+import { isNodeId, type NodeId } from "../base/types.js";
 import { malformedFrame, PROTOCOL_VERSION, PROTOCOL_VERSION_OLDEST, parseFacts } from "./frame-codec.js";
 import type { CallParams, Lane } from "./transport.js";
 

@@ -6,10 +6,17 @@
  *     to, from, context (u16 length + UTF-8), [snapshot: u32 length + JSON], entry count u32,
  *     entries: term f64, index f64, kind u8, length u32, data
  */
-import { isChangeData } from "../change-data.js";
-import { ClusterError } from "../errors.js";
+
+import { ClusterError } from "../base/errors.js";
+import {
+  type Entry,
+  EntryKind,
+  PEER_MESSAGE_KINDS,
+  type PeerMessage,
+  type SnapshotMeta,
+} from "../base/types.js";
+import { isChangeData } from "../log/change-data.js";
 import { parseJson, parseMeta } from "../log/snapshot-meta.js";
-import { type Entry, EntryKind, PEER_MESSAGE_KINDS, type PeerMessage, type SnapshotMeta } from "../types.js";
 
 /** Version of the format; a newer one is refused. */
 export const MESSAGE_VERSION = 1;

@@ -2,7 +2,7 @@
  * A socket that carries frames, for dialer and acceptor alike. Splits the input into frames, joins the output into one
  * write, and reports its end exactly once.
  */
-import { ClusterError } from "../errors.js";
+import { ClusterError } from "../base/errors.js";
 import { FrameDecoder, HANDSHAKE_BODY_BYTES_MAX, type WireFrame } from "./frame-codec.js";
 import type { PeerSocket } from "./peer-sockets.js";
 

@@ -6,7 +6,7 @@
  * stale, and Raft and the callers of requests retry.
  */
 
-import type { NodeId } from "../types.js";
+import type { NodeId } from "../base/types.js";
 import {
   type EncodedFrame,
   encodeLinkFrame,

@@ -5,7 +5,7 @@
  * A dialer without the secret costs a few KiB for a few seconds, and learns nothing of the membership.
  */
 
-import type { NodeId } from "../types.js";
+import type { NodeId } from "../base/types.js";
 import {
   BODY_BYTES_MAX,
   decodeFrame,

@@ -4,9 +4,9 @@
  *
  * No promise is made beyond the port's: frames of a lane arrive in order or not at all, and only from the authenticated peer.
  */
-import { assertInvariant } from "../errors.js";
-import type { NodeId } from "../types.js";
-import { WarningGate } from "../warning-gate.js";
+import { assertInvariant } from "../../common/errors.js";
+import type { NodeId } from "../base/types.js";
+import { WarningGate } from "../base/warning-gate.js";
 import { encodeFrame } from "./frame-codec.js";
 import type { HandshakeSelf, PeerIdentity, RefusalCode } from "./handshake.js";
 import { PeerLink } from "./peer-link.js";

@@ -1,5 +1,5 @@
 /** The options, timings and limits of the TCP transport. */
-import type { NodeId } from "../types.js";
+import type { NodeId } from "../base/types.js";
 import type { Admit, PeerIdentity, RefusalCode } from "./handshake.js";
 import type { Resolve } from "./peer-sockets.js";
 import type { Lane } from "./transport.js";

@@ -3,7 +3,7 @@
  * Frames are values: a transport within one process passes them on as they are, one over a network encodes them
  * (frame-codec.ts). Implementations: tcp-transport.ts, and a memory twin in test/support. One contract suite runs on both.
  */
-import type { GroupId, NodeId, PeerMessage } from "../types.js";
+import type { GroupId, NodeId, PeerMessage } from "../base/types.js";
 
 export interface RaftFrame {
   readonly kind: "raft";

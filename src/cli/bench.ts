@@ -7,14 +7,14 @@ import { count, duration } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
 import { limits } from "../limits.js";
 import { systemRandom } from "../runtime/random.js";
-import { type CliCommand, optionsHelp, readArguments } from "./command.js";
-import { ClientFailure } from "./failure.js";
-import { address, request, SILENCE_MS_MAX, silenceOf, topicPath } from "./http.js";
-import { connectionFailure, problemOf } from "./http-failure.js";
-import { isRefusal, type Proof, proofFor } from "./login/identity.js";
-import { logIn, nodeOptions } from "./login/log-in.js";
-import { note, print } from "./output.js";
+import { type CliCommand, optionsHelp, readArguments } from "./base/command.js";
+import { ClientFailure } from "./base/failure.js";
+import { note, print } from "./base/output.js";
 import { ProgressLine } from "./progress.js";
+import { address, request, SILENCE_MS_MAX, silenceOf, topicPath } from "./remote/http.js";
+import { connectionFailure, problemOf } from "./remote/http-failure.js";
+import { isRefusal, type Proof, proofFor } from "./remote/identity.js";
+import { logIn, nodeOptions } from "./remote/log-in.js";
 import { clientTls } from "./tls/client-tls.js";
 
 const options = {

@@ -3,9 +3,9 @@
 import { parseArgs } from "node:util";
 import { BUILT_IN_GROUPS } from "../access/model.js";
 import { limits } from "../limits.js";
-import type { CliCommand } from "./command.js";
-import { address, fieldsOf, jsonOf, request } from "./http.js";
-import { logIn, type NodeOptions } from "./login/log-in.js";
+import type { CliCommand } from "./base/command.js";
+import { address, fieldsOf, jsonOf, request } from "./remote/http.js";
+import { logIn, type NodeOptions } from "./remote/log-in.js";
 import type { TypedLine } from "./shell-words.js";
 
 /** The shell is blocked while the node is asked. */

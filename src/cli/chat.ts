@@ -6,12 +6,12 @@ import { People, type Said, Seen, saidIn, saidTopic } from "../../clients/chat/w
 import { text } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
 import { systemRandom } from "../runtime/random.js";
+import { type CliCommand, optionsHelp, readArguments } from "./base/command.js";
+import { note, oneLine } from "./base/output.js";
 import type { ChatRoom, RoomOptions } from "./chat-room.js";
-import { type CliCommand, optionsHelp, readArguments } from "./command.js";
-import { address, type Fields, fieldsOf, jsonOf, request, topicPath, urlOption } from "./http.js";
-import { actAs } from "./login/identity.js";
-import { nodeOptions, targetOf } from "./login/log-in.js";
-import { note, oneLine } from "./output.js";
+import { address, type Fields, fieldsOf, jsonOf, request, topicPath, urlOption } from "./remote/http.js";
+import { actAs } from "./remote/identity.js";
+import { nodeOptions, targetOf } from "./remote/log-in.js";
 import { chooseTls } from "./tls/client-tls.js";
 
 const DEFAULT_MQTT = "mqtt://127.0.0.1:1883";
@@ -36,7 +36,7 @@ const ONE_LEVEL = /^[^/+#\p{Cc}]{1,64}$/u;
 export const chat: CliCommand = {
   name: "chat",
   usage: "chat ROOM [flags]",
-  summary: "talk in a room, with whoever is there by terminal, web page or program",
+  summary: "talk in a room, with others who join by terminal, web page or program",
   options,
   takes: ["ROOM"],
   details: () =>

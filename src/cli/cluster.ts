@@ -3,12 +3,12 @@
 import { checkValue } from "../config/check.js";
 import { nodeNumber, toggle } from "../config/kinds.js";
 import { peerAddress } from "../config/peer-kinds.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "./command.js";
-import { ClientFailure } from "./failure.js";
-import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";
-import { logIn, nodeOptions } from "./login/log-in.js";
-import { oneLine, print } from "./output.js";
-import { askedVerb, type Verb, type Verbs } from "./verbs.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
+import { ClientFailure } from "./base/failure.js";
+import { oneLine, print } from "./base/output.js";
+import { askedVerb, type Verb, type Verbs } from "./base/verbs.js";
+import { address, type Fields, fieldsOf, jsonOf, request } from "./remote/http.js";
+import { logIn, nodeOptions } from "./remote/log-in.js";
 
 const options = {
   learner: { kind: toggle(), help: "add: it never votes" },

@@ -4,9 +4,9 @@
  */
 import { suggestion } from "../config/nearest.js";
 import { ConfigError } from "../errors.js";
+import type { CliCommand } from "./base/command.js";
+import { print } from "./base/output.js";
 import { candidatesFor } from "./candidates.js";
-import type { CliCommand } from "./command.js";
-import { print } from "./output.js";
 import { escapedForBash, splitLine } from "./shell-words.js";
 
 /** The exit code that asks the shell to complete file names. */

@@ -5,16 +5,16 @@ import { plainHost } from "../config/hosts.js";
 import { joinPeer } from "../config/peer-address.js";
 import type { ServeConfig } from "../config.js";
 import { ConfigError } from "../errors.js";
-import { type CliCommand, optionsHelp, readArguments, shapesOf } from "./command.js";
+import { type CliCommand, optionsHelp, readArguments, shapesOf } from "./base/command.js";
+import { ClientFailure } from "./base/failure.js";
+import { oneLine, print } from "./base/output.js";
 import { EXAMINATIONS, type Finding } from "./examinations.js";
-import { ClientFailure } from "./failure.js";
 import { localAddress } from "./greeting.js";
-import { nodeUrl, urlOption } from "./http.js";
-import { actAs, isRefusal } from "./login/identity.js";
-import { logIn, nodeOptions } from "./login/log-in.js";
 import { nodeConfig } from "./node-config.js";
 import { examineNode, localGroup } from "./node-examination.js";
-import { oneLine, print } from "./output.js";
+import { nodeUrl, urlOption } from "./remote/http.js";
+import { actAs, isRefusal } from "./remote/identity.js";
+import { logIn, nodeOptions } from "./remote/log-in.js";
 import { serve } from "./serve.js";
 import { caFile, tlsOptions } from "./tls/client-tls.js";
 import { endpointOf } from "./tls/endpoint.js";
@@ -80,7 +80,7 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
     own === null ? config : { ...config, mqttPort: 0, httpPort: 0, peerPort: 0, mqttsPort: 0, httpsPort: 0 };
   for (const examine of EXAMINATIONS) yield* await examine(settings);
   if (config.tlsCert !== null) {
-    const { examineFiles } = await import("./tls/tls-examination.js");
+    const { examineFiles } = await import("./tls-examination.js");
     const running = own && localUrl(config.host, config.httpsPort);
     yield* examineFiles(config, caFile(given), running ? endpointOf(running).host : undefined);
   }
@@ -96,7 +96,7 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
 
 async function certificateAt(base: URL): Promise<readonly Finding[]> {
   if (base.protocol !== "https:") return [];
-  const { examineServed } = await import("./tls/tls-examination.js");
+  const { examineServed } = await import("./tls-examination.js");
   return await examineServed(base);
 }
 

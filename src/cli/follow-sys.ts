@@ -3,12 +3,12 @@
 import { once } from "node:events";
 import mqtt, { type IClientOptions } from "mqtt";
 import { isTopicFilter } from "../topic-names/topic-name.js";
-import { ClientFailure } from "./failure.js";
+import { ClientFailure } from "./base/failure.js";
+import { oneLine } from "./base/output.js";
 import type { FollowRequest } from "./follow.js";
-import { address, SILENCE_MS_MAX } from "./http.js";
-import { mqttRefusal, proofFor } from "./login/identity.js";
-import { nodeFacts } from "./node-facts.js";
-import { oneLine } from "./output.js";
+import { address, SILENCE_MS_MAX } from "./remote/http.js";
+import { mqttRefusal, proofFor } from "./remote/identity.js";
+import { nodeFacts } from "./remote/node-facts.js";
 import { clientTls } from "./tls/client-tls.js";
 
 /** MQTT 5.0, 2.4. */

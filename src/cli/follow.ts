@@ -7,9 +7,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { EventSourceMessage } from "eventsource-parser";
 import { asError } from "../../common/errors.js";
 import type { Random } from "../runtime/random.js";
-import { ClientFailure } from "./failure.js";
-import { open } from "./http.js";
-import { fullJitterMs, isWorthRetrying, waitMs } from "./retry.js";
+import { ClientFailure } from "./base/failure.js";
+import { open } from "./remote/http.js";
+import { fullJitterMs, isWorthRetrying, waitMs } from "./remote/retry.js";
 import { type EventStream, eventStream } from "./sse-events.js";
 
 export interface FollowRequest {

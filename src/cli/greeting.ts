@@ -5,9 +5,9 @@ import { basename, delimiter, dirname, relative, resolve } from "node:path";
 import { quoted } from "../../clients/format.js";
 import type { RunningNode } from "../node.js";
 import { version } from "../runtime/version.js";
-import { DEFAULT_URL } from "./http.js";
-import { DEFAULT_DIRECTORY } from "./login/local-nodes.js";
-import { oneLine } from "./output.js";
+import { oneLine } from "./base/output.js";
+import { DEFAULT_URL } from "./remote/http.js";
+import { DEFAULT_DIRECTORY } from "./remote/local-nodes.js";
 
 /** The `host:port` at which a client on this machine reaches a listener. 0.0.0.0 and :: are not addresses to connect to. */
 export function localAddress(listening: string): string {

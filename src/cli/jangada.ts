@@ -2,9 +2,9 @@
 /** The entry point: runs the command, and turns an error into one line and an exit code. */
 import { ConfigError } from "../errors.js";
 import { version } from "../runtime/version.js";
-import { ClientFailure } from "./failure.js";
+import { ClientFailure } from "./base/failure.js";
+import { endOnBrokenOutput, endWith, note, noteFailure } from "./base/output.js";
 import { commandNamed, help, refuseLateCommand } from "./help.js";
-import { endOnBrokenOutput, endWith, note, noteFailure } from "./output.js";
 
 /** 0: success; 1: failure; 2: wrong usage. */
 async function main(argv: readonly string[]): Promise<number> {

@@ -2,10 +2,10 @@
 import { type Figures, figuresOf, quantileOf, sumOf } from "../../clients/figures.js";
 import { formatBytes, formatNumber, formatSpan } from "../../clients/format.js";
 import { isLoopback } from "../config/hosts.js";
+import { ClientFailure } from "./base/failure.js";
 import type { Finding } from "./examinations.js";
-import { ClientFailure } from "./failure.js";
-import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";
-import { isOpen, nodeFacts } from "./node-facts.js";
+import { address, type Fields, fieldsOf, jsonOf, request } from "./remote/http.js";
+import { isOpen, nodeFacts } from "./remote/node-facts.js";
 
 const LAG_ENTRIES_MAX = 10_000;
 const APPEND_MS_MAX = 100;

@@ -1,6 +1,6 @@
 /** A progress line on standard error, overwritten in place and shown only on a terminal. */
 import { formatNumber, formatSpan } from "../../clients/format.js";
-import { print } from "./output.js";
+import { print } from "./base/output.js";
 
 const BAR_WIDTH = 20;
 const SHOWN_EVERY_MS = 100;

@@ -4,13 +4,13 @@
  */
 import { constants } from "node:os";
 import { limits } from "../limits.js";
-import { ClientFailure } from "./failure.js";
-import type { Fields } from "./http.js";
-import { type Input, inputOf, lineBatches } from "./input.js";
-import { note } from "./output.js";
+import { ClientFailure } from "./base/failure.js";
+import { type Input, inputOf, lineBatches } from "./base/input.js";
+import { note } from "./base/output.js";
 import { ProgressLine } from "./progress.js";
 import { field, type Publisher } from "./publisher.js";
 import { type Post, postOf, type Unpublishable } from "./records.js";
+import type { Fields } from "./remote/http.js";
 import { isUtf8Text, plainLines } from "./saved-lines.js";
 
 /** How the input's lines are interpreted. */

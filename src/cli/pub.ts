@@ -5,15 +5,15 @@ import { count, printable, seconds, text, toggle } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
 import { limits } from "../limits.js";
 import { systemRandom } from "../runtime/random.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "./command.js";
-import { ClientFailure } from "./failure.js";
-import { address, topicPath } from "./http.js";
-import { inputOf, readAll } from "./input.js";
-import { logIn, nodeOptions } from "./login/log-in.js";
-import { deferOutputErrors, print } from "./output.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
+import { ClientFailure } from "./base/failure.js";
+import { inputOf, readAll } from "./base/input.js";
+import { deferOutputErrors, print } from "./base/output.js";
 import { type LineKind, PAYLOADS, publishLines, RECORDS, resumeAdvice } from "./pub-lines.js";
 import { field, Publisher } from "./publisher.js";
 import { NDJSON, type Post } from "./records.js";
+import { address, topicPath } from "./remote/http.js";
+import { logIn, nodeOptions } from "./remote/log-in.js";
 
 const options = {
   qos: { kind: count(0, 2), help: "the QoS that MQTT subscribers see at most (1)" },

@@ -1,11 +1,11 @@
 /** Posts to one topic, for `jangada pub`: one request after another, each tried again under its key until it is known to be committed. */
 import { systemClock } from "../runtime/clock.js";
 import { systemRandom } from "../runtime/random.js";
-import { ClientFailure } from "./failure.js";
-import { type Fields, fieldsOf, headersOf, jsonOf, requestOnce } from "./http.js";
-import { note } from "./output.js";
+import { ClientFailure } from "./base/failure.js";
+import { note } from "./base/output.js";
 import type { Post } from "./records.js";
-import { Retries } from "./retry.js";
+import { type Fields, fieldsOf, headersOf, jsonOf, requestOnce } from "./remote/http.js";
+import { Retries } from "./remote/retry.js";
 
 export class Publisher {
   readonly #target: URL;

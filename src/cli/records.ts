@@ -1,9 +1,9 @@
 /** Messages as records, a JSON line each: as `jangada topics export` takes them out of a topic, and how they are published again. */
 import { limits } from "../limits.js";
 import { isPrintable } from "../topic-names/topic-name.js";
-import { ClientFailure } from "./failure.js";
-import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./http.js";
-import { note, oneLine } from "./output.js";
+import { ClientFailure } from "./base/failure.js";
+import { note, oneLine } from "./base/output.js";
+import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./remote/http.js";
 import { isUtf8Text } from "./saved-lines.js";
 
 /**

@@ -5,8 +5,8 @@
 import { isUtf8 } from "node:buffer";
 import { type Encoding, markedEncoding } from "../config/encoding.js";
 import { limits } from "../limits.js";
-import { ClientFailure } from "./failure.js";
-import type { Input } from "./input.js";
+import { ClientFailure } from "./base/failure.js";
+import type { Input } from "./base/input.js";
 
 type Chunks = AsyncIterable<Uint8Array>;
 

@@ -2,7 +2,7 @@
 import { settingsHelp } from "../config/help.js";
 import { path } from "../config/kinds.js";
 import { CONFIG_FILE, NAMED_SETTINGS, SETTINGS } from "../config/settings.js";
-import type { CliCommand, Options } from "./command.js";
+import type { CliCommand, Options } from "./base/command.js";
 import { nodeConfig } from "./node-config.js";
 
 const options: Options = {

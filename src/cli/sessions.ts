@@ -2,12 +2,12 @@
 
 import { toggle } from "../config/kinds.js";
 import { described, rowsOf, timeText } from "./answers.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "./command.js";
-import { ClientFailure } from "./failure.js";
-import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";
-import { logIn, nodeOptions } from "./login/log-in.js";
-import { oneLine, print } from "./output.js";
-import { askedVerb, type Verb, type Verbs } from "./verbs.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
+import { ClientFailure } from "./base/failure.js";
+import { oneLine, print } from "./base/output.js";
+import { askedVerb, type Verb, type Verbs } from "./base/verbs.js";
+import { address, type Fields, fieldsOf, jsonOf, request } from "./remote/http.js";
+import { logIn, nodeOptions } from "./remote/log-in.js";
 
 const options = {
   local: { kind: toggle(), help: "as that node sees it, also without a leader" },

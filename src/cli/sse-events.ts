@@ -1,7 +1,7 @@
 /** The events of one Server-Sent Events answer (WHATWG HTML, 9.2), pulled as fast as they are consumed. */
 import { createParser, type EventSourceMessage, type ParseError } from "eventsource-parser";
-import { ClientFailure } from "./failure.js";
-import { chunksOf } from "./http.js";
+import { ClientFailure } from "./base/failure.js";
+import { chunksOf } from "./remote/http.js";
 
 export interface EventStream {
   readonly events: AsyncGenerator<EventSourceMessage>;

@@ -1,9 +1,9 @@
 /** How `jangada sub` writes a message: its bytes, its record, or a text with letters that stand for its parts. */
 import { ConfigError } from "../errors.js";
-import { ClientFailure } from "./failure.js";
-import { type Fields, fieldsOf, jsonOf } from "./http.js";
-import { oneLine } from "./output.js";
+import { ClientFailure } from "./base/failure.js";
+import { oneLine } from "./base/output.js";
 import { payloadOf, recordLine } from "./records.js";
+import { type Fields, fieldsOf, jsonOf } from "./remote/http.js";
 
 /** Formats a stream's record for output. Throws `ClientFailure` `bad_answer`. */
 export type LineOf = (record: string) => string | Uint8Array;

@@ -6,11 +6,11 @@ import { count, text } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
 import { limits } from "../limits.js";
 import { systemRandom } from "../runtime/random.js";
-import { type CliCommand, optionsHelp, readArguments } from "./command.js";
+import { type CliCommand, optionsHelp, readArguments } from "./base/command.js";
+import { endWithin, note, oneLine, print } from "./base/output.js";
 import { type FollowRequest, follow } from "./follow.js";
-import { address, topicPath } from "./http.js";
-import { logIn, nodeOptions } from "./login/log-in.js";
-import { endWithin, note, oneLine, print } from "./output.js";
+import { address, topicPath } from "./remote/http.js";
+import { logIn, nodeOptions } from "./remote/log-in.js";
 import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
 
 const options = {

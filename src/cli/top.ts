@@ -5,11 +5,11 @@ import { type Figures, figuresOf, quantileOf, rateOf, sumOf } from "../../client
 import { formatBytes, formatNumber, formatSpan } from "../../clients/format.js";
 import { count, duration } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
+import { type CliCommand, optionsHelp, readArguments } from "./base/command.js";
+import { print } from "./base/output.js";
 import { leaderLine, memberTable } from "./cluster.js";
-import { type CliCommand, optionsHelp, readArguments } from "./command.js";
-import { address, fieldsOf, jsonOf, request } from "./http.js";
-import { logIn, nodeOptions } from "./login/log-in.js";
-import { print } from "./output.js";
+import { address, fieldsOf, jsonOf, request } from "./remote/http.js";
+import { logIn, nodeOptions } from "./remote/log-in.js";
 
 const options = {
   every: { kind: duration(100, 3_600_000), help: "how often it looks (2s)" },

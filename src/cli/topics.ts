@@ -3,12 +3,12 @@
 import { bytes, duration, text, toggle } from "../config/kinds.js";
 import { approximateBytes } from "../config/units.js";
 import { described, rowsOf } from "./answers.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "./command.js";
-import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./http.js";
-import { logIn, nodeOptions } from "./login/log-in.js";
-import { oneLine, print } from "./output.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
+import { oneLine, print } from "./base/output.js";
+import { askedVerb, type Verb, type Verbs } from "./base/verbs.js";
 import { recordLine, recordsOf } from "./records.js";
-import { askedVerb, type Verb, type Verbs } from "./verbs.js";
+import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./remote/http.js";
+import { logIn, nodeOptions } from "./remote/log-in.js";
 
 const options = {
   prefix: { kind: text("PREFIX"), help: "ls: only names that begin so" },

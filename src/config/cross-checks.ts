@@ -150,7 +150,7 @@ function checkPeers(checker: Checker): void {
   checker.refuse(
     isWildcard(host) && advertise === null,
     "peerHost",
-    `nobody can dial ${host}; add --peer-advertise HOST:PORT with the address that other nodes reach`,
+    `no peer can dial ${host}; add --peer-advertise HOST:PORT with the address that other nodes reach`,
   );
   const reachable = [...config.initialCluster.map(({ peer }) => peer), advertise ?? ""].find(
     (peer) => peer !== "" && !isLoopbackPeer(peer),

@@ -260,7 +260,7 @@ const behaviour = {
     name: "deny-subscribe",
     kind: topicFilters(),
     defaultValue: [],
-    help: "topic filters that nobody may subscribe to over MQTT, as they are written, separated by commas",
+    help: "topic filters that no client may subscribe to over MQTT, as they are written, separated by commas",
   },
   sysIntervalMs: {
     name: "sys-interval",

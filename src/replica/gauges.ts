@@ -112,7 +112,7 @@ export function registerSessionGauges(metrics: Metrics, machine: () => Machine):
   );
   metrics.totals(
     "shared_messages_dropped",
-    "Messages of shares that no member got: no room was left; their session or the last subscription ended; QoS 0 and nobody had room",
+    "Messages of shares that no member got: no room was left; their session or the last subscription ended; QoS 0 and no member had room",
     "reason",
     () => {
       const { lost, ended, unheard } = machine().sharedCounts();

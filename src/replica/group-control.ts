@@ -1,5 +1,5 @@
 /** Implements `ClusterControl` on this node's Raft member. */
-import { ClusterError } from "../../cluster/errors.js";
+import { ClusterError } from "../../cluster/base/errors.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { MembershipView, NodeStatus } from "../broker.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../cluster-control.js";

@@ -3,11 +3,11 @@
  * messages to the store and passes its effects on. Checkpoints make the applied state durable, so that a restart
  * replays little and the log can be compacted.
  */
-import { ClusterError } from "../../cluster/errors.js";
+import { ClusterError } from "../../cluster/base/errors.js";
 import type { SnapshotFile, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
 import { asError } from "../../common/errors.js";
-import { decodeEnvelope } from "../commands/codec.js";
+import { decodeEnvelope } from "../commands/codec/decode.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { limits } from "../limits.js";
 import type { Applied, Effect } from "../state-machine/effects.js";

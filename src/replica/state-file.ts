@@ -2,7 +2,7 @@
  * The small state inside a snapshot: one file of records, each `key length (u32), value length (u32), key, value`, little-endian,
  * ordered by key. The snapshot's manifest carries its checksum.
  */
-import { ClusterError } from "../../cluster/errors.js";
+import { ClusterError } from "../../cluster/base/errors.js";
 import type { SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { StateView } from "../store/state-store.js";
 

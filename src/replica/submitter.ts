@@ -4,7 +4,7 @@
  * that a batch is as large as the load makes it. A batch that may be lost (another leader, nothing heard for long) is
  * proposed again as it is, until it is applied: the machine takes each sequence once and in order.
  */
-import { EnvelopeEncoder } from "../commands/codec.js";
+import { EnvelopeEncoder } from "../commands/codec/encode.js";
 import type { Command } from "../commands/command.js";
 import { ERROR_CODES, type ErrorCode, FatalError } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";

@@ -4,7 +4,7 @@ import { connect, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { encodeFrame, encodeLinkFrame, FrameDecoder, WireKind } from "../../cluster/transport/frame-codec.js";
 import { DialerHandshake } from "../../cluster/transport/handshake.js";
-import { EnvelopeEncoder } from "../../src/commands/codec.js";
+import { EnvelopeEncoder } from "../../src/commands/codec/encode.js";
 import { until } from "../support/tcp-nodes.js";
 import { startTestNode, type TestNode } from "../support/test-node.js";
 

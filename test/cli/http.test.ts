@@ -1,8 +1,8 @@
 /** Asking a node: silence has an end, what never arrived is told apart, and answers come in the words of the command line. */
 import { afterEach, describe, expect, it, test } from "vitest";
-import { jsonOf, request } from "../../src/cli/http.js";
-import { connectionFailure } from "../../src/cli/http-failure.js";
-import { inCommandWords } from "../../src/cli/wording.js";
+import { jsonOf, request } from "../../src/cli/remote/http.js";
+import { connectionFailure } from "../../src/cli/remote/http-failure.js";
+import { inCommandWords } from "../../src/cli/remote/wording.js";
 import { ERROR_CODES } from "../../src/errors.js";
 import { json, type StandIn, standIn } from "./support.js";
 

@@ -1,8 +1,8 @@
 /** Lines into batches: cut by count, by bytes, when the input pauses, and at its end. */
 import { PassThrough } from "node:stream";
 import { describe, expect, it, test } from "vitest";
-import { ClientFailure } from "../../src/cli/failure.js";
-import { lineBatches, readAll } from "../../src/cli/input.js";
+import { ClientFailure } from "../../src/cli/base/failure.js";
+import { lineBatches, readAll } from "../../src/cli/base/input.js";
 
 async function* chunks(...parts: string[]): AsyncGenerator<Uint8Array> {
   for (const part of parts) yield Buffer.from(part);

@@ -1,7 +1,7 @@
 /** Waiting: jitter fills its whole range, the node's own wish is kept, and only what is safe is done again. */
 import { describe, expect, it, test } from "vitest";
-import { ClientFailure } from "../../src/cli/failure.js";
-import { fullJitterMs, Retries, waitMs } from "../../src/cli/retry.js";
+import { ClientFailure } from "../../src/cli/base/failure.js";
+import { fullJitterMs, Retries, waitMs } from "../../src/cli/remote/retry.js";
 import type { Random } from "../../src/runtime/random.js";
 import { ManualClock } from "../support/manual-clock.js";
 

@@ -1,7 +1,7 @@
 /** Lines as Windows and old Macs save them reach a node as the same messages; binary lines stay as they are. */
 import { Readable } from "node:stream";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { readAll } from "../../src/cli/input.js";
+import { readAll } from "../../src/cli/base/input.js";
 import { plainLines } from "../../src/cli/saved-lines.js";
 import { startTestNode, type TestNode } from "../support/test-node.js";
 import { run } from "./support.js";

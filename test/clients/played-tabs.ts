@@ -1,10 +1,11 @@
 /** Tabs of one site without a browser: their locks, their channels, and a stream of numbers that each can read from a node. */
+
+import { Condition } from "../../clients/js/src/condition.js";
 import { JangadaError } from "../../clients/js/src/errors.js";
 import type { Locks } from "../../clients/js/src/page.js";
+import type { ReadFrom } from "../../clients/js/src/shared-stream.js";
 import type { StreamItem } from "../../clients/js/src/stream-item.js";
-import { Condition } from "../../clients/js/src/tabs/condition.js";
-import type { ReadFrom } from "../../clients/js/src/tabs/shared-stream.js";
-import { Tabs } from "../../clients/js/src/tabs/tabs.js";
+import { Tabs } from "../../clients/js/src/tabs.js";
 
 /** A node that has nothing to say says so as often. */
 const COMMENT_PERIOD_MS = 15_000;

@@ -3,8 +3,8 @@
  */
 import fc from "fast-check";
 import { afterEach, describe, expect, it } from "vitest";
+import { EMPTY_HARD_STATE, type Entry, EntryKind, type SnapshotMeta } from "../../cluster/base/types.js";
 import type { LogAppend, LogStore, RecoveredLog } from "../../cluster/log/log-store.js";
-import { EMPTY_HARD_STATE, type Entry, EntryKind, type SnapshotMeta } from "../../cluster/types.js";
 
 /** One place where a log is kept, which can be opened again and again. */
 export interface LogPlace {

@@ -3,9 +3,9 @@
  * Snapshots go through a real snapshot store, the twin or the disk's.
  */
 import { describe, expect, it } from "vitest";
+import { EMPTY_CONF_STATE } from "../../cluster/base/types.js";
 import type { SnapshotSource, SnapshotStore } from "../../cluster/log/snapshot-store.js";
 import type { StateMachine } from "../../cluster/state-machine.js";
-import { EMPTY_CONF_STATE } from "../../cluster/types.js";
 
 /** One place that a state machine keeps things in, and a second, empty one to restore into. */
 export interface StateMachineUnderTest {

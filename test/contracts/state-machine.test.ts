@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { afterEach } from "vitest";
 import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
 import type { StateMachine } from "../../cluster/state-machine.js";
-import { EnvelopeEncoder } from "../../src/commands/codec.js";
+import { EnvelopeEncoder } from "../../src/commands/codec/encode.js";
 import { Replica } from "../../src/replica/replica.js";
 import { LmdbStateStore } from "../../src/store/lmdb-state-store.js";
 import type { MessageStore } from "../../src/store/message-store.js";

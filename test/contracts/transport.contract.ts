@@ -1,7 +1,7 @@
 /** What every Transport must do. Run on the memory twin and on TCP. */
 import { describe, expect, test } from "vitest";
+import type { PeerMessage } from "../../cluster/base/types.js";
 import { laneOf, type PeerFrame, type RaftFrame, type Transport } from "../../cluster/transport/transport.js";
-import type { PeerMessage } from "../../cluster/types.js";
 
 /** Two transports, "1" and "2", not started yet, and a way to part them. */
 export interface TransportPair {

@@ -10,9 +10,9 @@ import type { HttpEdgeOptions } from "../../src/edges/http/server.js";
 import type { MqttEdge } from "../../src/edges/mqtt/server.js";
 import { type Clock, systemClock } from "../../src/runtime/clock.js";
 import { createMetrics } from "../../src/runtime/metrics.js";
-import { seededRandom } from "../../src/runtime/random.js";
 import { createSimEdge } from "../sim/sim-edge.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-edge-host.js";
+import { seededRandom } from "../support/seeded-random.js";
 import { must } from "./target.js";
 
 /** Inputs that one node serves: what sessions and topics they leave behind must not slow down those that come after. */

@@ -1,5 +1,5 @@
 /** Chance of the simulated world: one seed, a stream for each part, so that a change in one part leaves the others' luck alone. */
-import { seededRandom } from "../../src/runtime/random.js";
+import { seededRandom } from "../support/seeded-random.js";
 
 export class Chance {
   readonly unit: () => number;

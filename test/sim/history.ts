@@ -2,9 +2,10 @@
  * The committed history, as the nodes apply it: every index holds one entry, the same on every node and in every life. A machine
  * beside them, which never crashes, applies it once; the membership follows from it too.
  */
+
+import type { MembershipChange, NodeId } from "../../cluster/base/types.js";
 import type { CommittedEntry } from "../../cluster/state-machine.js";
-import type { MembershipChange, NodeId } from "../../cluster/types.js";
-import { decodeEnvelope } from "../../src/commands/codec.js";
+import { decodeEnvelope } from "../../src/commands/codec/decode.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { tagOf } from "./roster.js";
 import { SessionBook } from "./session-book.js";

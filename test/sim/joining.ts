@@ -1,7 +1,7 @@
 /** A node that wants to belong asks any member, until one answers: as src/join.ts does over HTTP. */
-import { ClusterError } from "../../cluster/errors.js";
+import { ClusterError } from "../../cluster/base/errors.js";
+import type { Member, NodeId } from "../../cluster/base/types.js";
 import type { RaftNode } from "../../cluster/node.js";
-import type { Member, NodeId } from "../../cluster/types.js";
 import type { Clock } from "../../src/runtime/clock.js";
 import type { SimClock } from "./sim-clock.js";
 

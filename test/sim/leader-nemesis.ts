@@ -2,7 +2,7 @@
  * Leaders that fall one after another: each is cut off or crashes as soon as it has spoken, with entries that few others have or none; the
  * one before is heard again then. What an older term left half done comes back (Raft thesis 3.6.2, figure 3.7).
  */
-import type { NodeId } from "../../cluster/types.js";
+import type { NodeId } from "../../cluster/base/types.js";
 import type { Chance } from "./chance.js";
 import type { Setting } from "./setting.js";
 import type { SimNode } from "./sim-node.js";

@@ -4,7 +4,7 @@
  */
 
 import type { Duplex } from "node:stream";
-import { ClusterError } from "../../cluster/errors.js";
+import { ClusterError } from "../../cluster/base/errors.js";
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { Command } from "../../src/commands/command.js";
@@ -19,10 +19,10 @@ import { Replica } from "../../src/replica/replica.js";
 import { type Done, Submitter } from "../../src/replica/submitter.js";
 import type { Timekeeper } from "../../src/replica/timekeeper.js";
 import { topicsBefore, topicsOf } from "../../src/replica/topic-directory.js";
-import { seededRandom } from "../../src/runtime/random.js";
 import type { Effect } from "../../src/state-machine/effects.js";
 import type { MessageStore } from "../../src/store/message-store.js";
 import { TopicBrokers } from "../../src/topics/registry.js";
+import { seededRandom } from "../support/seeded-random.js";
 import type { Scope } from "./event-queue.js";
 import { isAlone } from "./profile.js";
 import type { Proposals } from "./seams.js";

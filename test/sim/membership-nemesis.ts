@@ -2,8 +2,9 @@
  * Membership over time: nodes are added, removed, replaced, promoted, lose their disks; the leadership is handed on. Who is doomed is
  * taken out one at a time, by whichever node answers, and only while there are voters enough.
  */
+
+import type { NodeId } from "../../cluster/base/types.js";
 import type { RaftNode } from "../../cluster/node.js";
-import type { NodeId } from "../../cluster/types.js";
 import type { Chance } from "./chance.js";
 import type { Group } from "./group.js";
 import { isAlone } from "./profile.js";

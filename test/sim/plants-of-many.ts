@@ -1,7 +1,8 @@
 /** Bugs that only several nodes can show: in reads, elections, who is let in, and what travels in a snapshot. */
+
+import type { SnapshotMeta } from "../../cluster/base/types.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { PeerFrame } from "../../cluster/transport/transport.js";
-import type { SnapshotMeta } from "../../cluster/types.js";
 import { PartialView, type Plant, planted } from "./plant.js";
 import { foundingOf } from "./roster.js";
 import { SimSnapshotStore } from "./sim-stores.js";

@@ -2,10 +2,12 @@
  * Bugs planted through the seams, to show that the simulator finds them: each breaks one of the rules that the production code
  * keeps, and nothing else.
  */
+
+import { EntryKind, type SnapshotMeta } from "../../cluster/base/types.js";
 import type { LogAppend, LogStore } from "../../cluster/log/log-store.js";
 import type { CommittedEntry, StateMachine } from "../../cluster/state-machine.js";
-import { EntryKind, type SnapshotMeta } from "../../cluster/types.js";
-import { decodeEnvelope, EnvelopeEncoder } from "../../src/commands/codec.js";
+import { decodeEnvelope } from "../../src/commands/codec/decode.js";
+import { EnvelopeEncoder } from "../../src/commands/codec/encode.js";
 import type { Replica } from "../../src/replica/replica.js";
 import type { TopicRef } from "../../src/state-machine/effects.js";
 import type { ReadPage, ReadQuery, StoreMark } from "../../src/store/message-store.js";

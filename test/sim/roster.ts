@@ -1,5 +1,5 @@
 /** Who a node says that it is, and what a group begins with: as src/peers.ts makes them. */
-import type { LogStore } from "../../cluster/log/log-store.js";
+
 import {
   type ConfState,
   EMPTY_CONF_STATE,
@@ -7,7 +7,8 @@ import {
   type Member,
   type MembershipChange,
   type NodeId,
-} from "../../cluster/types.js";
+} from "../../cluster/base/types.js";
+import type { LogStore } from "../../cluster/log/log-store.js";
 
 export const CLUSTER_ID = "the simulated one";
 

@@ -1,11 +1,12 @@
 /** Where a bug can be planted without touching the production code: the ports of a node, and what joins its parts. */
+
+import type { ConfState, NodeId } from "../../cluster/base/types.js";
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { SnapshotStore } from "../../cluster/log/snapshot-store.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { StateMachine } from "../../cluster/state-machine.js";
 import type { PeerIdentity, RefusalCode } from "../../cluster/transport/handshake.js";
 import type { PeerFrame } from "../../cluster/transport/transport.js";
-import type { ConfState, NodeId } from "../../cluster/types.js";
 import type { Replica } from "../../src/replica/replica.js";
 import type { Applied } from "../../src/state-machine/effects.js";
 import type { MessageStore } from "../../src/store/message-store.js";

@@ -2,9 +2,10 @@
  * The network between the nodes: late, lossy, now and then twice, and cut one way or both. Each way keeps its order, as TCP does, but
  * for Raft's own frames, which may be told to overtake each other: Raft does not ask for more. Seen from here, two leaders of one term cannot hide: what only a leader sends names its term.
  */
+
+import type { NodeId } from "../../cluster/base/types.js";
 import { decodeMessage, encodeMessage } from "../../cluster/transport/message-codec.js";
 import type { PeerFrame } from "../../cluster/transport/transport.js";
-import type { NodeId } from "../../cluster/types.js";
 import type { Chance } from "./chance.js";
 import type { Scope } from "./event-queue.js";
 import { type Door, SimTransport } from "./sim-transport.js";

@@ -1,10 +1,10 @@
 /** A node of the simulation: a disk that stays, lives that come and go, and an end when it does not belong any more. */
-import { ClusterError } from "../../cluster/errors.js";
+import { ClusterError } from "../../cluster/base/errors.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { Origin } from "../../cluster/node-options.js";
 import { CRASH_POINTS, type CrashPoint } from "../../cluster/ready-loop.js";
-import { seededRandom } from "../../src/runtime/random.js";
 import { FIRST_BEHAVIOUR, NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+import { seededRandom } from "../support/seeded-random.js";
 import type { Chance } from "./chance.js";
 import { type Damage, damageSomewhere } from "./damage.js";
 import { codeOf, DiskFaults } from "./disk-faults.js";

@@ -1,8 +1,8 @@
 /** The memory twins on a disk that takes its time and can lose what it has not finished. */
 
+import type { SnapshotMeta } from "../../cluster/base/types.js";
 import type { LogAppend } from "../../cluster/log/log-store.js";
 import type { SnapshotSink, SnapshotSource } from "../../cluster/log/snapshot-store.js";
-import type { SnapshotMeta } from "../../cluster/types.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import type { RetentionOutcome, RetentionPolicy, StoreMark } from "../../src/store/message-store.js";
 import type { StateChange } from "../../src/store/state-store.js";

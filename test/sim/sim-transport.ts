@@ -2,9 +2,10 @@
  * The transport of one life: dials the peers that it is told of, as the TCP one does, shows who it is, lets in and is let in, or is
  * refused. What is sent where no link stands is lost.
  */
+
+import type { NodeId } from "../../cluster/base/types.js";
 import type { PeerIdentity, RefusalCode } from "../../cluster/transport/handshake.js";
 import type { PeerFrame, PeerView, Transport } from "../../cluster/transport/transport.js";
-import type { NodeId } from "../../cluster/types.js";
 import type { Scope } from "./event-queue.js";
 import type { SimNetwork } from "./sim-network.js";
 import { Crashed } from "./world.js";

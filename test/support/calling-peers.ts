@@ -1,7 +1,8 @@
 /** Peers that can only call each other, over frames that a test may hold, lose or look at. */
+
+import type { NodeId } from "../../cluster/base/types.js";
 import { Calls } from "../../cluster/calls.js";
 import type { PeerFrame, RequestFrame, ResponseFrame } from "../../cluster/transport/transport.js";
-import type { NodeId } from "../../cluster/types.js";
 import type { HandTicker } from "./memory-group.js";
 
 export interface SentFrame {

@@ -11,7 +11,7 @@ import type {
   SessionListener,
   TopicView,
 } from "../../src/broker.js";
-import { decodeEnvelope } from "../../src/commands/codec.js";
+import { decodeEnvelope } from "../../src/commands/codec/decode.js";
 import type { Command, PublishCommand } from "../../src/commands/command.js";
 import type { ErrorCode } from "../../src/errors.js";
 import { limits } from "../../src/limits.js";

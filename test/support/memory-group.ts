@@ -3,15 +3,16 @@
  * everything that it stands on; `until` lets time pass until something is so.
  */
 
+import type { Ticker } from "../../cluster/base/types.js";
+import { EMPTY_CONF_STATE, type NodeId, type Roster } from "../../cluster/base/types.js";
 import { RaftNode } from "../../cluster/node.js";
-import type { Origin, RaftNodeLimits, RaftNodeOptions, Ticker } from "../../cluster/node-options.js";
+import type { Origin, RaftNodeLimits, RaftNodeOptions } from "../../cluster/node-options.js";
 import type { PeerIdentity } from "../../cluster/transport/handshake.js";
-import { EMPTY_CONF_STATE, type NodeId, type Roster } from "../../cluster/types.js";
-import { seededRandom } from "../../src/runtime/random.js";
 import { CountingMachine } from "./counting-machine.js";
 import { emptyLogImage, MemoryLog, type MemoryLogImage } from "./memory-log.js";
 import { MemorySnapshotStore } from "./memory-snapshot-store.js";
 import type { MemoryNetwork } from "./memory-transport.js";
+import { seededRandom } from "./seeded-random.js";
 
 export const TICK_MS = 100;
 

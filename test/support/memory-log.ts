@@ -2,10 +2,7 @@
  * Memory twin of the Raft log. What a crash would leave lives in an image that a new log can be opened on; what is being written is
  * not in it until its sync, which a test or the simulator may hold back or fail.
  */
-import { type ClusterError, toDiskError } from "../../cluster/errors.js";
-import { ByteBudget } from "../../cluster/log/entry-reader.js";
-import { checkAppend, checkCompact, checkRange, checkTerm } from "../../cluster/log/log-state.js";
-import type { LogAppend, LogStore, RecoveredLog } from "../../cluster/log/log-store.js";
+import { toDiskError } from "../../cluster/base/errors.js";
 import {
   EMPTY_HARD_STATE,
   type Entry,
@@ -13,7 +10,10 @@ import {
   type LogIndex,
   type SnapshotMeta,
   type Term,
-} from "../../cluster/types.js";
+} from "../../cluster/base/types.js";
+import { ByteBudget } from "../../cluster/log/entry-reader.js";
+import { checkAppend, checkCompact, checkRange, checkTerm } from "../../cluster/log/log-state.js";
+import type { LogAppend, LogStore, RecoveredLog } from "../../cluster/log/log-store.js";
 
 /** What is durable. `entries` follow the snapshot marker without a hole. */
 export interface MemoryLogImage {
@@ -41,7 +41,7 @@ export class MemoryLog implements LogStore {
   readonly #sync: () => Promise<void>;
   #bytes: number;
   #turn: Promise<void> = Promise.resolve();
-  #failure: ClusterError | null = null;
+  #failure: Error | null = null;
 
   /** `sync` stands for the disk: an append is durable when it resolves, the log has failed when it rejects. */
   constructor(image: MemoryLogImage = emptyLogImage(), sync: () => Promise<void> = async () => undefined) {

@@ -2,7 +2,8 @@
  * Memory twin of the snapshot store. What a crash would leave lives in an image that a new store can be opened on.
  */
 import { crc32 } from "node:zlib";
-import { assertInvariant, ClusterError } from "../../cluster/errors.js";
+import { ClusterError } from "../../cluster/base/errors.js";
+import type { SnapshotMeta } from "../../cluster/base/types.js";
 import { isFileName } from "../../cluster/log/snapshot-manifest.js";
 import { plainMeta } from "../../cluster/log/snapshot-meta.js";
 import type {
@@ -12,7 +13,7 @@ import type {
   SnapshotSource,
   SnapshotStore,
 } from "../../cluster/log/snapshot-store.js";
-import type { SnapshotMeta } from "../../cluster/types.js";
+import { assertInvariant } from "../../common/errors.js";
 
 /** What is durable. */
 export interface MemorySnapshotImage {

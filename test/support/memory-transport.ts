@@ -3,8 +3,8 @@
  * order, in a later microtask; links can be cut, each way by itself.
  */
 
+import type { NodeId } from "../../cluster/base/types.js";
 import type { PeerFrame, PeerView, Transport } from "../../cluster/transport/transport.js";
-import type { NodeId } from "../../cluster/types.js";
 
 /** Where memory transports meet. */
 export class MemoryNetwork {

@@ -1,10 +1,15 @@
 /** A member whose core a test plays: what it leads, what it knows of the others, what becomes of what it proposes. */
 
-import type { ClusterError } from "../../cluster/errors.js";
+import type { ClusterError } from "../../cluster/base/errors.js";
+import {
+  EMPTY_CONF_STATE,
+  type Member,
+  type MembershipChange,
+  type Roster,
+} from "../../cluster/base/types.js";
 import { MemberChanges, type MetPeer } from "../../cluster/member-changes.js";
 import { Membership } from "../../cluster/membership.js";
 import type { CoreStatus, MemberProgress } from "../../cluster/raft-core.js";
-import { EMPTY_CONF_STATE, type Member, type MembershipChange, type Roster } from "../../cluster/types.js";
 import type { CallingPeers } from "./calling-peers.js";
 import { type HandTicker, turnOfLoop } from "./memory-group.js";
 

@@ -32,16 +32,10 @@ export function importersOf(files: readonly SourceFile[], packageName: string): 
     .map(({ path }) => path);
 }
 
-/** Everything that can be reached from some files by imports, these included. */
-function reachable(files: readonly SourceFile[], roots: readonly string[]): Set<string> {
-  const byPath = new Map(files.map((file) => [file.path, file]));
-  const reached = new Set<string>();
-  const waiting = [...roots];
-  for (let path = waiting.pop(); path !== undefined; path = waiting.pop()) {
-    if (reached.has(path)) continue;
-    reached.add(path);
-    waiting.push(...(byPath.get(path)?.imports.map(({ target }) => target) ?? []));
-  }
+/** The roots and everything that `next` leads to from them. */
+function reachable(roots: readonly string[], next: (at: string) => Iterable<string>): Set<string> {
+  const reached = new Set(roots);
+  for (const at of reached) for (const target of next(at)) reached.add(target);
   return reached;
 }
 
@@ -51,7 +45,8 @@ export function deadFiles(
   roots: readonly string[],
   judged: readonly string[],
 ): string[] {
-  const reached = reachable(files, roots);
+  const targets = new Map(files.map(({ path, imports }) => [path, imports.map(({ target }) => target)]));
+  const reached = reachable(roots, (path) => targets.get(path) ?? []);
   return judged.filter((path) => !reached.has(path));
 }
 
@@ -66,20 +61,19 @@ export function danglingImports(files: readonly SourceFile[]): string[] {
 }
 
 /**
- * Pairs of folders that import each other, types included; a subfolder is a part of its parent. The files directly in src/ are wiring and leaves,
- * and count one by one.
+ * Imports between folders that lie on a circle of any length, types included. A subfolder is a folder of its own. The files directly in src/ are
+ * wiring and leaves, and count one by one.
  */
 export function folderCircles(files: readonly SourceFile[]): string[] {
   const folderOf = (path: string): string => (dirname(path) === "src" ? path : dirname(path));
-  const pairs = files.flatMap(({ path, imports }) =>
-    imports.map(({ target }) => [folderOf(path), folderOf(target)] as const),
+  const imported = new Map<string, Set<string>>();
+  for (const { path, imports } of files) {
+    const from = folderOf(path);
+    const others = imports.map(({ target }) => folderOf(target)).filter((to) => to !== from);
+    imported.set(from, new Set([...(imported.get(from) ?? []), ...others]));
+  }
+  const leadsTo = (start: string, end: string) => reachable([start], (at) => imported.get(at) ?? []).has(end);
+  return [...imported].flatMap(([from, all]) =>
+    [...all].filter((to) => leadsTo(to, from)).map((to) => `${from} -> ${to}`),
   );
-  const known = new Set(pairs.map(String));
-  return [
-    ...new Set(
-      pairs
-        .filter(([from, to]) => from < to && !to.startsWith(`${from}/`) && known.has(`${to},${from}`))
-        .map((pair) => pair.join(" <-> ")),
-    ),
-  ];
 }

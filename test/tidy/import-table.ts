@@ -61,12 +61,12 @@ const EDGE_VIEW = [
 export const IMPORT_TABLE: readonly Row[] = [
   // Replication knows no topic and imports nothing of src/; only one file of it knows the engine.
   { files: "cluster/", may: ["common/", "node:"] },
-  { files: "cluster/engine.ts", may: ["cluster/", "npm:@coaty/consensus.raft"] },
+  { files: "cluster/engine.ts", may: ["cluster/", "common/errors.ts", "npm:@coaty/consensus.raft"] },
 
   // Leaves.
   { files: "common/", may: [] },
   { files: "common/node-disk.ts", may: ["common/", "node:"] },
-  { files: "src/errors.ts", may: [] },
+  { files: "src/errors.ts", may: ["common/errors.ts"] },
   { files: "src/limits.ts", may: ["src/errors.ts", "src/limits/"] },
   { files: "src/limits/", may: [] },
   { files: "src/runtime/", may: ["node:crypto", "node:fs", "node:os", "npm:pino", "npm:prom-client"] },

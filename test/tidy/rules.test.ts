@@ -1,5 +1,6 @@
 /** Each tidy rule on a small bad example (it can fail) and on a good one (it does not always). */
 
+import { relative } from "node:path";
 import { describe, expect, it, test } from "vitest";
 import { outsideWorld } from "./determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./error-docs.js";
@@ -197,12 +198,16 @@ describe("error codes", () => {
   });
 });
 
-it("a circle of types between two folders is found", () => {
-  const importing = (from: string, to: string) =>
-    parseSource(`src/${from}/x.ts`, `import type { X } from "../${to}/x.js";`);
-  expect(folderCircles([importing("a", "b"), importing("b", "a"), importing("b", "c")])).toEqual([
-    "src/a <-> src/b",
-  ]);
+it.each([
+  ["two folders", ["src/a -> src/b", "src/b -> src/a"]],
+  ["three folders", ["src/a -> src/b", "src/b -> src/c", "src/c -> src/a"]],
+  ["a folder and its subfolder", ["src/a -> src/a/b", "src/a/b -> src/a"]],
+])("a circle of types between %s is found", (_, circle) => {
+  const files = [...circle, "src/a -> src/leaf"].map((step) => {
+    const [from = "", to = ""] = step.split(" -> ");
+    return parseSource(`${from}/x.ts`, `import type { X } from "./${relative(from, to)}/x.js";`);
+  });
+  expect(folderCircles(files)).toEqual(circle);
 });
 
 it("a vague subject is found in comments, and not in texts", () => {

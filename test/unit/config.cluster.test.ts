@@ -149,7 +149,7 @@ describe("what contradicts", () => {
     [
       "everywhere, and nowhere to dial",
       [...JOINING, "--peer-host=0.0.0.0", secret],
-      "flag --peer-host: nobody can dial 0.0.0.0; add --peer-advertise HOST:PORT",
+      "flag --peer-host: no peer can dial 0.0.0.0; add --peer-advertise HOST:PORT",
     ],
     [
       "another address than the founders have",

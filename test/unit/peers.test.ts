@@ -2,8 +2,8 @@
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
+import type { Roster } from "../../cluster/base/types.js";
 import type { Origin } from "../../cluster/node-options.js";
-import type { Roster } from "../../cluster/types.js";
 import type { JoinTicket } from "../../src/cluster-control.js";
 import { defaultConfig, type ServeConfig } from "../../src/config.js";
 import { createPeerSide, type PeerSide } from "../../src/peers.js";

@@ -1,6 +1,7 @@
 /** The client of a node or cluster: publishes, subscribes and reads history, with failover between nodes. */
 import { topicPath } from "./address.js";
 import { ask } from "./ask.js";
+import { followWithCookie } from "./cookie-stream.js";
 import { type Credentials, checkedCredentials, type Token, usesCookie } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import { type ConnectionState, follow } from "./follow.js";
@@ -16,10 +17,9 @@ import {
   publishOne,
 } from "./publishing.js";
 import { shaped } from "./shape.js";
+import type { ReadFrom } from "./shared-stream.js";
 import type { Cursor, Gap, StreamItem } from "./stream-item.js";
-import { followWithCookie } from "./tabs/cookie-stream.js";
-import type { ReadFrom } from "./tabs/shared-stream.js";
-import { streamName, tabs } from "./tabs/tabs.js";
+import { streamName, tabs } from "./tabs.js";
 import { type Cancellable, Topics } from "./topics.js";
 
 /** How the client logs in. A web page without a token or a password uses the cookie of `logIn`. */

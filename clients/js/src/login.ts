@@ -3,10 +3,10 @@ import { ask } from "./ask.js";
 import { type Credentials, usesCookie } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
+import { announceLoginChange } from "./login-changes.js";
 import type { Nodes } from "./nodes.js";
 import { page } from "./page.js";
 import { type Shape, shaped } from "./shape.js";
-import { announceLoginChange } from "./tabs/login-changes.js";
 import type { Cancellable } from "./topics.js";
 
 /** The client's user and rights. */

@@ -2,9 +2,9 @@
 import { Document, isMap, isNode, isPair, LineCounter, parseDocument, visit } from "yaml";
 import { asError } from "../../../common/errors.js";
 import { LIMIT_NAMES } from "../../access/model.js";
-import { ClientFailure } from "../failure.js";
-import type { Fields } from "../http.js";
-import { oneLine } from "../output.js";
+import { ClientFailure } from "../base/failure.js";
+import { oneLine } from "../base/output.js";
+import type { Fields } from "../remote/http.js";
 
 const HEADER =
   "# Users and rights of a Jangada cluster. `jangada access apply FILE` also removes what is not listed here.\n";

@@ -2,11 +2,11 @@
 import { ANONYMOUS, EVERYONE } from "../../access/model.js";
 import { path, text, toggle } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../command.js";
-import { ClientFailure } from "../failure.js";
-import { logIn, nodeOptions } from "../login/log-in.js";
-import { print } from "../output.js";
-import { askedVerb, type Verbs } from "../verbs.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import { ClientFailure } from "../base/failure.js";
+import { print } from "../base/output.js";
+import { askedVerb, type Verbs } from "../base/verbs.js";
+import { logIn, nodeOptions } from "../remote/log-in.js";
 import { ANSWERS, call, grantWords, jsonOption, noteClosed, report } from "./api.js";
 import { fileText } from "./given-input.js";
 import { groupOf, listOf, rightsOf } from "./names.js";

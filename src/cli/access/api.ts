@@ -4,9 +4,9 @@ import { quoted } from "../../../clients/format.js";
 import type { AccessGrant } from "../../access/model.js";
 import { toggle } from "../../config/kinds.js";
 import { limits } from "../../limits.js";
-import { ClientFailure } from "../failure.js";
-import { address, jsonOf, request } from "../http.js";
-import { note, oneLine, print } from "../output.js";
+import { ClientFailure } from "../base/failure.js";
+import { note, oneLine, print } from "../base/output.js";
+import { address, jsonOf, request } from "../remote/http.js";
 
 export const jsonOption = { kind: toggle(), help: "print JSON lines for programs" };
 

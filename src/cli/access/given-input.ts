@@ -2,8 +2,8 @@
 import { yamlText } from "../../config/encoding.js";
 import { ConfigError } from "../../errors.js";
 import { limits } from "../../limits.js";
-import { inputOf, readAll } from "../input.js";
-import { askHidden } from "../login/hidden-input.js";
+import { askHidden } from "../base/hidden-input.js";
+import { inputOf, readAll } from "../base/input.js";
 
 /** `-` is standard input. Throws `ClientFailure`. */
 export function fileBytes(path: string): Promise<Uint8Array> {

@@ -1,7 +1,7 @@
 /** `jangada grant` and `jangada revoke`. */
-import { type CliCommand, optionsHelp, readArguments } from "../command.js";
-import { logIn, nodeOptions } from "../login/log-in.js";
-import { checkCount } from "../verbs.js";
+import { type CliCommand, optionsHelp, readArguments } from "../base/command.js";
+import { checkCount } from "../base/verbs.js";
+import { logIn, nodeOptions } from "../remote/log-in.js";
 import { ANSWERS, call, grantWords, jsonOption, report } from "./api.js";
 import { rightsOf } from "./names.js";
 import { type GivenGrant, ofFilter, ofOpenNode, ofRemainingGrants, ofUnknownName, warn } from "./warnings.js";

@@ -1,11 +1,11 @@
 /** `jangada issuer`: the services whose tokens (JWT) the cluster accepts. */
 import { path, printable } from "../../config/kinds.js";
 import { ConfigError, JangadaError } from "../../errors.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../command.js";
-import { ClientFailure } from "../failure.js";
-import { logIn, nodeOptions } from "../login/log-in.js";
-import { oneLine } from "../output.js";
-import { askedVerb, type Verbs } from "../verbs.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import { ClientFailure } from "../base/failure.js";
+import { oneLine } from "../base/output.js";
+import { askedVerb, type Verbs } from "../base/verbs.js";
+import { logIn, nodeOptions } from "../remote/log-in.js";
 import { ANSWERS, call, jsonOption, noteClosed, report } from "./api.js";
 import { fileBytes } from "./given-input.js";
 import { listOf } from "./names.js";

@@ -3,12 +3,12 @@ import { problemOfChange } from "../../access/check.js";
 import { ADMINS, LIMIT_NAMES, NO_LIMITS } from "../../access/model.js";
 import { bytes, count, text, toggle } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../command.js";
-import { ClientFailure } from "../failure.js";
-import type { Fields } from "../http.js";
-import { logIn, nodeOptions } from "../login/log-in.js";
-import { note, oneLine } from "../output.js";
-import { askedVerb, type Verb, type Verbs } from "../verbs.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import { ClientFailure } from "../base/failure.js";
+import { note, oneLine } from "../base/output.js";
+import { askedVerb, type Verb, type Verbs } from "../base/verbs.js";
+import type { Fields } from "../remote/http.js";
+import { logIn, nodeOptions } from "../remote/log-in.js";
 import {
   ANSWERS,
   call,

@@ -2,9 +2,9 @@
 import { covers, expand, overlap } from "../../access/filters.js";
 import { ADMINS, ANONYMOUS, BUILT_IN_GROUPS, EVERYONE, type Right, USERS } from "../../access/model.js";
 import { suggestion } from "../../config/nearest.js";
-import { ClientFailure } from "../failure.js";
-import { isOpen } from "../node-facts.js";
-import { note, oneLine } from "../output.js";
+import { ClientFailure } from "../base/failure.js";
+import { note, oneLine } from "../base/output.js";
+import { isOpen } from "../remote/node-facts.js";
 import { findUser, grantsTo, grantWords, usersOf } from "./api.js";
 import { subjectsOf } from "./names.js";
 

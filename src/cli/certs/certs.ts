@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { quoted } from "../../../clients/format.js";
 import { count, path, printable, text } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../command.js";
-import { note, oneLine, print } from "../output.js";
-import { askedVerb, type Verbs } from "../verbs.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import { note, oneLine, print } from "../base/output.js";
+import { askedVerb, type Verbs } from "../base/verbs.js";
 import {
   certsFailure,
   readAuthority,

@@ -4,8 +4,8 @@ import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync 
 import { dirname, join } from "node:path";
 import { asError } from "../../../common/errors.js";
 import { yamlText } from "../../config/encoding.js";
-import { ClientFailure } from "../failure.js";
-import { oneLine } from "../output.js";
+import { ClientFailure } from "../base/failure.js";
+import { oneLine } from "../base/output.js";
 import type { Authority } from "./issue.js";
 
 export function certsFailure(message: string): ClientFailure {

@@ -6,7 +6,7 @@ import { isGroupName, isUserName } from "../../access/check.js";
 import { BUILT_IN_GROUPS } from "../../access/model.js";
 import { ConfigError } from "../../errors.js";
 import { groupOf, listOf } from "../access/names.js";
-import { oneLine } from "../output.js";
+import { oneLine } from "../base/output.js";
 
 /** Characters of a CN or an O (RFC 5280, A.1). */
 const FIELD_LENGTH_MAX = 64;

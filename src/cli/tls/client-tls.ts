@@ -2,7 +2,7 @@
 import type { SecureContext } from "node:tls";
 import { path } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
-import type { Given } from "../command.js";
+import type { Given } from "../base/command.js";
 import type { Fetch } from "./https-fetch.js";
 
 export const tlsOptions = {

@@ -1,6 +1,6 @@
 /** Cause and remedy of a TLS handshake that failed, by Node's error code. */
 import type { PeerCertificate } from "node:tls";
-import { oneLine } from "../output.js";
+import { oneLine } from "../base/output.js";
 
 const UNKNOWN_AUTHORITY = /SELF_SIGNED|^UNABLE_TO_/;
 

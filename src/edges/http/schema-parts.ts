@@ -54,7 +54,7 @@ const SESSION = {
     type: ["integer", "null"],
     description: "How long it outlives its connection; null for ever.",
   },
-  endsAt: { ...NULLABLE_TIMESTAMP, description: "When it ends if nobody comes back." },
+  endsAt: { ...NULLABLE_TIMESTAMP, description: "When it ends if its client does not return." },
   createdAt: TIMESTAMP,
   since: { ...TIMESTAMP, description: "When the present connection began, or the last one ended." },
   subscriptions: {

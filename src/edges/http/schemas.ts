@@ -41,7 +41,7 @@ const streamQuery = {
 const streamAnswers = {
   200: {
     description:
-      "Events until somebody closes. `event: gap` tells of trimmed history, `event: deleted` that the topic is gone, `event: binary` of a payload in base64; an `EventSource` is told its place by `event: position`, without data. Line ends within a bare payload arrive as LF; the envelope keeps every byte.",
+      "Events until either side closes the connection. `event: gap` tells of trimmed history, `event: deleted` that the topic is gone, `event: binary` of a payload in base64; an `EventSource` is told its place by `event: position`, without data. Line ends within a bare payload arrive as LF; the envelope keeps every byte.",
     content: {
       "text/event-stream": { schema: { type: "string" } },
       "application/x-ndjson": { schema: { type: "string" } },

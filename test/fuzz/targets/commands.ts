@@ -3,7 +3,8 @@
  * encoded and decoded again; and it can be applied: one that could not would stop every node of the group, at every start.
  */
 
-import { decodeEnvelope, EnvelopeEncoder } from "../../../src/commands/codec.js";
+import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
 import type { Envelope } from "../../../src/commands/command.js";
 import { FatalError } from "../../../src/errors.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";

@@ -2,8 +2,10 @@
  * What a peer answers when it is asked: a line of JSON an answer. Whatever it says, the question ends, with something that can be used or in
  * our own codes; a read is never answered by what is no index, and nobody leads who is no node.
  */
+
+import { ClusterError } from "../../../cluster/base/errors.js";
+import { EMPTY_CONF_STATE, isNodeId } from "../../../cluster/base/types.js";
 import { Calls } from "../../../cluster/calls.js";
-import { ClusterError } from "../../../cluster/errors.js";
 import { MemberChanges } from "../../../cluster/member-changes.js";
 import { MemberReports } from "../../../cluster/member-reports.js";
 import { Membership } from "../../../cluster/membership.js";
@@ -16,7 +18,6 @@ import {
   parseFacts,
 } from "../../../cluster/transport/frame-codec.js";
 import type { CallParams, ResponseFrame } from "../../../cluster/transport/transport.js";
-import { EMPTY_CONF_STATE, isNodeId } from "../../../cluster/types.js";
 import { WallClocks } from "../../../cluster/wall-clocks.js";
 import { must, type Target } from "../target.js";
 

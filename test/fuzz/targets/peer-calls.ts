@@ -2,8 +2,10 @@
  * Calls of a peer that change the membership, to a leader: a line of JSON each. Every call is answered once and in our own codes; what is proposed
  * names nodes by ids, and everything that was proposed can be applied.
  */
+
+import { ClusterError } from "../../../cluster/base/errors.js";
+import { EMPTY_CONF_STATE, isNodeId, type MembershipChange } from "../../../cluster/base/types.js";
 import { Calls } from "../../../cluster/calls.js";
-import { ClusterError } from "../../../cluster/errors.js";
 import { MemberChanges } from "../../../cluster/member-changes.js";
 import { MemberReports } from "../../../cluster/member-reports.js";
 import { Membership, rosterAfter } from "../../../cluster/membership.js";
@@ -15,7 +17,6 @@ import {
   parseFacts,
 } from "../../../cluster/transport/frame-codec.js";
 import type { PeerFrame, ResponseFrame } from "../../../cluster/transport/transport.js";
-import { EMPTY_CONF_STATE, isNodeId, type MembershipChange } from "../../../cluster/types.js";
 import { must, type Target } from "../target.js";
 
 const CALLS_MAX = 8;

@@ -4,8 +4,9 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { crc32 } from "node:zlib";
-import { changeOf } from "../../../cluster/change-data.js";
-import { ClusterError } from "../../../cluster/errors.js";
+import { ClusterError } from "../../../cluster/base/errors.js";
+import { EntryKind, isNodeId, type PeerMessage } from "../../../cluster/base/types.js";
+import { changeOf } from "../../../cluster/log/change-data.js";
 import {
   BODY_BYTES_MAX,
   decodeFrame,
@@ -16,7 +17,6 @@ import {
   WireKind,
 } from "../../../cluster/transport/frame-codec.js";
 import type { PeerFrame } from "../../../cluster/transport/transport.js";
-import { EntryKind, isNodeId, type PeerMessage } from "../../../cluster/types.js";
 import { must, said, type Target } from "../target.js";
 
 const HEADER_BYTES = 8;

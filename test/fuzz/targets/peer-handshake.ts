@@ -3,7 +3,7 @@
  * is let in, or believed, without the right proof.
  */
 import { createHmac } from "node:crypto";
-import { ClusterError } from "../../../cluster/errors.js";
+import { ClusterError } from "../../../cluster/base/errors.js";
 import {
   AcceptorHandshake,
   DialerHandshake,

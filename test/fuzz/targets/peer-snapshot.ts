@@ -2,8 +2,10 @@
  * A snapshot on its way between two nodes, against a peer that lists, sends and asks anything. The receiver ends, keeps only what is whole by the
  * list's own checksums, and asks for nothing without end; the sender answers every question once, in our own codes.
  */
+
+import { ClusterError } from "../../../cluster/base/errors.js";
+import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/base/types.js";
 import { Calls } from "../../../cluster/calls.js";
-import { ClusterError } from "../../../cluster/errors.js";
 import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
 import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.js";
 import { parseFacts } from "../../../cluster/transport/frame-codec.js";
@@ -13,7 +15,6 @@ import type {
   RequestFrame,
   ResponseFrame,
 } from "../../../cluster/transport/transport.js";
-import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/types.js";
 import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 import { must, type Target } from "../target.js";
 

@@ -4,10 +4,10 @@
  * can be read and gone on with.
  */
 import { crc32 } from "node:zlib";
-import { ClusterError } from "../../../cluster/errors.js";
+import { ClusterError } from "../../../cluster/base/errors.js";
+import { EMPTY_CONF_STATE, type Entry, EntryKind, type SnapshotMeta } from "../../../cluster/base/types.js";
 import { END_MARK_NAME } from "../../../cluster/log/end-mark.js";
 import { SegmentLog } from "../../../cluster/log/segment-log.js";
-import { EMPTY_CONF_STATE, type Entry, EntryKind, type SnapshotMeta } from "../../../cluster/types.js";
 import { SimulatedDisk, seededRandom } from "../../support/simulated-disk.js";
 import { damaged } from "../damage.js";
 import { must, type Target } from "../target.js";

@@ -3,11 +3,11 @@
  * checksum and all: coded errors, or names that lead nowhere else and files that can be asked for.
  */
 import { crc32 } from "node:zlib";
-import { ClusterError } from "../../../cluster/errors.js";
+import { ClusterError } from "../../../cluster/base/errors.js";
+import { EMPTY_CONF_STATE, type SnapshotMeta } from "../../../cluster/base/types.js";
 import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
 import { parseJson } from "../../../cluster/log/snapshot-meta.js";
 import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import { EMPTY_CONF_STATE, type SnapshotMeta } from "../../../cluster/types.js";
 import { SimulatedDisk, seededRandom } from "../../support/simulated-disk.js";
 import { damaged } from "../damage.js";
 import { must, type Target } from "../target.js";

@@ -2,9 +2,9 @@
  * The small state of a snapshot (state.bin) and the records in it. Only `snapshot_corrupt`, `store_corrupt` and `store_version` are thrown; a state that
  * loads can be hashed, gone on with, and asked.
  */
-import { ClusterError } from "../../../cluster/errors.js";
+import { ClusterError } from "../../../cluster/base/errors.js";
+import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
 import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import { EMPTY_CONF_STATE } from "../../../cluster/types.js";
 import { FatalError } from "../../../src/errors.js";
 import { readStateFile, STATE_FILE } from "../../../src/replica/state-file.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";

@@ -6,10 +6,10 @@ import { SocketBudget } from "../../../src/edges/socket-budget.js";
 import { systemClock } from "../../../src/runtime/clock.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
 import type { EdgeMetrics } from "../../../src/runtime/metrics.js";
-import { seededRandom } from "../../../src/runtime/random.js";
 import { NO_ENHANCED_AUTHENTICATION } from "../../../src/security/enhanced-auth.js";
 import { FakeBroker } from "../../support/fake-broker.js";
 import { plainGate } from "../../support/gate.js";
+import { seededRandom } from "../../support/seeded-random.js";
 
 /** What was counted. */
 export class CountingMetrics implements EdgeMetrics {

@@ -97,7 +97,7 @@ export const MUTANTS_OF_MEMBERSHIP: readonly Mutant[] = [
   }),
   mutant({
     name: "a removed member's id is given again",
-    rule: "cluster/types.ts: ids are never used again",
+    rule: "cluster/base/types.ts: ids are never used again",
     nodes: 3,
     edits: edit("dist/cluster/member-changes.js", "if (roster.removed.includes(id)) {", "if (id === null) {"),
     shows: /was removed, and is added again/,

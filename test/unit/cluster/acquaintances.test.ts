@@ -1,8 +1,8 @@
 /** Who is let in, and why the others are not. */
 import { describe, expect, test } from "vitest";
 import { Acquaintances } from "../../../cluster/acquaintances.js";
+import { EMPTY_ROSTER, type Roster } from "../../../cluster/base/types.js";
 import type { PeerIdentity } from "../../../cluster/transport/handshake.js";
-import { EMPTY_ROSTER, type Roster } from "../../../cluster/types.js";
 
 const member = (tag: string) => ({ peer: "h:1", tag, wantsVote: true });
 const ROSTER: Roster = {

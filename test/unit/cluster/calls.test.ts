@@ -1,8 +1,9 @@
 /** Questions to peers: an answer from who was asked, an error in its own words, or the deadline. */
 import { beforeEach, describe, expect, test } from "vitest";
+import { ClusterError, type ClusterErrorCode } from "../../../cluster/base/errors.js";
 import type { Calls } from "../../../cluster/calls.js";
-import { ClusterError, type ClusterErrorCode } from "../../../cluster/errors.js";
 import type { ResponseFrame } from "../../../cluster/transport/transport.js";
+import { invariantError } from "../../../common/errors.js";
 import { CallingPeers } from "../../support/calling-peers.js";
 import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
 
@@ -105,7 +106,6 @@ describe("a call", () => {
     ["shutdown", "call_failed"],
     ["disk_failed", "call_failed"],
     ["log_corrupt", "call_failed"],
-    ["invariant", "call_failed"],
     ["call_timeout", "call_failed"],
   ])("whose handler throws %s rejects with %s and its text", async (thrown, told) => {
     two.handle("fails", async () => {
@@ -119,6 +119,7 @@ describe("a call", () => {
 
   test.each([
     ["an error of no code", new RangeError("too far"), "too far"],
+    ["a broken invariant", invariantError("a hole"), "a hole"],
     ["no error at all", "a text", "a text"],
   ])("whose handler throws %s rejects with call_failed", async (_what, thrown, text) => {
     two.handle("fails", async () => {

@@ -1,6 +1,6 @@
 /** Groups that change while they work: they grow, every member is replaced, the leadership moves, links fail one way. */
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { ClusterError } from "../../../cluster/errors.js";
+import { ClusterError } from "../../../cluster/base/errors.js";
 import { command, leads, type Member, MemoryGroup, peerOf, tagOf } from "../../support/memory-group.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";
 

@@ -1,7 +1,7 @@
 /** Changes of membership as asked for on any node, made by the leader one at a time. */
 import { beforeEach, describe, expect, test } from "vitest";
+import type { MembershipChange } from "../../../cluster/base/types.js";
 import type { MemberChanges } from "../../../cluster/member-changes.js";
-import type { MembershipChange } from "../../../cluster/types.js";
 import { CallingPeers } from "../../support/calling-peers.js";
 import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
 import { member, outcomeOf, PlayedMember } from "../../support/played-member.js";

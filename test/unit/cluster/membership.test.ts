@@ -1,7 +1,7 @@
 /** The membership as of an entry, across changes and compaction. */
 import { describe, expect, test } from "vitest";
+import { EMPTY_CONF_STATE, type Member, type Roster } from "../../../cluster/base/types.js";
 import { Membership } from "../../../cluster/membership.js";
-import { EMPTY_CONF_STATE, type Member, type Roster } from "../../../cluster/types.js";
 
 const of = (...voters: string[]) => ({ ...EMPTY_CONF_STATE, voters });
 

@@ -1,9 +1,9 @@
 /** Raft messages as bytes: what goes in comes out, and nothing else gets through. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { ClusterError } from "../../../cluster/errors.js";
+import { ClusterError } from "../../../cluster/base/errors.js";
+import { EntryKind, PEER_MESSAGE_KINDS, type PeerMessage } from "../../../cluster/base/types.js";
 import { decodeMessage, encodeMessage } from "../../../cluster/transport/message-codec.js";
-import { EntryKind, PEER_MESSAGE_KINDS, type PeerMessage } from "../../../cluster/types.js";
 
 const integer = fc.maxSafeNat();
 const id = fc.stringMatching(/^[1-9][0-9]{0,5}$/);

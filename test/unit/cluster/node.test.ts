@@ -1,8 +1,8 @@
 /** The Ready loop over memory twins: one voter, three voters, restarts, snapshots, and the order of disk and apply. */
 import { afterEach, describe, expect, test } from "vitest";
+import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.js";
 import type { LogAppend } from "../../../cluster/log/log-store.js";
 import type { CrashPoint } from "../../../cluster/ready-loop.js";
-import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/types.js";
 import { CountingMachine } from "../../support/counting-machine.js";
 import {
   command,

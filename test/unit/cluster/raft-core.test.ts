@@ -1,7 +1,7 @@
 /** Proposals and other inputs, over the real engine. */
 import { beforeEach, expect, test, vi } from "vitest";
+import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.js";
 import { RaftCore } from "../../../cluster/raft-core.js";
-import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/types.js";
 import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
 
 const HEARTBEAT: PeerMessage = {

@@ -1,7 +1,7 @@
 /** What it means that a member was taken out: the others can do without it, also when all of them have started again since. */
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { changeOf } from "../../../cluster/change-data.js";
-import { EntryKind } from "../../../cluster/types.js";
+import { EntryKind } from "../../../cluster/base/types.js";
+import { changeOf } from "../../../cluster/log/change-data.js";
 import { leads, type Member, MemoryGroup } from "../../support/memory-group.js";
 import { emptyLogImage, MemoryLog, type MemoryLogImage } from "../../support/memory-log.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";

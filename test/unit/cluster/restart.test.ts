@@ -1,14 +1,14 @@
 /** What a node makes of what it finds when it starts: every state of log, snapshot and machine that a crash or a loss can leave. */
 import { describe, expect, test, vi } from "vitest";
-import { Membership } from "../../../cluster/membership.js";
-import { restart } from "../../../cluster/restart.js";
 import {
   type ConfState,
   EMPTY_CONF_STATE,
   EMPTY_HARD_STATE,
   EntryKind,
   type SnapshotMeta,
-} from "../../../cluster/types.js";
+} from "../../../cluster/base/types.js";
+import { Membership } from "../../../cluster/membership.js";
+import { restart } from "../../../cluster/restart.js";
 import { CountingMachine } from "../../support/counting-machine.js";
 import { MemoryLog, type MemoryLogImage } from "../../support/memory-log.js";
 import { type MemorySnapshotImage, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";

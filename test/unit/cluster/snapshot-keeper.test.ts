@@ -1,9 +1,9 @@
 /** When snapshots are taken, and how far the log is cut behind them. */
 import { beforeEach, describe, expect, test } from "vitest";
-import { ClusterError } from "../../../cluster/errors.js";
+import { ClusterError } from "../../../cluster/base/errors.js";
+import { EMPTY_CONF_STATE, EntryKind, type SnapshotMeta } from "../../../cluster/base/types.js";
 import { Membership } from "../../../cluster/membership.js";
 import { SnapshotKeeper, type SnapshotKeeperOptions } from "../../../cluster/snapshot-keeper.js";
-import { EMPTY_CONF_STATE, EntryKind, type SnapshotMeta } from "../../../cluster/types.js";
 import { CountingMachine } from "../../support/counting-machine.js";
 import { turnOfLoop } from "../../support/memory-group.js";
 import { MemoryLog } from "../../support/memory-log.js";

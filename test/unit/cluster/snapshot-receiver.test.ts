@@ -1,9 +1,9 @@
 /** What a node says of snapshots that it does not get any more, and from whom it waits for one no longer. */
 import { beforeEach, expect, test } from "vitest";
+import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.js";
 import { plainMeta } from "../../../cluster/log/snapshot-meta.js";
 import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
 import { SNAPSHOT_METHODS } from "../../../cluster/snapshot-sender.js";
-import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/types.js";
 import { CallingPeers } from "../../support/calling-peers.js";
 import { HandTicker, TICK_MS, turnOfLoop } from "../../support/memory-group.js";
 import { MemorySnapshotStore } from "../../support/memory-snapshot-store.js";

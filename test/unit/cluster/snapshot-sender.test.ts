@@ -1,9 +1,9 @@
 /** What becomes of a snapshot that was offered to a peer. */
 import { expect, test } from "vitest";
+import { EMPTY_CONF_STATE } from "../../../cluster/base/types.js";
 import { Calls } from "../../../cluster/calls.js";
 import { SNAPSHOT_METHODS, SnapshotSender } from "../../../cluster/snapshot-sender.js";
 import type { PeerFrame } from "../../../cluster/transport/transport.js";
-import { EMPTY_CONF_STATE } from "../../../cluster/types.js";
 import { turnOfLoop } from "../../support/memory-group.js";
 import { MemorySnapshot, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
 

@@ -1,13 +1,13 @@
 /** A snapshot on its way from a leader to a peer: whole and the same, or given up and told. Over calls that a test may lose. */
 import { beforeEach, describe, expect, test } from "vitest";
+import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/base/types.js";
 import { SnapshotReceiver } from "../../../cluster/snapshot-receiver.js";
 import { SNAPSHOT_PIECE_BYTES, SnapshotSender } from "../../../cluster/snapshot-sender.js";
-import { EMPTY_CONF_STATE, type PeerMessage, type SnapshotMeta } from "../../../cluster/types.js";
-import { seededRandom } from "../../../src/runtime/random.js";
 import { contentOf } from "../../contracts/snapshot-store.contract.js";
 import { CallingPeers, type SentFrame } from "../../support/calling-peers.js";
 import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
 import { MemorySnapshot, MemorySnapshotStore } from "../../support/memory-snapshot-store.js";
+import { seededRandom } from "../../support/seeded-random.js";
 
 const SNAPSHOT_MESSAGE = 7;
 

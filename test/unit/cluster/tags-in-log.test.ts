@@ -1,7 +1,12 @@
 /** A node that restarts knows the tags that its log tells of, also where the commit index on disk is still behind them. */
 import { expect, test } from "vitest";
+import {
+  EMPTY_CONF_STATE,
+  type Entry,
+  EntryKind,
+  type MembershipChange,
+} from "../../../cluster/base/types.js";
 import { tagsInLog } from "../../../cluster/restart.js";
-import { EMPTY_CONF_STATE, type Entry, EntryKind, type MembershipChange } from "../../../cluster/types.js";
 import { MemoryLog } from "../../support/memory-log.js";
 
 const member = (tag: string) => ({ peer: `host-${tag}:7000`, tag, wantsVote: true });

@@ -1,6 +1,7 @@
 /** Random commands and envelopes for property tests. */
 import fc from "fast-check";
-import { decodeEnvelope, EnvelopeEncoder } from "../../../src/commands/codec.js";
+import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
 import type {
   Command,
   Envelope,

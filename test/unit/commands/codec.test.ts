@@ -1,7 +1,9 @@
 /** The command codec: what goes in comes out, and bad bytes are one clear error. The bytes themselves: golden-envelopes.test.ts. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope, EnvelopeEncoder, FORMAT_VERSION } from "../../../src/commands/codec.js";
+import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
+import { FORMAT_VERSION } from "../../../src/commands/codec/format.js";
 import type { Command, SessionProgress } from "../../../src/commands/command.js";
 import { anyEnvelope, codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.js";
 

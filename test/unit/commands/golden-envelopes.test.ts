@@ -4,7 +4,7 @@
  */
 
 import { describe, expect, it } from "vitest";
-import { decodeEnvelope } from "../../../src/commands/codec.js";
+import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
 import type { Envelope, SessionProgress, SubscriptionOptions, Will } from "../../../src/commands/command.js";
 import { readGolden } from "../../golden/read-golden.js";
 import { change, EVERY_KIND, TOKEN } from "../access/changes.js";

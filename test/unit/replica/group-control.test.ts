@@ -1,6 +1,6 @@
 /** The group in the words of the edges: errors by their own codes, and members as their leader knows them. */
 import { expect, test } from "vitest";
-import { ClusterError, type ClusterErrorCode } from "../../../cluster/errors.js";
+import { ClusterError, type ClusterErrorCode } from "../../../cluster/base/errors.js";
 import type { MemberReport } from "../../../cluster/member-reports.js";
 import type { RaftNode } from "../../../cluster/node.js";
 import type { NodeView } from "../../../cluster/node-options.js";

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { open as openLmdb, type RootDatabase } from "lmdb";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { seededRandom } from "../../../src/runtime/random.js";
 import { LmdbStateStore } from "../../../src/store/lmdb-state-store.js";
+import { seededRandom } from "../../support/seeded-random.js";
 
 const PAGE_BYTES = 4_096;
 

@@ -1,7 +1,6 @@
 /** Readers beside a writer that appends, syncs, seals and lets go: none misses a message that it was not told of, none sees one twice. */
 import { describe, expect, it } from "vitest";
 import type { DiskFile, DiskMode } from "../../../common/disk.js";
-import { seededRandom } from "../../../src/runtime/random.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
 import {
   EMPTY_MARK,
@@ -11,6 +10,7 @@ import {
   query,
   Stream,
 } from "../../contracts/message-store.stream.js";
+import { seededRandom } from "../../support/seeded-random.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { opened } from "./store-on-disk.js";
 

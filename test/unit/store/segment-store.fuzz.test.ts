@@ -3,11 +3,12 @@
  * the disk takes whole blocks where the twin takes messages.
  */
 import { describe, expect, it } from "vitest";
-import { type Random, seededRandom } from "../../../src/runtime/random.js";
+import type { Random } from "../../../src/runtime/random.js";
 import type { StoreMark, TopicSelection } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { EMPTY_MARK, query, readAll, Stream, show, topicOf } from "../../contracts/message-store.stream.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
+import { seededRandom } from "../../support/seeded-random.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 
 const TOPICS = 200;

@@ -3,9 +3,9 @@ import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { seededRandom } from "../../../src/runtime/random.js";
 import { filterMatches } from "../../../src/topic-names/topic-name.js";
 import { TopicTrie } from "../../../src/topic-names/topic-trie.js";
+import { seededRandom } from "../../support/seeded-random.js";
 
 // Few letters, so that filters and names meet; empty levels and `$` among them.
 const level = fc.constantFrom("a", "b", "", "$a", "ab");

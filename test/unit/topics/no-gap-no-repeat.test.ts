@@ -4,10 +4,10 @@
  * the sinks saw, verifies that each had every match in order, once, or was told of the gap, and nothing of topics deleted before.
  */
 import { expect, test } from "vitest";
-import { seededRandom } from "../../../src/runtime/random.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { FilterSet } from "../../../src/topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../src/topics/subscriber.js";
+import { seededRandom } from "../../support/seeded-random.js";
 import { Bench, CountingEncoder, filterSet } from "./fan-out-bench.js";
 
 const SEEDS = 400;

@@ -1,6 +1,7 @@
 /** Frames and what they hold: what goes in comes out, and nothing that was touched or belongs elsewhere passes. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import type { Entry } from "../../../../cluster/base/types.js";
 import {
   bodyChecks,
   FRAME_HEADER_BYTES,
@@ -14,7 +15,6 @@ import {
   readRecord,
 } from "../../../../cluster/log/record.js";
 import { decodeHeader, encodeHeader, type SegmentHeader } from "../../../../cluster/log/segment-header.js";
-import type { Entry } from "../../../../cluster/types.js";
 import { marker, plain } from "../../../contracts/log-store.contract.js";
 
 const encoder = new FrameEncoder();

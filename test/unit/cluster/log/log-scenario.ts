@@ -2,13 +2,14 @@
  * A script that makes a log do everything it can, with a model beside it: what was acknowledged, and what the one call that
  * was under way would have made of it.
  */
-import type { LogAppend, LogStore } from "../../../../cluster/log/log-store.js";
+
 import {
   EMPTY_HARD_STATE,
   type Entry,
   type HardState,
   type SnapshotMeta,
-} from "../../../../cluster/types.js";
+} from "../../../../cluster/base/types.js";
+import type { LogAppend, LogStore } from "../../../../cluster/log/log-store.js";
 import { entry, marker, plain, readAll } from "../../../contracts/log-store.contract.js";
 
 /** What a log should hold. */

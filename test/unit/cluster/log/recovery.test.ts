@@ -3,10 +3,10 @@
  * with the file and the place, and nothing is changed.
  */
 import { describe, expect, it } from "vitest";
+import { EMPTY_HARD_STATE } from "../../../../cluster/base/types.js";
 import { END_MARK_NAME } from "../../../../cluster/log/end-mark.js";
 import { encodeHeader, type SegmentHeader } from "../../../../cluster/log/segment-header.js";
 import { SegmentLog } from "../../../../cluster/log/segment-log.js";
-import { EMPTY_HARD_STATE } from "../../../../cluster/types.js";
 import { entry, marker, plain, readAll } from "../../../contracts/log-store.contract.js";
 import { SimulatedDisk, seededRandom } from "../../../support/simulated-disk.js";
 

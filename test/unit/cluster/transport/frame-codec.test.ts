@@ -2,7 +2,8 @@
 import { crc32 } from "node:zlib";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { ClusterError } from "../../../../cluster/errors.js";
+import { ClusterError } from "../../../../cluster/base/errors.js";
+import type { PeerMessage, SnapshotMeta } from "../../../../cluster/base/types.js";
 import {
   BODY_BYTES_MAX,
   decodeFrame,
@@ -14,7 +15,6 @@ import {
   WireKind,
 } from "../../../../cluster/transport/frame-codec.js";
 import type { PeerFrame } from "../../../../cluster/transport/transport.js";
-import type { PeerMessage, SnapshotMeta } from "../../../../cluster/types.js";
 
 const EMPTY = new Uint8Array(0);
 

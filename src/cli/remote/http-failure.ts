@@ -1,10 +1,10 @@
 /** Turns HTTP and connection errors into a `ClientFailure`. */
 
-import { NEVER_ARRIVED } from "../../clients/js/src/unreached.js";
-import { ClientFailure } from "./failure.js";
-import { withRemedy } from "./login/identity.js";
-import { oneLine } from "./output.js";
-import { tlsCause } from "./tls/tls-failure.js";
+import { NEVER_ARRIVED } from "../../../clients/js/src/unreached.js";
+import { ClientFailure } from "../base/failure.js";
+import { oneLine } from "../base/output.js";
+import { tlsCause } from "../tls/tls-failure.js";
+import { withRemedy } from "./identity.js";
 import { inCommandWords } from "./wording.js";
 
 /** Codes of Node's HTTP parser. */

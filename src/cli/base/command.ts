@@ -1,7 +1,7 @@
 /** The interface of a command, and the parsing of its flags. */
-import { checkValue } from "../config/check.js";
-import { type Advice, type FlagShape, parseFlags } from "../config/flags.js";
-import type { Kind } from "../config/kinds.js";
+import { checkValue } from "../../config/check.js";
+import { type Advice, type FlagShape, parseFlags } from "../../config/flags.js";
+import type { Kind } from "../../config/kinds.js";
 import type { Verbs } from "./verbs.js";
 
 export interface CliCommand {

@@ -1,7 +1,7 @@
 /**
  * Every error that replication can give, by stable code. Callers match on `code`, never on the text.
  */
-import { asError, isDiskFull } from "../common/errors.js";
+import { asError, FatalError, isDiskFull } from "../../common/errors.js";
 
 export type ClusterErrorCode =
   | "no_leader"
@@ -29,8 +29,7 @@ export type ClusterErrorCode =
   | "member_unknown"
   | "member_removed"
   | "member_wiped"
-  | "shutdown"
-  | "invariant";
+  | "shutdown";
 
 /** An error of `cluster/`, with a stable code and a message that says what to do. */
 export class ClusterError extends Error {
@@ -48,22 +47,9 @@ export function isSnapshotDamage(error: unknown): error is ClusterError {
   return error instanceof ClusterError && error.code === "snapshot_corrupt";
 }
 
-/**
- * Stays on in production: a node that finds its own rules broken stops rather than lies.
- * Throws `ClusterError` with code `invariant`.
- */
-export function assertInvariant(condition: boolean, message: string): asserts condition {
-  if (!condition) throw invariantError(message);
-}
-
-/** For checks that run for every entry: `assertInvariant` would build the message even when the check passes. */
-export function invariantError(message: string): ClusterError {
-  return new ClusterError("invariant", message);
-}
-
-/** Turns a system error into `disk_full` or `disk_failed`. A `ClusterError` passes unchanged. */
-export function toDiskError(error: unknown, doing: string): ClusterError {
-  if (error instanceof ClusterError) return error;
+/** Turns a system error into `disk_full` or `disk_failed`. An error of the program passes unchanged. */
+export function toDiskError(error: unknown, doing: string): Error {
+  if (error instanceof ClusterError || error instanceof FatalError) return error;
   const detail = asError(error).message;
   if (isDiskFull(error)) {
     return new ClusterError(

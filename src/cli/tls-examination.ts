@@ -2,22 +2,22 @@
 import { X509Certificate } from "node:crypto";
 import { stat } from "node:fs/promises";
 import { checkServerIdentity } from "node:tls";
-import { asError } from "../../../common/errors.js";
-import type { ServeConfig } from "../../config.js";
-import { ConfigError } from "../../errors.js";
+import { asError } from "../../common/errors.js";
+import type { ServeConfig } from "../config.js";
+import { ConfigError } from "../errors.js";
 import {
   authoritiesOf,
   type CertificatePair,
   readCertificatePair,
   readTlsFile,
-} from "../../security/certificate-files.js";
-import { namesIn } from "../certs/names.js";
-import { bad, type Finding, good, warning } from "../examinations.js";
-import { clientContext } from "./client-files.js";
-import { clientTls } from "./client-tls.js";
-import { type Endpoint, endpointOf } from "./endpoint.js";
-import { type Handshake, handshakeAt, handshakeWith } from "./handshake.js";
-import { isUnknownAuthority, tlsCause } from "./tls-failure.js";
+} from "../security/certificate-files.js";
+import { namesIn } from "./certs/names.js";
+import { bad, type Finding, good, warning } from "./examinations.js";
+import { clientContext } from "./tls/client-files.js";
+import { clientTls } from "./tls/client-tls.js";
+import { type Endpoint, endpointOf } from "./tls/endpoint.js";
+import { type Handshake, handshakeAt, handshakeWith } from "./tls/handshake.js";
+import { isUnknownAuthority, tlsCause } from "./tls/tls-failure.js";
 
 const DAY_MS = 86_400_000;
 const DAYS_LEFT_MIN = 14;

@@ -1,13 +1,13 @@
 /** HTTP for the client commands: the node's address, requests with timeouts, and parsing of answers. */
 
-import { checkValue } from "../config/check.js";
-import { httpUrl } from "../config/kinds.js";
-import type { Option } from "./command.js";
-import { ClientFailure } from "./failure.js";
+import { checkValue } from "../../config/check.js";
+import { httpUrl } from "../../config/kinds.js";
+import type { Option } from "../base/command.js";
+import { ClientFailure } from "../base/failure.js";
+import { clientTls } from "../tls/client-tls.js";
 import { connectionFailure, problemOf } from "./http-failure.js";
-import { type Proof, proofFor } from "./login/identity.js";
+import { type Proof, proofFor } from "./identity.js";
 import { withRetryAfter } from "./retry.js";
-import { clientTls } from "./tls/client-tls.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
 /** Above a node's own deadlines: 10 s for a request, 14 s for a change of members. */

@@ -1,6 +1,6 @@
 /** Reads standard input or a file for `jangada pub`: as one payload, or as batches of lines. */
 import { createReadStream, fstatSync, openSync } from "node:fs";
-import { asError } from "../../common/errors.js";
+import { asError } from "../../../common/errors.js";
 import { ClientFailure } from "./failure.js";
 
 /** Where payloads come from. */

@@ -125,3 +125,12 @@ export interface PeerMessage {
   /** Context of a linearizable read or of a transfer, "" for none. */
   readonly context: string;
 }
+
+/** The embedder's clock. `every` and `after` return a function that cancels the timer. */
+export interface Ticker {
+  every(periodMs: number, task: () => void): () => void;
+  after(delayMs: number, task: () => void): () => void;
+  monotonicMs(): number;
+  /** Wall clock, in milliseconds since 1970, as reported to peers. May jump. */
+  nowMs(): number;
+}

@@ -4,10 +4,11 @@
  * When it closes, the next tab takes over. A reader whose cursor is outside the tail uses its own connection
  * until it has caught up, so sharing loses nothing.
  */
-import type { ConnectionState } from "../follow.js";
-import type { Channel, Locks } from "../page.js";
-import type { Cursor, StreamItem } from "../stream-item.js";
+
 import { Condition } from "./condition.js";
+import type { ConnectionState } from "./follow.js";
+import type { Channel, Locks } from "./page.js";
+import type { Cursor, StreamItem } from "./stream-item.js";
 import { type Mark, Tail } from "./tail.js";
 import { Turns } from "./turns.js";
 

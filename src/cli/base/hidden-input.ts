@@ -3,7 +3,7 @@ import { openSync, writeSync } from "node:fs";
 import { ReadStream } from "node:tty";
 import { stripVTControlCharacters } from "node:util";
 import { ConfigError } from "../../errors.js";
-import { oneLine } from "../output.js";
+import { oneLine } from "./output.js";
 
 const CTRL_C = "\u0003";
 const CTRL_D = "\u0004";

@@ -1,6 +1,6 @@
 /** Subcommands (`cluster add`, `sessions rm`): finds the verb and validates its arguments and flags. */
-import { suggestion } from "../config/nearest.js";
-import { ConfigError } from "../errors.js";
+import { suggestion } from "../../config/nearest.js";
+import { ConfigError } from "../../errors.js";
 
 /** A subcommand. `Base` is its target: a node's address, or a folder. */
 export interface Verb<Given, Base = URL> {

@@ -1,9 +1,9 @@
 /** The retry policy, with full jitter so that clients do not all return at once. */
 import { setTimeout as sleep } from "node:timers/promises";
-import type { Clock } from "../runtime/clock.js";
-import { type Random, systemRandom } from "../runtime/random.js";
-import { ClientFailure } from "./failure.js";
-import { note } from "./output.js";
+import type { Clock } from "../../runtime/clock.js";
+import { type Random, systemRandom } from "../../runtime/random.js";
+import { ClientFailure } from "../base/failure.js";
+import { note } from "../base/output.js";
 
 const FIRST_CEILING_MS = 500;
 const CEILING_MS_MAX = 30_000;

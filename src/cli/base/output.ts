@@ -79,7 +79,7 @@ export async function endWith(code: number): Promise<never> {
 /** Exits with a failure after `delayMs` milliseconds if unread output still holds the process. */
 export function endWithin(delayMs: number): void {
   setTimeout(() => {
-    noteFailure(new ClientFailure("output_unread", "nobody reads the output; the end of it is lost"));
+    noteFailure(new ClientFailure("output_unread", "the output is not being read; the end of it is lost"));
     process.exit(1);
   }, delayMs);
 }

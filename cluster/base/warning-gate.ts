@@ -1,5 +1,5 @@
 /** Limits the rate of a warning and counts the repeats: any client of the peer port could otherwise fill the log. */
-import type { Ticker } from "./node-options.js";
+import type { Ticker } from "./types.js";
 
 /** Shortest interval between two warnings with the same text. */
 const INTERVAL_MS = 5_000;

@@ -2,11 +2,11 @@
 import { resolve } from "node:path";
 import { path, printable } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
-import type { Given } from "../command.js";
-import { ClientFailure } from "../failure.js";
-import { nodeUrl, urlOption } from "../http.js";
+import type { Given } from "../base/command.js";
+import { ClientFailure } from "../base/failure.js";
+import { askHidden } from "../base/hidden-input.js";
 import { chooseTls, tlsOptions } from "../tls/client-tls.js";
-import { askHidden } from "./hidden-input.js";
+import { nodeUrl, urlOption } from "./http.js";
 import { actAs, type Identity } from "./identity.js";
 import { DEFAULT_DIRECTORY, localNodes, namedDirectory } from "./local-nodes.js";
 

@@ -2,16 +2,16 @@
  * A subscription of a page whose cookie may change under it. Tabs share a stream only if the node sees the same identity in them, and that is checked
  * before each connection. After a change the subscription goes on from its cursor, with the rights of the new login.
  */
-import { isRetryable } from "../errors.js";
-import { type ConnectionState, follow } from "../follow.js";
-import { identityAt } from "../login.js";
-import { Nodes } from "../nodes.js";
-import type { StreamRequest } from "../read-stream.js";
-import type { Cursor, StreamItem } from "../stream-item.js";
-import { fullJitterMs, pause } from "../waiting.js";
+import { isRetryable } from "./errors.js";
+import { type ConnectionState, follow } from "./follow.js";
+import { identityAt } from "./login.js";
 import { onLoginChange } from "./login-changes.js";
+import { Nodes } from "./nodes.js";
+import type { StreamRequest } from "./read-stream.js";
 import type { ReadFrom } from "./shared-stream.js";
+import type { Cursor, StreamItem } from "./stream-item.js";
 import { streamName, type Tabs } from "./tabs.js";
+import { fullJitterMs, pause } from "./waiting.js";
 
 /** Nodes behind one address may disagree about an identity for a while. */
 const RESTART_MS_MAX = 1_000;

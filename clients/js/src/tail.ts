@@ -3,8 +3,8 @@
  * out goes back to a node, so that no reader holds up another.
  */
 
-import { positionIn, type StreamItem } from "../stream-item.js";
 import { Condition } from "./condition.js";
+import { positionIn, type StreamItem } from "./stream-item.js";
 
 /** The buffer's bounds: items, and characters of their payloads. */
 const ITEMS_MAX = 1_000;

@@ -3,7 +3,7 @@
 import { resolve } from "node:path";
 import querystring from "node:querystring";
 import type { IClientOptions, Packet } from "mqtt";
-import { ClientFailure } from "../failure.js";
+import { ClientFailure } from "../base/failure.js";
 import { clientTls } from "../tls/client-tls.js";
 import { localSecretFor } from "./local-nodes.js";
 

@@ -2,8 +2,9 @@
  * The log format of a membership change: the JSON of the engine's change, with our `MembershipChange` as text in its
  * context. Entries from peers are validated here first, because an unreadable one would make the engine stop the node.
  */
-import { fieldsOf, parseJson } from "./log/snapshot-meta.js";
-import { type Entry, isNodeId, type MembershipChange } from "./types.js";
+
+import { type Entry, isNodeId, type MembershipChange } from "../base/types.js";
+import { fieldsOf, parseJson } from "./snapshot-meta.js";
 
 const DECODER = new TextDecoder();
 

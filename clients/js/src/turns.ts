@@ -1,5 +1,5 @@
 /** Elects one tab by a lock: tabs queue for it, and can steal it from a frozen tab (W3C Web Locks, 2.4). */
-import type { Locks } from "../page.js";
+import type { Locks } from "./page.js";
 
 export class Turns {
   readonly #locks: Locks;

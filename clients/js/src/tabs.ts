@@ -1,8 +1,8 @@
 /** The streams that this page shares with the site's other tabs. */
-import type { Nodes } from "../nodes.js";
-import { type Channel, page } from "../page.js";
-import type { StreamItem } from "../stream-item.js";
+import type { Nodes } from "./nodes.js";
+import { type Channel, page } from "./page.js";
 import { type ReadFrom, SharedStream, type TabPorts } from "./shared-stream.js";
+import type { StreamItem } from "./stream-item.js";
 
 /** Readers share a stream only under the same `identity`: a token, the user of the cookie, or `null` at open nodes. */
 export function streamName(nodes: Nodes, identity: string | null, filters: readonly string[]): string {

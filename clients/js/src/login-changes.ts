@@ -1,5 +1,5 @@
 /** Tells all tabs of an origin, this one too, that a client has logged in or out. A script cannot watch an HttpOnly cookie. */
-import type { Channel } from "../page.js";
+import type { Channel } from "./page.js";
 import { channel } from "./tabs.js";
 
 const listeners = new Set<() => void>();

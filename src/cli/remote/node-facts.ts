@@ -1,8 +1,8 @@
 /** GET /node and GET /login for the client commands. */
 
-import { ClientFailure } from "./failure.js";
+import { ClientFailure } from "../base/failure.js";
 import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";
-import { isRefusal } from "./login/identity.js";
+import { isRefusal } from "./identity.js";
 
 /** Empty for a node of an older build, which has no such route. */
 async function factsAt(base: URL, path: string): Promise<Fields> {
