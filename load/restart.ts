@@ -10,7 +10,7 @@ import { type Server, startServer } from "./lib/server.js";
 import { median } from "./lib/statistics.js";
 import { runMain, setDeadline, temporaryDirectory } from "./lib/support.js";
 import { formatMs, formatNumber, renderText } from "./lib/table.js";
-import type { Qos1Args, Qos1Report } from "./loaders/mqtt-qos1.js";
+import type { PublishArgs, PublishReport } from "./loaders/publish.js";
 
 const TARGET_MS = 5_000;
 const DEADLINE_MS = 900_000;
@@ -23,18 +23,19 @@ const CONNECTIONS = 8;
 
 /** Single publishes at QoS 1 for a while, from several connections with a small window: many small log entries. */
 async function publishSingles(server: Server): Promise<number> {
-  const loader = await Loader.start("mqtt-qos1");
-  const args: Qos1Args = {
+  const loader = await Loader.start("publish");
+  const args: PublishArgs = {
     ...server.mqtt,
-    topicPrefix: SINGLES_PREFIX,
-    publishers: SINGLES_TOPICS,
+    protocol: "mqtt",
+    channels: Array.from({ length: SINGLES_TOPICS }, (_, at) => `${SINGLES_PREFIX}/${at}`),
+    pids: [],
     window: 2,
     payloadBytes: 100,
     warmUpMs: 0,
     measureMs: 2_000,
   };
   try {
-    const report = await loader.ask<Qos1Report>("run", args, 60_000);
+    const report = await loader.ask<PublishReport>("run", args, 60_000);
     if (report.acknowledged !== report.published)
       throw new Error("single publishes were not all acknowledged");
     return report.acknowledged;

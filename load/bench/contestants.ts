@@ -1,106 +1,191 @@
-/** Who is measured: each started fresh for every measurement, pinned to the server's core. */
-import { writeFileSync } from "node:fs";
+/** The servers that are measured, each with its default configuration unless its start says otherwise. */
+import { mkdirSync, writeFileSync } from "node:fs";
 import { userInfo } from "node:os";
-import { join } from "node:path";
-import { Child } from "../lib/children.js";
+import { basename, dirname, join } from "node:path";
+import { Child, type SpawnOptions } from "../lib/children.js";
+import { output, residentMib } from "../lib/machine.js";
 import { builtFile, findProgram } from "../lib/paths.js";
-import { type Address, startServer } from "../lib/server.js";
-import { accepts, freePort, removeDirectory, temporaryDirectory, waitUntil } from "../lib/support.js";
+import { type Address, parseAddress, type Server, type ServerOptions, startServer } from "../lib/server.js";
+import { accepts, removeDirectory, stablePort, temporaryDirectory, waitUntil } from "../lib/support.js";
 import { type Certificate, tlsFlags, trusting } from "../lib/tls.js";
+import { describeProfiles } from "../profile.js";
+import { OLD, OURS } from "./report.js";
+import type { Settings } from "./rounds.js";
 
 export const SERVER_CPU = 0;
 export const LOAD_CPU = 1;
+export const HOST = "127.0.0.1";
+const START_MS = 60_000;
 
-export interface Running {
-  readonly child: Child;
-  /** Null where it does not speak that protocol. */
-  readonly http: Address | null;
-  readonly mqtt: Address | null;
-  stop(): Promise<void>;
-}
+/** The contestants' names on the command line. */
+export const KEYS = [
+  ...(["jangada", "follower", "bare", "naive", "mosquitto", "mochi", "aedes"] as const),
+  ...(["etcd", "nats", "nats-always", "redis", "rabbitmq"] as const),
+];
 
-export interface Contestant {
+/** `Ends` tells a load how to reach the running servers. */
+export interface Contestant<Ends> {
+  readonly key: (typeof KEYS)[number];
   readonly name: string;
-  /** Why it cannot be measured here; null when it can. */
-  readonly missing: string | null;
-  start(): Promise<Running>;
+  readonly version?: string;
+  /** The reason why it cannot be measured here. */
+  readonly missing?: string;
+  start(group: Group): Promise<Ends>;
 }
 
-/**
- * The node under test with its default configuration: every commit is fsynced. `profileDir` gets a CPU profile of it; `program` is that of an older build.
- * With a certificate, its addresses are those of the TLS ports.
- */
-export function jangada(profileDir?: string, program?: string, certificate?: Certificate): Contestant {
-  const nodeArgs = profileDir === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${profileDir}`];
-  const flags = certificate === undefined ? [] : tlsFlags(certificate);
-  const name = program === undefined ? "jangada" : "old build";
-  return {
-    name: certificate === undefined ? name : `${name}, TLS`,
-    missing: null,
-    async start() {
-      const dataDir = temporaryDirectory("bench");
-      const { child, http, mqtt, https, mqtts } = await startServer({
-        dataDir,
-        cpu: SERVER_CPU,
-        nodeArgs,
-        program,
-        flags,
-      });
-      const stop = async (): Promise<void> => {
-        // A profile is only written when the process ends by itself.
-        await child.stop(profileDir === undefined ? "SIGKILL" : "SIGTERM", 20_000);
-        removeDirectory(dataDir);
-      };
-      if (certificate === undefined) return { child, http, mqtt, stop };
-      return { child, http: trusting(https, certificate), mqtt: trusting(mqtts, certificate), stop };
-    },
-  };
-}
+export type Broker = Pick<Server, "mqtt">;
+export type Node = Pick<Server, "mqtt" | "http">;
+export type Build = Pick<ServerOptions, "program" | "nodeArgs">;
 
-/** A peer of ours in Node: prints a ready line with its address. */
-function nodePeer(name: string, file: string, missing: string | null): Contestant {
-  return {
-    name,
-    missing,
-    async start() {
-      const child = await Child.start(process.execPath, [builtFile("load", "peers", file)], {
-        cpu: SERVER_CPU,
-      });
-      const ready = await child.waitForLine(
-        (line) => (line.startsWith('{"msg":"ready"') ? (JSON.parse(line) as ReadyLine) : undefined),
-        20_000,
-        "its ready line",
-      );
-      const address = (value: string | undefined): Address | null =>
-        value === undefined ? null : { host: "127.0.0.1", port: Number(value.split(":")[1]) };
-      const stop = async (): Promise<void> => {
-        await child.stop("SIGKILL");
-      };
-      return { child, http: address(ready.http), mqtt: address(ready.mqtt), stop };
-    },
-  };
-}
+/** The processes and directories of one contestant's turn. */
+export class Group {
+  readonly children: Child[] = [];
+  readonly #base = temporaryDirectory("bench");
+  #isProfiled = false;
 
-interface ReadyLine {
-  readonly http?: string;
-  readonly mqtt?: string;
-}
-
-export function naive(): Contestant {
-  return nodePeer("naive Node", "naive.js", null);
-}
-
-export function aedes(): Contestant {
-  let missing: string | null = null;
-  try {
-    import.meta.resolve("aedes");
-  } catch {
-    missing = "not in node_modules";
+  directory(node: number): string {
+    const directory = join(this.#base, String(node + 1));
+    mkdirSync(directory, { recursive: true });
+    return directory;
   }
-  return nodePeer("aedes", "aedes.js", missing);
+
+  get pids(): readonly number[] {
+    return this.children.map(({ pid }) => pid);
+  }
+
+  /** Resident MiB of all processes. */
+  get memory(): number {
+    return this.pids.reduce((sum, pid) => sum + residentMib(pid), 0);
+  }
+
+  get tail(): string {
+    return this.children.map(({ tail }) => tail).join("\n");
+  }
+
+  /** Node's options for a CPU profile, which `stop` prints. */
+  profile(): string[] {
+    this.#isProfiled = true;
+    return ["--cpu-prof", `--cpu-prof-dir=${this.#base}`];
+  }
+
+  async spawn(program: string, args: readonly string[], options?: SpawnOptions): Promise<Child> {
+    const child = await Child.start(findProgram(program) ?? program, args, options);
+    this.children.push(child);
+    return child;
+  }
+
+  /** Waits until the servers are ready; a check that throws counts as "not yet". */
+  async until(isReady: () => Promise<boolean>): Promise<void> {
+    const hasEnded = (): boolean => this.children.some(({ ended }) => ended);
+    const inTime = await waitUntil(() => hasEnded() || isReady().catch(() => false), START_MS, 100);
+    if (!inTime || hasEnded()) throw new Error(`did not start\n${this.tail}`);
+  }
+
+  async listen(port: number, ...command: Parameters<Group["spawn"]>): Promise<void> {
+    await this.spawn(...command);
+    await this.until(() => accepts(port));
+  }
+
+  async serve(options: Omit<ServerOptions, "dataDir">, node = 0): Promise<Server> {
+    const server = await startServer({ ...options, dataDir: this.directory(node) });
+    this.children.push(server.child);
+    return server;
+  }
+
+  /** Starts a program of load/ on the server's core; resolves with the fields of its ready line. */
+  async script(file: string, env: Record<string, string> = {}): Promise<Record<string, string>> {
+    const child = await this.spawn(process.execPath, [builtFile("load", file)], { cpu: SERVER_CPU, env });
+    const ready = (line: string): string | undefined =>
+      line.startsWith('{"msg":"ready"') ? line : undefined;
+    return JSON.parse(await child.waitForLine(ready, START_MS, "its ready line"));
+  }
+
+  async stop(): Promise<void> {
+    // A profile is only written when the process ends by itself.
+    await Promise.all(
+      this.children.map((child) => child.stop(this.#isProfiled ? "SIGTERM" : "SIGKILL", 20_000)),
+    );
+    if (this.#isProfiled) console.log(describeProfiles(this.#base, "profile"));
+    removeDirectory(this.#base);
+  }
 }
 
-/** No persistence, no limits on queues, no delay: mosquitto at its fastest. */
+export function freePorts(count: number): Promise<number[]> {
+  return Promise.all(Array.from({ length: count }, stablePort));
+}
+
+export type Installed = Pick<Contestant<unknown>, "version" | "missing">;
+
+/** `describe` gives a text whose first dotted number is the program's version. */
+export function installed(
+  program: string,
+  describe = (path: string): string => output(path, ["--version"]),
+): Installed {
+  const path = findProgram(program);
+  if (path === null) return { missing: `${program} is not installed` };
+  return { version: `${program} ${/\d+\.\d+\.\d+/.exec(describe(path))?.[0] ?? "of unknown version"}` };
+}
+
+/** This build and, with `--old`, the other one, started alike. `variant` ends their names. */
+export function builds<Ends>(
+  { old, given }: Settings,
+  variant: string,
+  start: (group: Group, build: Build) => Promise<Ends>,
+): Contestant<Ends>[] {
+  const ours: Contestant<Ends> = {
+    key: "jangada",
+    name: OURS + variant,
+    start: (group) => start(group, { nodeArgs: given.has("profile") ? group.profile() : [] }),
+  };
+  if (old === undefined) return [ours];
+  const checkout = dirname(dirname(old));
+  const version = `${OLD} ${output("git", ["--git-dir=.git", "rev-parse", "--short", "HEAD"], checkout) || basename(checkout)}`;
+  return [ours, { ...ours, name: OLD + variant, version, start: (group) => start(group, { program: old }) }];
+}
+
+interface Setup {
+  /** To the server's core, which is the default. */
+  readonly pinned?: boolean;
+  /** With a certificate, the addresses are those of the TLS ports. */
+  readonly certificate?: Certificate;
+}
+
+export function jangada(
+  settings: Settings,
+  { pinned = true, certificate }: Setup = {},
+  variant = "",
+): Contestant<Node>[] {
+  return builds(settings, variant, async (group, build) => {
+    const flags = certificate === undefined ? [] : tlsFlags(certificate);
+    const server = await group.serve({ ...build, flags, cpu: pinned ? SERVER_CPU : undefined });
+    if (certificate === undefined) return server;
+    return { http: trusting(server.https, certificate), mqtt: trusting(server.mqtts, certificate) };
+  });
+}
+
+/** Encrypted and plain, on one core and on all. */
+export function fourWays(settings: Settings, certificate: Certificate): Contestant<Node>[] {
+  return [
+    ...jangada(settings, { certificate }, ", TLS"),
+    ...jangada(settings, { certificate, pinned: false }, ", TLS, all cores"),
+    ...jangada(settings),
+    ...jangada(settings, { pinned: false }, ", all cores"),
+  ];
+}
+
+export const naive: Contestant<{ readonly http: Address }> = {
+  key: "naive",
+  name: "naive Node",
+  start: async (group) => ({ http: parseAddress((await group.script("peers/naive.js"))["http"]) }),
+};
+
+export const aedes: Contestant<Broker> = {
+  key: "aedes",
+  name: "aedes",
+  start: async (group) => ({ mqtt: parseAddress((await group.script("peers/aedes.js"))["mqtt"]) }),
+};
+
+/** No persistence, no limits on queues: mosquitto at its fastest. */
 function mosquittoConfig(port: number, certificate?: Certificate): string {
   // Started by root, mosquitto would change to a user that cannot read the key.
   const tls =
@@ -119,32 +204,31 @@ function mosquittoConfig(port: number, certificate?: Certificate): string {
   ].join("\n");
 }
 
-/** `pinned`: to the server's core, as all are unless said otherwise. */
-export function mosquitto({
-  pinned = true,
-  certificate,
-}: {
-  pinned?: boolean;
-  certificate?: Certificate;
-} = {}): Contestant {
-  const program = findProgram("mosquitto");
+export function mosquitto({ pinned = true, certificate }: Setup = {}): Contestant<Broker> {
   return {
+    key: "mosquitto",
     name: certificate === undefined ? "mosquitto" : "mosquitto, TLS",
-    missing: program === null ? "not installed" : null,
-    async start() {
-      const directory = temporaryDirectory("mosquitto");
-      const file = join(directory, "mosquitto.conf");
-      const port = await freePort();
+    ...installed("mosquitto", (path) => output(path, ["-h"])),
+    async start(group) {
+      const [file, port] = [join(group.directory(0), "mosquitto.conf"), await stablePort()];
       writeFileSync(file, mosquittoConfig(port, certificate));
-      const child = await Child.start(program ?? "mosquitto", ["-c", file], {
-        cpu: pinned ? SERVER_CPU : undefined,
-      });
-      if (!(await waitUntil(() => accepts(port), 10_000))) throw new Error(`mosquitto: ${child.tail}`);
-      const stop = async (): Promise<void> => {
-        await child.stop("SIGKILL");
-        removeDirectory(directory);
-      };
-      return { child, http: null, mqtt: { host: "127.0.0.1", port, caFile: certificate?.caFile }, stop };
+      await group.listen(port, "mosquitto", ["-c", file], { cpu: pinned ? SERVER_CPU : undefined });
+      return { mqtt: { host: HOST, port, caFile: certificate?.caFile } };
+    },
+  };
+}
+
+/** The command of mochi-mqtt/server. It has no flag for its version, which Go reads from the file. */
+export function mochi(): Contestant<Broker> {
+  return {
+    key: "mochi",
+    name: "mochi",
+    ...installed("mochi", (path) => output("go", ["version", "-m", path]).split("\tmod\t")[1] ?? ""),
+    async start(group) {
+      const port = await stablePort();
+      const flags = ["-tcp", `${HOST}:${port}`, "-ws", `${HOST}:0`, "-info", `${HOST}:0`];
+      await group.listen(port, "mochi", flags, { cpu: SERVER_CPU });
+      return { mqtt: { host: HOST, port } };
     },
   };
 }

@@ -3,22 +3,32 @@
  * other. Sampled subscribers prove that the deliveries behind the figure really happen.
  */
 
-import { Loader } from "../lib/loader.js";
-import { cpuSeconds } from "../lib/machine.js";
+import type { Loader } from "../lib/loader.js";
+import { cpuMeter } from "../lib/meter.js";
 import { MEASURED_BASE, WARM_UP_BASE } from "../lib/sequence.js";
 import type { Address } from "../lib/server.js";
-import { delay, waitUntil } from "../lib/support.js";
-import { formatMs, formatNumber, formatPercent, type Table } from "../lib/table.js";
+import { waitUntil } from "../lib/support.js";
+import { formatNumber } from "../lib/table.js";
+import { makeCertificate } from "../lib/tls.js";
 import { hasWrk, runWrk } from "../lib/wrk.js";
 import type { HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.js";
 import type { SseDrainReport } from "../loaders/sse-drain.js";
-import { LOAD_CPU, naive, type Running } from "./contestants.js";
-import { type BenchOptions, cellOf, medianOf, type Outcome, ratioOf, runRounds, spreadOf } from "./rounds.js";
-import { HTTP_TARGETS } from "./targets.js";
+import { fourWays, jangada, LOAD_CPU, naive } from "./contestants.js";
+import { CPU, LATENCY } from "./report.js";
+import {
+  type Contest,
+  contestEach,
+  MARGIN_MS,
+  type Measure,
+  PAYLOAD_BYTES,
+  type Part,
+  runLoader,
+  type Settings,
+  withLoader,
+} from "./rounds.js";
 
 const TOPIC = "/topics/bench%2Fhttp";
 const CONNECTIONS = 50;
-const PAYLOAD_BYTES = 100;
 const SAMPLES = 3;
 const WARM_UP_MS = 1_000;
 const GRACE_MS = 5_000;
@@ -26,35 +36,18 @@ const SETTLE_MS = 30_000;
 /** Streams get the same bytes; what differs is the moment of counting. */
 const UNEVEN_SHARE = 0.02;
 
-export interface HttpSample {
-  readonly publishesPerSecond: number;
-  readonly deliveriesPerSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  /** Share of the answered publishes that every sampled subscriber had 5 s after the end. */
-  readonly receivedShare: number;
-  /** "ok", or what the sampled subscribers found wrong. */
-  readonly proof: string;
-  readonly serverCpuShare: number;
-  readonly drainCpuShare: number;
-}
+type Route = Address & { readonly path: string };
+export type Site = Record<"publish" | "stream", Route>;
 
-async function publish(address: Address, base: number, measureMs: number): Promise<HttpLoadReport> {
+function publish(route: Route, base: number, measureMs: number): Promise<HttpLoadReport> {
   const args: HttpLoadArgs = {
-    ...address,
-    path: `${TOPIC}/messages`,
+    ...route,
     connections: CONNECTIONS,
     payloadBytes: PAYLOAD_BYTES,
     base,
     measureMs,
   };
-  if (hasWrk()) return runWrk(args, LOAD_CPU);
-  const loader = await Loader.start("http-load", LOAD_CPU);
-  try {
-    return await loader.ask<HttpLoadReport>("run", args, measureMs + 30_000);
-  } finally {
-    await loader.stop();
-  }
+  return hasWrk() ? runWrk(args, LOAD_CPU) : runLoader("http-load", args, LOAD_CPU);
 }
 
 function fewestReceived(report: SseDrainReport): number {
@@ -83,7 +76,7 @@ async function settle(drain: Loader): Promise<SseDrainReport> {
 export function judgeSamples(report: SseDrainReport, answered: number): string {
   const faults: string[] = [];
   const { samples } = report;
-  if (samples.length === 0) return "-";
+  if (samples.length === 0) return "ok";
   const lost = Math.max(0, answered - fewestReceived(report));
   // Requests that were cut off at the end may or may not have been published: at most one a connection.
   const holes = Math.max(...samples.map((sample) => sample.largest - MEASURED_BASE + 1 - sample.received));
@@ -98,137 +91,66 @@ export function judgeSamples(report: SseDrainReport, answered: number): string {
   return faults.length === 0 ? "ok" : faults.join(", ");
 }
 
-export async function measureWithSubscribers(
-  running: Running,
-  http: Address,
-  subscribers: number,
-  measureMs: number,
-): Promise<HttpSample> {
-  const drain = await Loader.start("sse-drain", LOAD_CPU);
-  try {
-    const target = { ...http, path: `${TOPIC}/stream`, count: subscribers, samples: SAMPLES };
-    await drain.ask("connect", target, 60_000);
-    await publish(http, WARM_UP_BASE, WARM_UP_MS);
-    await settle(drain);
-    await drain.ask("begin", { base: MEASURED_BASE });
-    const [serverCpu, drainCpu] = [cpuSeconds(running.child.pid), cpuSeconds(drain.child.pid)];
-    const load = await publish(http, MEASURED_BASE, measureMs);
-    const [serverUsed, drainUsed] = [
-      cpuSeconds(running.child.pid) - serverCpu,
-      cpuSeconds(drain.child.pid) - drainCpu,
-    ];
-    const atEnd = fewestReceived(await drain.ask<SseDrainReport>("report"));
-    let received = atEnd;
-    await waitUntil(async () => {
-      received = fewestReceived(await drain.ask<SseDrainReport>("report"));
-      return received >= load.answered;
-    }, GRACE_MS);
-    const settled = await settle(drain);
-    return {
-      publishesPerSecond: load.answered / load.seconds,
-      deliveriesPerSecond: (atEnd * subscribers) / load.seconds,
-      p50Ms: load.p50Ms,
-      p99Ms: load.p99Ms,
-      receivedShare: Math.min(1, received / load.answered),
-      proof: [judgeSamples(settled, load.answered), ...refusals(load)].join(", "),
-      serverCpuShare: serverUsed / load.seconds,
-      drainCpuShare: drainUsed / load.seconds,
-    };
-  } finally {
-    await drain.stop();
-  }
+export function streaming({ seconds }: Settings, count: number): Measure<Site> {
+  return (site, group) =>
+    withLoader("sse-drain", LOAD_CPU, async (drain) => {
+      const received = async (): Promise<number> => fewestReceived(await drain.ask("report"));
+      await drain.ask("connect", { ...site.stream, count, samples: SAMPLES }, MARGIN_MS);
+      await publish(site.publish, WARM_UP_BASE, WARM_UP_MS);
+      await settle(drain);
+      await drain.ask("begin", { base: MEASURED_BASE });
+      const [server, subscribers] = [cpuMeter(group.pids), cpuMeter([drain.child.pid])];
+      const load = await publish(site.publish, MEASURED_BASE, seconds * 1000);
+      if (load.answered === 0) throw new Error("no publish was answered");
+      const figures = {
+        rate: load.answered / load.seconds,
+        p50: load.p50Ms,
+        p99: load.p99Ms,
+        serverCpu: server() / load.seconds,
+        loadCpu: subscribers() / load.seconds,
+        memory: group.memory,
+        deliveries: count === 0 ? 0 : ((await received()) * count) / load.seconds,
+      };
+      await waitUntil(async () => (await received()) >= load.answered, GRACE_MS);
+      const proof = judgeSamples(await settle(drain), load.answered);
+      return {
+        ...figures,
+        proof: load.refused > 0 ? `${formatNumber(load.refused)} REFUSED, streams ${proof}` : proof,
+      };
+    });
 }
 
-function refusals(load: HttpLoadReport): string[] {
-  return load.refused > 0 ? [`${formatNumber(load.refused)} REFUSED`] : [];
+function worksOf(settings: Settings, counts: readonly number[]): Contest<{ http: Address }>["works"] {
+  const siteAt = (http: Address): Site => ({
+    publish: { ...http, path: `${TOPIC}/messages` },
+    stream: { ...http, path: `${TOPIC}/stream` },
+  });
+  return settings.given
+    .numbers("subs", counts)
+    .map((count) => [
+      `${formatNumber(count)} event streams`,
+      ({ http }, group) => streaming(settings, count)(siteAt(http), group),
+    ]);
 }
 
-async function measureAlone(running: Running, http: Address, measureMs: number): Promise<HttpSample> {
-  await publish(http, WARM_UP_BASE, WARM_UP_MS);
-  const serverCpu = cpuSeconds(running.child.pid);
-  const load = await publish(http, MEASURED_BASE, measureMs);
-  return {
-    publishesPerSecond: load.answered / load.seconds,
-    deliveriesPerSecond: 0,
-    p50Ms: load.p50Ms,
-    p99Ms: load.p99Ms,
-    receivedShare: Number.NaN,
-    proof: refusals(load)[0] ?? "-",
-    serverCpuShare: (cpuSeconds(running.child.pid) - serverCpu) / load.seconds,
-    drainCpuShare: Number.NaN,
-  };
-}
+export const http: Part = {
+  title: "HTTP publishes",
+  columns: { rate: "publishes/s", ...LATENCY, deliveries: "deliveries/s", serverCpu: "server CPU" },
+  note: `${CONNECTIONS} publishers, window 1, from ${hasWrk() ? "wrk" : "load/loaders/http-load.ts"}. The naive server stores nothing. Proof: no publish is refused; ${SAMPLES} parsed streams get every answered publish once and in the same order, and the others as many bytes.`,
+  run: (settings) =>
+    contestEach(settings, {
+      contestants: [...jangada(settings), naive],
+      works: worksOf(settings, [0, 50, 100, 500, 1000, 2000]),
+    }),
+};
 
-function describe(sample: HttpSample): string {
-  return `${formatNumber(sample.publishesPerSecond)} publishes/s, ${formatNumber(sample.deliveriesPerSecond)} deliveries/s, proof ${sample.proof}, server ${formatPercent(sample.serverCpuShare)}, drain ${formatPercent(sample.drainCpuShare)}`;
-}
-
-/** The worst proof of all rounds. */
-function proofOf(outcome: Outcome<HttpSample> | undefined): string {
-  const proofs = (outcome?.samples ?? []).map((sample) => sample.proof);
-  return proofs.find((proof) => proof !== "ok") ?? proofs[0] ?? "-";
-}
-
-function rowOf(subscribers: number, outcomes: readonly Outcome<HttpSample>[]): string[] {
-  const [ours, theirs] = outcomes;
-  const rate = (sample: HttpSample): number => sample.publishesPerSecond;
-  const target = HTTP_TARGETS.get(subscribers);
-  return [
-    formatNumber(subscribers),
-    cellOf(ours, rate),
-    cellOf(theirs, rate),
-    ratioOf(medianOf(ours, rate), medianOf(theirs, rate)),
-    target === undefined ? "-" : `${target}x`,
-    `${spreadOf(ours, rate)} / ${spreadOf(theirs, rate)}`,
-    formatMs(medianOf(ours, (sample) => sample.p50Ms)),
-    formatMs(medianOf(ours, (sample) => sample.p99Ms)),
-    cellOf(ours, (sample) => sample.deliveriesPerSecond),
-    formatPercent(medianOf(ours, (sample) => sample.receivedShare)),
-    `${proofOf(ours)} / ${proofOf(theirs)}`,
-    formatPercent(medianOf(ours, (sample) => sample.serverCpuShare)),
-  ];
-}
-
-/** Measures HTTP publishes with each number of SSE subscribers. */
-export async function runHttp(subscriberCounts: readonly number[], options: BenchOptions): Promise<Table> {
-  const rows: string[][] = [];
-  for (const subscribers of subscriberCounts) {
-    const measure = (running: Running): Promise<HttpSample> => {
-      if (running.http === null) throw new Error("does not speak HTTP");
-      return subscribers === 0
-        ? measureAlone(running, running.http, options.seconds * 1000)
-        : measureWithSubscribers(running, running.http, subscribers, options.seconds * 1000);
-    };
-    const outcomes = await runRounds(
-      `HTTP, ${subscribers} subscribers`,
-      [naive()],
-      options,
-      measure,
-      describe,
-    );
-    rows.push(rowOf(subscribers, outcomes));
-    await delay(200);
-  }
-  return {
-    title: "HTTP publishes/s with N SSE subscribers (server on one core, load on the other)",
-    columns: [
-      "subscribers",
-      "jangada",
-      "naive Node",
-      "ratio",
-      "target",
-      "spread",
-      "p50",
-      "p99",
-      "deliveries/s",
-      "received after 5 s",
-      "proof",
-      "server CPU",
-    ],
-    rows,
-    notes: [
-      `${hasWrk() ? "wrk, 1 thread" : "the generator of load/loaders/http-load.ts"}, ${CONNECTIONS} connections, ${PAYLOAD_BYTES}-byte JSON, one request a connection in flight. Jangada fsyncs every commit before it answers; the naive app stores nothing. Spread is (largest - smallest) / median, jangada / naive.`,
-      `Proof (jangada / naive): ${SAMPLES} sampled streams are parsed completely: "ok" is every answered publish received exactly once, all samples in the same order, and the other streams with the same number of bytes. Deliveries/s: what the samples had received when the load ended, times the streams.`,
-    ],
-  };
-}
+export const tlsSse: Part = {
+  title: "Event streams with TLS and on all cores",
+  columns: { deliveries: "deliveries/s", ...CPU },
+  note: "Load and proof are those of the HTTP publishes. Load CPU is that of the subscribers. A server on all cores shares one with the load.",
+  run: async (settings) =>
+    contestEach(settings, {
+      contestants: fourWays(settings, await makeCertificate()),
+      works: worksOf(settings, [2000]),
+    }),
+};

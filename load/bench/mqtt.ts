@@ -1,59 +1,28 @@
-/** MQTT against mosquitto and aedes: QoS 0 one to one, QoS 0 fan-out to 500, QoS 1 from 50 publishers. */
-
-import { Loader } from "../lib/loader.js";
-import { cpuSeconds } from "../lib/machine.js";
-import { formatMs, formatNumber, formatPercent, type Table } from "../lib/table.js";
+/** MQTT beside other brokers: fan-out and one to one at QoS 0, many publishers at QoS 1, QoS 2 from end to end. */
+import type { Account } from "../lib/accounts.js";
+import type { Address } from "../lib/server.js";
+import { formatNumber } from "../lib/table.js";
+import { makeCertificate } from "../lib/tls.js";
 import type { FanoutArgs, FanoutReport } from "../loaders/mqtt-fanout.js";
-import type { Qos1Args, Qos1Report } from "../loaders/mqtt-qos1.js";
-import { aedes, LOAD_CPU, mosquitto, type Running } from "./contestants.js";
-import { type BenchOptions, cellOf, medianOf, type Outcome, ratioOf, runRounds, spreadOf } from "./rounds.js";
-import { FANOUT_TARGET, QOS1_TARGET } from "./targets.js";
+import type { Qos2Args, Qos2Report } from "../loaders/mqtt-qos2.js";
+import type { PublishArgs, PublishReport } from "../loaders/publish.js";
+import { aedes, type Broker, builds, fourWays, jangada, LOAD_CPU, mochi, mosquitto } from "./contestants.js";
+import { CPU, LATENCY, type Row } from "./report.js";
+import { contest, contestEach, type Measure, type Part, runLoader, type Settings, timing } from "./rounds.js";
+import { leaderOf, startThree } from "./stores/jangada.js";
+import { at, judgeAnswers, NODES } from "./stores/store.js";
 
-const PAYLOAD_BYTES = 100;
 const WARM_UP_MS = 1_500;
 const SAMPLES = 3;
-const LOAD_CPU_SHARE_MAX = 0.9;
+/** Deliveries under way at QoS 0. */
+const OUTSTANDING = 500_000;
+/** Messages under way at QoS 0: mochi drops beyond 8,192 for a subscriber. */
+const WINDOW_MAX = 8_000;
 
-interface MqttSample {
-  readonly perSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  /** "ok", or what was lost. */
-  readonly proof: string;
-  readonly serverCpuShare: number;
-  readonly loadCpuShare: number;
-}
-
-interface Shares {
-  readonly serverCpuShare: number;
-  /** Near 100%: it was the load that could not do more. */
-  readonly loadCpuShare: number;
-}
-
-/** Runs one command of a loader beside a server; the CPU shares cover warm-up and measured time. */
-async function runLoader<Report>(
-  running: Running,
-  loaderName: string,
-  args: object,
-  timeoutMs: number,
-): Promise<{ readonly report: Report; readonly shares: Shares }> {
-  if (running.mqtt === null) throw new Error("does not speak MQTT");
-  const loader = await Loader.start(loaderName, LOAD_CPU);
-  try {
-    const startedAt = performance.now();
-    const [serverBefore, loadBefore] = [cpuSeconds(running.child.pid), cpuSeconds(loader.child.pid)];
-    const report = await loader.ask<Report>("run", { ...running.mqtt, ...args }, timeoutMs);
-    const seconds = (performance.now() - startedAt) / 1000;
-    const serverCpuShare = (cpuSeconds(running.child.pid) - serverBefore) / seconds;
-    const loadCpuShare = (cpuSeconds(loader.child.pid) - loadBefore) / seconds;
-    return { report, shares: { serverCpuShare, loadCpuShare } };
-  } finally {
-    await loader.stop();
-  }
-}
+type Client = Broker & { readonly account?: Account | undefined };
 
 /** What the subscribers found. QoS 0 may be dropped (that is the peers' right), but is said. */
-export function judgeFanout(report: FanoutReport, subscribers: number): string {
+export function judgeFanout(report: Omit<FanoutReport, "figures">, subscribers: number): string {
   const faults: string[] = [];
   const dropped = report.published * subscribers - report.delivered;
   if (dropped !== 0) faults.push(`${formatNumber(dropped)} dropped`);
@@ -64,146 +33,118 @@ export function judgeFanout(report: FanoutReport, subscribers: number): string {
   return faults.length === 0 ? "ok" : faults.join(", ");
 }
 
-export async function measureFanout(
-  running: Running,
-  subscribers: number,
-  window: number,
-  options: BenchOptions,
-): Promise<MqttSample> {
-  const args: Omit<FanoutArgs, "host" | "port"> = {
-    topic: "bench/fanout",
-    subscribers,
-    samples: Math.min(SAMPLES, subscribers),
-    window,
-    payloadBytes: PAYLOAD_BYTES,
-    warmUpMs: WARM_UP_MS,
-    measureMs: options.seconds * 1000,
-  };
-  const timeoutMs = options.seconds * 1000 + 60_000;
-  const { report, shares } = await runLoader<FanoutReport>(running, "mqtt-fanout", args, timeoutMs);
-  const proof = judgeFanout(report, subscribers);
-  return {
-    perSecond: report.deliveriesPerSecond,
-    p50Ms: Number.NaN,
-    p99Ms: Number.NaN,
-    proof,
-    ...shares,
-  };
+export function judgeQos2({
+  published,
+  delivered,
+  doubled,
+  inOrder,
+  failure,
+}: Omit<Qos2Report, "figures">): string {
+  if (failure !== null) return `FAILED: ${failure}`;
+  if (delivered < published) return `LOST ${formatNumber(published - delivered)}`;
+  if (doubled > 0) return `DOUBLED ${formatNumber(doubled)}`;
+  return inOrder ? "ok" : "OUT OF ORDER";
 }
 
-async function measureQos1(running: Running, options: BenchOptions): Promise<MqttSample> {
-  const args: Omit<Qos1Args, "host" | "port"> = {
-    topicPrefix: "bench/qos1",
-    publishers: 50,
-    window: 20,
-    payloadBytes: PAYLOAD_BYTES,
-    warmUpMs: WARM_UP_MS,
-    measureMs: options.seconds * 1000,
-  };
-  const timeoutMs = options.seconds * 1000 + 60_000;
-  const { report, shares } = await runLoader<Qos1Report>(running, "mqtt-qos1", args, timeoutMs);
-  const { acknowledgedPerSecond: perSecond, p50Ms, p99Ms, published, acknowledged, closed } = report;
-  const open = published - acknowledged;
-  const proof = closed > 0 ? `${closed} CLOSED` : open > 0 ? `${formatNumber(open)} UNACKNOWLEDGED` : "ok";
-  return { perSecond, p50Ms, p99Ms, proof, ...shares };
-}
-
-function describe(sample: MqttSample): string {
-  const latency = Number.isNaN(sample.p50Ms)
-    ? ""
-    : `, p50 ${formatMs(sample.p50Ms)}, p99 ${formatMs(sample.p99Ms)}`;
-  return `${formatNumber(sample.perSecond)}/s${latency}, proof ${sample.proof}, server ${formatPercent(sample.serverCpuShare)}, load ${formatPercent(sample.loadCpuShare)}`;
-}
-
-const COLUMNS = [
-  "broker",
-  "median/s",
-  "jangada is",
-  "target",
-  "spread",
-  "p50",
-  "p99",
-  "proof",
-  "server CPU",
-  "load CPU",
-];
-
-function rowOf(
-  outcome: Outcome<MqttSample>,
-  ours: Outcome<MqttSample> | undefined,
-  target: number | null,
-): string[] {
-  const rate = (sample: MqttSample): number => sample.perSecond;
-  const isOurs = outcome === ours;
-  const proofs = outcome.samples.map((sample) => sample.proof);
-  return [
-    outcome.name,
-    cellOf(outcome, rate),
-    isOurs ? "" : ratioOf(medianOf(ours, rate), medianOf(outcome, rate)),
-    target !== null && outcome.name === "mosquitto" ? `${target}x` : "",
-    spreadOf(outcome, rate),
-    formatMs(medianOf(outcome, (sample) => sample.p50Ms)),
-    formatMs(medianOf(outcome, (sample) => sample.p99Ms)),
-    proofs.find((proof) => proof !== "ok") ?? proofs[0] ?? "-",
-    formatPercent(medianOf(outcome, (sample) => sample.serverCpuShare)),
-    formatPercent(medianOf(outcome, (sample) => sample.loadCpuShare)),
-  ];
-}
-
-/** Whose figure may be the load's limit rather than its own. */
-function loadLimited(outcomes: readonly Outcome<MqttSample>[]): string[] {
-  const names = outcomes
-    .filter((outcome) => medianOf(outcome, (sample) => sample.loadCpuShare) > LOAD_CPU_SHARE_MAX)
-    .map(({ name }) => name);
-  if (names.length === 0) return [];
-  return [`The load's core was nearly full beside ${names.join(" and ")}: there it may have set the limit.`];
-}
-
-async function runScenario(
-  title: string,
-  target: number | null,
-  options: BenchOptions,
-  measure: (running: Running) => Promise<MqttSample>,
-  note: string,
-): Promise<Table> {
-  const outcomes = await runRounds(title, [mosquitto(), aedes()], options, measure, describe);
-  return {
-    title,
-    columns: COLUMNS,
-    rows: outcomes.map((outcome) => rowOf(outcome, outcomes[0], target)),
-    notes: [note, ...loadLimited(outcomes)],
+export function fanningOut(settings: Settings, subscribers: number, topic = "bench/fanout"): Measure<Client> {
+  return async ({ mqtt, account }, group) => {
+    const load = {
+      topic,
+      subscribers,
+      samples: SAMPLES,
+      window: Math.min(WINDOW_MAX, OUTSTANDING / subscribers),
+    };
+    const args: FanoutArgs = { ...mqtt, account, ...timing(settings, group, WARM_UP_MS), ...load };
+    const report = await runLoader<FanoutReport>("mqtt-fanout", args, LOAD_CPU);
+    return { ...report.figures, proof: judgeFanout(report, subscribers) };
   };
 }
 
-/** One publisher to one subscriber. */
-export function runQos0(options: BenchOptions): Promise<Table> {
-  return runScenario(
-    "MQTT QoS 0, 1 publisher to 1 subscriber, deliveries/s",
-    null,
-    options,
-    (running) => measureFanout(running, 1, 20_000, options),
-    `${PAYLOAD_BYTES}-byte payloads, at most 20,000 outstanding. Jangada fsyncs QoS 0 too before it delivers.`,
-  );
+export function manyPublishers(settings: Settings, prefix = "bench/qos1"): Measure<Client> {
+  return async ({ mqtt, account }, group) => {
+    const load = {
+      channels: Array.from({ length: 50 }, (_, index) => `${prefix}/${index}`),
+      window: 20,
+      account,
+    };
+    const args: PublishArgs = { ...mqtt, ...timing(settings, group, WARM_UP_MS), ...load, protocol: "mqtt" };
+    const report = await runLoader<PublishReport>("publish", args, LOAD_CPU);
+    return { ...report.figures, proof: judgeAnswers(report) };
+  };
 }
 
-/** One publisher to 500 subscribers. */
-export function runFanout(options: BenchOptions): Promise<Table> {
-  return runScenario(
-    "MQTT QoS 0, 1 publisher to 500 subscribers, deliveries/s",
-    FANOUT_TARGET,
-    options,
-    (running) => measureFanout(running, 500, 1_000, options),
-    `${PAYLOAD_BYTES}-byte payloads, at most 1,000 messages outstanding, deliveries counted by received bytes. Jangada fsyncs before it delivers.`,
-  );
+function besideBrokers(settings: Settings, work: string, measure: Measure<Broker>): Promise<Row[]> {
+  const contestants = [...jangada(settings), mosquitto(), mochi(), aedes];
+  return contest(settings, { contestants, works: [[work, measure]] });
 }
 
-/** 50 publishers with a window of 20. */
-export function runQos1(options: BenchOptions): Promise<Table> {
-  return runScenario(
-    "MQTT QoS 1, 50 publishers, window 20, acknowledged/s",
-    QOS1_TARGET,
-    options,
-    (running) => measureQos1(running, options),
-    `${PAYLOAD_BYTES}-byte payloads, a topic for each publisher, no subscriber. Jangada fsyncs before it acknowledges; mosquitto and aedes acknowledge from memory.`,
-  );
+export const fanout: Part = {
+  title: "MQTT fan-out",
+  columns: { rate: "deliveries/s", ...CPU },
+  note: `One publisher at QoS 0, with at most ${formatNumber(OUTSTANDING)} deliveries under way. Proof: the subscribers get every byte, and ${SAMPLES} parsed ones get every message once and in the same order.`,
+  run: (settings) => besideBrokers(settings, "500 subscribers", fanningOut(settings, 500)),
+};
+
+export const qos0: Part = {
+  title: "MQTT from one client to another",
+  columns: fanout.columns,
+  note: `QoS 0, window ${formatNumber(WINDOW_MAX)}. Proof: the subscriber gets every message once.`,
+  run: (settings) => besideBrokers(settings, "1 subscriber", fanningOut(settings, 1)),
+};
+
+export const qos1: Part = {
+  title: "MQTT at QoS 1",
+  columns: { rate: "publishes/s", ...LATENCY, ...CPU },
+  note: "A topic for each publisher, no subscriber. Proof: every publish is acknowledged.",
+  run: (settings) => besideBrokers(settings, "50 publishers, window 20", manyPublishers(settings)),
+};
+
+export const tlsMqtt: Part = {
+  title: "MQTT fan-out with TLS and on all cores",
+  columns: fanout.columns,
+  note: "Load and proof are those of the MQTT fan-out. A server on all cores shares one with the load.",
+  async run(settings) {
+    const certificate = await makeCertificate();
+    const counts = settings.given.numbers("subs", [500]).filter((count) => count > 0);
+    return contestEach<Broker>(settings, {
+      contestants: [...fourWays(settings, certificate), mosquitto({ certificate })],
+      works: counts.map((count) => [`${formatNumber(count)} subscribers`, fanningOut(settings, count)]),
+    });
+  },
+};
+
+type Pair = Broker & { readonly subscriber?: Address };
+let exchanges = 0;
+
+function exchanging(settings: Settings, isClean: boolean, window: number): Measure<Pair> {
+  return async ({ mqtt: publisher, subscriber = publisher }, group) => {
+    const topic = `qos2-${exchanges++}`;
+    const args: Qos2Args = { ...timing(settings, group), publisher, subscriber, topic, isClean, window };
+    const report = await runLoader<Qos2Report>("mqtt-qos2", args);
+    return { ...report.figures, proof: judgeQos2(report) };
+  };
 }
+
+export const qos2: Part = {
+  title: "MQTT at QoS 2",
+  columns: { rate: "deliveries/s", ...LATENCY },
+  note: "From a publisher on one follower to a subscriber on the other, beside one mosquitto, on all cores. Latency is from PUBLISH to the subscriber's PUBREL. Proof: every message arrives once and in order.",
+  run(settings) {
+    const ours = builds<Pair>(settings, ", three nodes", async (group, build) => {
+      const servers = await startThree(group, build);
+      const leader = await leaderOf(servers);
+      const follower = (step: number): Address => at(servers, (leader + step) % NODES).mqtt;
+      return { mqtt: follower(1), subscriber: follower(2) };
+    });
+    return contest<Pair>(settings, {
+      contestants: [...ours, mosquitto({ pinned: false })],
+      warmUp: exchanging({ ...settings, seconds: 1.5 }, true, 100),
+      works: settings.given
+        .numbers("windows", [1, 100])
+        .flatMap((window) => [
+          [`kept sessions, window ${window}`, exchanging(settings, false, window)] as const,
+          [`clean sessions, window ${window}`, exchanging(settings, true, window)] as const,
+        ]),
+    });
+  },
+};

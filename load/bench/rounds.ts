@@ -1,120 +1,126 @@
-/**
- * Rounds: every contestant in turn, again and again, so that a noisy minute hits all of them; medians at the end. One that
- * is missing or fails says so in its cell, and the others go on.
- */
+/** The driver of every benchmark: contestants take turns, round after round, so that a noisy minute hits all of them. */
+import { Loader } from "../lib/loader.js";
+import type { Timing } from "../lib/meter.js";
+import type { Options } from "../lib/options.js";
+import { type Contestant, Group } from "./contestants.js";
+import { type Columns, describeSample, type Row, type Sample } from "./report.js";
 
-import { median, spread } from "../lib/statistics.js";
-import { removeDirectory, temporaryDirectory } from "../lib/support.js";
-import { formatNumber, formatPercent } from "../lib/table.js";
-import { describeProfiles } from "../profile.js";
-import { type Contestant, jangada, type Running } from "./contestants.js";
-
-export interface BenchOptions {
+export interface Settings {
   readonly rounds: number;
   readonly seconds: number;
-  /** Only the node under test, once, with a CPU profile. */
-  readonly profile: boolean;
-  /** `dist/jangada.js` of another build, which is measured last in each round. */
-  readonly old?: string | undefined;
+  /** The program of another build, measured beside this one. */
+  readonly old: string | undefined;
+  /** The contestants to measure; empty for all. */
+  readonly keys: readonly string[];
+  /** For the options that only one part has. */
+  readonly given: Pick<Options, "has" | "number" | "numbers">;
 }
 
-/** What one contestant reached in all rounds. */
-export interface Outcome<Sample> {
-  readonly name: string;
-  readonly samples: readonly Sample[];
-  /** Why there are none or fewer. */
-  readonly failure: string | null;
+/** One table of the results. */
+export interface Part {
+  readonly title: string;
+  readonly columns: Columns;
+  /** The load, and the meaning of its proof. */
+  readonly note: string;
+  run(settings: Settings): Promise<Row[]>;
 }
 
-interface MutableOutcome<Sample> {
-  readonly name: string;
-  readonly samples: Sample[];
-  failure: string | null;
+export type Measure<Ends> = (ends: Ends, group: Group) => Promise<Sample>;
+
+export interface Contest<Ends> {
+  readonly contestants: readonly Contestant<Ends>[];
+  /** By name. All run on the same servers, which start afresh in each round. */
+  readonly works: readonly (readonly [string, Measure<Ends>])[];
+  readonly warmUp?: (ends: Ends, group: Group) => Promise<unknown>;
+  /** The contestants run each work at the same time. */
+  readonly together?: boolean;
 }
 
-async function measureOnce<Sample>(
-  contestant: Contestant,
-  outcome: MutableOutcome<Sample>,
-  measure: (running: Running) => Promise<Sample>,
+export const PAYLOAD_BYTES = 100;
+/** Time for a loader to connect and to drain. */
+export const MARGIN_MS = 120_000;
+
+export function timing(
+  { seconds }: Settings,
+  { pids }: Group,
+  warmUpMs = 1_000,
+): Timing & { payloadBytes: number } {
+  return { warmUpMs, measureMs: seconds * 1000, pids, payloadBytes: PAYLOAD_BYTES };
+}
+
+export async function withLoader<Result>(
+  name: string,
+  cpu: number | undefined,
+  use: (loader: Loader) => Promise<Result>,
+): Promise<Result> {
+  const loader = await Loader.start(name, cpu);
+  return use(loader).finally(() => loader.stop());
+}
+
+/** Runs a loader's command `run`. */
+export function runLoader<Report>(
+  name: string,
+  args: { readonly measureMs: number },
+  cpu?: number,
+): Promise<Report> {
+  return withLoader(name, cpu, (loader) => loader.ask<Report>("run", args, args.measureMs + MARGIN_MS));
+}
+
+async function runTurn<Ends>(
+  plan: Contest<Ends>,
+  side: readonly Contestant<Ends>[],
+  rows: Row[],
 ): Promise<void> {
-  if (contestant.missing !== null) {
-    outcome.failure = contestant.missing;
-    return;
-  }
-  let running: Running | undefined;
+  const groups: Group[] = [];
   try {
-    running = await contestant.start();
-    outcome.samples.push(await measure(running));
+    const running: { name: string; ends: Ends; group: Group }[] = [];
+    for (const { name, start } of side) {
+      const group = new Group();
+      groups.push(group);
+      running.push({ name, group, ends: await start(group) });
+    }
+    await Promise.all(running.map(({ ends, group }) => plan.warmUp?.(ends, group)));
+    for (const [work, measure] of plan.works) {
+      const measuring = running.map(async ({ name, ends, group }) => {
+        const sample = await measure(ends, group);
+        if (group.children.some(({ ended }) => ended)) throw new Error(`${name} ended\n${group.tail}`);
+        rows.find((row) => row.work === work && row.name === name)?.samples.push(sample);
+        console.log(`  ${work}, ${name}: ${describeSample(sample)}`);
+      });
+      // No load may run on into the next turn.
+      await Promise.allSettled(measuring);
+      await Promise.all(measuring);
+    }
   } catch (error) {
     const text = error instanceof Error ? error.message : String(error);
-    outcome.failure = text.split("\n")[0] ?? text;
-    console.error(`  ${contestant.name}: ${text}`);
+    const names = side.map(({ name }) => name);
+    console.error(`  ${names.join(", ")}: ${text}`);
+    for (const row of rows) if (names.includes(row.name)) row.failure ??= `FAILED: ${text.split("\n")[0]}`;
   }
-  await running?.stop();
+  for (const group of groups) await group.stop();
 }
 
-/**
- * Measures every contestant in every round. `describe` is the one line that is printed while it runs. The first outcome is
- * the node under test.
- */
-export async function runRounds<Sample>(
-  title: string,
-  peers: readonly Contestant[],
-  options: BenchOptions,
-  measure: (running: Running) => Promise<Sample>,
-  describe: (sample: Sample) => string,
-): Promise<readonly Outcome<Sample>[]> {
-  const profileDir = options.profile ? temporaryDirectory("profile") : undefined;
-  const contestants = options.profile ? [jangada(profileDir)] : [jangada(), ...peers];
-  if (options.old !== undefined) contestants.push(jangada(undefined, options.old));
-  const outcomes = contestants.map(
-    ({ name }): MutableOutcome<Sample> => ({ name, samples: [], failure: null }),
+/** A row for each work and contestant. A contestant that is missing or fails says so there, and the others go on. */
+export async function contest<Ends>(
+  { rounds, keys }: Pick<Settings, "rounds" | "keys">,
+  plan: Contest<Ends>,
+): Promise<Row[]> {
+  const chosen = plan.contestants.filter(({ key }) => keys.length === 0 || keys.includes(key));
+  const rows = [...new Set(plan.works.map(([work]) => work))].flatMap((work) =>
+    chosen.map(({ name, version, missing }): Row => ({ work, name, version, samples: [], failure: missing })),
   );
-  for (let round = 1; round <= (options.profile ? 1 : options.rounds); round++) {
-    for (const [at, contestant] of contestants.entries()) {
-      const outcome = outcomes[at];
-      if (outcome === undefined) continue;
-      const before = outcome.samples.length;
-      await measureOnce(contestant, outcome, measure);
-      const sample = outcome.samples[before];
-      const text = sample === undefined ? `not measured: ${outcome.failure}` : describe(sample);
-      console.log(`  ${title}, round ${round}, ${contestant.name}: ${text}`);
-    }
+  const present = chosen.filter(({ missing }) => missing === undefined);
+  for (let round = 0; round < rounds; round++) {
+    for (const side of plan.together ? [present] : present.map((one) => [one]))
+      await runTurn(plan, side, rows);
+    present.reverse();
   }
-  if (profileDir !== undefined) {
-    console.log(describeProfiles(profileDir, title));
-    removeDirectory(profileDir);
-  }
-  return outcomes;
+  return rows;
 }
 
-/** Median of one figure over the rounds; NaN when there is none. */
-export function medianOf<Sample>(
-  outcome: Outcome<Sample> | undefined,
-  figure: (sample: Sample) => number,
-): number {
-  return median((outcome?.samples ?? []).map(figure));
-}
-
-/** A median as a cell, or why there is none. */
-export function cellOf<Sample>(
-  outcome: Outcome<Sample> | undefined,
-  figure: (sample: Sample) => number,
-): string {
-  if (outcome === undefined) return "-";
-  if (outcome.samples.length === 0) return outcome.failure ?? "-";
-  return formatNumber(medianOf(outcome, figure));
-}
-
-export function spreadOf<Sample>(
-  outcome: Outcome<Sample> | undefined,
-  figure: (sample: Sample) => number,
-): string {
-  return formatPercent(spread((outcome?.samples ?? []).map(figure)));
-}
-
-/** Our median over theirs: "3.2"; "-" when one is missing. */
-export function ratioOf(ours: number, theirs: number): string {
-  const ratio = ours / theirs;
-  return Number.isFinite(ratio) ? `${ratio.toFixed(ratio < 10 ? 2 : 0)}x` : "-";
+/** Like `contest`, with fresh servers for each work. */
+export async function contestEach<Ends>(settings: Settings, plan: Contest<Ends>): Promise<Row[]> {
+  const rows: Row[] = [];
+  for (const work of plan.works) rows.push(...(await contest(settings, { ...plan, works: [work] })));
+  return rows;
 }

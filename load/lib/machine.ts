@@ -1,6 +1,7 @@
 /** The context of a result: the machine, the commit, the versions; and a process's resource use, from /proc. */
-import { execFileSync } from "node:child_process";
-import { readFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { createHash } from "node:crypto";
+import { readdirSync, readFileSync } from "node:fs";
 import { cpus, release, totalmem, type } from "node:os";
 import { findProgram, repositoryRoot } from "./paths.js";
 
@@ -35,24 +36,52 @@ export function cpuSeconds(pid: number): number {
   }
 }
 
-function output(command: string, args: readonly string[]): string {
-  try {
-    return execFileSync(command, args, {
-      cwd: repositoryRoot(),
-      encoding: "utf8",
-      timeout: 5_000,
-      stdio: ["ignore", "pipe", "ignore"],
-    }).trim();
-  } catch {
-    return "";
+/** Nanoseconds on a processor and voluntary context switches, by thread. */
+function readThreads(pid: number): Map<string, readonly [number, number]> {
+  const threads = new Map<string, readonly [number, number]>();
+  for (const id of readdirSync(`/proc/${pid}/task`)) {
+    const read = (file: string): string => readFileSync(`/proc/${pid}/task/${id}/${file}`, "utf8");
+    try {
+      const switches = /^voluntary_ctxt_switches:\s+(\d+)/m.exec(read("status"))?.[1];
+      threads.set(id, [Number.parseInt(read("schedstat"), 10), Number(switches)]);
+    } catch (error) {
+      // Any thread but the first may have ended meanwhile.
+      if (id === String(pid)) throw error;
+    }
   }
+  return threads;
 }
 
-/** The commit, with a plus when the tree differs from it. */
+/**
+ * Returns a function that gives the share of a core and the wake-ups a second since its last call, over all living threads.
+ * The ticks of `cpuSeconds` are too coarse for a process at rest.
+ */
+export function threadMeter(pid: number): () => { core: number; wakeUps: number } {
+  let last = { threads: readThreads(pid), ms: performance.now() };
+  return () => {
+    const before = last;
+    last = { threads: readThreads(pid), ms: performance.now() };
+    const grown = (at: 0 | 1): number =>
+      [...last.threads].reduce((sum, [id, now]) => sum + now[at] - (before.threads.get(id)?.[at] ?? 0), 0);
+    const seconds = (last.ms - before.ms) / 1000;
+    return { core: grown(0) / 1e9 / seconds, wakeUps: grown(1) / seconds };
+  };
+}
+
+/** The standard output of a program, whatever its exit code; "" when it cannot run. */
+export function output(command: string, args: readonly string[], cwd = repositoryRoot()): string {
+  const options = { cwd, encoding: "utf8", timeout: 10_000 } as const;
+  return spawnSync(findProgram(command) ?? command, args, options).stdout?.trim() ?? "";
+}
+
+/** The last commit that changed more than pages and charts; with a plus and a hash of the difference when the tree differs. */
 export function describeCommit(): string {
-  const commit = output("git", ["rev-parse", "--short=12", "HEAD"]);
-  if (commit === "") return "unknown";
-  return output("git", ["status", "--porcelain", "--untracked-files=no"]) === "" ? commit : `${commit}+`;
+  const code = ["--", ".", ":!*.md", ":!docs"];
+  const commit = output("git", ["log", "-1", "--format=%h", "--abbrev=12", ...code]) || "unknown";
+  const changes = output("git", ["diff", "HEAD", ...code]);
+  return changes === ""
+    ? commit
+    : `${commit}+${createHash("sha256").update(changes).digest("hex").slice(0, 6)}`;
 }
 
 /** One line: processor, cores, memory, kernel, Node. */
@@ -60,20 +89,6 @@ export function describeMachine(): string {
   const model = cpus()[0]?.model.trim() ?? "unknown processor";
   const memory = `${Math.round(totalmem() / MIB / 1024)} GiB`;
   return `${cpus().length} x ${model}, ${memory}, ${type()} ${release()}, Node ${process.versions.node}`;
-}
-
-/** Version line of mosquitto, or null when it is not installed. */
-export function mosquittoVersion(): string | null {
-  const program = findProgram("mosquitto");
-  if (program === null) return null;
-  try {
-    // `mosquitto -h` prints its version first and ends with a code that is not 0.
-    execFileSync(program, ["-h"], { encoding: "utf8", timeout: 5_000, stdio: ["ignore", "pipe", "pipe"] });
-  } catch (error) {
-    const text = String((error as { stdout?: unknown }).stdout ?? "");
-    return /mosquitto version (\S+)/.exec(text)?.[1] ?? "of unknown version";
-  }
-  return "of unknown version";
 }
 
 /**

@@ -39,7 +39,7 @@ export interface ServerOptions {
   readonly onLine?: (line: string) => void;
 }
 
-function parseAddress(value: unknown): Address {
+export function parseAddress(value: unknown): Address {
   const text = String(value);
   const colon = text.lastIndexOf(":");
   const port = Number(text.slice(colon + 1));

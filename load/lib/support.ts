@@ -88,7 +88,7 @@ export async function stablePort(): Promise<number> {
     const port = STABLE_PORTS.first + Math.floor(Math.random() * STABLE_PORTS.count);
     if (handedOut.has(port)) continue;
     const isFree = await freePort(port).catch(() => null);
-    if (isFree === null) continue;
+    if (isFree === null || handedOut.has(port)) continue;
     handedOut.add(port);
     return port;
   }
@@ -109,8 +109,8 @@ export function accepts(port: number, host = "127.0.0.1"): Promise<boolean> {
 }
 
 /** Ends the whole program with code 1 when it is not done by then: nothing here may hang for ever. */
-export function setDeadline(ms: number, what: string): void {
-  setTimeout(() => {
+export function setDeadline(ms: number, what: string): NodeJS.Timeout {
+  return setTimeout(() => {
     console.error(`${what}: not done after ${Math.round(ms / 1000)} s, given up`);
     process.exit(1);
   }, ms).unref();

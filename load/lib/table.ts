@@ -38,7 +38,7 @@ export function formatNumber(value: number | null | undefined): string {
 }
 
 export function formatPercent(share: number): string {
-  return Number.isNaN(share) ? "-" : `${Math.round(share * 100)}%`;
+  return !Number.isFinite(share) ? "-" : `${Math.round(share * 100)}%`;
 }
 
 export function formatMs(ms: number): string {

@@ -2,14 +2,16 @@
  * QoS 0: one publisher, N subscribers, in one process. The publisher keeps a bounded number of messages outstanding, by
  * what the subscribers have received, so that no broker has to drop; what is counted is what was delivered.
  *
- *   run {host, port, topic, subscribers, samples, window, payloadBytes, warmUpMs, measureMs} -> FanoutReport
+ *   run FanoutArgs -> FanoutReport
  */
 import type { Socket } from "node:net";
 import type { Account } from "../lib/accounts.js";
 import { inParallel } from "../lib/drain-socket.js";
 import { serveCommands } from "../lib/loader.js";
+import { type Metered, meter, type Timing } from "../lib/meter.js";
 import { openMqttDrain } from "../lib/mqtt-drain.js";
-import { connectPacket, publishPacket } from "../lib/mqtt-packets.js";
+import { publishPacket } from "../lib/mqtt-packets.js";
+import { connectMqtt } from "../lib/mqtt-socket.js";
 import {
   MEASURED_BASE,
   numberedPayload,
@@ -21,9 +23,8 @@ import {
 } from "../lib/sequence.js";
 import type { Address } from "../lib/server.js";
 import { delay } from "../lib/support.js";
-import { dial } from "../lib/tls.js";
 
-export interface FanoutArgs extends Address {
+export interface FanoutArgs extends Address, Timing {
   readonly account?: Account | undefined;
   readonly topic: string;
   readonly subscribers: number;
@@ -31,13 +32,11 @@ export interface FanoutArgs extends Address {
   /** Messages published and not yet received by the average subscriber. */
   readonly window: number;
   readonly payloadBytes: number;
-  readonly warmUpMs: number;
-  readonly measureMs: number;
 }
 
 export interface FanoutReport {
-  /** Deliveries to all subscribers within the measured time, per second. */
-  readonly deliveriesPerSecond: number;
+  /** Of deliveries to all subscribers. */
+  readonly figures: Metered;
   readonly published: number;
   /** Deliveries of the whole run, as counted by bytes; `published` x subscribers when nothing was dropped. */
   readonly delivered: number;
@@ -73,22 +72,22 @@ class Fanout {
   async run(): Promise<FanoutReport> {
     const args = this.#args;
     await inParallel(args.subscribers, 50, (at) => this.#openSubscriber(at));
-    await this.#openPublisher();
+    const { socket } = await connectMqtt({
+      ...args,
+      clientId: "fanout-publisher",
+      onClose: () => this.#closed++,
+    });
+    this.#publisher = socket.on("drain", () => this.#pump());
     const writingOff = this.#startWritingOff();
     this.#publishing = true;
     this.#pump();
-    await delay(args.warmUpMs);
-    const before = this.#deliveries;
-    const startedAt = performance.now();
-    await delay(args.measureMs);
-    const seconds = (performance.now() - startedAt) / 1000;
-    const deliveriesPerSecond = (this.#deliveries - before) / seconds;
+    const figures = await meter(args, () => this.#deliveries);
     this.#publishing = false;
     clearInterval(writingOff);
     const end = performance.now() + DRAIN_MS;
     while (this.#deliveries < this.#published * args.subscribers && performance.now() < end) await delay(20);
     return {
-      deliveriesPerSecond,
+      figures,
       published: this.#published,
       delivered: this.#deliveries,
       samples: this.#tallies.map((tally) => tally.report()),
@@ -125,18 +124,6 @@ class Fanout {
         this.#closed += 1;
       },
     });
-  }
-
-  async #openPublisher(): Promise<void> {
-    const { account } = this.#args;
-    const socket = dial(this.#args);
-    await new Promise<void>((resolve, reject) => {
-      socket.once("error", reject);
-      socket.once("data", () => resolve());
-      socket.write(connectPacket("fanout-publisher", true, account));
-    });
-    socket.on("drain", () => this.#pump());
-    this.#publisher = socket;
   }
 
   /** Sends what the window and the socket take. */

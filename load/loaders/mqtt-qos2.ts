@@ -3,24 +3,13 @@
  * publisher has PUBCOMP and the subscriber has the message and PUBREL for it; latency is from PUBLISH to that PUBREL, which is when an
  * application may have it.
  *
- *   run {publisher, subscriber, topic, isClean, window, payloadBytes, warmUpMs, measureMs} -> Qos2Report
+ *   run Qos2Args -> Qos2Report
  */
 import type { Socket } from "node:net";
-import { drainSocket } from "../lib/drain-socket.js";
 import { serveCommands } from "../lib/loader.js";
-import {
-  CONNACK,
-  connectPacket,
-  PacketReader,
-  PUBCOMP,
-  PUBLISH,
-  PUBREC,
-  PUBREL,
-  publishPacket,
-  readPublish,
-  SUBACK,
-  subscribePacket,
-} from "../lib/mqtt-packets.js";
+import { type Metered, meter, type Timing } from "../lib/meter.js";
+import { PUBCOMP, PUBLISH, PUBREC, PUBREL, publishPacket, readPublish } from "../lib/mqtt-packets.js";
+import { connectMqtt } from "../lib/mqtt-socket.js";
 import {
   numberedPayload,
   readSequence,
@@ -31,9 +20,9 @@ import {
 } from "../lib/sequence.js";
 import type { Address } from "../lib/server.js";
 import { LatencyHistogram } from "../lib/statistics.js";
-import { delay, waitUntil } from "../lib/support.js";
+import { waitUntil } from "../lib/support.js";
 
-export interface Qos2Args {
+export interface Qos2Args extends Timing {
   readonly publisher: Address;
   readonly subscriber: Address;
   readonly topic: string;
@@ -41,14 +30,10 @@ export interface Qos2Args {
   readonly isClean: boolean;
   readonly window: number;
   readonly payloadBytes: number;
-  readonly warmUpMs: number;
-  readonly measureMs: number;
 }
 
 export interface Qos2Report {
-  readonly deliveredPerSecond: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
+  readonly figures: Metered;
   readonly published: number;
   readonly delivered: number;
   readonly doubled: number;
@@ -59,37 +44,6 @@ export interface Qos2Report {
 const DRAIN_MS = 15_000;
 const PUBREL_FIRST = 0x62;
 
-/** Connects, and gives every packet on; what `flush` returns after a read is written in one. */
-async function open(
-  address: Address,
-  clientId: string,
-  isClean: boolean,
-  onPacket: (firstByte: number, body: Buffer) => void,
-  takeAnswers: () => readonly Buffer[],
-  onClose: () => void,
-): Promise<Socket> {
-  let connected: ((code: number) => void) | undefined;
-  let socket: Socket | undefined;
-  const reader = new PacketReader((firstByte, body) => {
-    if (firstByte >> 4 === CONNACK) connected?.(body[1] ?? 255);
-    else onPacket(firstByte, body);
-  });
-  socket = await drainSocket(address, {
-    onBytes: (buffer, length) => {
-      reader.feed(buffer.subarray(0, length));
-      const answers = takeAnswers();
-      if (answers.length > 0) socket?.write(Buffer.concat(answers));
-    },
-    onClose,
-  });
-  const code = await new Promise<number>((resolve) => {
-    connected = resolve;
-    socket.write(connectPacket(clientId, isClean));
-  });
-  if (code !== 0) throw new Error(`CONNACK refused with ${code}`);
-  return socket;
-}
-
 const answer = (first: number, packetId: number): Buffer =>
   Buffer.from([first, 2, packetId >> 8, packetId & 255]);
 
@@ -99,13 +53,10 @@ class Exchange {
   readonly #args: Qos2Args;
   readonly #packet: Buffer;
   readonly #payloadAt: number;
-  readonly #answersOf = { publisher: [] as Buffer[], subscriber: [] as Buffer[] };
   readonly #sequenceOf = new Map<number, number>();
   readonly #sentAtMs = new Map<number, number>();
   #publisher: Socket | undefined;
-  #subscriber: Socket | undefined;
   #publishing = false;
-  #isOver = false;
   #acknowledged = 0;
   #last = -1;
   published = 0;
@@ -127,35 +78,19 @@ class Exchange {
 
   async open(): Promise<void> {
     const { publisher, subscriber, topic, isClean } = this.#args;
-    const fail = (who: string) => (): void => {
-      if (!this.#isOver) this.failure ??= `the ${who}'s connection closed`;
-      this.#publishing = false;
-    };
-    let subscribed: (() => void) | undefined;
-    const name = topic.replaceAll("/", "-");
-    this.#subscriber = await open(
-      subscriber,
-      `${name}-subscriber`,
+    const sessionOf = (role: string) => ({
+      clientId: `${topic}-${role}`,
       isClean,
-      (firstByte, body) => {
-        if (firstByte >> 4 === SUBACK) subscribed?.();
-        else this.#onDelivery(firstByte, body);
+      onClose: (): void => {
+        this.failure ??= `the ${role}'s connection closed`;
+        this.#publishing = false;
       },
-      () => this.#answersOf.subscriber.splice(0),
-      fail("subscriber"),
-    );
-    await new Promise<void>((resolve) => {
-      subscribed = resolve;
-      this.#subscriber?.write(subscribePacket(topic, 2));
     });
-    this.#publisher = await open(
-      publisher,
-      `${name}-publisher`,
-      isClean,
-      (firstByte, body) => this.#onAnswer(firstByte >> 4, body.readUInt16BE(0)),
-      () => this.#answersOf.publisher.splice(0),
-      fail("publisher"),
-    );
+    const [onDelivery, onAnswer] = [this.#onDelivery.bind(this), this.#onAnswer.bind(this)];
+    const reader = await connectMqtt({ ...subscriber, ...sessionOf("subscriber"), onPacket: onDelivery });
+    await reader.subscribe(topic, 2);
+    const writer = await connectMqtt({ ...publisher, ...sessionOf("publisher"), onPacket: onAnswer });
+    this.#publisher = writer.socket;
   }
 
   start(): void {
@@ -167,9 +102,6 @@ class Exchange {
     this.#publishing = false;
     const isDone = (): boolean => this.delivered >= this.published && this.#acknowledged >= this.published;
     await waitUntil(() => isDone() || this.failure !== null, DRAIN_MS);
-    this.#isOver = true;
-    this.#publisher?.destroy();
-    this.#subscriber?.destroy();
   }
 
   /** As many as there is room for, by the slower of the two ends; in one write. */
@@ -191,23 +123,24 @@ class Exchange {
     this.#publisher?.write(bytes);
   }
 
-  #onAnswer(type: number, packetId: number): void {
-    if (type === PUBREC) this.#answersOf.publisher.push(answer(PUBREL_FIRST, packetId));
+  #onAnswer(firstByte: number, body: Buffer, answers: Buffer[]): void {
+    const type = firstByte >> 4;
+    if (type === PUBREC) answers.push(answer(PUBREL_FIRST, body.readUInt16BE(0)));
     if (type !== PUBCOMP) return;
     this.#acknowledged += 1;
     this.#fill();
   }
 
-  #onDelivery(firstByte: number, body: Buffer): void {
+  #onDelivery(firstByte: number, body: Buffer, answers: Buffer[]): void {
     const type = firstByte >> 4;
     if (type === PUBLISH) {
       const { packetId, payloadAt } = readPublish(firstByte, body);
       this.#sequenceOf.set(packetId, readSequence(body, payloadAt + SEQUENCE_AT));
-      this.#answersOf.subscriber.push(answer(PUBREC << 4, packetId));
+      answers.push(answer(PUBREC << 4, packetId));
     }
     if (type !== PUBREL) return;
     const packetId = body.readUInt16BE(0);
-    this.#answersOf.subscriber.push(answer(PUBCOMP << 4, packetId));
+    answers.push(answer(PUBCOMP << 4, packetId));
     const sequence = this.#sequenceOf.get(packetId);
     if (sequence === undefined) return;
     this.#sequenceOf.delete(packetId);
@@ -229,17 +162,11 @@ async function run(args: Qos2Args): Promise<Qos2Report> {
   const exchange = new Exchange(args);
   await exchange.open();
   exchange.start();
-  await delay(args.warmUpMs);
-  exchange.latencies.clear();
-  const [before, startedAt] = [exchange.delivered, performance.now()];
-  await delay(args.measureMs);
-  const seconds = (performance.now() - startedAt) / 1000;
-  const deliveredPerSecond = (exchange.delivered - before) / seconds;
-  const [p50Ms, p99Ms] = [exchange.latencies.percentile(0.5), exchange.latencies.percentile(0.99)];
+  const figures = await meter(args, () => exchange.delivered, exchange.latencies);
   await exchange.finish();
   const { published, delivered, inOrder, failure, tally } = exchange;
   const { doubled } = tally.report();
-  return { deliveredPerSecond, p50Ms, p99Ms, published, delivered, doubled, inOrder, failure };
+  return { figures, published, delivered, doubled, inOrder, failure };
 }
 
 serveCommands({ run });

@@ -1,24 +1,13 @@
-/** What the cluster benchmark rests on: frames that peers understand, answers cut out of bytes anyhow split, honest verdicts. */
+/** What the cluster benchmark rests on: frames that peers understand, answers cut out of bytes anyhow split. */
 import { describe, expect, it } from "vitest";
-import { type ClusterContestant, judgeStored } from "../../../load/bench-cluster/contestant.js";
-import { CELLS } from "../../../load/bench-cluster/plan.js";
-import { ratioTable, resultTables, targetTable, worstProof } from "../../../load/bench-cluster/report.js";
-import type { RowOutcome, Sample } from "../../../load/bench-cluster/rounds.js";
-import { DeliveryTags } from "../../../load/bench-cluster/wires/amqp.js";
-import {
-  AmqpReader,
-  methodFrame,
-  octets,
-  publishHead,
-} from "../../../load/bench-cluster/wires/amqp-frames.js";
-import { putHead } from "../../../load/bench-cluster/wires/etcd.js";
-import { FrameReader, frame, windowUpdate } from "../../../load/bench-cluster/wires/http2-frames.js";
-import { NatsReader } from "../../../load/bench-cluster/wires/nats.js";
-import { RespReader, respCommand } from "../../../load/bench-cluster/wires/redis.js";
-import { PublishTemplate, writeDigits } from "../../../load/bench-cluster/wires/wire.js";
-import { withPart } from "../../../load/lib/results-page.js";
 import { numberedPayload, WARM_UP_BASE } from "../../../load/lib/sequence.js";
-import type { ClusterPublishReport } from "../../../load/loaders/cluster-publish.js";
+import { DeliveryTags } from "../../../load/wires/amqp.js";
+import { AmqpReader, methodFrame, octets, publishHead } from "../../../load/wires/amqp-frames.js";
+import { putHead } from "../../../load/wires/etcd.js";
+import { FrameReader, frame, windowUpdate } from "../../../load/wires/http2-frames.js";
+import { NatsReader } from "../../../load/wires/nats.js";
+import { RespReader, respCommand } from "../../../load/wires/redis.js";
+import { PublishTemplate, writeDigits } from "../../../load/wires/wire.js";
 
 /** Feeds the bytes in pieces of every length from 1 to all at once, and gives what was heard each time. */
 function fedInPieces(
@@ -133,90 +122,5 @@ describe("gRPC over HTTP/2", () => {
     const head = putHead("key", 300);
     expect(head.readUInt32BE(1)).toBe(head.length - 5 + 300);
     expect(head.subarray(5).toString("hex")).toBe("0a036b657912ac02");
-  });
-});
-
-const report: ClusterPublishReport = {
-  acknowledgedPerSecond: 100,
-  p50Ms: 1,
-  p99Ms: 2,
-  published: 10,
-  acknowledged: 10,
-  failure: null,
-  clientCpuShare: 0.1,
-};
-
-describe("what is stored", () => {
-  it.each([
-    ["ok", report, 10],
-    ["node 1: -1", report, 9],
-    ["node 1: 2", report, 12],
-    ["2 UNACKNOWLEDGED", { ...report, acknowledged: 8 }, 8],
-    ["FAILED: closed", { ...report, failure: "closed" }, 10],
-  ])("is %s", (verdict, given, count) => {
-    expect(judgeStored(given, [{ where: "node 1", count }])).toBe(verdict);
-  });
-
-  it("is as bad as its worst sample", () => {
-    const proofs = ["ok", "node 1: -1"].map((proof) => ({ proof }) as Sample);
-    expect(worstProof(proofs)).toBe("node 1: -1");
-    expect(worstProof([])).toBe("-");
-  });
-});
-
-function outcomeOf(key: string, perSecond: number | null, p50Ms = 1): RowOutcome {
-  const contestant = { key, fsync: "yes" } as ClusterContestant;
-  const samples = CELLS.map((cell) => ({
-    ...report,
-    ...{ cell, proof: "ok", serverCpuShare: 1, acknowledgedPerSecond: perSecond ?? 0, p50Ms },
-  }));
-  const missing = perSecond === null;
-  return {
-    contestant,
-    row: `${key} row`,
-    samples: missing ? [] : samples,
-    failure: missing ? "not here" : null,
-  };
-}
-
-describe("the tables", () => {
-  const outcomes = [
-    outcomeOf("jangada", 1000, 2.5),
-    outcomeOf("etcd", 200),
-    outcomeOf("rabbitmq", 900),
-    outcomeOf("nats", null),
-  ];
-  const options = { rounds: 1, warmUpMs: 500, measureMs: 1000 };
-
-  it("say which targets are met, which are not and which were not measured", () => {
-    const verdicts = targetTable(outcomes).rows.map((cells) => cells.slice(2));
-    expect(verdicts).toEqual([
-      ["5.00x", "met"],
-      ["1.11x", "NOT MET"],
-      ["-", "not measured"],
-      ["2.50 ms", "NOT MET"],
-    ]);
-  });
-
-  it("have a ratio for each cell, and the reason where there is none", () => {
-    expect(ratioTable(outcomes).rows[0]).toEqual(["etcd row", "jangada row", ...CELLS.map(() => "5.00x")]);
-    const rows = resultTables(outcomes, options).flatMap((table) => table.rows);
-    expect(rows.filter(([row]) => row === "nats row")).toEqual([
-      ["nats row", "yes", "not here"],
-      ["nats row", "yes", "not here"],
-    ]);
-  });
-});
-
-describe("the results page", () => {
-  const page = "# Results\n\nfirst\n";
-
-  it("gets a part without losing the others", () => {
-    const both = withPart(page, "bench:cluster", "# Three nodes\n\nsecond");
-    expect(both).toContain("first\n\n<!-- part: npm run bench:cluster -->\n\n# Three nodes\n\nsecond\n");
-    const again = withPart(both, "bench", "# Results\n\nanew");
-    expect(again).toBe(both.replace("first", "anew"));
-    expect(withPart(again, "bench:cluster", "third")).not.toContain("second");
-    expect(withPart(page, "bench", "# Results\n\nfirst")).toBe(page);
   });
 });

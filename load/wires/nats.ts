@@ -4,9 +4,9 @@
  */
 
 import type { Socket } from "node:net";
-import { drainSocket } from "../../lib/drain-socket.js";
-import { Pieces } from "../../lib/pieces.js";
-import type { Address } from "../../lib/server.js";
+import { drainSocket } from "../lib/drain-socket.js";
+import { Pieces } from "../lib/pieces.js";
+import type { Address } from "../lib/server.js";
 import {
   PublishTemplate,
   SLOT_DIGITS,
@@ -162,6 +162,5 @@ export async function openNats(args: WireArgs, events: WireEvents): Promise<Wire
       }
       socket.write(bytes);
     },
-    close: () => socket.destroy(),
   };
 }

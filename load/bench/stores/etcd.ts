@@ -1,22 +1,8 @@
 /** etcd: one put with a key of its own for each publish, to the leader. */
-import { findProgram } from "../lib/paths.js";
-import type { Address } from "../lib/server.js";
-import { waitUntil } from "../lib/support.js";
-import type { ClusterPublishReport } from "../loaders/cluster-publish.js";
-import {
-  at,
-  type ClusterContestant,
-  freePorts,
-  HOST,
-  judgeStored,
-  NODES,
-  type ServerGroup,
-  startGroup,
-  versionOf,
-} from "./contestant.js";
+import type { Address } from "../../lib/server.js";
+import { type Contestant, freePorts, type Group, HOST, installed } from "../contestants.js";
+import { at, judgeStored, NODES, type Store } from "./store.js";
 
-const START_MS = 30_000;
-const APPLIED_MS = 10_000;
 /** The default of 2 GiB could stop a long run. */
 const QUOTA_BYTES = 8 * 1024 ** 3;
 
@@ -51,33 +37,13 @@ async function countKeys({ host, port }: Address, channel: string): Promise<numb
   return Number(count ?? 0);
 }
 
-async function prove(
-  nodes: readonly Address[],
-  channel: string,
-  report: ClusterPublishReport,
-): Promise<string> {
-  let counts: readonly number[] = [];
-  await waitUntil(
-    async () => {
-      counts = await Promise.all(nodes.map((node) => countKeys(node, channel)));
-      return counts.every((count) => count === report.acknowledged);
-    },
-    APPLIED_MS,
-    100,
-  );
-  return judgeStored(
-    report,
-    counts.map((count, index) => ({ where: `node ${index + 1}`, count })),
-  );
-}
-
-async function startThree(group: ServerGroup, program: string): Promise<readonly Address[]> {
+async function startThree(group: Group): Promise<readonly Address[]> {
   const ports = await freePorts(2 * NODES);
   const [clients, peers] = [ports.slice(0, NODES), ports.slice(NODES)];
   const founders = peers.map((port, index) => `e${index}=http://${HOST}:${port}`).join(",");
   for (const [index, port] of clients.entries()) {
     const [client, peer] = [`http://${HOST}:${port}`, `http://${HOST}:${at(peers, index)}`];
-    await group.spawn(program, [
+    await group.spawn("etcd", [
       ...["--name", `e${index}`, "--data-dir", group.directory(index)],
       ...["--listen-client-urls", client, "--advertise-client-urls", client],
       ...["--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer],
@@ -88,24 +54,15 @@ async function startThree(group: ServerGroup, program: string): Promise<readonly
   return clients.map((port) => ({ host: HOST, port }));
 }
 
-export function etcd(): ClusterContestant {
-  const program = findProgram("etcd");
-  return {
-    key: "etcd",
-    protocol: "etcd",
-    rows: ["etcd put"],
-    fsync: "yes",
-    version: program === null ? "" : versionOf(program, ["--version"], /etcd Version: (\S+)/),
-    missing: program === null ? "etcd is not installed" : null,
-    start: () =>
-      startGroup("bench-etcd", async (group) => {
-        const nodes = await startThree(group, program ?? "etcd");
-        const led = async (): Promise<boolean> => (await leaderOf(nodes)) !== undefined;
-        if (!(await waitUntil(led, START_MS, 200))) throw new Error(`etcd: ${group.tail}`);
-        return {
-          route: async () => (await leaderOf(nodes)) ?? at(nodes, 0),
-          prove: (channel, report) => prove(nodes, channel, report),
-        };
-      }),
+export function etcd(): Contestant<Store> {
+  const start = async (group: Group): Promise<Store> => {
+    const nodes = await startThree(group);
+    await group.until(async () => (await leaderOf(nodes)) !== undefined);
+    return {
+      protocol: "etcd",
+      route: async () => (await leaderOf(nodes)) ?? at(nodes, 0),
+      prove: (channel, acknowledged) => judgeStored(nodes, (node) => countKeys(node, channel), acknowledged),
+    };
   };
+  return { key: "etcd", name: "etcd", ...installed("etcd"), start };
 }

@@ -1,5 +1,5 @@
 /** AMQP 0-9-1 frames by hand: methods, content, and the reader that cuts frames out of bytes. */
-import { Pieces } from "../../lib/pieces.js";
+import { Pieces } from "../lib/pieces.js";
 
 const FRAME_METHOD = 1;
 const FRAME_HEADER = 2;

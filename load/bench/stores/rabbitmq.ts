@@ -1,25 +1,11 @@
 /** RabbitMQ: a quorum queue of three members with publisher confirms, published to on the node that leads it. */
 import { realpathSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { findProgram } from "../lib/paths.js";
-import type { Address } from "../lib/server.js";
-import { accepts, waitUntil } from "../lib/support.js";
-import type { ClusterPublishReport } from "../loaders/cluster-publish.js";
-import {
-  at,
-  type ClusterContestant,
-  freePorts,
-  HOST,
-  judgeStored,
-  NODES,
-  type ServerGroup,
-  startGroup,
-} from "./contestant.js";
-import { countQueue } from "./wires/amqp.js";
-
-const START_MS = 60_000;
-/** Queues tell their length a little late. */
-const COUNT_MS = 10_000;
+import { findProgram } from "../../lib/paths.js";
+import type { Address } from "../../lib/server.js";
+import { countQueue } from "../../wires/amqp.js";
+import { type Contestant, freePorts, type Group, HOST, installed } from "../contestants.js";
+import { at, judgeStored, NODES, type Store } from "./store.js";
 
 interface Ports {
   readonly amqp: readonly number[];
@@ -38,7 +24,7 @@ function startScript(): string | null {
 }
 
 /** Everything that a node would else look for in the directories of an installed service. */
-function environment(group: ServerGroup, ports: Ports, index: number): Record<string, string> {
+function environment(group: Group, ports: Ports, index: number): Record<string, string> {
   const directory = group.directory(index);
   const port = at(ports.distribution, index);
   return {
@@ -73,7 +59,7 @@ function configOf(index: number): string {
   return `${lines.join("\n")}\n`;
 }
 
-async function startThree(group: ServerGroup, script: string, mapper: string): Promise<readonly Address[]> {
+async function startThree(group: Group, script: string): Promise<readonly Address[]> {
   const free = await freePorts(2 * NODES + 1);
   const ports: Ports = {
     amqp: free.slice(0, NODES),
@@ -81,56 +67,39 @@ async function startThree(group: ServerGroup, script: string, mapper: string): P
     mapper: at(free, 2 * NODES),
   };
   // Erlang's port mapper would start by itself and stay: here it is a child like the others.
-  await group.spawn(mapper, ["-port", String(ports.mapper), "-address", HOST]);
-  await waitUntil(() => accepts(ports.mapper), START_MS);
+  await group.listen(ports.mapper, "epmd", ["-port", String(ports.mapper), "-address", HOST]);
   for (const [index, port] of ports.amqp.entries()) {
     const directory = group.directory(index);
     writeFileSync(join(directory, "rabbitmq.conf"), configOf(index));
     writeFileSync(join(directory, "plugins"), "[].\n");
-    const child = await group.spawn(script, [], { env: environment(group, ports, index) });
-    const up = await waitUntil(async () => child.ended || (await accepts(port)), START_MS, 100);
-    if (!up || child.ended) throw new Error(`rabbitmq-server: ${child.tail}`);
+    await group.listen(port, script, [], { env: environment(group, ports, index) });
   }
   return ports.amqp.map((port) => ({ host: HOST, port }));
 }
 
-/** The queue's length through another node than its leader, then the queue is deleted. */
-async function prove(
-  nodes: readonly Address[],
-  channel: string,
-  report: ClusterPublishReport,
-): Promise<string> {
-  let count = -1;
-  await waitUntil(
-    async () => {
-      count = await countQueue(at(nodes, 1), channel, false);
-      return count === report.acknowledged;
-    },
-    COUNT_MS,
-    300,
-  );
-  await countQueue(at(nodes, 0), channel, true);
-  return judgeStored(report, [{ where: "queue", count }]);
-}
-
-export function rabbitmq(): ClusterContestant {
-  const script = startScript();
-  const mapper = findProgram("epmd");
+export function rabbitmq(): Contestant<Store> {
+  const script = startScript() ?? "rabbitmq-server";
+  const start = async (group: Group): Promise<Store> => {
+    const nodes = await startThree(group, script);
+    return {
+      protocol: "amqp",
+      // A queue is led by the node that it was declared on; another node counts it.
+      route: async () => at(nodes, 0),
+      async prove(channel, acknowledged) {
+        const proof = await judgeStored(
+          [at(nodes, 1)],
+          (node) => countQueue(node, channel, false),
+          acknowledged,
+        );
+        await countQueue(at(nodes, 0), channel, true);
+        return proof;
+      },
+    };
+  };
   return {
     key: "rabbitmq",
-    protocol: "amqp",
-    rows: ["RabbitMQ quorum queue"],
-    fsync: "yes",
-    version: script === null ? "" : (/rabbitmq_server-([\d.]+)/.exec(realpathSync(script))?.[1] ?? ""),
-    missing: script === null || mapper === null ? "rabbitmq-server is not installed" : null,
-    start: () =>
-      startGroup("bench-rabbitmq", async (group) => {
-        const nodes = await startThree(group, script ?? "rabbitmq-server", mapper ?? "epmd");
-        return {
-          // A queue is led by the node that it was declared on.
-          route: async () => at(nodes, 0),
-          prove: (channel, report) => prove(nodes, channel, report),
-        };
-      }),
+    name: "RabbitMQ",
+    ...installed("rabbitmq-server", () => realpathSync(script)),
+    start,
   };
 }

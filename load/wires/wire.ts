@@ -3,12 +3,15 @@
  * sockets and frames built beforehand throughout, because a client library would set the limit for some brokers and not for others.
  */
 
-import { numberedPayload, SEQUENCE_AT, WARM_UP_BASE, writeSequence } from "../../lib/sequence.js";
-import type { Address } from "../../lib/server.js";
+import type { Account } from "../lib/accounts.js";
+import { numberedPayload, SEQUENCE_AT, WARM_UP_BASE, writeSequence } from "../lib/sequence.js";
+import type { Address } from "../lib/server.js";
 
 export interface WireArgs extends Address {
-  /** The topic, stream, queue or key of this run; nothing else writes to it. Letters, digits and dashes. */
+  /** The topic, stream, queue or key of this run; nothing else writes to it. Letters, digits and dashes; for MQTT any topic. */
   readonly channel: string;
+  /** For MQTT only. */
+  readonly account?: Account | undefined;
   readonly payloadBytes: number;
   /** Publishes sent and not yet acknowledged, at most. */
   readonly window: number;
@@ -26,7 +29,6 @@ export interface WireEvents {
 export interface Wire {
   /** Sends one publish for each slot, numbered on from `firstSequence`, in one write. A slot is below the window and not in use. */
   publish(slots: readonly number[], firstSequence: number): void;
-  close(): void;
 }
 
 export type OpenWire = (args: WireArgs, events: WireEvents) => Promise<Wire>;

@@ -1,7 +1,7 @@
 /** AMQP 0-9-1 with publisher confirms, into a quorum queue that the connection's own node leads. */
 import type { Socket } from "node:net";
-import { drainSocket } from "../../lib/drain-socket.js";
-import type { Address } from "../../lib/server.js";
+import { drainSocket } from "../lib/drain-socket.js";
+import type { Address } from "../lib/server.js";
 import {
   AmqpReader,
   longText,
@@ -195,6 +195,5 @@ export async function openAmqp(args: WireArgs, events: WireEvents): Promise<Wire
       }
       connection.socket.write(bytes);
     },
-    close: () => connection.socket.destroy(),
   };
 }

@@ -1,5 +1,5 @@
 /** HTTP/2 frames by hand (RFC 9113), as much as one kind of gRPC call on one connection needs. */
-import { Pieces } from "../../lib/pieces.js";
+import { Pieces } from "../lib/pieces.js";
 
 export const DATA = 0;
 export const HEADERS = 1;

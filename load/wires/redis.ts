@@ -3,9 +3,9 @@
  * what went before it, so a window goes out and comes back as one: WAIT holds the connection, and smaller parts were measured slower.
  */
 
-import { drainSocket } from "../../lib/drain-socket.js";
-import { Pieces } from "../../lib/pieces.js";
-import type { Address } from "../../lib/server.js";
+import { drainSocket } from "../lib/drain-socket.js";
+import { Pieces } from "../lib/pieces.js";
+import type { Address } from "../lib/server.js";
 import { PublishTemplate, type Wire, type WireArgs, type WireEvents } from "./wire.js";
 
 const REPLICAS = 2;
@@ -125,6 +125,5 @@ export async function openRedis(args: WireArgs, events: WireEvents): Promise<Wir
       batches.push(slots);
       socket.write(bytes);
     },
-    close: () => socket.destroy(),
   };
 }

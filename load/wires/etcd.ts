@@ -3,8 +3,8 @@
  * connection. Answered with a message is acknowledged; gRPC errors carry none.
  */
 import type { Socket } from "node:net";
-import { drainSocket } from "../../lib/drain-socket.js";
-import { SEQUENCE_DIGITS, writeSequence } from "../../lib/sequence.js";
+import { drainSocket } from "../lib/drain-socket.js";
+import { SEQUENCE_DIGITS, writeSequence } from "../lib/sequence.js";
 import {
   ACK,
   DATA,
@@ -153,10 +153,6 @@ class EtcdWire implements Wire {
     if (this.#answered[at] !== 1) this.#events.onFailure("an error in place of an answer");
     else if (slot === NO_SLOT) this.#firstAnswered?.();
     else this.#events.onAck(slot);
-  }
-
-  close(): void {
-    this.#socket.destroy();
   }
 }
 

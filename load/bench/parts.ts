@@ -1,0 +1,55 @@
+/** The parts of the benchmark by name, in the order of the results page. */
+import { canPin } from "../lib/children.js";
+import { setDeadline, temporaryIsMemory } from "../lib/support.js";
+import { renderText } from "../lib/table.js";
+import { grants, logins } from "./access.js";
+import { cluster, single } from "./durable.js";
+import { http, tlsSse } from "./http.js";
+import { connections, rest } from "./idle.js";
+import { liveApp } from "./live-app.js";
+import { fanout, qos0, qos1, qos2, tlsMqtt } from "./mqtt.js";
+import { newOverOld, type Row, tableOf } from "./report.js";
+import type { Settings } from "./rounds.js";
+
+export const PARTS = {
+  single,
+  cluster,
+  rest,
+  connections,
+  http,
+  "mqtt-fanout": fanout,
+  "mqtt-qos0": qos0,
+  "mqtt-qos1": qos1,
+  "mqtt-qos2": qos2,
+  "tls-mqtt": tlsMqtt,
+  "tls-sse": tlsSse,
+  "live-app": liveApp,
+  grants,
+  logins,
+};
+export type PartName = keyof typeof PARTS;
+export const PART_NAMES = Object.keys(PARTS) as PartName[];
+
+/** Measurements in a round of the largest part, and the seconds around each of them. */
+const MEASUREMENTS_MAX = 50;
+const OVERHEAD_SECONDS_MAX = 60;
+
+/** Measures a part and prints its tables. */
+export async function runPart(name: PartName, settings: Settings): Promise<Row[]> {
+  if (temporaryIsMemory())
+    throw new Error(
+      "temporary files are in memory here, where fsync costs nothing: set TMPDIR to a directory on a disk",
+    );
+  const part = PARTS[name];
+  const deadline = setDeadline(
+    settings.rounds * MEASUREMENTS_MAX * (settings.seconds + OVERHEAD_SECONDS_MAX) * 1000,
+    name,
+  );
+  console.log(canPin() ? name : `${name} (no taskset or only one core: server and load share all cores)`);
+  const rows = await part.run(settings);
+  clearTimeout(deadline);
+  for (const table of [tableOf(part, rows), newOverOld(part.columns, rows)]) {
+    if (table.rows.length > 0) console.log(`\n${renderText(table)}\n`);
+  }
+  return rows;
+}

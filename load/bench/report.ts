@@ -1,0 +1,142 @@
+/** Samples become tables: medians beside the peers, and this build over an older one. */
+import { median, spread } from "../lib/statistics.js";
+import { formatMs, formatNumber, formatPercent, type Table } from "../lib/table.js";
+
+const unit =
+  (name: string) =>
+  (value: number): string =>
+    `${formatNumber(value)}${name}`;
+
+/** Each figure's format, and whether more (1) or less (-1) is better; 0 for a figure that only explains others. */
+const FIGURES = {
+  rate: [unit(""), 1],
+  deliveries: [unit(""), 1],
+  subscribes: [unit(""), 1],
+  p50: [formatMs, -1],
+  p99: [formatMs, -1],
+  cpuEach: [(value: number): string => `${value < 10 ? value.toFixed(2) : formatNumber(value)} µs`, -1],
+  core: [(share: number): string => `${(share * 100).toFixed(2)}%`, -1],
+  wakeUps: [unit(""), -1],
+  memory: [unit(" MiB"), -1],
+  connected: [unit(" KiB"), -1],
+  subscribed: [unit(" KiB"), -1],
+  serverCpu: [formatPercent, 0],
+  loadCpu: [formatPercent, 0],
+} as const;
+
+export type Figure = keyof typeof FIGURES;
+/** Headings by figure. Ratio and spread are those of the first. */
+export type Columns = Partial<Record<Figure, string>>;
+export const LATENCY: Columns = { p50: "p50", p99: "p99" };
+export const CPU: Columns = { serverCpu: "server CPU", loadCpu: "load CPU" };
+
+export interface Sample extends Partial<Record<Figure, number>> {
+  /** "ok", or the fault. */
+  readonly proof: string;
+  readonly series?: readonly Record<"second" | "core" | "memory", number>[];
+}
+
+export interface Row {
+  readonly work: string;
+  readonly name: string;
+  /** Program and version of a peer. */
+  readonly version?: string | undefined;
+  readonly samples: Sample[];
+  /** The reason for missing samples. */
+  failure?: string | undefined;
+}
+
+/** The names of this build's rows begin with `OURS`, those of the other build with `OLD`. */
+export const OURS = "jangada";
+export const OLD = "old build";
+
+const figuresOf = (columns: object): Figure[] => Object.keys(columns) as Figure[];
+const valuesOf = (row: Row | undefined, figure: Figure): number[] =>
+  (row?.samples ?? []).map((sample) => sample[figure] ?? Number.NaN);
+export const medianOf = (row: Row | undefined, figure: Figure): number => median(valuesOf(row, figure));
+
+/** NaN for one round, which says nothing about noise. */
+function spreadOf(row: Row, figure: Figure): number {
+  return row.samples.length < 2 ? Number.NaN : spread(valuesOf(row, figure));
+}
+
+export function formatFigure(figure: Figure, value: number): string {
+  return Number.isFinite(value) ? FIGURES[figure][0](value) : "-";
+}
+
+export function formatRatio(ratio: number): string {
+  return Number.isFinite(ratio) ? `${ratio.toFixed(ratio < 10 ? 2 : 1)}x` : "-";
+}
+
+/** The worst of all rounds. */
+export function proofOf({ samples, failure }: Row): string {
+  return samples.find(({ proof }) => proof !== "ok")?.proof ?? failure ?? "ok";
+}
+
+/** Whether every row of this build has its proof. */
+export function isProved(rows: readonly Row[]): boolean {
+  return rows.every((row) => !row.name.startsWith(OURS) || proofOf(row) === "ok");
+}
+
+export function describeSample(sample: Sample): string {
+  const known = figuresOf(FIGURES).filter((figure) => Number.isFinite(sample[figure]));
+  return [...known.map((one) => `${one} ${formatFigure(one, sample[one] ?? 0)}`), sample.proof].join(", ");
+}
+
+export function tableOf(
+  { title, columns, note }: { title: string; columns: Columns; note: string },
+  rows: readonly Row[],
+): Table {
+  const [first = "rate", ...others] = figuresOf(columns);
+  const [heading = "", ...headings] = Object.values(columns);
+  const cellsOf = (row: Row): string[] => {
+    const ours = rows.find(({ work, name }) => work === row.work && name.startsWith(OURS));
+    const cell = (figure: Figure): string => formatFigure(figure, medianOf(row, figure));
+    const ratio = row === ours ? "" : formatRatio(medianOf(ours, first) / medianOf(row, first));
+    return [
+      row.work,
+      row.name,
+      cell(first),
+      ratio,
+      formatPercent(spreadOf(row, first)),
+      ...others.map(cell),
+      proofOf(row),
+    ];
+  };
+  return {
+    title,
+    columns: ["work", "server", heading, "jangada is", "spread", ...headings, "proof"],
+    rows: rows.map(cellsOf),
+    notes: [note],
+  };
+}
+
+function compare(row: Row, old: Row, figure: Figure): string[] {
+  const [ours, theirs] = [medianOf(row, figure), medianOf(old, figure)];
+  const spreads = [spreadOf(row, figure), spreadOf(old, figure)];
+  const gain = (ours / theirs - 1) * FIGURES[figure][1];
+  const beyond = Math.abs(gain) - Math.max(...spreads);
+  const verdict = beyond <= 0 ? "within the spread" : gain > 0 ? "better" : "WORSE";
+  const medians = [ours, theirs].map((value) => formatFigure(figure, value));
+  return [
+    ...medians,
+    formatRatio(ours / theirs),
+    spreads.map(formatPercent).join(" / "),
+    Number.isNaN(beyond) ? "-" : verdict,
+  ];
+}
+
+export function newOverOld(columns: Columns, rows: readonly Row[]): Table {
+  const figures = figuresOf(columns).filter((figure) => FIGURES[figure][1] !== 0);
+  const linesOf = (row: Row): string[][] => {
+    const old = rows.find(({ work, name }) => work === row.work && name === row.name.replace(OURS, OLD));
+    if (old === undefined || old === row) return [];
+    const work = row.name.replace(OURS, row.work);
+    return figures.map((figure) => [work, columns[figure] ?? "", ...compare(row, old, figure)]);
+  };
+  return {
+    title: "New over old",
+    columns: ["work", "figure", "new", "old", "new / old", "spread", "new is"],
+    rows: rows.flatMap(linesOf),
+  };
+}

@@ -1,0 +1,103 @@
+/** The cluster under test with its default configuration: every commit is fsynced on a quorum before it is acknowledged. */
+import { readHistory } from "../../lib/history-pages.js";
+import { askOnce, HttpConnection, topicPath } from "../../lib/http-client.js";
+import { sequenceIn, WARM_UP_BASE } from "../../lib/sequence.js";
+import type { Address, Server } from "../../lib/server.js";
+import { waitUntil } from "../../lib/support.js";
+import { type Build, builds, type Contestant, freePorts, type Group, HOST } from "../contestants.js";
+import type { Settings } from "../rounds.js";
+import { at, judgeStored, NODES, type Store } from "./store.js";
+
+const LEADER_MS = 20_000;
+/** Up to here the whole history is read, on every node; above it, the topic's own count is taken. */
+const READ_WHOLE_MAX = 5_000;
+
+interface TopicView {
+  readonly nextOffset: number;
+  readonly newestId: string | null;
+}
+
+async function askJson<Shape>(address: Address, path: string): Promise<Shape | null> {
+  const answer = await askOnce(address, "GET", path);
+  return answer.status === 200 ? (JSON.parse(answer.body) as Shape) : null;
+}
+
+/** Index of the leader as all nodes see it. Throws when they do not agree in time. */
+export async function leaderOf(servers: readonly Server[]): Promise<number> {
+  let leader: string | null = null;
+  const agreed = async (): Promise<boolean> => {
+    const views = await Promise.all(
+      servers.map(({ http }) =>
+        askJson<{ leaderId: string | number | null }>(http, "/cluster?consistency=local"),
+      ),
+    );
+    const named = new Set(views.map((view) => String(view?.leaderId ?? "")));
+    leader = [...named][0] ?? "";
+    return named.size === 1 && leader !== "";
+  };
+  if (!(await waitUntil(agreed, LEADER_MS, 100))) throw new Error("the nodes agree on no leader");
+  return Number(leader) - 1;
+}
+
+/** What a node's own copy of a topic is missing, or null: offsets without gaps, payloads in the order they were sent. */
+async function readWhole(http: Address, topic: string): Promise<string | null> {
+  const connection = new HttpConnection(http);
+  let next = 0;
+  let wrong: string | null = null;
+  try {
+    await readHistory(connection, topic, (record) => {
+      if (record.offset !== next || sequenceIn(record.payload ?? "") !== WARM_UP_BASE + next) {
+        wrong ??= `offset ${record.offset} holds something else`;
+      }
+      next += 1;
+    });
+  } finally {
+    connection.close();
+  }
+  return wrong;
+}
+
+async function prove(servers: readonly Server[], topic: string, acknowledged: number): Promise<string> {
+  const look = ({ http }: Server): Promise<TopicView | null> =>
+    askJson(http, `${topicPath(topic)}?consistency=local`);
+  const counted = await judgeStored(servers, async (one) => (await look(one))?.nextOffset ?? 0, acknowledged);
+  if (counted !== "ok") return counted;
+  const views = await Promise.all(servers.map(look));
+  if (new Set(views.map((view) => view?.newestId)).size > 1) return "POSITIONS DIFFER";
+  if (acknowledged > READ_WHOLE_MAX) return "ok";
+  const found = await Promise.all(servers.map(({ http }) => readWhole(http, topic)));
+  return found.find((wrong) => wrong !== null) ?? "ok";
+}
+
+export async function startThree(group: Group, build: Build): Promise<readonly Server[]> {
+  const peerPorts = await freePorts(NODES);
+  const founders = peerPorts.map((port, index) => `${index + 1}=${HOST}:${port}`).join(",");
+  const starting = peerPorts.map((_, index) =>
+    group.serve({ ...build, flags: ["--node-id", String(index + 1), "--initial-cluster", founders] }, index),
+  );
+  // All are waited for, so that none is left running when another does not come up.
+  await Promise.allSettled(starting);
+  return Promise.all(starting);
+}
+
+/** `role` is that of the publisher's node. */
+export function jangadaStore(settings: Settings, role: "alone" | "leader" | "follower"): Contestant<Store>[] {
+  const start = async (group: Group, build: Build): Promise<Store> => {
+    const servers = role === "alone" ? [await group.serve(build)] : await startThree(group, build);
+    let leader = 0;
+    return {
+      protocol: "mqtt",
+      async route() {
+        leader = await leaderOf(servers);
+        return at(servers, role === "follower" ? (leader + 1) % NODES : leader).mqtt;
+      },
+      async prove(channel, acknowledged) {
+        const proof = await prove(servers, channel, acknowledged);
+        // The row would be named wrongly.
+        return proof === "ok" && (await leaderOf(servers)) !== leader ? "THE LEADER CHANGED" : proof;
+      },
+    };
+  };
+  if (role !== "follower") return builds(settings, "", start);
+  return builds(settings, ", on a follower", start).map((one) => ({ ...one, key: "follower" }));
+}

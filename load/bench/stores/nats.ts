@@ -1,0 +1,108 @@
+/** NATS JetStream: a stream of three replicas in files, as it comes or with every write synced. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import type { Address } from "../../lib/server.js";
+import { waitUntil } from "../../lib/support.js";
+import { NatsConnection, natsSubject } from "../../wires/nats.js";
+import { type Contestant, freePorts, type Group, HOST, installed } from "../contestants.js";
+import { at, judgeStored, NODES, type Store } from "./store.js";
+
+const CURRENT_MS = 10_000;
+const GIB = 1024 ** 3;
+
+interface StreamInfo {
+  readonly state: { readonly messages: number };
+  readonly cluster: {
+    readonly leader?: string;
+    readonly replicas?: readonly { readonly current: boolean; readonly lag?: number }[];
+  };
+}
+
+interface NodeOptions {
+  readonly name: string;
+  readonly port: number;
+  readonly routePort: number;
+  readonly routes: readonly number[];
+  readonly directory: string;
+  readonly syncAlways: boolean;
+}
+
+function configOf({ name, port, routePort, routes, directory, syncAlways }: NodeOptions): string {
+  return [
+    `server_name: ${name}`,
+    `listen: "${HOST}:${port}"`,
+    "jetstream {",
+    `  store_dir: "${join(directory, "store")}"`,
+    `  max_file_store: ${64 * GIB}`,
+    ...(syncAlways ? ["  sync_interval: always"] : []),
+    "}",
+    "cluster {",
+    "  name: bench",
+    `  listen: "${HOST}:${routePort}"`,
+    `  routes: [${routes.map((route) => `"nats://${HOST}:${route}"`).join(", ")}]`,
+    "}",
+    "",
+  ].join("\n");
+}
+
+/** Asks the stream's leader, through any node. */
+async function ask(node: Address, subject: string, body: object): Promise<StreamInfo> {
+  const connection = await NatsConnection.open(node);
+  try {
+    const answer: unknown = await connection.request(subject, body);
+    return answer as StreamInfo;
+  } finally {
+    connection.socket.destroy();
+  }
+}
+
+async function createStream(node: Address, channel: string): Promise<string> {
+  const { cluster } = await ask(node, `$JS.API.STREAM.CREATE.${channel}`, {
+    name: channel,
+    subjects: [natsSubject(channel)],
+    storage: "file",
+    num_replicas: NODES,
+  });
+  if (cluster.leader === undefined) throw new Error("the stream has no leader");
+  return cluster.leader;
+}
+
+async function prove(node: Address, channel: string, acknowledged: number): Promise<string> {
+  const info = (): Promise<StreamInfo> => ask(node, `$JS.API.STREAM.INFO.${channel}`, {});
+  const counted = await judgeStored([node], async () => (await info()).state.messages, acknowledged);
+  const areCurrent = async (): Promise<boolean> =>
+    (await info()).cluster.replicas?.filter(({ current }) => current).length === NODES - 1;
+  const proof = (await waitUntil(areCurrent, CURRENT_MS, 200)) ? counted : "A REPLICA IS BEHIND";
+  await ask(node, `$JS.API.STREAM.DELETE.${channel}`, {});
+  return proof;
+}
+
+async function startThree(group: Group, syncAlways: boolean): Promise<readonly Address[]> {
+  const ports = await freePorts(2 * NODES);
+  const [clients, routes] = [ports.slice(0, NODES), ports.slice(NODES)];
+  for (const [index, port] of clients.entries()) {
+    const directory = group.directory(index);
+    const file = join(directory, "nats.conf");
+    const routePort = at(routes, index);
+    writeFileSync(file, configOf({ name: `n${index}`, port, routePort, routes, directory, syncAlways }));
+    await group.spawn("nats-server", ["-c", file]);
+  }
+  return clients.map((port) => ({ host: HOST, port }));
+}
+
+export function nats(syncAlways: boolean): Contestant<Store> {
+  const program = installed("nats-server");
+  const start = async (group: Group): Promise<Store> => {
+    const nodes = await startThree(group, syncAlways);
+    // JetStream takes streams once its own group has a leader.
+    await group.until(() => createStream(at(nodes, 0), "first").then(() => true));
+    return {
+      protocol: "nats",
+      route: async (channel) => at(nodes, Number((await createStream(at(nodes, 0), channel)).slice(1))),
+      prove: (channel, acknowledged) => prove(at(nodes, 0), channel, acknowledged),
+    };
+  };
+  if (!syncAlways) return { key: "nats", name: "NATS, default", ...program, start };
+  const tooOld = / 2\.\d\./.test(program.version ?? "") ? { missing: "needs nats-server 2.10" } : {};
+  return { key: "nats-always", name: "NATS, sync always", ...program, ...tooOld, start };
+}

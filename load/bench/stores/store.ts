@@ -1,0 +1,45 @@
+/** A server, or three, that stores publishes and can count them afterwards. */
+import type { Address } from "../../lib/server.js";
+import { waitUntil } from "../../lib/support.js";
+import type { Protocol, PublishReport } from "../../loaders/publish.js";
+
+export const NODES = 3;
+/** Replicas apply a little later than they acknowledge. */
+const APPLIED_MS = 10_000;
+
+export interface Store {
+  readonly protocol: Protocol;
+  /** Makes the channel where that is needed, and gives the node to publish to. */
+  route(channel: string): Promise<Address>;
+  /** "ok" when exactly that many publishes are stored, or the fault. */
+  prove(channel: string, acknowledged: number): Promise<string>;
+}
+
+export function at<T>(list: readonly T[], index: number): T {
+  const value = list[index];
+  if (value === undefined) throw new Error(`there is no element ${index}`);
+  return value;
+}
+
+export function judgeAnswers({ failure, published, acknowledged }: Omit<PublishReport, "figures">): string {
+  if (failure !== null) return `FAILED: ${failure}`;
+  return acknowledged === published ? "ok" : `${published - acknowledged} UNACKNOWLEDGED`;
+}
+
+/** Waits until every node counts `expected`; otherwise gives each difference. */
+export async function judgeStored<Node>(
+  nodes: readonly Node[],
+  count: (node: Node) => Promise<number>,
+  expected: number,
+  waitMs = APPLIED_MS,
+): Promise<string> {
+  let wrong: string[] = [];
+  const agree = async (): Promise<boolean> => {
+    const counts = await Promise.all(nodes.map(count));
+    wrong = counts.flatMap((one, index) =>
+      one === expected ? [] : [`node ${index + 1}: ${one - expected}`],
+    );
+    return wrong.length === 0;
+  };
+  return (await waitUntil(agree, waitMs, 100)) ? "ok" : wrong.join(", ");
+}

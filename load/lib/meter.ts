@@ -1,0 +1,42 @@
+/** The figures of a stretch of load: rate, latency, and processor time on both sides. */
+import { cpuSeconds } from "./machine.js";
+import type { LatencyHistogram } from "./statistics.js";
+import { delay } from "./support.js";
+
+export interface Timing {
+  readonly warmUpMs: number;
+  readonly measureMs: number;
+  /** The processes of the servers. */
+  readonly pids: readonly number[];
+}
+
+export type Metered = Record<"rate" | "p50" | "p99" | "cpuEach" | "serverCpu" | "loadCpu", number>;
+
+/** Returns a function that gives the processor seconds that these processes have used since. */
+export function cpuMeter(pids: readonly number[]): () => number {
+  const total = (): number => pids.reduce((sum, pid) => sum + cpuSeconds(pid), 0);
+  const before = total();
+  return () => total() - before;
+}
+
+/** Watches a load that runs in this process; `done` counts its finished messages. */
+export async function meter(
+  timing: Timing,
+  done: () => number,
+  latencies?: LatencyHistogram,
+): Promise<Metered> {
+  await delay(timing.warmUpMs);
+  latencies?.clear();
+  const [server, load] = [cpuMeter(timing.pids), cpuMeter([process.pid])];
+  const [before, startedAt] = [done(), performance.now()];
+  await delay(timing.measureMs);
+  const [count, seconds] = [done() - before, (performance.now() - startedAt) / 1000];
+  return {
+    rate: count / seconds,
+    p50: latencies?.percentile(0.5) ?? Number.NaN,
+    p99: latencies?.percentile(0.99) ?? Number.NaN,
+    cpuEach: (server() / count) * 1e6,
+    serverCpu: server() / seconds,
+    loadCpu: load() / seconds,
+  };
+}
