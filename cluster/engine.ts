@@ -1,6 +1,6 @@
 /**
  * Loads the consensus engine (etcd's Raft in its TypeScript port), corrects its entry sizes and its source of randomness, and
- * converts between its classes and the values of types.ts. Only raft-core.ts imports this file, and lists the engine rules.
+ * converts between its classes and the values of types.ts. raft-core.ts lists the engine rules.
  */
 import engineChanges from "@coaty/consensus.raft/ported/confchange/confchange.js";
 import type engineLogger from "@coaty/consensus.raft/ported/logger.js";
@@ -29,7 +29,7 @@ import type { LogStore } from "./log/log-store.js";
 
 export { pb };
 export const { StateLeader, StateFollower } = engineRaft.StateType;
-export const { StateSnapshot } = engineTracker.ProgressStateType;
+export const { StateReplicate, StateSnapshot } = engineTracker.ProgressStateType;
 export const { SnapshotFinish, SnapshotFailure } = engineNode.SnapshotStatus;
 
 export interface EngineOptions {
@@ -175,6 +175,7 @@ export class LogStorage {
   readonly #initial: { readonly hardState: HardState; readonly confState: ConfState };
   /** The newest snapshot that may be sent to a follower. */
   snapshot: SnapshotMeta | null = null;
+  #served: readonly Entry[] | null = null;
 
   constructor(log: LogStore, hardState: HardState, confState: ConfState) {
     this.#log = log;
@@ -186,8 +187,20 @@ export class LogStorage {
     return [new pb.HardState({ ...hardState }), toEngineConfState(confState), null];
   }
 
+  /** During `task` the engine gets these entries instead of the log's. They must begin at the index that it asks for. */
+  serving<Result>(entries: readonly Entry[], task: () => Result): Result {
+    this.#served = entries;
+    try {
+      return task();
+    } finally {
+      this.#served = null;
+    }
+  }
+
   /** The engine passes eight times the size it means (it counts bits here). */
   Entries(lo: number, hi: number, maxSize: number): [EngineEntry[], EngineError] {
+    if (this.#served !== null)
+      return [limitSize(this.#served.slice(0, hi - lo), maxSize / 8).map(toEngineEntry), null];
     try {
       return [this.#log.entries(lo, hi, maxSize / 8).map(toEngineEntry), null];
     } catch (error) {

@@ -3,6 +3,7 @@
 import { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId } from "./base/types.js";
 import type { Calls } from "./calls.js";
+import { type CatchUp, type CatchUps, parseCatchUp } from "./catch-ups.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 import type { CoreStatus } from "./raft-core.js";
 
@@ -11,12 +12,14 @@ export interface MemberReport {
   readonly matchIndex: LogIndex;
   /** The leader hears from the member. */
   readonly alive: boolean;
+  readonly catchUp?: CatchUp | undefined;
 }
 
 export interface MemberReportsOptions {
   readonly calls: Calls;
   readonly status: () => CoreStatus;
   readonly isAlive: (id: NodeId) => boolean;
+  readonly catchUps: Pick<CatchUps, "of">;
 }
 
 const METHOD = "member-reports";
@@ -41,8 +44,9 @@ export class MemberReports {
         : (await calls.call(leaderId, METHOD, {}, { timeoutMs: TIMEOUT_MS })).params;
     const reports = new Map<NodeId, MemberReport>();
     for (const [id, report] of Object.entries(params)) {
-      const { matchIndex, alive } = fieldsOf(report);
-      if (isCount(matchIndex)) reports.set(id, { matchIndex, alive: alive === true });
+      const { matchIndex, alive, catchUp } = fieldsOf(report);
+      if (isCount(matchIndex))
+        reports.set(id, { matchIndex, alive: alive === true, catchUp: parseCatchUp(catchUp) });
     }
     return reports;
   }
@@ -52,7 +56,11 @@ export class MemberReports {
     if (role !== "leader") throw noLeader();
     const reports: Record<NodeId, MemberReport> = {};
     for (const [id, { match }] of progress)
-      reports[id] = { matchIndex: match, alive: this.#options.isAlive(id) };
+      reports[id] = {
+        matchIndex: match,
+        alive: this.#options.isAlive(id),
+        catchUp: this.#options.catchUps.of(id),
+      };
     return reports;
   }
 }

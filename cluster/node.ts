@@ -6,6 +6,7 @@ import type { LogIndex, MembershipChange, NodeId, PeerMessage } from "./base/typ
 import { WarningGate } from "./base/warning-gate.js";
 import { Behaviours } from "./behaviours.js";
 import { Calls } from "./calls.js";
+import { CatchUps } from "./catch-ups.js";
 import { ForwardedProposals } from "./forwarded-proposals.js";
 import { MemberChanges } from "./member-changes.js";
 import { type MemberReport, MemberReports } from "./member-reports.js";
@@ -32,6 +33,7 @@ export class RaftNode {
   readonly propose: (payload: Uint8Array) => boolean;
   readonly clocks: WallClocks;
   readonly behaviours: Behaviours;
+  readonly catchUps: CatchUps;
   readonly #options: RaftNodeOptions;
   readonly #membership = new Membership();
   readonly #core: RaftCore;
@@ -63,30 +65,18 @@ export class RaftNode {
     const isAlive = (member: NodeId): boolean => this.#isAlive(member);
     const send = (to: NodeId, frame: PeerFrame): void => transport.send(to, frame);
     this.#calls = new Calls({ group, send, after, lastCall: Math.floor(options.random() * FIRST_CALL_MAX) });
-    this.#reads = new Reads({
-      id,
-      calls: this.#calls,
-      status,
-      readIndex: (context) => this.#core.readIndex(context),
-      after,
-      monotonicMs,
-    });
+    const shared = { id, calls: this.#calls, snapshots, status, isAlive, after, monotonicMs, onWarning };
+    this.#reads = new Reads({ ...shared, readIndex: (context) => this.#core.readIndex(context) });
     this.#changes = new MemberChanges({
-      id,
-      calls: this.#calls,
+      ...shared,
       membership: this.#membership,
-      status,
       lastIndex: () => options.log.lastIndex(),
       propose: (change) => this.#core.proposeChange(change),
       transferLeader: (to) => this.#core.transferLeader(to),
       met: (member) => this.#acquaintances.get(member),
       onMoved: (member, address) => this.#moved(member, address),
-      isAlive,
       mayVote: (member) => this.behaviours.isKnownTo(member, options.groupBehaviour()),
-      after,
-      monotonicMs,
     });
-    this.#reports = new MemberReports({ calls: this.#calls, status, isAlive });
     this.clocks = new WallClocks(id, this.#calls, ticker, () => this.#membership.current.voters);
     this.behaviours = new Behaviours(id, this.#calls, options.behaviour, this.#membership);
     this.#proposals = new ForwardedProposals({
@@ -95,26 +85,21 @@ export class RaftNode {
       warnings: new WarningGate(ticker, onWarning),
     });
     this.#sender = new SnapshotSender({
-      calls: this.#calls,
-      snapshots,
+      ...shared,
       bytesPerSecondMax: limits.snapshotBytesPerSecondMax,
-      after,
-      monotonicMs,
       onFailed: (member) => this.#core.reportSnapshot(member, "failed"),
       onInstalled: (member) => this.#core.reportSnapshot(member, "installed"),
       onDamaged: (error) => this.#keeper?.renew(error),
     });
+    this.catchUps = new CatchUps({ ...shared, log: options.log, sender: this.#sender });
+    this.#reports = new MemberReports({ ...shared, catchUps: this.catchUps });
     this.#receiver = new SnapshotReceiver({
-      calls: this.#calls,
-      snapshots,
+      ...shared,
       idle: async () => {
         await this.#loop?.settled();
         await this.#keeper?.idle();
       },
       onReady: (offer) => this.#loop?.offer(offer),
-      isAlive,
-      after,
-      onWarning,
     });
     transport.onFrame((from, frame) => this.#receive(from, frame));
     transport.onUnreachable((member) => this.#unreachable(member));
@@ -198,7 +183,7 @@ export class RaftNode {
     return this.#reports.ask();
   }
 
-  /** Before a stop: another voter takes over, if one can. */
+  /** Before a stop or a removal: another voter takes over, if one can. */
   async handOver(): Promise<void> {
     const { role, voters } = this.status();
     if (role === "leader" && voters.length > 1) await this.#changes.transfer("").catch(() => undefined);
@@ -332,12 +317,8 @@ export class RaftNode {
     if (change === null) this.#options.onInstalled?.(index);
     else this.#changes.applied(index, change);
     this.#dialPeers();
-    if (
-      this.#loop !== null &&
-      !this.#isStopping &&
-      change?.kind === "remove" &&
-      change.id === this.#options.id
-    ) {
+    if (this.#loop === null || this.#isStopping) return;
+    if (change?.kind === "remove" && change.id === this.#options.id) {
       this.#fail(removedError(this.#options.id));
     }
   }
@@ -366,8 +347,10 @@ export class RaftNode {
     this.#ticks += 1;
     if (this.#ticks % CHORE_TICKS !== 0 || this.#isStopping) return;
     this.#changes.chore();
-    const { progress } = this.#core.status();
+    const { progress, commit, isTransferring } = this.#core.status();
+    if (this.#core.mustHandOver && !isTransferring) void this.handOver();
     this.#sender.settle((peer) => progress.get(peer)?.awaitsSnapshot === true);
+    this.catchUps.sample({ progress, commit });
   }
 
   #tellLeader(): void {

@@ -6,6 +6,7 @@
  *    `advance` (ready-loop.ts).
  * 2. While a Ready is pending, ticks, proposals and messages are safe, except a snapshot offer: hold that until after `advance`.
  * 3. A removed leader would go on leading: transfer the leadership first (member-changes.ts), and stop a removed node (node.ts).
+ *    A leader that inherits its own removal commits nothing, and hands over (own-removal.ts).
  * 4. Found a group from a snapshot at index 1 (restart.ts). Take a snapshot after every membership change, because a learner
  *    rejects one that does not list it (snapshot-keeper.ts). Report the outcome of every transfer, or the leader sends that peer
  *    no more entries (snapshot-sender.ts).
@@ -16,6 +17,7 @@
  * 7. Validate a membership change before proposing or applying it: the engine swallows the error and installs an empty
  *    membership. Never call its `withProgress`, which destroys the record of messages in flight.
  * 8. Give the engine the real log as its storage, and never answer "snapshot temporarily unavailable": it would throw (engine.ts).
+ * 9. The engine reads a lagging member's entries within a step, and sets no limit on their bytes in flight (log-sender.ts).
  */
 
 import { assertInvariant } from "../common/errors.js";
@@ -57,6 +59,8 @@ import {
 } from "./engine.js";
 import { changeOf } from "./log/change-data.js";
 import type { LogStore } from "./log/log-store.js";
+import { LogSender } from "./log-sender.js";
+import { OwnRemoval } from "./own-removal.js";
 import type { Transport } from "./transport/transport.js";
 
 export interface CoreOptions extends EngineOptions {
@@ -112,6 +116,8 @@ const NO_PROGRESS: ReadonlyMap<NodeId, MemberProgress> = new Map();
 export class RaftCore {
   readonly #options: CoreOptions;
   #loaded: { readonly engine: Engine; readonly storage: LogStorage } | null = null;
+  #logSender: LogSender | null = null;
+  #ownRemoval: OwnRemoval | null = null;
   #loadedHardState = EMPTY_HARD_STATE;
   #wasOpened = false;
   #isStopped = false;
@@ -126,6 +132,12 @@ export class RaftCore {
     const storage = new LogStorage(this.#options.log, hardState, confState);
     this.#loadedHardState = hardState;
     this.#loaded = { engine: createEngine(this.#options, storage, applied), storage };
+    this.#logSender = new LogSender({
+      ...this.#options,
+      ...this.#loaded,
+      input: (task) => this.#input(task),
+    });
+    this.#ownRemoval = new OwnRemoval(this.#engine);
   }
 
   open(): void {
@@ -142,6 +154,11 @@ export class RaftCore {
 
   get isLeader(): boolean {
     return this.#wasOpened && this.#engine.raft.state === StateLeader;
+  }
+
+  /** This leader commits nothing, because its log holds its own removal (engine rule 3). */
+  get mustHandOver(): boolean {
+    return this.isLeader && this.#ownRemoval?.isPending() === true;
   }
 
   get leaderId(): NodeId | "" {
@@ -184,6 +201,7 @@ export class RaftCore {
   }
 
   tick(): void {
+    this.#logSender?.release();
     this.#input((engine) => engine.tick());
   }
 

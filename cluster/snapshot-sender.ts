@@ -47,6 +47,8 @@ interface Transfer {
   index: LogIndex;
   state: "offered" | "reading" | "installing";
   sinceMs: number;
+  /** By file, the end of the furthest piece that was read. */
+  readonly sent?: Map<string, number>;
 }
 
 const PATIENCE_MS = { offered: OFFER_MS, reading: IDLE_MS, installing: INSTALL_MS } as const;
@@ -57,6 +59,8 @@ export class SnapshotSender {
   /** When the next piece may go. */
   #freeAtMs = 0;
   #isExamining = false;
+  /** Pieces are read one at a time: on a slow disk several would occupy the threads that append to the log. */
+  #lastRead: Promise<unknown> = Promise.resolve();
 
   constructor(options: SnapshotSenderOptions) {
     this.#options = options;
@@ -89,6 +93,15 @@ export class SnapshotSender {
     return indexes.length === 0 ? null : Math.min(...indexes);
   }
 
+  /** The index of the snapshot that a peer reads or installs, and the bytes still to be read; otherwise `null`. */
+  unsent(peer: NodeId): { readonly index: LogIndex; readonly bytes: number } | null {
+    const transfer = this.#transfers.get(peer);
+    if (transfer?.sent === undefined) return null;
+    const { index, held, sent } = transfer;
+    const files = held?.source.files ?? [];
+    return { index, bytes: files.reduce((sum, { name, bytes }) => sum + bytes - (sent.get(name) ?? 0), 0) };
+  }
+
   /** Drops the transfers that the core no longer waits for, and fails the overdue ones. */
   settle(awaits: (peer: NodeId) => boolean): void {
     const nowMs = this.#options.monotonicMs();
@@ -119,7 +132,8 @@ export class SnapshotSender {
     const held = this.#options.snapshots.hold();
     if (held === null) throw new ClusterError("call_failed", "this node has no snapshot");
     const { meta, files } = held.source;
-    this.#set(from, { held, index: meta.index, state: "reading", sinceMs: this.#options.monotonicMs() });
+    const sinceMs = this.#options.monotonicMs();
+    this.#set(from, { held, index: meta.index, state: "reading", sinceMs, sent: new Map() });
     return {
       params: {
         meta: plainMeta(meta),
@@ -142,12 +156,17 @@ export class SnapshotSender {
     transfer.sinceMs = this.#options.monotonicMs();
     await this.#throttle(Math.min(SNAPSHOT_PIECE_BYTES, file.bytes - offset));
     transfer.sinceMs = this.#options.monotonicMs();
-    return { bytes: await this.#piece(transfer.held.source, file.name, offset) };
+    const bytes = await this.#piece(transfer.held.source, file.name, offset);
+    const end = Math.min(file.bytes, offset + bytes.byteLength);
+    transfer.sent?.set(file.name, Math.max(end, transfer.sent.get(file.name) ?? 0));
+    return { bytes };
   }
 
   async #piece(source: SnapshotSource, name: string, offset: number): Promise<Uint8Array> {
+    const read = this.#lastRead.then(() => source.read(name, offset, SNAPSHOT_PIECE_BYTES));
+    this.#lastRead = read.catch(() => undefined);
     try {
-      return await source.read(name, offset, SNAPSHOT_PIECE_BYTES);
+      return await read;
     } catch (error) {
       this.#reportDamage(error, source.meta.index);
       throw error;

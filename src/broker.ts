@@ -33,13 +33,15 @@ export interface MembershipView {
   /** Highest entry known to be on its disk; 0 where this node does not know. */
   readonly matchIndex: number;
   /** Present while the leader brings the member up to date. */
-  readonly catchUp?: {
-    readonly by: "log" | "snapshot";
-    readonly bytesLeft: number;
-    readonly bytesTotal: number;
-    /** `null` while the member does not gain on the leader. */
-    readonly secondsLeft: number | null;
-  };
+  readonly catchUp?:
+    | {
+        readonly by: "log" | "snapshot";
+        readonly bytesLeft: number;
+        readonly bytesTotal: number;
+        /** `null` while the member does not gain on the leader. */
+        readonly secondsLeft: number | null;
+      }
+    | undefined;
 }
 
 /** How this node and its group are doing. */

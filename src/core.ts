@@ -300,15 +300,11 @@ async function startRaft(raft: RaftNode, peers: PeerSide, directory: DataDirecto
  */
 async function untilServing(
   { logger, lifecycle, directory }: CoreParts,
-  {
-    raft,
-    submitter,
-    replica,
-    presence,
-    timekeeper,
-  }: Pick<Core, "raft" | "submitter" | "replica" | "presence" | "timekeeper">,
+  { raft, submitter, replica, presence, timekeeper, upkeep }: Omit<Core, "broker" | "cluster" | "peer">,
 ): Promise<void> {
-  lifecycle.awaited = () => awaitedMembers(raft.status(), raft.peers(), raft.changes.unmet);
+  upkeep.catchUp.start(systemClock);
+  lifecycle.awaited = () =>
+    upkeep.catchUp.addTo(awaitedMembers(raft.status(), raft.peers(), raft.changes.unmet));
   const notice = (level: "info" | "warn"): void => {
     const { leaderId, roster } = raft.status();
     const facts = {

@@ -9,6 +9,7 @@ import type { ServeConfig } from "./config.js";
 import type { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
 import { BehaviourKeeper } from "./replica/behaviour-keeper.js";
+import { CatchUpWatch } from "./replica/catch-up-watch.js";
 import { Housekeeping } from "./replica/housekeeping.js";
 import { Presence } from "./replica/presence.js";
 import type { Replica } from "./replica/replica.js";
@@ -99,6 +100,8 @@ export function createHousekeeping(
 }
 
 export interface Upkeep {
+  /** Has its own start, before the node serves. */
+  readonly catchUp: CatchUpWatch;
   start(): void;
   stop(): void;
 }
@@ -130,7 +133,9 @@ export function createUpkeep(
     emptyMs: limits.topicEmptyMs,
     periodMs: limits.topicLookPeriodMs,
   });
+  const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
   return {
+    catchUp,
     start(): void {
       behaviours.start();
       topics.start();
@@ -138,6 +143,7 @@ export function createUpkeep(
     stop(): void {
       behaviours.stop();
       topics.stop();
+      catchUp.stop();
     },
   };
 }

@@ -1,5 +1,5 @@
 /**
- * Old entries, read back from the segments at once: the engine asks for them in the middle of a step. Whole frames are read and both
+ * Old entries, read back from the segments: at once for this node's replay, asynchronously for a lagging member. Whole frames are read and both
  * checksums compared, so that damage that came after the start is found and not sent to a follower.
  */
 import { assertInvariant, DAMAGE_REMEDY } from "../../common/errors.js";
@@ -48,8 +48,7 @@ export function readEntries(
   for (let at = range.lo; at < range.hi; ) {
     const number = index.segment(at);
     if (segment?.number !== number || reader === null) {
-      segment = segments[number - (segments[0]?.number ?? 0)];
-      assertInvariant(segment?.number === number, `segment ${number} is not open`);
+      segment = openSegment(segments, number);
       reader = newReader(segment, windowBytes);
     }
     const offset = index.offset(at);
@@ -62,6 +61,41 @@ export function readEntries(
     at = end;
   }
   return true;
+}
+
+export function openSegment(segments: readonly SegmentFile[], number: number): SegmentFile {
+  const segment = segments[number - (segments[0]?.number ?? 0)];
+  assertInvariant(segment?.number === number, `segment ${number} is not open`);
+  return segment;
+}
+
+/** The entries from `lo` on, of all frames in `segment` that begin within `bytes` of the first. Rejects with `log_corrupt`. */
+export async function loadEntries(
+  index: EntryIndex,
+  segment: SegmentFile,
+  lo: LogIndex,
+  bytes: number,
+): Promise<Entry[]> {
+  const start = index.offset(lo);
+  let { end } = segment;
+  // Noted beforehand, because the index may change during the read.
+  const frames: { readonly offset: number; readonly lo: LogIndex; hi: LogIndex }[] = [];
+  for (let at = lo; at < index.next && index.segment(at) === segment.number; at += 1) {
+    const offset = index.offset(at);
+    if (offset - start > bytes) {
+      end = offset;
+      break;
+    }
+    const last = frames.at(-1);
+    if (last?.offset === offset) last.hi += 1;
+    else frames.push({ offset, lo: at, hi: at + 1 });
+  }
+  const reader = new FrameReader(segment.file, segment.seed, { end, windowBytes: 0, reuse: false });
+  await reader.load(start);
+  return frames.flatMap((frame) => {
+    const record = recordAt(reader, segment, frame.offset);
+    return record.entries(frame.lo - record.firstIndex, frame.hi - record.firstIndex);
+  });
 }
 
 function newReader(segment: SegmentFile, windowBytes: number): FrameReader {

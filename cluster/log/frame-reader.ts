@@ -2,7 +2,7 @@
  * Reads frames out of a segment file through a window, checking both checksums of each. Used by recovery, which walks whole
  * segments and reuses one window, and by reads of old entries, which keep views of the windows they read.
  */
-import { type DiskFile, readFullySync } from "../../common/disk.js";
+import { type DiskFile, readFully, readFullySync } from "../../common/disk.js";
 import { bodyChecks, FRAME_HEADER_BYTES, FRAME_MAGIC, readFrameHeader } from "./frame.js";
 import { ALIGNMENT } from "./record.js";
 
@@ -33,6 +33,13 @@ export class FrameReader {
     this.#file = file;
     this.#seed = seed;
     this.#options = options;
+  }
+
+  /** Fills the window from `position` to the end without blocking, so that the frames there need no other read. */
+  async load(position: number): Promise<void> {
+    const target = Buffer.allocUnsafeSlow(this.#options.end - position);
+    this.#window = target.subarray(0, await readFully(this.#file, target, position));
+    this.#from = position;
   }
 
   /** The frame at `position`, `null` when there is no whole and undamaged one. */

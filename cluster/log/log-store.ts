@@ -1,5 +1,5 @@
 /**
- * Port: the durable Raft log. One writer (the Ready loop), one append at a time; reads are synchronous because the engine
+ * Port: the durable Raft log. One writer (the Ready loop), one append at a time; most reads are synchronous because the engine
  * asks for terms and entries in the middle of a step. Implementations: segment-log.ts (disk), and a memory twin in
  * test/support. One contract suite runs on both.
  */
@@ -48,6 +48,15 @@ export interface LogStore {
    */
   entries(lo: LogIndex, hi: LogIndex, bytesMax: number): readonly Entry[];
 
+  /** Whether `entries` reads from `index` on without the disk. */
+  isCached(index: LogIndex): boolean;
+
+  /**
+   * Reads without blocking: entry `lo` and roughly `bytes` bytes after it, as they were at the call. Rejects with
+   * `log_compacted`, `log_unavailable`, `log_corrupt`, `disk_failed`.
+   */
+  load(lo: LogIndex, bytes: number): Promise<readonly Entry[]>;
+
   /**
    * Makes `batch` durable: resolves after fsync. Rejects with `disk_full` or `disk_failed`; the node must then stop: every
    * later append and compaction is refused, reads still give the acknowledged entries. Rejects with `invariant`, writing
@@ -61,8 +70,8 @@ export interface LogStore {
    */
   compact(marker: SnapshotMeta): Promise<void>;
 
-  /** Payload and framing bytes of the entries above the base, for metrics and for deciding on snapshots. 0 when there are none. */
-  bytes(): number;
+  /** Payload and framing bytes of the entries above the base, or only of those from `from` on. 0 when there are none. */
+  bytes(from?: LogIndex): number;
 
   /** Finishes the current write and closes. Nothing may be called after. */
   close(): Promise<void>;

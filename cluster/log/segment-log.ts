@@ -10,7 +10,7 @@ import { nodeDisk } from "../../common/node-disk.js";
 import { toDiskError } from "../base/errors.js";
 import type { Entry, GroupId, LogIndex, SnapshotMeta, Term } from "../base/types.js";
 import { EndMark } from "./end-mark.js";
-import { ByteBudget, readEntries } from "./entry-reader.js";
+import { ByteBudget, loadEntries, openSegment, readEntries } from "./entry-reader.js";
 import { FRAME_HEADER_BYTES, FrameEncoder } from "./frame.js";
 import { checkAppend, checkCompact, checkRange, LogState } from "./log-state.js";
 import type { LogAppend, LogStore, RecoveredLog } from "./log-store.js";
@@ -63,6 +63,8 @@ export class SegmentLog implements LogStore {
   #turn: Promise<void> = Promise.resolve();
   /** Dropping of old segments: one after the other, oldest first, beside the appends. */
   #dropping: Promise<void> = Promise.resolve();
+  /** The running calls of `load`; their segments must stay open. */
+  readonly #loads = new Map<Promise<unknown>, SegmentFile>();
   #failure: Error | null = null;
   /** `null` where writes are left to the operating system: nothing is known to be on the disk then. */
   #endMark: EndMark | null = null;
@@ -151,6 +153,25 @@ export class SegmentLog implements LogStore {
     }
   }
 
+  isCached(index: LogIndex): boolean {
+    return index >= this.#recent.first;
+  }
+
+  async load(lo: LogIndex, bytes: number): Promise<readonly Entry[]> {
+    checkRange(lo, lo + 1, this.firstIndex(), this.lastIndex());
+    const { index } = this.#state;
+    const segment = openSegment(this.#segments, index.segment(lo));
+    const load = loadEntries(index, segment, lo, bytes);
+    this.#loads.set(load, segment);
+    try {
+      return await load;
+    } catch (error) {
+      throw toDiskError(error, `reading the log in ${this.#options.dir}`);
+    } finally {
+      this.#loads.delete(load);
+    }
+  }
+
   append(batch: LogAppend): Promise<void> {
     return this.#exclusive(async () => {
       checkAppend(this.#state, batch);
@@ -179,11 +200,12 @@ export class SegmentLog implements LogStore {
     await dropped;
   }
 
-  bytes(): number {
+  bytes(from: LogIndex = 0): number {
     const { index } = this.#state;
-    if (index.first >= index.next) return 0;
-    const number = index.segment(index.first);
-    let bytes = -index.offset(index.first);
+    const first = Math.max(from, index.first);
+    if (first >= index.next) return 0;
+    const number = index.segment(first);
+    let bytes = -index.offset(first);
     for (const segment of this.#segments) {
       if (segment.number === number) bytes += segment.end;
       else if (segment.number > number) bytes += segment.end - segment.headerBytes;
@@ -198,7 +220,12 @@ export class SegmentLog implements LogStore {
     await this.#endMark?.close();
     await this.#dropping.catch(() => undefined);
     await this.#pool.stop();
-    for (const segment of this.#segments) await segment.file.close();
+    for (const segment of this.#segments) await this.#closeSegment(segment);
+  }
+
+  async #closeSegment(segment: SegmentFile): Promise<void> {
+    for (const [load, source] of this.#loads) if (source === segment) await load.catch(() => undefined);
+    await segment.file.close();
   }
 
   /** Runs `task` after all earlier tasks. */
@@ -323,7 +350,7 @@ export class SegmentLog implements LogStore {
     this.#dropping = this.#dropping.then(async () => {
       try {
         for (const segment of dropped) {
-          await segment.file.close();
+          await this.#closeSegment(segment);
           await this.#pool.recycle(segment.path, segment.capacity);
         }
       } catch (error) {

@@ -1,8 +1,10 @@
 /** `jangada cluster`: shows and changes the group's members and leader, over HTTP at any node. */
 
+import { parseCatchUp } from "../../cluster/catch-ups.js";
 import { checkValue } from "../config/check.js";
 import { nodeNumber, toggle } from "../config/kinds.js";
 import { peerAddress } from "../config/peer-kinds.js";
+import { catchUpText } from "../replica/catch-up-watch.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";
 import { oneLine, print } from "./base/output.js";
@@ -79,12 +81,14 @@ const COLUMNS = ["id", "role", "peer", "alive", "match", "lag"];
 export function memberTable({ members, commitIndex }: Fields, knowsAll: boolean): string {
   if (!Array.isArray(members)) throw new ClientFailure("bad_answer", "the answer has no members");
   const rows = members.map((member: unknown) => {
-    const { id, role, peer, alive, matchIndex } = fieldsOf(member);
+    const { id, role, peer, alive, matchIndex, catchUp } = fieldsOf(member);
     const isNumber = typeof matchIndex === "number" && typeof commitIndex === "number";
     const lag = isNumber ? String(Math.max(0, commitIndex - matchIndex)) : "-";
     // A new leader reports index 0 for a member that is down, which must not look like an empty disk.
     const isKnown = knowsAll && (alive === true || matchIndex !== 0);
     const places = isKnown ? [textOf(matchIndex), lag] : ["-", "-"];
+    const progress = parseCatchUp(catchUp);
+    if (progress !== undefined) places.push(`catching up: ${catchUpText(progress)}`);
     return [textOf(id), textOf(role), textOf(peer), alive === true ? "yes" : "no", ...places];
   });
   const table = [COLUMNS, ...rows];

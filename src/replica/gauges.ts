@@ -31,6 +31,7 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   metrics.gauges("raft_peer_alive", "1 while something is heard from a peer", "peer", () =>
     raft.peers().map(({ id, isAlive }) => [id, isAlive ? 1 : 0] as const),
   );
+  registerCatchUpGauges(metrics, raft);
   metrics.gauge("raft_commit_index", "Highest committed entry", () => raft.status().commit);
   metrics.gauge("raft_applied_index", "Highest applied entry", () => replica.appliedIndex);
   metrics.gauge(
@@ -74,6 +75,26 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
     for (const { edge } of sources.clients()) counts.set(edge, (counts.get(edge) ?? 0) + 1);
     return counts;
   });
+}
+
+function registerCatchUpGauges(metrics: Metrics, raft: RaftNode): void {
+  const left = (unit: "bytesLeft" | "secondsLeft") => () =>
+    raft.peers().flatMap(({ id }) => {
+      const value = raft.catchUps.of(id)?.[unit] ?? null;
+      return value === null ? [] : [[id, value] as const];
+    });
+  metrics.gauges(
+    "raft_catch_up_bytes",
+    "Bytes left for a peer that this leader brings up to date",
+    "peer",
+    left("bytesLeft"),
+  );
+  metrics.gauges(
+    "raft_catch_up_seconds",
+    "Estimated time until a peer is up to date",
+    "peer",
+    left("secondsLeft"),
+  );
 }
 
 /** Replicated counts, nearly equal on all nodes. `machine` is a getter because a snapshot replaces the machine. */

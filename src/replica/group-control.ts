@@ -36,6 +36,7 @@ export class GroupControl implements ClusterControl {
       peer: roster.members[id]?.peer || null,
       alive: id === this.#nodeId || alive.has(id),
       matchIndex: progress.get(id)?.match ?? 0,
+      catchUp: this.#raft.catchUps.of(id),
     });
     const members = [
       ...voters.map((id) => view(id, "voter")),

@@ -84,6 +84,14 @@ export class MemoryLog implements LogStore {
     return over < 0 ? wanted : wanted.slice(0, over);
   }
 
+  isCached(_index: LogIndex): boolean {
+    return true;
+  }
+
+  async load(lo: LogIndex, bytes: number): Promise<readonly Entry[]> {
+    return this.entries(lo, Math.max(lo, this.lastIndex()) + 1, bytes);
+  }
+
   append(batch: LogAppend): Promise<void> {
     return this.#exclusive(async () => {
       const { hardState, snapshot, entries } = batch;
@@ -114,8 +122,9 @@ export class MemoryLog implements LogStore {
     });
   }
 
-  bytes(): number {
-    return this.#bytes;
+  bytes(from: LogIndex = 0): number {
+    const skipped = from - this.firstIndex();
+    return skipped > 0 ? bytesOf(this.#image.entries.slice(skipped)) : this.#bytes;
   }
 
   async close(): Promise<void> {

@@ -143,6 +143,8 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/broker.ts",
       "src/cluster-control.ts",
       "src/commands/",
+      // Sizes in log lines are written as in the settings.
+      "src/config/units.ts",
       "src/state-machine/",
       "src/store/",
       "src/topic-names/",
@@ -287,6 +289,9 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/access/",
       "src/security/",
       "src/topic-names/topic-name.ts",
+      // `cluster status` words a member's progress as that member's log does.
+      "cluster/catch-ups.ts",
+      "src/replica/catch-up-watch.ts",
       // `doctor` tries the disk with the node's own code.
       "common/node-disk.ts",
       "src/replica/data-directory.ts",

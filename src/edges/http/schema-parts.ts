@@ -266,13 +266,25 @@ export const components = {
     subscriptionId: NULLABLE_POSITIVE,
   }),
   SessionPage: object({ sessions: list({ $ref: "Session#" }), next: CURSOR }),
-  Member: object({
-    id: TEXT,
-    role: { type: "string", enum: ["leader", "voter", "learner"] },
-    peer: { type: ["string", "null"] },
-    alive: { type: "boolean" },
-    matchIndex: COUNT,
-  }),
+  Member: object(
+    {
+      id: TEXT,
+      role: { type: "string", enum: ["leader", "voter", "learner"] },
+      peer: { type: ["string", "null"] },
+      alive: { type: "boolean" },
+      matchIndex: COUNT,
+      catchUp: object({
+        by: { type: "string", enum: ["log", "snapshot"] },
+        bytesLeft: COUNT,
+        bytesTotal: COUNT,
+        secondsLeft: {
+          type: ["integer", "null"],
+          description: "`null` while the member does not gain on the leader.",
+        },
+      }),
+    },
+    ["catchUp"],
+  ),
   Cluster: object({
     nodeId: TEXT,
     leaderId: TEXT,

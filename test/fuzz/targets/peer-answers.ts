@@ -132,7 +132,12 @@ async function agree({ calls, timers }: Asker): Promise<void> {
 }
 
 async function report({ calls }: Asker): Promise<void> {
-  const reports = await new MemberReports({ calls, status, isAlive: () => true }).ask();
+  const reports = await new MemberReports({
+    calls,
+    status,
+    isAlive: () => true,
+    catchUps: { of: () => undefined },
+  }).ask();
   for (const [id, { matchIndex, alive }] of reports)
     must(isIndex(matchIndex) && typeof alive === "boolean", `node ${id} has ${matchIndex}, ${alive}`);
 }

@@ -110,7 +110,7 @@ async function run(input: Buffer): Promise<void> {
     after: soon,
     monotonicMs: () => clockMs,
   });
-  new MemberReports({ calls, status: () => STATUS, isAlive: () => true });
+  new MemberReports({ calls, status: () => STATUS, isAlive: () => true, catchUps: { of: () => undefined } });
   let [asked, removals] = [0, 0];
   for (const line of input.toString("utf8").split("\n").slice(0, CALLS_MAX)) {
     const { method, params } = factsOf(line);

@@ -39,7 +39,9 @@ interface Played {
 /** A group control over a node that is played. */
 function control({ barrier, matches, view, change }: Played = {}): GroupControl {
   const asked = change ?? (async () => undefined);
-  const raft: Pick<RaftNode, "status" | "peers" | "barrier" | "matches"> & { readonly changes: unknown } = {
+  const raft: Pick<RaftNode, "status" | "peers" | "barrier" | "matches"> &
+    Record<"changes" | "catchUps", unknown> = {
+    catchUps: { of: () => undefined },
     status: () => ({ ...VIEW, ...view }),
     peers: () => [{ id: "2", addresses: ["h2:1"], isAlive: true }],
     barrier: barrier ?? (async () => undefined),

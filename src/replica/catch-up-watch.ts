@@ -1,0 +1,56 @@
+/** Follows this node's own catching up, for its log and GET /readyz. Only the leader knows how much is left, so it is asked. */
+import type { CatchUp } from "../../cluster/catch-ups.js";
+import type { RaftNode } from "../../cluster/node.js";
+import { approximateBytes } from "../config/units.js";
+import type { Clock } from "../runtime/clock.js";
+import type { Logger } from "../runtime/logger.js";
+
+const ASK_MS = 500;
+/** One answer in this many is logged. */
+const ANSWERS_PER_LINE = 10;
+
+/** For example `120MiB of 400MiB left by log, about 3 s`. */
+export function catchUpText({ by, bytesLeft, bytesTotal, secondsLeft }: CatchUp): string {
+  const bytes = `${approximateBytes(bytesLeft)} of ${approximateBytes(bytesTotal)} left by ${by}`;
+  if (secondsLeft === null) return bytes;
+  return `${bytes}, about ${secondsLeft < 120 ? `${secondsLeft} s` : `${Math.round(secondsLeft / 60)} min`}`;
+}
+
+export class CatchUpWatch {
+  readonly #raft: Pick<RaftNode, "matches">;
+  readonly #nodeId: string;
+  readonly #logger: Logger;
+  #current: CatchUp | undefined;
+  /** Answers since this node fell behind. */
+  #answers = 0;
+  stop: () => void = () => undefined;
+
+  constructor(raft: Pick<RaftNode, "matches">, nodeId: string, logger: Logger) {
+    this.#raft = raft;
+    this.#nodeId = nodeId;
+    this.#logger = logger;
+  }
+
+  start(clock: Pick<Clock, "every">): void {
+    this.stop = clock.every(ASK_MS, () => void this.#ask());
+  }
+
+  /** The sentence, followed by the progress if there is any. */
+  addTo(sentence: string): string {
+    return this.#current === undefined ? sentence : `${sentence}: ${catchUpText(this.#current)}`;
+  }
+
+  async #ask(): Promise<void> {
+    const reports = await this.#raft.matches().catch(() => undefined);
+    const own = reports?.get(this.#nodeId);
+    this.#current = own?.catchUp;
+    if (this.#current !== undefined) {
+      if (this.#answers % ANSWERS_PER_LINE === 0)
+        this.#logger.info({ ...this.#current }, this.addTo("catching up"));
+      this.#answers += 1;
+    } else if (this.#answers > 0 && own?.alive === true && own.matchIndex > 0) {
+      this.#answers = 0;
+      this.#logger.info({}, "caught up");
+    }
+  }
+}

@@ -1,0 +1,127 @@
+/** Members that return: a leader with a slow disk serves on, reports their progress, and never commits its own removal. */
+import { afterEach, beforeEach, expect, test, vi } from "vitest";
+import type { Entry } from "../../../cluster/base/types.js";
+import { pause } from "../../../cluster/calls.js";
+import type { CatchUp } from "../../../cluster/catch-ups.js";
+import { command, LIMITS, leads, type Member, MemoryGroup, TICK_MS } from "../../support/memory-group.js";
+import { MemoryLog } from "../../support/memory-log.js";
+import { MemoryNetwork } from "../../support/memory-transport.js";
+
+const IDS = ["1", "2", "3"];
+const ENTRY_BYTES = 256 * 1024;
+const MISSED = 16;
+
+let group: MemoryGroup;
+
+beforeEach(() => {
+  group = new MemoryGroup(new MemoryNetwork());
+});
+
+afterEach(() => group.stop());
+
+/** Caches two entries; any other read takes two ticks, or counts as blocking. */
+class SlowLog extends MemoryLog {
+  blockingReads = 0;
+
+  override isCached(index: number): boolean {
+    return index > this.lastIndex() - 2;
+  }
+
+  override entries(lo: number, hi: number, bytesMax: number): readonly Entry[] {
+    if (!this.isCached(lo)) this.blockingReads += 1;
+    return super.entries(lo, hi, bytesMax);
+  }
+
+  override async load(lo: number, bytes: number): Promise<readonly Entry[]> {
+    const entries = super.entries(lo, this.lastIndex() + 1, bytes);
+    await pause((ms, task) => group.ticker.after(ms, task), 2 * TICK_MS);
+    return entries;
+  }
+}
+
+/** The leader comes first. */
+async function founded(ids: readonly string[], limits = LIMITS): Promise<[Member, Member, ...Member[]]> {
+  const members = ids.map((id) => group.member(id, ids, { limits, log: new SlowLog() }));
+  for (const member of members) await member.start();
+  await group.until(() => members.some(({ node }) => node.changes.isFounded), "they have met");
+  return members.sort((a, b) => Number(leads(b)) - Number(leads(a))) as [Member, Member];
+}
+
+async function write({ node, machine }: Member, text: string): Promise<void> {
+  node.propose(command(text));
+  await group.until(() => machine.applied.at(-1) === text, "the write is applied", 3);
+}
+
+async function withOneBehind(limits: object = {}): Promise<[Member, Member]> {
+  const [leader, away] = await founded(IDS, { ...LIMITS, snapshotLogBytes: 1e9, ...limits });
+  group.isolate(away.id, IDS);
+  for (let nth = 0; nth < MISSED; nth += 1) await write(leader, String(nth).padEnd(ENTRY_BYTES));
+  await group.pass(8);
+  expect(leader.node.catchUps.of(away.id)).toBeUndefined();
+  group.network.heal();
+  return [leader, away];
+}
+
+test.each([
+  ["log", {}],
+  ["snapshot", { snapshotLogBytes: ENTRY_BYTES, snapshotBytesPerSecondMax: 5 * ENTRY_BYTES }],
+])("by %s: the leader commits meanwhile, and tells the bytes and the time left", async (by, limits) => {
+  const [leader, away] = await withOneBehind(limits);
+  const { term } = leader.node.status();
+  await group.pass(12);
+  await write(leader, "meanwhile");
+  const told = (await away.node.matches()).get(away.id)?.catchUp as CatchUp;
+  const toldAtMs = group.ticker.monotonicMs();
+  expect(told.by).toBe(by);
+  expect(told.bytesTotal / ENTRY_BYTES).toBeGreaterThan(MISSED - 3);
+  expect(told.bytesTotal / ENTRY_BYTES).toBeLessThan(MISSED + 1);
+  expect(told.bytesLeft).toBeLessThan(told.bytesTotal);
+  await group.until(() => away.machine.applied.length === MISSED + 1, "it has caught up");
+  const seconds = (group.ticker.monotonicMs() - toldAtMs) / 1_000;
+  expect(Math.abs((told.secondsLeft ?? Number.NaN) - seconds)).toBeLessThan(1.5);
+  await group.pass(8);
+  expect(leader.node.catchUps.of(away.id)).toBeUndefined();
+  expect(away.machine.applied.join() === leader.machine.applied.join()).toBe(true);
+  expect(leader).toMatchObject({ log: { blockingReads: 0 }, failures: [] });
+  expect(leader.node.status()).toMatchObject({ role: "leader", term });
+});
+
+test("large entries are not read faster than the member acknowledges them", async () => {
+  const [leader, away] = await withOneBehind();
+  await group.until(() => away.machine.applied.length > 1, "it has begun");
+  const load = vi.spyOn(leader.log, "load");
+  group.network.cut(away.id, leader.id);
+  await group.pass(20);
+  expect(load.mock.calls.length).toBeLessThan(2);
+  group.network.heal();
+  await group.until(() => away.machine.applied.length === MISSED, "it has caught up");
+});
+
+test("a leader that cannot read its old log stops", async () => {
+  const [leader] = await withOneBehind();
+  const damage = new Error("damaged");
+  vi.spyOn(leader.log, "load").mockRejectedValue(damage);
+  await group.pass(10);
+  expect(leader.failures).toEqual([damage]);
+});
+
+test("of two voters, one that is elected with its own removal in the log leaves the commit to the other", async () => {
+  const ids = ["1", "2"];
+  const [stays, goes] = await founded(ids);
+  // The proposer crashes after it has sent the removal and before it has stored it, so only the other can be elected.
+  vi.spyOn(stays.log, "append").mockRejectedValue(new Error("crash"));
+  stays.node.changes.remove(goes.id).catch(() => undefined);
+  await group.until(() => goes.log.lastIndex() > stays.log.lastIndex(), "the removal has arrived");
+  await stays.node.stop();
+  vi.restoreAllMocks();
+  const back = group.member(stays.id, ids, { log: stays.log, snapshots: stays.snapshots });
+  await back.start();
+  await group.until(
+    () => leads(back) && back.node.status().voters.length === 1,
+    "the other leads alone",
+    200,
+  );
+  expect(goes.node.status().roster.removed).toEqual([]);
+  await goes.node.stop();
+  await write(back, "alone");
+});
