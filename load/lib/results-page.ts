@@ -14,6 +14,7 @@ const PARTS = [
   "bench:qos2",
   "bench:connections",
   "bench:handshakes",
+  "bench:catch-up",
 ] as const;
 export type ResultsPart = (typeof PARTS)[number];
 
