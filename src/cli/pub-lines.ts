@@ -5,11 +5,11 @@
 import { constants } from "node:os";
 import { limits } from "../limits.js";
 import { ClientFailure } from "./base/failure.js";
-import { type Input, inputOf, lineBatches } from "./base/input.js";
+import { type Input, inputOf, type LineBatch, lineBatches } from "./base/input.js";
 import { note } from "./base/output.js";
 import { ProgressLine } from "./progress.js";
-import { field, type Publisher } from "./publisher.js";
-import { type Post, postOf, type Unpublishable } from "./records.js";
+import { RECORDS_MAX, RecordRequests } from "./pub-records.js";
+import { field, type Publisher, type Step } from "./publisher.js";
 import type { Fields } from "./remote/http.js";
 import { isUtf8Text, plainLines } from "./saved-lines.js";
 
@@ -18,7 +18,12 @@ export interface LineKind {
   readonly flag: string;
   /** Lines per request. */
   readonly linesMax: number;
-  readonly postOf: (lines: Uint8Array) => Post | Unpublishable;
+  /** `nextKey` gives the key of the first line that no step has covered. */
+  readonly publish: (
+    publisher: Publisher,
+    batches: AsyncIterable<LineBatch>,
+    nextKey: () => string,
+  ) => AsyncIterable<Step>;
   /** The output for one answer. */
   readonly output: (answer: Fields) => string;
 }
@@ -38,15 +43,25 @@ const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 export const PAYLOADS: LineKind = {
   flag: "ndjson",
   linesMax: BATCH_LINES_MAX,
-  postOf: (body) => ({ body, headers: { "content-type": "application/x-ndjson" } }),
+  async *publish(publisher, batches, nextKey) {
+    const headers = { "content-type": "application/x-ndjson" };
+    let isText = true;
+    for await (const { body, lines } of batches) {
+      if (isText && !isUtf8Text(body)) {
+        isText = false;
+        note("the input is not UTF-8 text and is published byte for byte; if it is text, save it as UTF-8");
+      }
+      yield { lines, answers: [await publisher.post({ body, headers }, nextKey())] };
+    }
+  },
   output: (answer) => `${field(answer, "count")} ${field(answer, "firstId")} ${field(answer, "lastId")}`,
 };
 
 /** Every line is a record from `jangada topics export`. */
 export const RECORDS: LineKind = {
   flag: "records",
-  linesMax: 1,
-  postOf,
+  linesMax: RECORDS_MAX,
+  publish: (publisher, batches, nextKey) => new RecordRequests(publisher, nextKey).publish(batches),
   output: (answer) => field(answer, "id"),
 };
 
@@ -65,7 +80,8 @@ export interface LinesRequest {
 
 /**
  * Publishes all lines. Files, and pipes with a key of the user's, are cut by count and bytes alone, so that the same input under the same key
- * makes the same requests. Throws `ClientFailure`, at the end too when records were left out.
+ * makes the same requests; records need no such rule (pub-records.ts).
+ * Throws `ClientFailure`, at the end too when records were left out.
  */
 export async function publishLines(
   publisher: Publisher,
@@ -78,7 +94,7 @@ export async function publishLines(
     linesMax: kind.linesMax,
     bytesMax: BATCH_BYTES_MAX,
     lineBytesMax: limits.batchBytesMax,
-    idleMs: !isAgain && input.length === null ? BATCH_IDLE_MS : null,
+    idleMs: (!isAgain || kind === RECORDS) && input.length === null ? BATCH_IDLE_MS : null,
     linesSkipped: skip,
   });
   const done: Done = { lines: skip, published: 0, inputBytes: 0 };
@@ -92,25 +108,26 @@ export async function publishLines(
   };
   for (const signal of SIGNALS) process.once(signal, stop);
   let underWay = 0;
-  let isText = true;
-  try {
-    for await (const { body, lines, inputBytes } of batches) {
-      underWay = lines;
-      const post = kind.postOf(body);
-      if (isText && !isUtf8Text(body)) {
-        isText = false;
-        note("the input is not UTF-8 text and is published byte for byte; if it is text, save it as UTF-8");
-      }
-      if ("unfit" in post) {
-        note(`line ${done.lines + 1} is left out, HTTP cannot publish it: ${post.unfit}`);
-      } else {
-        const answer = await publisher.post(post, `${key}-${done.lines + 1}`);
-        done.published += lines;
-        await progress.printAbove(`${json ? JSON.stringify(answer) : kind.output(answer)}\n`);
-      }
+  async function* counted(): AsyncGenerator<LineBatch> {
+    for await (const batch of batches) {
+      // A refusal of records is narrowed down to one.
+      underWay = kind === RECORDS ? 1 : batch.lines;
+      yield batch;
       underWay = 0;
-      done.lines += lines;
-      done.inputBytes += inputBytes;
+      done.inputBytes += batch.inputBytes;
+    }
+  }
+  try {
+    for await (const step of kind.publish(publisher, counted(), () => `${key}-${done.lines + 1}`)) {
+      if ("unfit" in step) {
+        done.lines += 1;
+        note(`line ${done.lines} is left out, HTTP cannot publish it: ${step.unfit}`);
+        continue;
+      }
+      done.published += step.lines;
+      const output = step.answers.map((answer) => (json ? JSON.stringify(answer) : kind.output(answer)));
+      await progress.printAbove(`${output.join("\n")}\n`);
+      done.lines += step.lines;
     }
   } catch (failure) {
     if (!(failure instanceof ClientFailure) || (done.lines === skip && !failure.mayBeDone)) throw failure;

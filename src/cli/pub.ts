@@ -77,7 +77,8 @@ export const pub: CliCommand = {
       );
     if (lines !== null && message !== undefined && message !== "-")
       throw new ConfigError(`flag --${lines.flag}: reads standard input or --file, so there is no MESSAGE`);
-    const publisher = new Publisher(targetOf(await logIn(given), topic, given));
+    const base = await logIn(given);
+    const publisher = new Publisher((part) => targetOf(base, topicPath(topic, part), given));
     const key = given.key ?? systemRandom.tag(KEY_LENGTH);
     deferOutputErrors();
     if (lines !== null)
@@ -96,8 +97,8 @@ function linesOf(given: PubOptions): LineKind | null {
   return kind;
 }
 
-function targetOf(base: URL, topic: string, given: PubOptions): URL {
-  return address(base, topicPath(topic, "/messages"), {
+function targetOf(base: URL, path: string, given: PubOptions): URL {
+  return address(base, path, {
     retain: given.retain === true ? "true" : undefined,
     expires: given.expires,
     qos: given.qos,

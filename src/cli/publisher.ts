@@ -3,30 +3,34 @@ import { systemClock } from "../runtime/clock.js";
 import { systemRandom } from "../runtime/random.js";
 import { ClientFailure } from "./base/failure.js";
 import { note } from "./base/output.js";
-import type { Post } from "./records.js";
+import type { Post, Unpublishable } from "./records.js";
 import { type Fields, fieldsOf, headersOf, jsonOf, requestOnce } from "./remote/http.js";
 import { Retries } from "./remote/retry.js";
 
+/** Lines that were published, or one that was left out. */
+export type Step = { readonly lines: number; readonly answers: readonly Fields[] } | Unpublishable;
+
 export class Publisher {
-  readonly #target: URL;
+  readonly #target: (part: string) => URL;
   readonly #retries = new Retries({
     random: systemRandom,
     clock: systemClock,
     onAway: ({ message }) => note(`waiting for the node: ${message}`),
   });
 
-  constructor(target: URL) {
+  /** `target` gives the address of a route below the topic. */
+  constructor(target: (part: string) => URL) {
     this.#target = target;
   }
 
   /** Resolves with the node's answer once the body is committed. Throws `ClientFailure`. */
-  async post({ body, headers }: Post, key: string): Promise<Fields> {
+  async post({ body, headers }: Post, key: string, part = "/messages"): Promise<Fields> {
     const init = {
       method: "POST",
       body: Buffer.from(body),
       headers: headersOf({ ...headers, "idempotency-key": key }),
     };
-    return fieldsOf(await this.#retries.run(async () => jsonOf(await requestOnce(this.#target, init))));
+    return fieldsOf(await this.#retries.run(async () => jsonOf(await requestOnce(this.#target(part), init))));
   }
 }
 

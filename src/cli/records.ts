@@ -74,8 +74,9 @@ export function postOf(line: Uint8Array): Post | Unpublishable {
     "content-type": contentType,
     "jangada-user-property": pairs.map((texts) => texts.map(escaped).join("=")).join(", "),
     "jangada-response-topic": typeof responseTopic === "string" ? escaped(responseTopic) : "",
-    "jangada-correlation-data": correlationData,
   }).filter((header): header is [string, string] => typeof header[1] === "string" && header[1] !== "");
+  // Empty correlation data differs from none.
+  if (typeof correlationData === "string") headers.push(["jangada-correlation-data", correlationData]);
   const headerBytes = headers.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
   if (pairs.length > limits.userPropertiesMax || headerBytes > HEADER_BYTES_MAX)
     return { unfit: "its properties are more than headers take" };

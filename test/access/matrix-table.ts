@@ -75,6 +75,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /topics": ["connect", 200, "limit=1"],
   "POST /topics/{topic}/messages": ["publish", 201, "", 1],
   "POST /topic/messages": ["publish", 201, "topic=TOPIC", 1],
+  "POST /topics/{topic}/records": ["publish", 201, "", { payload: "1" }],
+  "POST /topic/records": ["publish", 201, "topic=TOPIC", { payload: "1" }],
   "GET /topics/{topic}/messages": ["history", 200],
   "GET /topic/messages": ["history", 200, "topic=TOPIC"],
   "GET /topics/{topic}/stream": ["subscribe", 200],

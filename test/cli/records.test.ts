@@ -71,14 +71,18 @@ describe("export", () => {
 });
 
 describe("--records", () => {
-  it("publishes each by itself, with keys that are the same every time", async () => {
+  it("publishes each by itself at an older node, with keys that are the same every time", async () => {
     const { url, seen } = await node((_request, response, number) =>
-      json(response, 201, { id: `${number}` }),
+      number === 1
+        ? json(response, 404, { code: "not_found" })
+        : json(response, 201, { id: `${number - 1}` }),
     );
-    const input = '{"payload":"a","id":"9","retain":true}\n\n{"payloadBase64":"AP8="}';
+    const input = '{"payload":"a","id":"9","retain":true}\n\n{"payloadBase64":"AP8="}\n';
     const { stdout } = await run(["pub", "t", "--records", "--key", "k", "--url", url], { input });
     expect(stdout.toString()).toBe("1\n2\n");
-    expect(seen.map(({ headers, body }) => [headers["idempotency-key"], body.toString("hex")])).toEqual([
+    expect(
+      seen.slice(1).map(({ headers, body }) => [headers["idempotency-key"], body.toString("hex")]),
+    ).toEqual([
       ["k-1", "61"],
       ["k-2", "00ff"],
     ]);

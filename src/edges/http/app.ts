@@ -224,13 +224,18 @@ function answerUnrouted(
 
 function addPublishRoute(app: FastifyInstance, context: HttpContext): void {
   const publish = new PublishRoute(context);
-  const takeOver = (request: FastifyRequest, reply: FastifyReply): void => {
-    reply.hijack();
-    publish.handle(request.raw, reply.raw);
-  };
   const config = { requires: "write", guardsItself: true } as const;
-  // Taken over before fastify reads the body; the handler is there because a route has to have one.
-  app.post("/topics/:topic/messages", { schema: schemas.publish, config, onRequest: takeOver }, takeOver);
+  for (const [part, schema] of Object.entries({
+    messages: schemas.publish,
+    records: schemas.publishRecords,
+  })) {
+    const takeOver = (request: FastifyRequest, reply: FastifyReply): void => {
+      reply.hijack();
+      publish.handle(request.raw, reply.raw, part === "records");
+    };
+    // Taken over before fastify reads the body; the handler is there because a route has to have one.
+    app.post(`/topics/:topic/${part}`, { schema, config, onRequest: takeOver }, takeOver);
+  }
 }
 
 /** Normalises `request.url` to the spelling that routes know; returns a problem if that fails. */

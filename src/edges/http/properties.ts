@@ -78,10 +78,14 @@ function responseTopicOf(request: Request): string {
 function correlationDataOf(request: Request): Uint8Array | null {
   const header = PropertyHeader.CorrelationData;
   const value = single(request, CORRELATION_DATA, header);
-  if (value === undefined) return null;
+  return value === undefined ? null : fromBase64(value, header);
+}
+
+/** Throws `invalid_request` where Node's decoder would skip characters. `name` is the header or field. */
+export function fromBase64(value: string, name: string): Uint8Array {
   const bytes = Buffer.from(value, "base64");
   if (bytes.toString("base64").replaceAll("=", "") !== value.replace(/={1,2}$/, "")) {
-    throw invalid(`${header} is base64`);
+    throw invalid(`${name} is base64`);
   }
   return bytes;
 }

@@ -1,6 +1,7 @@
 /**
  * POST /topics/:topic/messages, from Node's request to Node's response: the body is the payload as it came, the answer is one
  * hand-built string, and nothing in between is parsed, validated by schema or copied. fastify only finds the route.
+ * POST /topics/:topic/records is a batch whose lines are parsed (records.ts).
  */
 
 import { isUtf8 } from "node:buffer";
@@ -20,6 +21,7 @@ import { type Problem, problemOf, problemOfError } from "./problem.js";
 import { propertiesOf } from "./properties.js";
 import { type AskedPublish, PublishGuard } from "./publish-guard.js";
 import { Query } from "./query.js";
+import { contentOfRecord, type MessageContent } from "./records.js";
 import { topicNameOf } from "./topic-path.js";
 
 /** The longest time to live that MQTT 5 can express (Message Expiry Interval, 3.3.2.3.3). */
@@ -91,6 +93,8 @@ export class PublishTargets {
 const NDJSON = /^application\/x-ndjson\s*(?:;|$)/i;
 /** Lines get no content type: checking for JSON would add half to the cost of publishing them. */
 const LINE_TYPE = "";
+/** Stands for the content type of a batch of records, in the digest too. No header has a line feed. */
+const RECORDS_TYPE = "\nrecords";
 const ANSWER_TYPE = "application/json";
 
 /** The validated URL and headers of a publish. */
@@ -162,11 +166,16 @@ function digestOf({ target, contentType, properties }: Head, body: Buffer): stri
   return createHash("sha256").update(head).update("\n").update(body).digest("hex");
 }
 
-function answerText(context: HttpContext, { target, isBatch }: Head, result: Published): string {
+function answerText(context: HttpContext, { target, isBatch, contentType }: Head, result: Published): string {
   const { broker } = context;
   const first = broker.eventId(result.firstPosition);
   if (!isBatch) {
     return `{"topic":${target.json},"id":"${first}","offset":${result.firstOffset},"timestamp":${result.timestampMs}}`;
+  }
+  if (contentType === RECORDS_TYPE) {
+    const { count, firstPosition, firstOffset, timestampMs: timestamp } = result;
+    const all = Array.from({ length: count }, (_, nth) => broker.eventId(firstPosition + nth));
+    return JSON.stringify({ topic: target.name, ids: all, firstOffset, timestamp });
   }
   const ids = `"firstId":"${first}","lastId":"${broker.eventId(result.lastPosition)}"`;
   const offsets = `"firstOffset":${result.firstOffset},"lastOffset":${result.lastOffset}`;
@@ -190,9 +199,9 @@ export class PublishRoute {
   }
 
   /** Serves one request to the end. Never throws. */
-  handle(request: IncomingMessage, response: ServerResponse): void {
+  handle(request: IncomingMessage, response: ServerResponse, hasRecords = false): void {
     try {
-      const head = this.#headOf(request);
+      const head = this.#headOf(request, hasRecords);
       const length = announcedLength(request) ?? 0;
       const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
       const exchange = { request, response, head, topic: head.target.name, expectedBytes };
@@ -235,9 +244,9 @@ export class PublishRoute {
     sendContinue(request, response, bytesMax);
   }
 
-  #headOf(request: IncomingMessage): Head {
+  #headOf(request: IncomingMessage, hasRecords: boolean): Head {
     const target = this.#targets.of(request.url ?? "");
-    const contentType = checkedContentType(request);
+    const contentType = hasRecords ? RECORDS_TYPE : checkedContentType(request);
     const key = checkedKey(request);
     const properties = propertiesOf(request);
     return {
@@ -245,15 +254,17 @@ export class PublishRoute {
       contentType,
       key,
       properties,
-      isBatch: contentType !== "" && NDJSON.test(contentType),
+      isBatch: hasRecords || (contentType !== "" && NDJSON.test(contentType)),
     };
   }
 
   #publish(exchange: Exchange, login: Login, body: Buffer): void {
     try {
       const { head, response } = exchange;
-      const { target, isBatch, contentType, key } = head;
-      const messages = isBatch ? this.#lines(head, body) : [this.#message(head, body, contentType)];
+      const { target, isBatch, contentType, properties, key } = head;
+      const messages = isBatch
+        ? this.#lines(head, body)
+        : [this.#message(head, { payload: body, contentType, properties })];
       // The line ends of a batch do not count as payload.
       const payloadBytes = isBatch
         ? messages.reduce((bytes, { payload }) => bytes + payload.length, 0)
@@ -276,7 +287,7 @@ export class PublishRoute {
     }
   }
 
-  #message({ target, properties }: Head, payload: Buffer, contentType: string): OutgoingMessage {
+  #message({ target }: Head, { payload, contentType, properties }: MessageContent): OutgoingMessage {
     const { qos, retain, expiresSeconds } = target;
     const expiresAtMs = expiresSeconds === 0 ? 0 : this.#context.broker.nowMs() + expiresSeconds * 1_000;
     return { payload, contentType, qos, retain, expiresAtMs, properties };
@@ -292,13 +303,21 @@ export class PublishRoute {
     const lines = splitLines(body, limits.batchMessagesMax);
     if (lines === null) throw new JangadaError("batch_too_large");
     if (lines.length === 0) throw new JangadaError("invalid_request", "the batch holds no line");
-    const tooLong = lines.findIndex((line) => line.length > payloadBytesMax);
-    if (tooLong !== -1)
-      throw new JangadaError(
-        "payload_too_large",
-        `line ${tooLong + 1}: ${ceilingText(false, payloadBytesMax)}`,
-      );
-    return lines.map((line) => this.#message(head, line, LINE_TYPE));
+    const { contentType, properties } = head;
+    return lines.map((line, nth) => {
+      try {
+        const content =
+          contentType === RECORDS_TYPE
+            ? contentOfRecord(line)
+            : { payload: line, contentType: LINE_TYPE, properties };
+        if (content.payload.length <= payloadBytesMax) return this.#message(head, content);
+        throw new JangadaError("payload_too_large", ceilingText(false, payloadBytesMax));
+      } catch (error) {
+        throw error instanceof JangadaError
+          ? new JangadaError(error.code, `line ${nth + 1}: ${error.message}`)
+          : error;
+      }
+    });
   }
 
   #done(exchange: Exchange, payloadBytes: number, result: CommandResult): void {

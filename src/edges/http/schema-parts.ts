@@ -210,6 +210,7 @@ export const components = {
     firstOffset: OFFSET,
     lastOffset: OFFSET,
   }),
+  PublishedRecords: object({ topic: TEXT, ids: list(ID), firstOffset: OFFSET, timestamp: COUNT }),
   Envelope: object(
     {
       id: ID,

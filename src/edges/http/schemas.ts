@@ -66,6 +66,32 @@ const streamAnswers = {
 const streamHeaders = headers({ "Last-Event-ID": text("Starts after this event id.") });
 const consistency = { type: "object", properties: { consistency: consistencyQuery } };
 
+const publishQuery = {
+  type: "object",
+  properties: {
+    retain: flagQuery("Becomes the topic's retained message; an empty body deletes it."),
+    expires: { type: "integer", minimum: 1, description: "Seconds after which it is not delivered." },
+    qos: { ...integerQuery(0, 2, 1), description: "The QoS that MQTT subscribers see at most." },
+    ack: { type: "string", enum: ["none"], description: "Answers 202 as soon as it is queued." },
+  },
+};
+
+const keyHeader = {
+  "Idempotency-Key": {
+    type: "string",
+    minLength: 1,
+    maxLength: limits.idempotencyKeyBytesMax,
+    description: "A repeat of the same request gives the first answer.",
+  },
+};
+
+const publishOutcomes = {
+  202: { description: "Queued.", type: "null" },
+  ...problems("invalid_topic", "invalid_request", "topic_not_found", "idempotency_conflict"),
+  ...problems("payload_too_large", "batch_too_large", "unsupported_media_type"),
+  ...problems("too_many_topics", "retained_full", ...WRITES),
+};
+
 export const schemas = {
   createTopic: {
     operationId: "createTopic",
@@ -131,22 +157,9 @@ export const schemas = {
     tags: ["messages"],
     summary: "Publishes the body, or a batch of lines that are committed together",
     params: topicParam,
-    querystring: {
-      type: "object",
-      properties: {
-        retain: flagQuery("Becomes the topic's retained message; an empty body deletes it."),
-        expires: { type: "integer", minimum: 1, description: "Seconds after which it is not delivered." },
-        qos: { ...integerQuery(0, 2, 1), description: "The QoS that MQTT subscribers see at most." },
-        ack: { type: "string", enum: ["none"], description: "Answers 202 as soon as it is queued." },
-      },
-    },
+    querystring: publishQuery,
     headers: headers({
-      "Idempotency-Key": {
-        type: "string",
-        minLength: 1,
-        maxLength: limits.idempotencyKeyBytesMax,
-        description: "A repeat of the same request gives the first answer.",
-      },
+      ...keyHeader,
       ...propertyHeaderSchemas,
     }),
     body: {
@@ -167,11 +180,26 @@ export const schemas = {
         content: { "application/json": { schema: { oneOf: [ref("Published"), ref("PublishedBatch")] } } },
         headers: { "Idempotent-Replayed": { type: "string", description: "`true` on a repeated answer." } },
       },
-      202: { description: "Queued.", type: "null" },
-      ...problems("invalid_topic", "invalid_request", "topic_not_found", "idempotency_conflict"),
-      ...problems("payload_too_large", "batch_too_large", "unsupported_media_type"),
-      ...problems("too_many_topics", "retained_full", ...WRITES),
+      ...publishOutcomes,
     },
+  },
+  publishRecords: {
+    operationId: "publishRecords",
+    tags: ["messages"],
+    summary: "Publishes records, each with its own type and properties; they are committed together",
+    params: topicParam,
+    querystring: publishQuery,
+    headers: headers(keyHeader),
+    body: {
+      content: {
+        "application/x-ndjson": {
+          schema: text(
+            "One record of the history a line, up to 10,000. Its id, topic, offset and timestamp are ignored.",
+          ),
+        },
+      },
+    },
+    response: { 201: json("PublishedRecords", "Committed."), ...publishOutcomes },
   },
   history: {
     operationId: "history",

@@ -10,7 +10,7 @@ import { Query } from "./query.js";
 
 export const TOPICS_PREFIX = "/topics/";
 /** The segments that may follow the topic in a path. */
-const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set(["messages", "retained", "stream"]);
+const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set(["messages", "records", "retained", "stream"]);
 /** Only short paths of printable ASCII are echoed in an error. */
 const REPEATABLE = /^[\x21-\x7e]{1,200}$/;
 const EXAMPLE = { inPath: "/topics/room%2F1/messages", inQuery: "/topic/messages?topic=room/1" };
@@ -90,7 +90,7 @@ export function topicFilterOf(url: string): string {
 }
 
 /** The endings of a topic's paths. */
-const PARTS = ["", "/messages", "/retained", "/stream"] as const;
+const PARTS = ["", "/messages", "/records", "/retained", "/stream"] as const;
 /** Before `PARTS` when the topic is in the query. */
 const IN_QUERY = "/topic";
 
