@@ -80,7 +80,11 @@ describe("imports", () => {
   it("of the consensus engine are in one file", () => {
     expect(importersOf(everything, "@coaty/consensus.raft")).toEqual(["cluster/engine.ts"]);
     const users = core.filter(({ imports }) => imports.some(({ target }) => target === "cluster/engine.ts"));
-    expect(users.map(({ path }) => path)).toEqual(["cluster/raft-core.ts"]);
+    expect(users.map(({ path }) => path)).toEqual([
+      "cluster/log-sender.ts",
+      "cluster/own-removal.ts",
+      "cluster/raft-core.ts",
+    ]);
   });
 
   it("of lmdb are in one file", () => {

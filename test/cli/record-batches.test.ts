@@ -52,7 +52,7 @@ it("takes few requests, and keeps order, types, properties and --retain", async 
   const { answers, requests } = await publish("many", records);
   expect(requests).toBe(2);
   expect(await stored("many")).toEqual(records.map((record, nth) => ({ ...record, ...answers[nth] })));
-  expect(await (await fetch(`${node.url}/topics/many/retained`)).text()).toBe("765");
+  expect(await (await fetch(`${node.url}/topics/many/retained`)).json()).toMatchObject({ payload: "765" });
   await publish("one", [rich]);
   expect(await stored("one")).toMatchObject([rich]);
 });
