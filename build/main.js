@@ -48,8 +48,9 @@ async function build(sources) {
   removeExpired(ROOT, (name) => name.startsWith(STAGE_PREFIX));
   const stage = mkdtempSync(join(ROOT, STAGE_PREFIX));
   process.on("exit", () => rmSync(stage, { recursive: true, force: true, maxRetries: 3 }));
-  await run(TSC, "-p", "tsconfig.build.json", "--outDir", stage);
-  await run(TSC, "-p", "clients", "--outDir", join(stage, "clients"));
+  // `npm run check` checks the types, which takes most of the compiler's time.
+  await run(TSC, "--noCheck", "-p", "tsconfig.build.json", "--outDir", stage);
+  await run(TSC, "--noCheck", "-p", "clients", "--outDir", join(stage, "clients"));
   await run(TSC, "-p", "clients/js", "--outDir", join(stage, "client"));
   await run(join(stage, "clients", "assemble.js"));
   const program = join(stage, "bundle");
