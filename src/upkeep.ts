@@ -80,7 +80,7 @@ export function createHousekeeping(
   { config, lifecycle, logger, metrics }: UpkeepParts,
   { replica, store, clock }: Pick<Group, "replica" | "clock"> & { readonly store: MessageStore },
 ): Housekeeping {
-  return new Housekeeping({
+  const housekeeping = new Housekeeping({
     replica,
     store,
     clock,
@@ -95,8 +95,27 @@ export function createHousekeeping(
       metrics.sessionMessagesLost.inc(loss.messages);
       logger.warn(loss, "sessions lost messages: retention could hold them back no longer");
     },
+    onEarlyLoss: (loss) => {
+      if (loss.retention === "node")
+        logger.info(loss, "--retention-bytes removed messages before --retention-age");
+      else
+        logger.warn(
+          loss,
+          "topics with their own retention exceed --retention-bytes, and the largest lost messages: raise it, or shorten their retention",
+        );
+    },
     onFailed: lifecycle.fail,
   });
+  metrics.gauges("store_held_bytes", "Bytes of message files, by the reason they stay", "reason", () =>
+    Object.entries(housekeeping.report().held),
+  );
+  for (const unit of ["messages", "bytes"] as const) {
+    const help = `The ${unit} that --retention-bytes removed within the node's or a topic's retention`;
+    metrics.totals(`retention_early_${unit}`, help, "retention", () =>
+      Object.entries(housekeeping.report().early).map(([retention, count]) => [retention, count[unit]]),
+    );
+  }
+  return housekeeping;
 }
 
 export interface Upkeep {

@@ -1,8 +1,9 @@
-/** A replica's periodic work: checkpoints, and retention by age and size. Rounds of the same kind never overlap. */
+/** A replica's periodic work: checkpoints, and retention with its rewrites. Rounds of the same kind never overlap. */
 import { asError } from "../../common/errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
-import type { HoldAbove, MessageStore } from "../store/message-store.js";
+import type { HoldAbove, MessageStore, RewriteOutcome } from "../store/message-store.js";
 import type { Replica } from "./replica.js";
+import { type EarlyLoss, EarlyRemovals, type RetentionReport } from "./retention-report.js";
 import { SessionHolds } from "./session-holds.js";
 
 /** Messages that one round of retention removed although sessions still needed them. */
@@ -15,15 +16,18 @@ export interface SessionLoss {
 }
 
 export interface HousekeepingOptions {
-  readonly replica: Pick<Replica, "machine" | "checkpoint">;
-  readonly store: Pick<MessageStore, "retain">;
+  readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint">;
+  readonly store: Pick<MessageStore, "retain" | "rewrite" | "wantsRound" | "held" | "bytes">;
   /** `nowMs` is the log's time, so all nodes agree on a message's age. */
   readonly clock: Clock;
   readonly checkpointPeriodMs: number;
   readonly retentionPeriodMs: number;
-  /** Defaults for each topic. `bytes` also limits all topics together; lagging sessions may hold `heldBytes` more. */
+  /** `ageMs` is each topic's default. `bytes` limits all topics together; lagging sessions may hold `heldBytes` more. */
   readonly retention: { readonly ageMs: number; readonly bytes: number; readonly heldBytes: number };
   readonly onSessionLoss: (loss: SessionLoss) => void;
+  readonly onEarlyLoss?: (loss: EarlyLoss) => void;
+  /** The bytes that a periodic round may write; no limit by default. */
+  readonly roomBytes?: () => number;
   /** A disk error: the node must stop. */
   readonly onFailed: (error: Error) => void;
 }
@@ -34,6 +38,9 @@ const REST_FACTOR = 10;
 export class Housekeeping {
   readonly #options: HousekeepingOptions;
   #retainNotBeforeMs = 0;
+  readonly #removals = new EarlyRemovals();
+  /** The end of the queued rounds of retention. */
+  #rounds: Promise<unknown> = Promise.resolve();
   #cancels: Cancel[] = [];
   #running: Promise<void> = Promise.resolve();
 
@@ -43,11 +50,14 @@ export class Housekeeping {
 
   /** Begins; retention runs once at once, so that a node that was down for long shows nothing that is too old. */
   async start(): Promise<void> {
-    const { clock, checkpointPeriodMs, retentionPeriodMs } = this.#options;
-    await this.#retain();
+    const { clock, store, checkpointPeriodMs, retentionPeriodMs } = this.#options;
+    await this.#inTurn(() => this.#retain());
     this.#cancels = [
       this.#every(clock, checkpointPeriodMs, () => this.#options.replica.checkpoint()),
-      this.#every(clock, retentionPeriodMs, () => this.#retainUnlessTooSoon()),
+      this.#every(clock, retentionPeriodMs, () => this.#roundUnlessTooSoon()),
+      this.#every(clock, checkpointPeriodMs, async () => {
+        if (store.wantsRound) await this.#roundUnlessTooSoon();
+      }),
     ];
   }
 
@@ -55,6 +65,30 @@ export class Housekeeping {
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
     await this.#running;
+    await this.#rounds;
+  }
+
+  report(): RetentionReport {
+    const { early, latest } = this.#removals;
+    return { held: this.#options.store.held, early, latest };
+  }
+
+  /** Runs a round now that takes small gains too and writes about `roomBytes` at most. Rejects with a disk error. */
+  reclaim(roomBytes: number): Promise<RewriteOutcome> {
+    return this.#inTurn(async () => {
+      const { store } = this.#options;
+      const before = store.bytes();
+      await this.#retain();
+      const droppedBytes = Math.max(0, before - store.bytes());
+      const { freedBytes, writtenBytes } = await this.#rewrite(roomBytes, 0);
+      return { freedBytes: droppedBytes + freedBytes, writtenBytes };
+    });
+  }
+
+  #inTurn<Result>(round: () => Promise<Result>): Promise<Result> {
+    const result = this.#rounds.then(round);
+    this.#rounds = result.catch(() => undefined);
+    return result;
   }
 
   #every(clock: Clock, periodMs: number, round: () => Promise<void>): Cancel {
@@ -71,17 +105,25 @@ export class Housekeeping {
     });
   }
 
-  async #retainUnlessTooSoon(): Promise<void> {
-    const { clock } = this.#options;
-    const startMs = clock.monotonicMs();
-    if (startMs < this.#retainNotBeforeMs) return;
-    await this.#retain();
-    const endMs = clock.monotonicMs();
-    this.#retainNotBeforeMs = endMs + REST_FACTOR * (endMs - startMs);
+  #roundUnlessTooSoon(): Promise<void> {
+    const { clock, retention, roomBytes } = this.#options;
+    return this.#inTurn(async () => {
+      const startMs = clock.monotonicMs();
+      if (startMs < this.#retainNotBeforeMs) return;
+      await this.#retain();
+      const endMs = clock.monotonicMs();
+      this.#retainNotBeforeMs = endMs + REST_FACTOR * (endMs - startMs);
+      await this.#rewrite(roomBytes?.() ?? Number.POSITIVE_INFINITY, retention.bytes);
+    });
+  }
+
+  #rewrite(roomBytes: number, bytesMax: number): Promise<RewriteOutcome> {
+    const { store, replica } = this.#options;
+    return store.rewrite({ roomBytes, bytesMax, atCheckpoint: (work) => replica.atCheckpoint(work) });
   }
 
   async #retain(): Promise<void> {
-    const { store, replica, clock, retention, onSessionLoss } = this.#options;
+    const { store, replica, clock, retention, onSessionLoss, onEarlyLoss } = this.#options;
     const { machine } = replica;
     const yieldTurn = (): Promise<void> => new Promise((resolve) => clock.soon(resolve));
     const needed = new SessionHolds(() => replica.machine, yieldTurn);
@@ -97,10 +139,12 @@ export class Housekeeping {
       topic: (id) => {
         const topic = replica.machine.topicById(id);
         if (topic === undefined) return null;
-        return {
-          ageMs: topic.retention.ageMs ?? retention.ageMs,
-          bytes: topic.retention.bytes ?? retention.bytes,
-        };
+        const { ageMs, bytes } = topic.retention;
+        const isProtected = ageMs !== undefined || bytes !== undefined;
+        return { ageMs: ageMs ?? retention.ageMs, bytes: bytes ?? Number.POSITIVE_INFINITY, isProtected };
+      },
+      onEarly: (removals) => {
+        for (const loss of this.#removals.add(removals, clock.nowMs())) onEarlyLoss?.(loss);
       },
       ...(hasHolders && { holds }),
     });

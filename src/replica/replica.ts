@@ -105,6 +105,15 @@ export class Replica implements StateMachine {
     return this.#inTurn(() => this.#checkpoint());
   }
 
+  /** Writes a checkpoint even if nothing was applied, and runs `work` with its mark before any pin or restore. */
+  atCheckpoint<Result>(work: (mark: StoreMark) => Promise<Result>): Promise<Result> {
+    return this.#inTurn(async () => {
+      this.#dirty = true;
+      await this.#checkpoint();
+      return work(this.#mark);
+    });
+  }
+
   pin(): Promise<PinnedState> {
     return this.#inTurn(async () => {
       await this.#checkpoint();

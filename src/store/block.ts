@@ -1,6 +1,6 @@
 /**
  * The format of stored messages. A group is a run of consecutive positions, stored as one block for each topic. A block is the unit
- * of reading: a header with a checksum, then its records, oldest first.
+ * of reading: a header with a checksum, then its records, oldest first. After a rewrite, a group has positions without a message.
  *
  *     group   magic u32 | bytes u32 | crc u32 of the rest of this header | blocks u32 | first position f64 | positions u32 | 0 u32
  *     block   bytes u32 | crc u32 of all that follows | topic id u32 | records u32 | payload bytes u32 | span of positions u32 |

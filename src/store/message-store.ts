@@ -49,15 +49,32 @@ export interface TopicStats {
 /** For each topic, the position above which a session or share needs its messages; Infinity when none does. */
 export type HoldAbove = (topicId: number) => number;
 
+/** The age and the payload bytes in force for a topic. */
+export interface TopicLimits {
+  readonly ageMs: number;
+  readonly bytes: number;
+  /** The topic has a retention of its own. */
+  readonly isProtected?: boolean;
+}
+
+export interface EarlyRemoval {
+  readonly topic: string;
+  readonly isProtected: boolean;
+  readonly messages: number;
+  readonly bytes: number;
+}
+
 /** Limits for one round of retention. */
 export interface RetentionPolicy {
   readonly nowMs: number;
-  /** The limit on all segments that are not held; the oldest are dropped first. */
+  /** The limit on live bytes on disk. The oldest messages of ordinary topics go first, then those of the largest protected ones. */
   readonly bytesMax: number;
-  /** The limit on held segments beyond `bytesMax`; the oldest are dropped first. Defaults to 0. */
+  /** The limit on held bytes beyond `bytesMax`; the oldest are dropped first. Defaults to 0. */
   readonly heldBytesMax?: number;
-  /** Per topic: age and bytes in force (topic's own or the node's default); `null` for a topic that is gone. */
-  readonly topic: (topicId: number) => { readonly ageMs: number; readonly bytes: number } | null;
+  /** `null` for a topic that is gone. */
+  readonly topic: (topicId: number) => TopicLimits | null;
+  /** Called at most once a round, with the messages that `bytesMax` removed within their topics' limits. */
+  readonly onEarly?: (removals: readonly EarlyRemoval[]) => void;
   /**
    * Called at most once a round, with the position up to which each topic would be trimmed. Returns the holds on these topics. The
    * round trims nothing that it did not ask about.
@@ -71,6 +88,33 @@ export interface RetentionOutcome {
   readonly lostMessages: number;
   /** By topic id, the highest position lost. */
   readonly lost: ReadonlyMap<number, number>;
+}
+
+/** Limits for one round of rewriting. */
+export interface RewritePolicy {
+  /** About the most that the round writes. Replaced files give no room back while a snapshot links them. */
+  readonly roomBytes: number;
+  /** While the files take more than this, smaller gains are worth a rewrite. */
+  readonly bytesMax: number;
+  /** Commits a mark from a new `sync`, then runs `work` with it. Neither `hold` nor `open` may be called during `work`. */
+  readonly atCheckpoint: <T>(work: (mark: StoreMark) => Promise<T>) => Promise<T>;
+}
+
+export interface RewriteOutcome {
+  readonly freedBytes: number;
+  readonly writtenBytes: number;
+}
+
+/** Bytes of message files as of the last round, by the reason they stay. */
+export interface HeldBytes {
+  /** Within the node's retention. */
+  readonly retention: number;
+  /** Within the retention of protected topics, which have their own. */
+  readonly topic: number;
+  /** Past retention, but needed by kept sessions or shares. */
+  readonly sessions: number;
+  /** Trimmed or deleted, in files that are not rewritten yet. */
+  readonly dead: number;
 }
 
 export interface MessageStore {
@@ -103,8 +147,17 @@ export interface MessageStore {
   /** The highest position above `after` (0) that was trimmed out of any of these topics; 0 when none was. */
   trimmedThrough(topics: TopicSelection, after?: number): number;
 
-  /** Applies the limits: drops whole segments, and hides the older messages of topics with a tighter limit. */
+  /** Applies the limits: hides the messages past them, and drops the segments that have no others. */
   retain(policy: RetentionPolicy): Promise<RetentionOutcome>;
+
+  /** Frees the room of dead messages that share segments with live ones. Must not overlap `retain` or itself. */
+  rewrite(policy: RewritePolicy): Promise<RewriteOutcome>;
+
+  /** A deletion or an unfinished rewrite left room to free, and no hold is in the way. */
+  readonly wantsRound: boolean;
+
+  /** As of the last `rewrite`. */
+  readonly held: HeldBytes;
 
   /** The topic was deleted: its messages are not read any more. */
   forget(topicId: number): void;
@@ -123,7 +176,7 @@ export interface MessageStore {
     readonly bytes: number;
   }): Promise<void>;
 
-  /** Defers the removal of files while a snapshot links them. Returns the function that ends the hold. */
+  /** Defers the removal and the rewriting of files while a snapshot links them. Returns the function that ends the hold. */
   hold(): () => void;
 
   /**

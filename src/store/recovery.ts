@@ -11,7 +11,7 @@ import {
   type SealedSegment,
   type SegmentCatalog,
   type SegmentHandle,
-  TopicMarks,
+  sealedSegment,
 } from "./segment-catalog.js";
 import {
   corrupt,
@@ -20,12 +20,20 @@ import {
   type StoreFileKind,
   storeFileName,
 } from "./segment-format.js";
-import { GrowingIndex, type SegmentIndex } from "./segment-index.js";
+import { GrowingIndex } from "./segment-index.js";
 import { readBasePosition, scanSegment } from "./segment-walk.js";
 import { newActiveSegment } from "./segment-writer.js";
 import { encodeSidecar } from "./sidecar.js";
 import type { TopicTable } from "./topic-table.js";
-import { decodeTrims, encodeTrims, isDropped, NO_TRIMS, type Trims } from "./trims.js";
+import {
+  decodeTrims,
+  encodeTrims,
+  isDropped,
+  NO_TRIMS,
+  type Trims,
+  withDropped,
+  withoutAbove,
+} from "./trims.js";
 
 /** The trims, with the number (0 for none) and size of their file. */
 export interface KeptTrims {
@@ -57,16 +65,31 @@ export class Recovery {
     const kept = await this.#trims();
     await this.#cutAway(kept.trims);
     const { segment } = this.#mark;
-    let previous: SealedSegment | null = null;
+    const covered: number[] = [];
     for (let number = kept.trims.droppedThrough + 1; number < segment; number += 1) {
       if (isDropped(kept.trims, number)) continue;
       const sealed = await this.#sealed(number);
-      this.#checkOrder(number, sealed.basePosition, previous);
+      covered.push(...this.#takeCovered(sealed));
+      this.#checkOrder(number, sealed.basePosition);
       this.#catalog.sealed.push(sealed);
-      previous = sealed;
     }
-    if (segment > 0 && !isDropped(kept.trims, segment)) await this.#active(previous);
-    return kept;
+    if (segment > 0 && !isDropped(kept.trims, segment)) await this.#active();
+    if (covered.length === 0) return kept;
+    const finished = await this.#keep(
+      { ...kept.trims, ...withDropped(kept.trims, covered) },
+      kept.number + 1,
+    );
+    await this.#cutAway(finished.trims);
+    return finished;
+  }
+
+  /** Takes the segments out of the catalog that a rewrite merged into this one just before a crash; returns their numbers. */
+  #takeCovered({ basePosition, lastPosition }: SealedSegment): number[] {
+    const { sealed } = this.#catalog;
+    const end = sealed.at(-1)?.lastPosition ?? 0;
+    if (basePosition >= end || lastPosition <= end) return [];
+    const first = sealed.findIndex((segment) => segment.basePosition === basePosition);
+    return first === -1 ? [] : sealed.splice(first).map(({ number }) => number);
   }
 
   /** Counts each topic's messages above its floor. */
@@ -84,19 +107,17 @@ export class Recovery {
     const path = this.#catalog.path(number, "trims");
     const file = await readWhole(this.#disk, path);
     const trims = decodeTrims(file, path);
-    const { segment } = this.#mark;
-    const isAhead = trims.droppedThrough > segment || [...trims.dropped].some((dropped) => dropped > segment);
-    if (!isAhead) return { trims, number, bytes: file.length };
-    const cut: Trims = {
-      floors: trims.floors,
-      droppedThrough: Math.min(trims.droppedThrough, segment),
-      dropped: new Set([...trims.dropped].filter((dropped) => dropped <= segment)),
-    };
-    const name = storeFileName(number + 1, "trims");
-    const bytes = encodeTrims(cut);
-    await writeAside(this.#disk, this.#catalog.directory, name, bytes);
-    this.#names.trims.add(number + 1);
-    return { trims: cut, number: number + 1, bytes: bytes.length };
+    const cut = withoutAbove(trims, this.#mark.segment);
+    return cut === null
+      ? { trims, number, bytes: file.length }
+      : this.#keep({ ...trims, ...cut }, number + 1);
+  }
+
+  async #keep(trims: Trims, number: number): Promise<KeptTrims> {
+    const bytes = encodeTrims(trims);
+    await writeAside(this.#disk, this.#catalog.directory, storeFileName(number, "trims"), bytes);
+    this.#names.trims.add(number);
+    return { trims, number, bytes: bytes.length };
   }
 
   async #cutAway(trims: Trims): Promise<void> {
@@ -118,8 +139,9 @@ export class Recovery {
     }
   }
 
-  #checkOrder(number: number, basePosition: number, previous: SealedSegment | null): void {
-    if (previous === null) return;
+  #checkOrder(number: number, basePosition: number): void {
+    const previous = this.#catalog.sealed.at(-1);
+    if (previous === undefined) return;
     const follows =
       previous.number === number - 1
         ? basePosition === previous.lastPosition
@@ -193,11 +215,11 @@ export class Recovery {
   }
 
   /** Cuts the mark's segment back to the mark, checks all of it, and makes it the active one. */
-  async #active(previous: SealedSegment | null): Promise<void> {
+  async #active(): Promise<void> {
     const { segment: number, bytes, position } = this.#mark;
     const path = this.#catalog.path(number, "seg");
     await this.#opened(number, "update", async (file, basePosition) => {
-      this.#checkOrder(number, basePosition, previous);
+      this.#checkOrder(number, basePosition);
       const size = await file.size();
       if (size < bytes || bytes < SEGMENT_HEADER_BYTES) {
         throw corrupt(path, `the segment has ${size} bytes where ${bytes} were made durable`);
@@ -213,17 +235,6 @@ export class Recovery {
       this.#catalog.active = active;
     });
   }
-}
-
-function sealedSegment(
-  facts: { readonly number: number; readonly basePosition: number; readonly lastPosition: number },
-  bytes: number,
-  indexBytes: number,
-  index: SegmentIndex,
-): SealedSegment {
-  const { number, basePosition, lastPosition } = facts;
-  const marks = new TopicMarks(index.topicIds(), index.topicCount);
-  return { kind: "sealed", number, basePosition, lastPosition, bytes, indexBytes, marks, witness: null };
 }
 
 async function countSegment(handle: SegmentHandle, table: TopicTable): Promise<void> {

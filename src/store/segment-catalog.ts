@@ -37,6 +37,25 @@ export interface ActiveSegment {
 
 export type Segment = SealedSegment | ActiveSegment;
 
+export function sealedSegment(
+  facts: { readonly number: number; readonly basePosition: number; readonly lastPosition: number },
+  bytes: number,
+  indexBytes: number,
+  index: SegmentIndex,
+): SealedSegment {
+  const { number, basePosition, lastPosition } = facts;
+  const marks = new TopicMarks(index.topicIds(), index.topicCount);
+  return { kind: "sealed", number, basePosition, lastPosition, bytes, indexBytes, marks, witness: null };
+}
+
+/** With the index, if that is on disk. */
+export function diskBytes(segment: Segment): number {
+  return segment.bytes + (segment.kind === "sealed" ? segment.indexBytes : 0);
+}
+
+/** A rewrite replaced the segment before it was open: the reader looks its position up again. */
+export class SegmentReplaced extends Error {}
+
 /** The error for a reader or writer that outlives the store's files. */
 export function storeClosed(): JangadaError {
   return new JangadaError("not_ready", "the messages are being replaced or closed; try again");
@@ -117,6 +136,9 @@ export class SegmentCatalog {
   active: ActiveSegment | null = null;
   /** By segment number, the least recently used first. */
   readonly #open = new Map<number, Promise<SegmentHandle>>();
+  readonly #opening = new Set<Promise<SegmentHandle>>();
+  /** Segments whose names may stand for other files, each with the end of its replacement. */
+  readonly #replaced = new WeakMap<SealedSegment, Promise<void>>();
   #openIndexBytes = 0;
   #isClosed = false;
 
@@ -127,6 +149,28 @@ export class SegmentCatalog {
 
   path(number: number, kind: "seg" | "idx" | "trims"): string {
     return `${this.directory}/${storeFileName(number, kind)}`;
+  }
+
+  /** Recovery removes files with such names. */
+  temporaryPath(number: number, kind: "seg" | "idx"): string {
+    return `${this.path(number, kind)}.tmp`;
+  }
+
+  /** The segments with messages, oldest first. */
+  filled(): Segment[] {
+    return this.between(0, Number.POSITIVE_INFINITY);
+  }
+
+  /** The segments with positions above `after` and up to `through`, oldest first. */
+  between(after: number, through: number): Segment[] {
+    const { sealed, active } = this;
+    const found: Segment[] = sealed.slice(
+      lowerBound(sealed.length, (i) => (sealed[i]?.lastPosition ?? 0) > after),
+      lowerBound(sealed.length, (i) => (sealed[i]?.basePosition ?? 0) >= through),
+    );
+    if (active !== null && Math.min(active.lastPosition, through) > Math.max(active.basePosition, after))
+      found.push(active);
+    return found;
   }
 
   /** The oldest segment that reaches above `position`. Throws `JangadaError` `not_ready` once the catalog is closed. */
@@ -142,17 +186,21 @@ export class SegmentCatalog {
   /** Bytes of all segments and their indexes. */
   bytes(): number {
     let bytes = this.active?.bytes ?? 0;
-    for (const segment of this.sealed) bytes += segment.bytes + segment.indexBytes;
+    for (const segment of this.sealed) bytes += diskBytes(segment);
     return bytes;
   }
 
   /**
    * Opens the segment for `work`, which may read from it until it is done even if the segment is dropped meanwhile. Throws `JangadaError`
-   * `not_ready` when the catalog was closed before it was open.
+   * `not_ready` when the catalog was closed before it was open, and `SegmentReplaced`.
    */
   async use<T>(segment: Segment, work: (handle: SegmentHandle) => Promise<T>): Promise<T> {
     if (segment.kind === "active") return segment.handle.use(work);
     for (;;) {
+      if (this.#replaced.has(segment)) {
+        await this.#replaced.get(segment);
+        throw new SegmentReplaced();
+      }
       const opened = this.#open.get(segment.number) ?? this.#openSealed(segment);
       this.#open.delete(segment.number);
       this.#open.set(segment.number, opened);
@@ -167,8 +215,27 @@ export class SegmentCatalog {
 
   /** Removes sealed segments from the list. Reads in progress keep their files open. */
   drop(numbers: ReadonlySet<number>): void {
-    this.sealed = this.sealed.filter((segment) => !numbers.has(segment.number));
+    this.#remove(numbers);
     this.version += 1;
+  }
+
+  /** Puts a run's copy in its place, durably. Reads in progress keep the old files open, and new ones wait. */
+  async replace(run: readonly SealedSegment[], copy: SealedSegment): Promise<void> {
+    const { number } = copy;
+    // An opening that overlapped the renames could pair the old index with the new file.
+    const renamed = Promise.allSettled(this.#opening).then(async () => {
+      await this.disk.rename(this.temporaryPath(number, "seg"), this.path(number, "seg"));
+      await this.disk.rename(this.temporaryPath(number, "idx"), this.path(number, "idx"));
+      this.#remove(new Set(run.map((segment) => segment.number)));
+      this.sealed = [...this.sealed, copy].sort((a, b) => a.number - b.number);
+    });
+    for (const segment of run) this.#replaced.set(segment, renamed);
+    await renamed;
+    await this.disk.syncDirectory(this.directory);
+  }
+
+  #remove(numbers: ReadonlySet<number>): void {
+    this.sealed = this.sealed.filter((segment) => !numbers.has(segment.number));
     for (const number of numbers) {
       const opened = this.#open.get(number);
       if (opened !== undefined) this.#retire(number, opened);
@@ -189,7 +256,8 @@ export class SegmentCatalog {
 
   #openSealed(segment: SealedSegment): Promise<SegmentHandle> {
     const opened = this.#openFiles(segment.number);
-    opened.catch(() => this.#open.delete(segment.number));
+    this.#opening.add(opened);
+    void opened.catch(() => this.#open.delete(segment.number)).then(() => this.#opening.delete(opened));
     return opened;
   }
 

@@ -1,7 +1,7 @@
 /**
  * Names, headers and errors of the store's files. A segment is a header followed by groups (block.ts):
  *
- *     000000000001.seg   header, group, group, ...     append-only
+ *     000000000001.seg   header, group, group, ...     append-only, until a rewrite replaces it (rewrite.ts)
  *     000000000001.idx   its index, once it is sealed  (sidecar.ts)
  *     000000000001.trims floors and dropped segments   (trims.ts; the highest number counts)
  *

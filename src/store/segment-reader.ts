@@ -16,7 +16,7 @@ import {
 import { openGroup, readBlocks, readBytes } from "./block-reader.js";
 import { PageBuilder, type ReadPage, type ReadQuery } from "./message-store.js";
 import { MESSAGE_OVERHEAD_BYTES, type RecentMessages } from "./recent-messages.js";
-import type { Segment, SegmentCatalog, SegmentHandle } from "./segment-catalog.js";
+import { type Segment, type SegmentCatalog, type SegmentHandle, SegmentReplaced } from "./segment-catalog.js";
 import { diskError } from "./segment-format.js";
 import type { TopicState, TopicTable } from "./topic-table.js";
 
@@ -25,6 +25,8 @@ const GROUPS_BYTES = 512 * 1024;
 /** Following topic links beats a scan of memory for up to this many messages, and up to this fraction (1/n) of the range. */
 const TRACED_MAX = 4_096;
 const TRACED_SHARE = 4;
+/** Only a rewritten group spans more positions. Its messages are sorted instead of placed by position. */
+const SLOTS_MAX = 8_192;
 /** A read that overlaps a trim is repeated, so that its messages and its gap are consistent. */
 const ATTEMPTS_MAX = 4;
 
@@ -158,9 +160,13 @@ export class SegmentReader {
         next = limit;
         continue;
       }
-      next = await this.#catalog.use(segment, (handle) =>
-        this.#takeSegment(reading, segment, handle, from, limit),
-      );
+      try {
+        next = await this.#catalog.use(segment, (handle) =>
+          this.#takeSegment(reading, segment, handle, from, limit),
+        );
+      } catch (error) {
+        if (!(error instanceof SegmentReplaced)) throw error;
+      }
     }
     return next;
   }
@@ -251,14 +257,17 @@ export class SegmentReader {
     after: number,
     through: number,
   ): number {
-    const slots: (StoredMessage | undefined)[] = new Array(through - firstPosition + 1);
+    const span = through - firstPosition + 1;
+    const isSparse = span > SLOTS_MAX;
+    const slots: (StoredMessage | undefined)[] = isSparse ? [] : new Array(span);
     for (const at of blocks) {
       const { topicId } = decodeBlockEntry(bytes, at, 0);
       const above = Math.max(after, reading.visibleAbove(topicId));
       this.#decode(bytes, at, topicId, above, through, (message) => {
-        slots[message.position - firstPosition] = message;
+        slots[isSparse ? slots.length : message.position - firstPosition] = message;
       });
     }
+    if (isSparse) slots.sort((a, b) => (a?.position ?? 0) - (b?.position ?? 0));
     for (const message of slots) {
       if (message !== undefined && !reading.page.add(message)) return message.position;
     }

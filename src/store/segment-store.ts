@@ -1,39 +1,39 @@
 /**
  * The message store on disk: append-only segments shared by all topics, written behind the log, with the newest messages in memory.
- * This file coordinates writer, reader, recovery and retention.
+ * This file coordinates writer, reader, recovery and reclaimer.
  *
  * A snapshot is restored by `replace`, which only puts its files aside, and `open` at its mark, which swaps them in: until then the
  * old messages can be read. The new files have the names of old ones, so nothing of the old store touches a name from then on:
  * readers wait for the new one.
  */
-import { setImmediate as nextTurn } from "node:timers/promises";
-import { type Disk, writeAside } from "../../common/disk.js";
+import type { Disk } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { limits } from "../limits.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import { type CheckedFile, checkStoreFile } from "./file-check.js";
 import type {
-  HoldAbove,
+  HeldBytes,
   MessageStore,
   ReadPage,
   ReadQuery,
   RetentionOutcome,
   RetentionPolicy,
+  RewriteOutcome,
+  RewritePolicy,
   StoreMark,
   TopicSelection,
   TopicStats,
 } from "./message-store.js";
 import { RecentMessages } from "./recent-messages.js";
+import { NO_BYTES, Reclaimer } from "./reclaimer.js";
 import { Recovery } from "./recovery.js";
 import { CURRENT, settleReplacement, stageReplacement } from "./replacement.js";
-import { type Consent, type RetentionPlan, RetentionRound } from "./retention.js";
 import { SegmentCatalog } from "./segment-catalog.js";
 import { diskError, storeFileName } from "./segment-format.js";
 import { SegmentReader } from "./segment-reader.js";
 import { SegmentWriter } from "./segment-writer.js";
 import { TopicTable } from "./topic-table.js";
-import { type Drops, encodeTrims, withDropped } from "./trims.js";
 
 export interface SegmentStoreOptions {
   /** The store keeps to `messages/` in it, and to `messages.incoming/` while a snapshot is taken over. */
@@ -41,14 +41,12 @@ export interface SegmentStoreOptions {
   readonly segmentBytes?: number;
   readonly recentBytesMax?: number;
   readonly disk?: Disk;
+  /** Whether all members know behaviour 5, so that files may have ranges of dropped segments and very sparse groups. */
+  readonly isSparseKnown?: () => boolean;
 }
 
 /** Offsets in a segment are 32 bits on disk. */
 const SEGMENT_BYTES_MAX = 2 ** 31;
-
-const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
-
-const NOTHING_HELD: HoldAbove = () => Number.POSITIVE_INFINITY;
 
 interface Opened {
   readonly catalog: SegmentCatalog;
@@ -56,8 +54,7 @@ interface Opened {
   readonly recent: RecentMessages;
   readonly writer: SegmentWriter;
   readonly reader: SegmentReader;
-  /** The dropped segments in the current trims file, and that file's number (0 for none) and size. */
-  kept: { readonly drops: Drops; readonly number: number; readonly bytes: number };
+  readonly reclaimer: Reclaimer;
 }
 
 export class SegmentStore implements MessageStore {
@@ -77,6 +74,7 @@ export class SegmentStore implements MessageStore {
       segmentBytes: limits.messageSegmentBytes,
       recentBytesMax: limits.recentMessageBytesMax,
       disk: nodeDisk,
+      isSparseKnown: () => false,
       ...options,
     };
     this.#directory = `${options.dir}/${CURRENT}`;
@@ -90,7 +88,7 @@ export class SegmentStore implements MessageStore {
   }
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
-    const { disk, recentBytesMax, segmentBytes, dir } = this.#options;
+    const { disk, recentBytesMax, segmentBytes, dir, isSparseKnown } = this.#options;
     await this.#closeOpened();
     const catalog = new SegmentCatalog(this.#directory, disk);
     try {
@@ -101,15 +99,21 @@ export class SegmentStore implements MessageStore {
       // Names that a crash left in the cache must be durable before recovery removes the files that they supersede.
       await disk.syncDirectory(this.#directory);
       const recovery = new Recovery(catalog, mark);
-      const { trims, number, bytes } = await recovery.segments();
+      const kept = await recovery.segments();
       const table = new TopicTable(resolve, mark.position);
-      table.restoreFloors(trims.floors, mark.position);
+      table.restoreFloors(kept.trims.floors, mark.position);
       await recovery.count(table);
       const recent = new RecentMessages(recentBytesMax, mark.position);
       const writer = new SegmentWriter({ catalog, table, recent, segmentBytes, mark });
       const reader = new SegmentReader(catalog, table, recent);
-      const kept = { drops: trims, number, bytes };
-      this.#opened = { catalog, table, recent, writer, reader, kept };
+      const isHeld = (): boolean => this.#holds > 0;
+      const remove = (paths: readonly string[]): void => {
+        this.#removals = this.#removals.concat(paths);
+        this.#removeFiles();
+      };
+      const parts = { catalog, table, recent, writer };
+      const reclaimer = new Reclaimer({ ...parts, segmentBytes, isSparseKnown, isHeld, remove }, kept);
+      this.#opened = { ...parts, reader, reclaimer };
     } catch (error) {
       await catalog.close();
       throw diskError(error, `opening ${this.#directory}`);
@@ -183,15 +187,28 @@ export class SegmentStore implements MessageStore {
 
   /** A round that comes while one is under way waits for that one instead. */
   retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
-    this.#retaining ??= this.#retainInTurns(policy).finally(() => {
+    this.#retaining ??= this.#retain(policy).finally(() => {
       this.#retaining = null;
     });
     return this.#retaining;
   }
 
+  async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
+    const outcome = await this.#state.reclaimer.rewrite(policy);
+    await this.#removing;
+    return outcome;
+  }
+
+  get wantsRound(): boolean {
+    return this.#holds === 0 && this.#opened?.reclaimer.hasWork === true;
+  }
+
+  get held(): HeldBytes {
+    return this.#opened?.reclaimer.held ?? NO_BYTES;
+  }
+
   forget(topicId: number): void {
-    // Counting first: a message that is counted later would bring the topic back.
-    this.#counted().table.forget(topicId);
+    this.#state.reclaimer.forget(topicId);
   }
 
   bytes(): number {
@@ -201,7 +218,8 @@ export class SegmentStore implements MessageStore {
   files(
     mark: StoreMark,
   ): readonly { readonly name: string; readonly path: string; readonly bytes: number }[] {
-    const { catalog, kept } = this.#state;
+    const { catalog, reclaimer } = this.#state;
+    const { kept } = reclaimer;
     const files: { name: string; path: string; bytes: number }[] = [];
     const add = (number: number, kind: "seg" | "idx" | "trims", bytes: number): void => {
       files.push({ name: storeFileName(number, kind), path: catalog.path(number, kind), bytes });
@@ -271,87 +289,10 @@ export class SegmentStore implements MessageStore {
     return opened;
   }
 
-  /** Asks for the holds between two turns of the writer, so that messages are written while the answer is pending. */
-  async #retainInTurns(policy: RetentionPolicy): Promise<RetentionOutcome> {
-    const opened = this.#state;
-    const { writer } = opened;
-    let consent: Consent | null = null;
-    if (writer.isClosed) return NOTHING_LOST;
-    if (policy.holds !== undefined) {
-      const { plan, lastPosition } = await writer.exclusive(async () => ({
-        plan: await this.#plan(opened, policy, null),
-        // Messages appended later are not covered by the plan.
-        lastPosition: writer.writtenThrough,
-      }));
-      if (plan === null) return NOTHING_LOST;
-      const holdAbove = plan.moved.size === 0 ? NOTHING_HELD : await policy.holds(plan.moved);
-      // The store may have been reopened meanwhile.
-      if (writer.isClosed) return NOTHING_LOST;
-      consent = { plan, lastPosition, holdAbove };
-    }
-    const outcome = await writer.exclusive(() => this.#retain(opened, policy, consent));
+  async #retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
+    const outcome = await this.#state.reclaimer.retain(policy);
     await this.#removing;
     return outcome;
-  }
-
-  /** `null` when the store is being opened anew. */
-  async #plan(
-    opened: Opened,
-    policy: RetentionPolicy,
-    consent: Consent | null,
-  ): Promise<RetentionPlan | null> {
-    if (opened.writer.isClosed) return null;
-    const { catalog, table } = this.#counted();
-    const round = new RetentionRound(catalog, table, policy, consent, nextTurn);
-    for (const topicId of await round.begin()) this.forget(topicId);
-    return round.plan();
-  }
-
-  async #retain(opened: Opened, policy: RetentionPolicy, consent: Consent | null): Promise<RetentionOutcome> {
-    const plan = await this.#plan(opened, policy, consent);
-    if (plan === null) return NOTHING_LOST;
-    if (plan.drops.size + plan.moved.size > 0) await this.#persist(plan);
-    this.#apply(plan);
-    return { lostMessages: plan.lostMessages, lost: plan.lost };
-  }
-
-  /** Makes the trims durable before any message is hidden or removed. */
-  async #persist(plan: RetentionPlan): Promise<void> {
-    const opened = this.#state;
-    const { catalog, table, writer, kept } = opened;
-    if (catalog.active !== null && plan.drops.has(catalog.active.number)) await writer.seal();
-    const drops = withDropped(kept.drops, plan.drops);
-    const bytes = encodeTrims({ floors: table.floors(plan.trims), ...drops });
-    const number = kept.number + 1;
-    await writeAside(this.#options.disk, this.#directory, storeFileName(number, "trims"), bytes);
-    opened.kept = { drops, number, bytes: bytes.length };
-    if (kept.number > 0) this.#removals.push(catalog.path(kept.number, "trims"));
-  }
-
-  #apply(plan: RetentionPlan): void {
-    const { catalog, table, recent, writer } = this.#counted();
-    const unwritten = new Set<number>();
-    for (const [topicId, trim] of plan.trims) {
-      const { state } = trim;
-      state.messages -= trim.messages;
-      state.bytes -= trim.bytes;
-      state.firstPosition = trim.firstPosition;
-      state.firstTimestampMs = trim.firstTimestampMs;
-      table.setFloor(state, trim.floor);
-      if (state.messages > 0 && trim.firstPosition === 0) unwritten.add(topicId);
-    }
-    // Some topics keep only messages appended since the round began, which are not written yet.
-    for (let at = writer.writtenThrough + 1; at <= recent.lastPosition && unwritten.size > 0; at += 1) {
-      const { topic, position, timestampMs } = recent.at(at);
-      const state = unwritten.delete(topic.id) ? table.get(topic.id) : undefined;
-      if (state === undefined) continue;
-      state.firstPosition = position;
-      state.firstTimestampMs = timestampMs;
-    }
-    if (plan.drops.size > 0) catalog.drop(plan.drops);
-    for (const number of plan.drops)
-      this.#removals.push(catalog.path(number, "idx"), catalog.path(number, "seg"));
-    this.#removeFiles();
   }
 
   /** Removes dropped and superseded files, unless a snapshot holds them. Recovery removes any that a crash leaves. */

@@ -13,8 +13,8 @@ import {
   type ActiveSegment,
   type SegmentCatalog,
   SegmentHandle,
+  sealedSegment,
   storeClosed,
-  TopicMarks,
 } from "./segment-catalog.js";
 import { diskError, encodeSegmentHeader, SEGMENT_HEADER_BYTES, storeFileName } from "./segment-format.js";
 import { GrowingIndex } from "./segment-index.js";
@@ -47,6 +47,7 @@ export class SegmentWriter {
   readonly #encoder: GroupEncoder;
   #buffer: Scratch = scratch(Buffer.allocUnsafeSlow(512 * KIB));
   #queue: Promise<unknown> = Promise.resolve();
+  #beside: Promise<unknown> = Promise.resolve();
   #writeQueued = false;
   #failure: FatalError | null = null;
   #isClosed = false;
@@ -105,7 +106,8 @@ export class SegmentWriter {
     const sync = this.#turn("syncing messages", async () => {
       await this.#writeThrough(target);
       this.#syncTargets.shift();
-      if (this.#mark.position === this.#writtenThrough) return this.#mark;
+      if (this.#mark.position === this.#writtenThrough && this.#mark.segment === this.#end.segment)
+        return this.#mark;
       const mark = { ...this.#end, position: this.#writtenThrough };
       await this.#catalog.active?.handle.file.sync();
       this.#mark = mark;
@@ -135,18 +137,24 @@ export class SegmentWriter {
     await active.handle.file.sync();
     const index = await encodeSidecar(active.index, active);
     await writeAside(this.#catalog.disk, this.#catalog.directory, storeFileName(active.number, "idx"), index);
-    this.#catalog.sealed.push({
-      kind: "sealed",
-      number: active.number,
-      basePosition: active.basePosition,
-      lastPosition: active.lastPosition,
-      bytes: active.bytes,
-      indexBytes: index.length,
-      marks: new TopicMarks(active.index.topicIds(), active.index.topicCount),
-      witness: null,
-    });
+    this.#catalog.sealed.push(sealedSegment(active, active.bytes, index.length, active.index));
     this.#catalog.active = null;
     active.handle.retire();
+  }
+
+  /** Seals the active segment and begins an empty one, so that the next mark lies beyond it. To be called within `exclusive`. */
+  async roll(): Promise<void> {
+    await this.seal();
+    const { number, bytes } = await this.#segmentWithRoom(0);
+    this.#end = { segment: number, bytes };
+  }
+
+  /** Runs `work` on other files of the directory while writes go on; `close` waits for it. */
+  beside<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#isClosed) return Promise.reject(storeClosed());
+    const done = this.#beside.then(work);
+    this.#beside = done.catch(() => undefined);
+    return done;
   }
 
   get isClosed(): boolean {
@@ -157,6 +165,7 @@ export class SegmentWriter {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#queue;
+    await this.#beside;
   }
 
   /** Queues `work`. The first disk error is final and fails all later work too. */

@@ -18,6 +18,8 @@ export interface TopicState {
   /** Of the newest message, whether trimmed or not; 0 when there was none. */
   lastPosition: number;
   floor: number;
+  /** As of the last round of retention. */
+  isProtected: boolean;
 }
 
 export class TopicTable {
@@ -151,6 +153,7 @@ export class TopicTable {
       firstTimestampMs: 0,
       lastPosition: 0,
       floor: 0,
+      isProtected: false,
     };
     this.#states.set(ref.id, state);
     this.setFloor(state, this.#floorsAhead.get(ref.id) ?? 0);

@@ -5,6 +5,7 @@
 import { assertInvariant } from "../../src/errors.js";
 import type { StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import {
+  type HeldBytes,
   type HoldAbove,
   type MessageStore,
   PageBuilder,
@@ -12,6 +13,7 @@ import {
   type ReadQuery,
   type RetentionOutcome,
   type RetentionPolicy,
+  type RewriteOutcome,
   type StoreMark,
   type TopicSelection,
   type TopicStats,
@@ -163,6 +165,17 @@ export class MemoryMessageStore implements MessageStore {
       lost: new Map(lost.map(({ topic, position }) => [topic.id, position])),
       lostMessages: lost.length,
     };
+  }
+
+  /** Memory has no files to rewrite. */
+  async rewrite(): Promise<RewriteOutcome> {
+    return { freedBytes: 0, writtenBytes: 0 };
+  }
+
+  readonly wantsRound = false;
+
+  get held(): HeldBytes {
+    return { retention: this.bytes(), topic: 0, sessions: 0, dead: 0 };
   }
 
   forget(topicId: number): void {

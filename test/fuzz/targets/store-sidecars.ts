@@ -65,7 +65,7 @@ async function tryTrims(bytes: Buffer): Promise<void> {
     Object.is(again.droppedThrough, trims.droppedThrough),
     "what was dropped changes when it is written again",
   );
-  must(again.dropped.size === trims.dropped.size, "dropped segments change when they are written again");
+  must(again.dropped.join() === trims.dropped.join(), "dropped segments change when they are written again");
 }
 
 /** The check of a row, as sidecar.ts has it. */
@@ -97,7 +97,7 @@ function repairIndex(bytes: Buffer): void {
 function repairTrims(bytes: Buffer): void {
   if (bytes.length < 32) return;
   bytes.write("JGTR", 0, "latin1");
-  bytes.writeUInt32LE(1, 4);
+  bytes.writeUInt32LE(bytes[4] === 2 ? 2 : 1, 4);
   bytes.writeUInt32LE(crc32(bytes.subarray(12)), 8);
 }
 
@@ -118,10 +118,13 @@ async function indexOf(blocks: number, topics: number): Promise<Buffer> {
 
 async function seeds(): Promise<Buffer[]> {
   const indexes = await Promise.all([indexOf(1, 1), indexOf(9, 2), indexOf(30, 3)]);
-  const trims = [
-    { floors: new Float64Array(0), droppedThrough: 0, dropped: new Set<number>() },
-    { floors: Float64Array.of(1, 20, 7, 300), droppedThrough: 3, dropped: new Set([5, 9]) },
-  ].map(encodeTrims);
+  const trims = (
+    [
+      { floors: new Float64Array(0), droppedThrough: 0, dropped: [], version: 1 },
+      { floors: Float64Array.of(1, 20, 7, 300), droppedThrough: 3, dropped: [[5, 6]], version: 1 },
+      { floors: Float64Array.of(1, 20), droppedThrough: 3, dropped: [[5, 9_000]], version: 2 },
+    ] as const
+  ).map(encodeTrims);
   return [
     ...indexes.map((bytes) => Buffer.concat([Buffer.from([0]), bytes])),
     ...trims.map((bytes) => Buffer.concat([Buffer.from([1]), bytes])),

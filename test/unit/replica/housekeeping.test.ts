@@ -3,6 +3,7 @@ import { expect, it } from "vitest";
 import { Housekeeping, type SessionLoss } from "../../../src/replica/housekeeping.js";
 import type { MessageStore, RetentionPolicy } from "../../../src/store/message-store.js";
 import { ManualClock } from "../../support/manual-clock.js";
+import { MemoryMessageStore } from "../../support/memory-store.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";
 import { open, subscribe } from "../state-machine/session-script.js";
@@ -22,11 +23,10 @@ class Home {
 
   constructor() {
     const { driver } = this;
-    const store: Pick<MessageStore, "retain"> = {
-      retain: (policy) => {
-        this.rounds.push(policy);
-        return this.round(policy);
-      },
+    const store = new MemoryMessageStore();
+    store.retain = (policy) => {
+      this.rounds.push(policy);
+      return this.round(policy);
     };
     this.housekeeping = new Housekeeping({
       replica: {
@@ -34,6 +34,7 @@ class Home {
           return driver.machine;
         },
         checkpoint: async () => undefined,
+        atCheckpoint: async (work) => work(await store.sync()),
       },
       store,
       clock: this.clock,

@@ -7,7 +7,11 @@ const PATH = "messages/trims";
 const TRIMS: Trims = {
   floors: Float64Array.of(1, 20, 7, 300),
   droppedThrough: 3,
-  dropped: new Set([5, 9]),
+  dropped: [
+    [5, 6],
+    [9, 9],
+  ],
+  version: 1,
 };
 
 /** The same with another number at `at`, and a checksum that fits. */
