@@ -4,8 +4,9 @@
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { EarlyRemoval, HoldAbove, RetentionOutcome, RetentionPolicy } from "./message-store.js";
+import { isWasteful } from "./rewrite-choice.js";
 import type { Segment, SegmentCatalog } from "./segment-catalog.js";
-import { liveBytes, Pace, type SegmentUsage, visitTopics } from "./segment-usage.js";
+import { liveBytes, Pace, type SegmentUsage, type Usage, visitTopics } from "./segment-usage.js";
 import { ROW_BYTES } from "./sidecar.js";
 import type { TopicState, TopicTable } from "./topic-table.js";
 import { TrimPlan } from "./trim-plan.js";
@@ -49,7 +50,7 @@ export class RetentionRound implements RetentionOutcome {
       const segments = usages.filter(([, usage]) => usage.protected > 0).map(([segment]) => segment);
       await this.#levelProtected(segments, bytesMax / protectedBytes);
     }
-    const ordinary = new Map(usages.map(([segment, usage]) => [segment, usage.ordinary]));
+    const ordinary = new Map(usages.map(([segment, usage]) => [segment, ordinaryCost(usage)]));
     const roomBytes = Math.max(bytesMax - protectedBytes, bytesMax * ORDINARY_SHARE_MIN);
     const cut = cutFor(ordinary, sum(ordinary.values()) - roomBytes);
     const oldest = [...table.states()].filter(
@@ -198,6 +199,11 @@ export class RetentionRound implements RetentionOutcome {
       return false;
     });
   }
+}
+
+/** Dead bytes that are too few for a rewrite stay on disk, so they count against the limit too. */
+function ordinaryCost(usage: Usage): number {
+  return usage.ordinary === 0 || isWasteful(usage, true) ? usage.ordinary : usage.total - usage.protected;
 }
 
 function sum(values: Iterable<number>): number {

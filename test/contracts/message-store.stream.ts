@@ -5,6 +5,7 @@ import type {
   ReadPage,
   ReadQuery,
   RetentionPolicy,
+  RewritePolicy,
   StoreMark,
 } from "../../src/store/message-store.js";
 
@@ -102,6 +103,24 @@ export const policy = (parts: Partial<RetentionPolicy>): RetentionPolicy => ({
   topic: () => FOREVER,
   ...parts,
 });
+
+/** Rewrites until nothing is left to gain, and returns the bytes written. `commit` gets each checkpoint's mark. */
+export async function rewriteAll(
+  store: MessageStore,
+  commit: (mark: StoreMark) => void = () => undefined,
+  limits: Partial<RewritePolicy> = {},
+): Promise<number> {
+  const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => {
+    const mark = await store.sync();
+    commit(mark);
+    return work(mark);
+  };
+  for (let total = 0; ; ) {
+    const { writtenBytes } = await store.rewrite({ roomBytes: 1e12, bytesMax: 0, atCheckpoint, ...limits });
+    total += writtenBytes;
+    if (writtenBytes === 0 || !store.wantsRound) return total;
+  }
+}
 
 /** Every message from `after` to the newest, page by page; also what gaps were reported. */
 export async function readAll(

@@ -6,7 +6,15 @@ import { describe, expect, it } from "vitest";
 import type { Random } from "../../../src/runtime/random.js";
 import type { StoreMark, TopicSelection } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
-import { EMPTY_MARK, query, readAll, Stream, show, topicOf } from "../../contracts/message-store.stream.js";
+import {
+  EMPTY_MARK,
+  query,
+  readAll,
+  rewriteAll,
+  Stream,
+  show,
+  topicOf,
+} from "../../contracts/message-store.stream.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
@@ -157,6 +165,10 @@ describe("retention leaves of every topic a suffix that keeps its limits", () =>
         bytes: id % 3 === 1 ? bytes : 1e12,
       });
       await store.retain({ nowMs: stream.timeMs, bytesMax: 1e12, topic: limitsOf });
+      if (round % 2 === 1)
+        await rewriteAll(store, (committed) => {
+          mark = committed;
+        });
       if (chance.below(2) === 0) {
         await store.close();
         store = new SegmentStore(options);
@@ -220,6 +232,9 @@ describe("what is held stays of every topic, unless it was said to be lost", () 
           bytes: id % 3 === 1 ? 500 : 1e12,
         }),
         holds: async () => (id) => above.get(id) ?? Number.POSITIVE_INFINITY,
+      });
+      await rewriteAll(store, (committed) => {
+        mark = committed;
       });
       if (chance.below(3) === 0) {
         await store.close();

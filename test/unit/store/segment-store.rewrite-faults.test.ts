@@ -1,0 +1,113 @@
+/** A rewrite that seals, merges and drops segments meets a fault at each of its disk calls. */
+import { expect, it } from "vitest";
+import { SegmentStore } from "../../../src/store/segment-store.js";
+import {
+  EMPTY_MARK,
+  policy,
+  readAll,
+  rewriteAll,
+  Stream,
+  show,
+  topicOf,
+} from "../../contracts/message-store.stream.js";
+import { Chance } from "../../sim/chance.js";
+import { MountedDisk } from "../../sim/sim-file-ports.js";
+import { SimFiles, systemError } from "../../sim/sim-files.js";
+import { soundMount } from "../../sim/sound-mount.js";
+
+const DELETED = 2;
+
+/** A disk with a small topic beside a large deleted one, and the mark that its state would hold. */
+class Home {
+  readonly files = new SimFiles();
+  readonly stream = new Stream();
+  readonly chance: Chance;
+  mark = EMPTY_MARK;
+  /** After so many disk calls, all fail with EIO, or one with ENOSPC. */
+  callsLeft = Number.POSITIVE_INFINITY;
+  code: "EIO" | "ENOSPC" = "EIO";
+
+  constructor(seed: number) {
+    this.chance = new Chance(seed);
+    this.files.makeDirectory("/d", true);
+  }
+
+  async open(): Promise<SegmentStore> {
+    const mount = soundMount(this.files, this.chance);
+    mount.faults.outcome = (call) => {
+      this.callsLeft -= 1;
+      if (this.code === "EIO" ? this.callsLeft < 0 : this.callsLeft === -1)
+        throw systemError(this.code, call);
+      return "done";
+    };
+    const store = new SegmentStore({
+      dir: "/d",
+      disk: new MountedDisk(mount),
+      segmentBytes: 1_600,
+      recentBytesMax: 0,
+    });
+    await store.open(this.mark, (id) => (id === DELETED ? undefined : topicOf(id)));
+    return store;
+  }
+
+  async fill(): Promise<SegmentStore> {
+    const store = await this.open();
+    for (let i = 0; i < 3; i += 1) {
+      store.append([this.stream.message(1), this.stream.message(DELETED, { payload: "x".repeat(900) })]);
+      this.mark = await store.sync();
+    }
+    store.forget(DELETED);
+    return store;
+  }
+
+  async rewrite(store: SegmentStore): Promise<void> {
+    await store.retain(policy({}));
+    await rewriteAll(store, (mark) => {
+      this.mark = mark;
+    });
+  }
+
+  /** The next start has every message, and its round leaves one segment with them and an empty one. */
+  async check(): Promise<void> {
+    this.callsLeft = Number.POSITIVE_INFINITY;
+    const store = await this.open();
+    const kept = this.stream.all.filter(({ topic }) => topic.id !== DELETED);
+    expect((await readAll(store)).messages.map(show)).toEqual(kept.map(show));
+    expect(store.stats(1).messages).toBe(kept.length);
+    await this.rewrite(store);
+    const listed = store.files(this.mark);
+    for (const file of listed) await store.check({ ...file, from: 0 });
+    expect([...this.files.list("/d/messages")].sort()).toEqual(listed.map(({ name }) => name).sort());
+    expect(listed.filter(({ name }) => name.endsWith(".seg"))).toHaveLength(2);
+  }
+}
+
+const isDiskError = (error: unknown): void =>
+  expect(error).toMatchObject({ code: expect.stringMatching(/^disk_/) });
+
+it.each(["a power loss", "a crash, then a power loss during the start", "a full disk"])(
+  "loses nothing to %s",
+  async (fault) => {
+    let [calls, survived] = [0, 0];
+    for (let isMet = true; isMet; calls += 1) {
+      const home = new Home(calls);
+      const store = await home.fill();
+      home.callsLeft = calls;
+      if (fault === "a full disk") home.code = "ENOSPC";
+      await home.rewrite(store).then(() => {
+        survived += 1;
+      }, isDiskError);
+      isMet = home.callsLeft < 0;
+      if (fault.startsWith("a crash")) {
+        home.files.crash(home.chance, false);
+        home.callsLeft = home.chance.whole(0, 60);
+        await home.open().catch(isDiskError);
+      }
+      home.files.crash(home.chance, true);
+      await home.check();
+    }
+    expect(calls).toBeGreaterThan(40);
+    // A copy that finds no room is given up without an error.
+    if (fault === "a full disk") expect(survived).toBeGreaterThan(12);
+  },
+);

@@ -1,0 +1,167 @@
+/** Rewriting segments without their dead messages, and the limit on bytes beside protected topics. */
+import { describe, expect, it } from "vitest";
+import type { EarlyRemoval, RetentionPolicy } from "../../../src/store/message-store.js";
+import type { SegmentStore } from "../../../src/store/segment-store.js";
+import {
+  EMPTY_MARK,
+  FOREVER,
+  policy,
+  readAll,
+  rewriteAll,
+  Stream,
+  show,
+} from "../../contracts/message-store.stream.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
+import { opened, segmentsOf } from "./store-on-disk.js";
+
+const [AUDIT, FLOOD, OTHER] = [1, 2, 3];
+const KILOBYTE = { payload: Buffer.alloc(1_000, 7) };
+
+async function mixed(turns: number, segmentBytes = 8_000) {
+  const disk = new SimulatedDisk();
+  const store = await opened(disk, EMPTY_MARK, { segmentBytes });
+  const stream = new Stream();
+  for (let turn = 0; turn < turns; turn += 1) {
+    store.append([stream.message(FLOOD, KILOBYTE), stream.message(AUDIT), stream.message(FLOOD, KILOBYTE)]);
+    await store.sync();
+  }
+  return { disk, store, stream };
+}
+
+async function expectWhole(store: SegmentStore, stream: Stream, id = AUDIT): Promise<void> {
+  const { messages, gaps } = await readAll(store, { topics: { ids: [id] }, messagesMax: 7 });
+  expect(messages.map(show)).toEqual(stream.all.filter(({ topic }) => topic.id === id).map(show));
+  expect(gaps).toEqual([]);
+}
+
+const bytesOn = (disk: SimulatedDisk): number =>
+  disk.paths().reduce((sum, path) => sum + disk.file(path).bytes.length, 0);
+
+const protecting =
+  (...ids: number[]): RetentionPolicy["topic"] =>
+  (id) => ({ ...FOREVER, isProtected: ids.includes(id) });
+
+describe("a rewrite", () => {
+  it.each([
+    ["sealed segments", 8_000],
+    ["the active segment", 100_000],
+  ])("frees a deleted topic's room in %s", async (_, segmentBytes) => {
+    const { disk, store, stream } = await mixed(20, segmentBytes);
+    expect(await rewriteAll(store)).toBe(0);
+    expect(store.wantsRound).toBe(false);
+    store.forget(FLOOD);
+    expect(store.wantsRound).toBe(true);
+    await rewriteAll(store, undefined, { bytesMax: 1e12 });
+    expect(bytesOn(disk)).toBeLessThan(4_000);
+    expect(store.held.dead).toBe(0);
+    await expectWhole(store, stream);
+    await expectWhole(await opened(disk.copy(), await store.sync()), stream);
+  });
+
+  it("keeps within its room, and reports the rest as dead", async () => {
+    const { store } = await mixed(20);
+    store.forget(FLOOD);
+    const written = await rewriteAll(store, undefined, { roomBytes: 1_000 });
+    expect(written).toBeGreaterThan(0);
+    expect(written).toBeLessThanOrEqual(1_000);
+    expect(store.held.dead).toBeGreaterThan(20_000);
+  });
+
+  it("leaves the files as they are under a hold that began during the copy, and goes on after it", async () => {
+    const { disk, store } = await mixed(20);
+    store.forget(FLOOD);
+    const holds: (() => void)[] = [];
+    expect(await rewriteAll(store, () => holds.push(store.hold()))).toBe(0);
+    expect(bytesOn(disk)).toBeGreaterThan(40_000);
+    expect(disk.paths().filter((path) => path.endsWith(".tmp"))).toEqual([]);
+    expect(store.wantsRound).toBe(false);
+    for (const letGo of holds) letGo();
+    expect(store.wantsRound).toBe(true);
+  });
+
+  it("is not seen by readers that begin at any moment of it", async () => {
+    const { store, stream } = await mixed(6);
+    store.forget(FLOOD);
+    let isDone = false;
+    const work: Promise<unknown>[] = [
+      rewriteAll(store).finally(() => {
+        isDone = true;
+      }),
+    ];
+    for (let tick = 0; !isDone; tick += 1) {
+      work.push(expectWhole(store, stream));
+      await (tick % 8 === 0 ? new Promise(setImmediate) : null);
+    }
+    await Promise.all(work);
+    expect(work.length).toBeGreaterThan(50);
+  });
+
+  it("keeps the order of many topics in a group that is stretched over many positions", async () => {
+    const { store, stream } = await mixed(0, 100_000);
+    const kept = Array.from({ length: 60 }, (_, i) => stream.message(10 + (i % 20)));
+    for (let i = 0; i < 10_000; i += 1) stream.message(FLOOD, { payload: "" });
+    store.append(stream.all);
+    await store.sync();
+    store.forget(FLOOD);
+    expect(await rewriteAll(store)).toBeGreaterThan(0);
+    expect((await readAll(store, { messagesMax: 7 })).messages.map(show)).toEqual(kept.map(show));
+  });
+
+  it("leaves few files of a small topic among heavy traffic, and copies its bytes a few times only", async () => {
+    const { disk, store, stream } = await mixed(0, 40_000);
+    const payload = Buffer.alloc(39_000);
+    let written = 0;
+    for (let round = 0; round < 200; round += 1) {
+      store.append([stream.message(AUDIT), stream.message(FLOOD, { payload })]);
+      await store.retain(policy({ bytesMax: 100_000, topic: protecting(AUDIT) }));
+      written += await rewriteAll(store);
+    }
+    await expectWhole(store, stream);
+    expect(segmentsOf(disk).length).toBeLessThan(10);
+    expect(written).toBeLessThan(10 * store.held.topic);
+  });
+});
+
+describe("the limit on bytes", () => {
+  it.each([
+    ["an ordinary", false],
+    ["a protected", true],
+  ])("takes from %s flood, says so, and leaves a small protected topic whole", async (_, isProtected) => {
+    const { store, stream } = await mixed(40);
+    store.append(stream.batch(OTHER));
+    await rewriteAll(store);
+    const early: EarlyRemoval[] = [];
+    const topic = isProtected ? protecting(AUDIT, FLOOD) : protecting(AUDIT);
+    await store.retain(policy({ bytesMax: 30_000, topic, onEarly: (removals) => early.push(...removals) }));
+    await rewriteAll(store);
+    await expectWhole(store, stream);
+    await expectWhole(store, stream, OTHER);
+    const { messages, gaps } = await readAll(store, { topics: { ids: [FLOOD] } });
+    const lost = stream.all.filter(({ topic }) => topic.id === FLOOD).slice(0, -messages.length);
+    expect(gaps).toEqual([lost.at(-1)?.position]);
+    expect(early).toEqual([
+      { topic: "topic/2", isProtected, messages: lost.length, bytes: lost.length * 1_000 },
+    ]);
+    expect(store.bytes()).toBeGreaterThan(20_000);
+    expect(store.bytes()).toBeLessThan(33_000);
+  });
+
+  it("takes nothing early while messages past their age make the room", async () => {
+    const { store, stream } = await mixed(20);
+    const topic = (id: number) => (id === FLOOD ? { ...FOREVER, ageMs: 0 } : FOREVER);
+    await store.retain(
+      policy({ nowMs: stream.timeMs, bytesMax: 10_000, topic, onEarly: () => expect.unreachable() }),
+    );
+    await expectWhole(store, stream);
+  });
+
+  it("charges a session for its own messages, not for the files that they share", async () => {
+    const { store, stream } = await mixed(20);
+    const holds = async () => (id: number) => (id === AUDIT ? 0 : Number.POSITIVE_INFINITY);
+    await store.retain(policy({ bytesMax: 0, heldBytesMax: 4_000, holds }));
+    await rewriteAll(store);
+    await expectWhole(store, stream);
+    expect(store.held.sessions).toBeGreaterThan(2_000);
+    expect(store.bytes()).toBeLessThan(4_000);
+  });
+});
