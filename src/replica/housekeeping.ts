@@ -1,6 +1,7 @@
 /** A replica's periodic work: checkpoints, and retention with its rewrites. Rounds of the same kind never overlap. */
 import { asError } from "../../common/errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
+import { SPARSE_FILES_SINCE } from "../state-machine/behaviour.js";
 import type { HoldAbove, MessageStore, RewriteOutcome } from "../store/message-store.js";
 import type { Replica } from "./replica.js";
 import { type EarlyLoss, EarlyRemovals, type RetentionReport } from "./retention-report.js";
@@ -136,6 +137,7 @@ export class Housekeeping {
       nowMs: clock.nowMs(),
       bytesMax: retention.bytes,
       heldBytesMax: retention.heldBytes,
+      isSparseKnown: machine.behaviour >= SPARSE_FILES_SINCE,
       topic: (id) => {
         const topic = replica.machine.topicById(id);
         if (topic === undefined) return null;

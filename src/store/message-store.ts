@@ -71,6 +71,8 @@ export interface RetentionPolicy {
   readonly bytesMax: number;
   /** The limit on held bytes beyond `bytesMax`; the oldest are dropped first. Defaults to 0. */
   readonly heldBytesMax?: number;
+  /** All members know behaviour 5: until the next round, files may get ranges of dropped segments and very sparse groups. */
+  readonly isSparseKnown?: boolean;
   /** `null` for a topic that is gone. */
   readonly topic: (topicId: number) => TopicLimits | null;
   /** Called at most once a round, with the messages that `bytesMax` removed within their topics' limits. */

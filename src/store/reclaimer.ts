@@ -19,7 +19,7 @@ import { encodeTrims, type Trims, wantsRanges, withDropped } from "./trims.js";
 export const NO_BYTES: HeldBytes = { retention: 0, topic: 0, sessions: 0, dead: 0 };
 const NOTHING_LOST: RetentionOutcome = { lostMessages: 0, lost: new Map() };
 
-export interface ReclaimerParts extends Omit<RewriteParts, "usage" | "drop"> {
+export interface ReclaimerParts extends Omit<RewriteParts, "usage" | "drop" | "isSparseKnown"> {
   readonly recent: RecentMessages;
   /** Removes files once no snapshot needs them. */
   readonly remove: (paths: readonly string[]) => void;
@@ -31,13 +31,14 @@ export class Reclaimer {
   /** Whether a round should come before its time. */
   hasWork = true;
   readonly #parts: ReclaimerParts & RewriteParts;
+  #isSparseKnown = false;
   #spared: Spared = { ordinary: 0, protected: 0 };
 
   constructor(parts: ReclaimerParts, kept: KeptTrims) {
     const usage = new SegmentUsage(parts.catalog, parts.table);
     const drop = async (numbers: ReadonlySet<number>): Promise<void> =>
       parts.remove(await this.#persist(new Map(), numbers));
-    this.#parts = { ...parts, usage, drop };
+    this.#parts = { ...parts, usage, drop, isSparseKnown: () => this.#isSparseKnown };
     this.kept = kept;
   }
 
@@ -54,6 +55,7 @@ export class Reclaimer {
   /** Asks for the holds between two turns of the writer, so that messages are written while the answer is pending. */
   async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
     const { writer } = this.#parts;
+    this.#isSparseKnown = policy.isSparseKnown === true;
     const round = new RetentionRound(this.#parts, policy);
     // A snapshot may reopen the store at any wait.
     if (writer.isClosed) return NOTHING_LOST;

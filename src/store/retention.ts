@@ -167,10 +167,11 @@ export class RetentionRound implements RetentionOutcome {
     const parts = [...(await this.plan.usages())].map(([segment, usage]) => {
       const without = proposed.get(segment) ?? usage;
       const ordinary = Math.max(0, usage.ordinary - without.ordinary);
-      return { segment, ordinary, protected: Math.max(0, usage.protected - without.protected) };
+      const bytes = Math.max(0, stayingBytes(usage) - stayingBytes(without));
+      return { segment, bytes, ordinary, protected: Math.max(0, usage.protected - without.protected) };
     });
-    const held = new Map(parts.map((part) => [part.segment, part.ordinary + part.protected]));
-    const unusedBytes = Math.max(0, bytesMax - sum([...proposed.values()].map(liveBytes)));
+    const held = new Map(parts.map(({ segment, bytes }) => [segment, bytes]));
+    const unusedBytes = Math.max(0, bytesMax - sum([...proposed.values()].map(stayingBytes)));
     const cut = cutFor(held, sum(held.values()) - heldBytesMax - unusedBytes);
     for (const part of parts.filter(({ segment }) => segment.lastPosition > cut)) {
       this.held.ordinary += part.ordinary;
@@ -202,8 +203,12 @@ export class RetentionRound implements RetentionOutcome {
 }
 
 /** Dead bytes that are too few for a rewrite stay on disk, so they count against the limit too. */
+function stayingBytes(usage: Usage): number {
+  return isWasteful(usage, true) ? liveBytes(usage) : usage.total;
+}
+
 function ordinaryCost(usage: Usage): number {
-  return usage.ordinary === 0 || isWasteful(usage, true) ? usage.ordinary : usage.total - usage.protected;
+  return usage.ordinary === 0 ? 0 : stayingBytes(usage) - usage.protected;
 }
 
 function sum(values: Iterable<number>): number {

@@ -81,6 +81,10 @@ export class SealedIndex implements SegmentIndex {
     return this.header.topics;
   }
 
+  get blockCount(): number {
+    return this.header.blocks;
+  }
+
   get groupCount(): number {
     return this.header.groups;
   }

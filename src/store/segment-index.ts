@@ -20,6 +20,7 @@ export interface TopicSummary {
 export interface SegmentIndex {
   topicIds(): Iterable<number>;
   readonly topicCount: number;
+  readonly blockCount: number;
   summary(topicId: number): TopicSummary | undefined;
   /** The topic's blocks with messages above `after`, oldest first, until they hold `messagesMax` messages or there are no more. */
   blocks(topicId: number, after: number, messagesMax: number): Promise<readonly BlockEntry[]>;

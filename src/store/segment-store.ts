@@ -41,8 +41,6 @@ export interface SegmentStoreOptions {
   readonly segmentBytes?: number;
   readonly recentBytesMax?: number;
   readonly disk?: Disk;
-  /** Whether all members know behaviour 5, so that files may have ranges of dropped segments and very sparse groups. */
-  readonly isSparseKnown?: () => boolean;
 }
 
 /** Offsets in a segment are 32 bits on disk. */
@@ -74,7 +72,6 @@ export class SegmentStore implements MessageStore {
       segmentBytes: limits.messageSegmentBytes,
       recentBytesMax: limits.recentMessageBytesMax,
       disk: nodeDisk,
-      isSparseKnown: () => false,
       ...options,
     };
     this.#directory = `${options.dir}/${CURRENT}`;
@@ -88,7 +85,7 @@ export class SegmentStore implements MessageStore {
   }
 
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
-    const { disk, recentBytesMax, segmentBytes, dir, isSparseKnown } = this.#options;
+    const { disk, recentBytesMax, segmentBytes, dir } = this.#options;
     await this.#closeOpened();
     const catalog = new SegmentCatalog(this.#directory, disk);
     try {
@@ -112,7 +109,7 @@ export class SegmentStore implements MessageStore {
         this.#removeFiles();
       };
       const parts = { catalog, table, recent, writer };
-      const reclaimer = new Reclaimer({ ...parts, segmentBytes, isSparseKnown, isHeld, remove }, kept);
+      const reclaimer = new Reclaimer({ ...parts, segmentBytes, isHeld, remove }, kept);
       this.#opened = { ...parts, reader, reclaimer };
     } catch (error) {
       await catalog.close();

@@ -13,7 +13,7 @@ export const PRELOAD_TOPICS_MIN = 64;
 /** Topics or blocks looked at before other work gets a turn. */
 const STEPS_PER_TURN = 2_000;
 
-/** Bytes on disk, with a proportional part of the headers and the index. */
+/** Bytes on disk, with the index. Live bytes include the headers that a copy needs at most. */
 export interface Usage {
   readonly total: number;
   /** Live, in topics without and with a retention of their own. */
@@ -93,7 +93,7 @@ export class SegmentUsage {
       const usage = await this.of(segment);
       retention += usage.ordinary;
       topic += usage.protected;
-      dead += Math.max(0, usage.total - liveBytes(usage));
+      dead += usage.total - liveBytes(usage);
     }
     return { retention: Math.max(0, retention), topic: Math.max(0, topic), sessions, dead };
   }
@@ -112,10 +112,12 @@ export class SegmentUsage {
       const { lastPosition, kind } = segment;
       const total = diskBytes(segment);
       const indexed = kind === "sealed" ? 1 : 0;
-      const ofTopics =
-        total -
-        (SEGMENT_HEADER_BYTES + index.groupCount * GROUP_HEADER_BYTES) -
-        indexed * (SIDECAR_HEADER_BYTES + index.groupCount * GROUP_BYTES);
+      const headerBytes = (groups: number): number =>
+        SEGMENT_HEADER_BYTES +
+        groups * GROUP_HEADER_BYTES +
+        indexed * (SIDECAR_HEADER_BYTES + groups * GROUP_BYTES);
+      const { groupCount } = index;
+      let liveBlocks = index.blockCount;
       const sums = { protected: 0, trimmed: 0, deleted: 0 };
       const wants = (id: number): boolean => {
         const state = this.#table.get(id);
@@ -129,14 +131,18 @@ export class SegmentUsage {
           // The active segment may have grown meanwhile.
           if (block.lastPosition > lastPosition) break;
           const bytes = block.length + indexed * (ROW_BYTES + (block === blocks.at(-1) ? TOPIC_BYTES : 0));
-          if (state === undefined) sums.deleted += bytes;
-          else if (block.lastPosition <= floorOf(state)) sums.trimmed += bytes;
-          else if (state.isProtected) sums.protected += bytes;
+          if (state === undefined || block.lastPosition <= floorOf(state)) {
+            sums[state === undefined ? "deleted" : "trimmed"] += bytes;
+            liveBlocks -= 1;
+          } else if (state.isProtected) sums.protected += bytes;
         }
       });
-      const scaled = (bytes: number): number => Math.round((bytes / ofTopics) * total);
-      const ordinary = scaled(ofTopics - sums.protected - sums.trimmed - sums.deleted);
-      return { total, ordinary, protected: scaled(sums.protected), deleted: scaled(sums.deleted) };
+      const { trimmed, deleted } = sums;
+      if (liveBlocks === 0) return { total, ordinary: 0, protected: 0, deleted };
+      const ofBlocks = total - headerBytes(groupCount) - trimmed - deleted;
+      const live = ofBlocks + headerBytes(Math.min(groupCount, liveBlocks));
+      const ofProtected = Math.floor(live * (sums.protected / ofBlocks));
+      return { total, ordinary: live - ofProtected, protected: ofProtected, deleted };
     });
   }
 }

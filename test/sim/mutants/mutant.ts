@@ -42,6 +42,26 @@ export const FORGETFUL_DISKS = publishersAlone({
 export const ENTRY_BY_ENTRY = publishersAlone({ messageBytesMax: 1, membershipChance: 0 });
 /** And topics are emptied and end while they are used. */
 export const EMPTIED = publishersAlone({ retentionAgeMs: 50, topicEmptyMs: 20 });
+/** Readers too, on small files in which topics of different retention meet, so that segments are rewritten all the time. */
+export const REWRITTEN: Conditions = {
+  profile: {
+    ...PUBLISHERS,
+    subscribers: 2,
+    clients: 1,
+    topicRetention: true,
+    retentionBytes: 3_000,
+    retentionPeriodMs: 50,
+    snapshotLogBytes: 12_000,
+    files: {
+      logSegmentBytes: 8_192,
+      logCacheBytesMax: 0,
+      messageSegmentBytes: 4_000,
+      recentBytesMax: 0,
+      faultMs: 500,
+      corruptionMs: 0,
+    },
+  },
+};
 /** And a group of one node grows: what its only voter has is committed, and others hear of it. */
 export const SOLE_VOTER = publishersAlone({ membershipChance: 0.5 });
 /** Hardly anybody but a few clients with sessions of their own, who come and go: what is retained is replaced while they have it. */

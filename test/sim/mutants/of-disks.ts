@@ -1,5 +1,5 @@
 /** Rules of the files: what is durable when, what a crash may leave, what damage looks like. Each broken by itself. */
-import { edit, FORGETFUL_DISKS, type Mutant, mutant } from "./mutant.js";
+import { edit, FORGETFUL_DISKS, type Mutant, mutant, REWRITTEN } from "./mutant.js";
 
 const LOG = "dist/cluster/log";
 const STORE = "dist/src/store";
@@ -58,6 +58,22 @@ export const MUTANTS_OF_DISKS: readonly Mutant[] = [
     nodes: 1,
     edits: edit(`${STORE}/segment-writer.js`, "await disk.syncDirectory(directory);", ""),
     shows: /the segment is missing/,
+  }),
+  mutant({
+    name: "a rewrite renames a copy that is not synced",
+    rule: "src/store/segment-copy.ts: a copy is durable before it replaces a segment",
+    nodes: 1,
+    conditions: REWRITTEN,
+    edits: edit(`${STORE}/segment-copy.js`, "await file.sync();", ""),
+    shows: MISSING,
+  }),
+  mutant({
+    name: "a start does not finish a rewrite that merged segments",
+    rule: "src/store/rewrite.ts: recovery drops the segments that a copy covers",
+    nodes: 1,
+    conditions: REWRITTEN,
+    edits: edit(`${STORE}/recovery.js`, "covered.push(...this.#takeCovered(sealed));", ""),
+    shows: /does not go on where/,
   }),
   mutant({
     name: "segments of messages are not cut back to the mark",

@@ -43,7 +43,7 @@ class Home {
     const store = new SegmentStore({
       dir: "/d",
       disk: new MountedDisk(mount),
-      segmentBytes: 1_600,
+      segmentBytes: 2_000,
       recentBytesMax: 0,
     });
     await store.open(this.mark, (id) => (id === DELETED ? undefined : topicOf(id)));
@@ -53,7 +53,7 @@ class Home {
   async fill(): Promise<SegmentStore> {
     const store = await this.open();
     for (let i = 0; i < 3; i += 1) {
-      store.append([this.stream.message(1), this.stream.message(DELETED, { payload: "x".repeat(900) })]);
+      store.append([this.stream.message(1), this.stream.message(DELETED, { payload: "x".repeat(1_100) })]);
       this.mark = await store.sync();
     }
     store.forget(DELETED);

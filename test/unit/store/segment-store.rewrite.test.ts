@@ -88,9 +88,10 @@ describe("a rewrite", () => {
         isDone = true;
       }),
     ];
-    for (let tick = 0; !isDone; tick += 1) {
+    // The simulated disk answers in microtasks.
+    while (!isDone && work.length < 2_000) {
       work.push(expectWhole(store, stream));
-      await (tick % 8 === 0 ? new Promise(setImmediate) : null);
+      await null;
     }
     await Promise.all(work);
     expect(work.length).toBeGreaterThan(50);
