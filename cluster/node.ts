@@ -38,7 +38,7 @@ export class RaftNode {
   readonly #membership = new Membership();
   readonly #core: RaftCore;
   readonly #acquaintances = new Acquaintances(() => this.#membership.roster);
-  readonly #calls: Calls;
+  readonly calls: Calls;
   readonly #reads: Reads;
   readonly #changes: MemberChanges;
   readonly #proposals: ForwardedProposals;
@@ -64,8 +64,8 @@ export class RaftNode {
     const status = (): CoreStatus => this.#core.status();
     const isAlive = (member: NodeId): boolean => this.#isAlive(member);
     const send = (to: NodeId, frame: PeerFrame): void => transport.send(to, frame);
-    this.#calls = new Calls({ group, send, after, lastCall: Math.floor(options.random() * FIRST_CALL_MAX) });
-    const shared = { id, calls: this.#calls, snapshots, status, isAlive, after, monotonicMs, onWarning };
+    this.calls = new Calls({ group, send, after, lastCall: Math.floor(options.random() * FIRST_CALL_MAX) });
+    const shared = { id, calls: this.calls, snapshots, status, isAlive, after, monotonicMs, onWarning };
     this.#reads = new Reads({ ...shared, readIndex: (context) => this.#core.readIndex(context) });
     this.#changes = new MemberChanges({
       ...shared,
@@ -77,8 +77,8 @@ export class RaftNode {
       onMoved: (member, address) => this.#moved(member, address),
       mayVote: (member) => this.behaviours.isKnownTo(member, options.groupBehaviour()),
     });
-    this.clocks = new WallClocks(id, this.#calls, ticker, () => this.#membership.current.voters);
-    this.behaviours = new Behaviours(id, this.#calls, options.behaviour, this.#membership);
+    this.clocks = new WallClocks(id, this.calls, ticker, () => this.#membership.current.voters);
+    this.behaviours = new Behaviours(id, this.calls, options.behaviour, this.#membership);
     this.#proposals = new ForwardedProposals({
       core: this.#core,
       canRead: (payload) => options.machine.canRead(payload),
@@ -195,7 +195,7 @@ export class RaftNode {
     this.#core.stop();
     this.#stopTicks();
     const received = this.#receiver.stop();
-    this.#calls.stop();
+    this.calls.stop();
     this.#sender.stop();
     this.#loop?.stop();
     await this.#options.transport.stop();
@@ -296,7 +296,7 @@ export class RaftNode {
         this.#loop?.kick();
         return;
       default:
-        this.#calls.receive(from, frame);
+        this.calls.receive(from, frame);
     }
   }
 

@@ -14,6 +14,7 @@ import { createMqttEdge } from "./edges/mqtt/server.js";
 import { SocketBudget } from "./edges/socket-budget.js";
 import { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
+import { startMonitoring } from "./monitoring.js";
 import { type DataDirectory, openDataDirectory } from "./replica/data-directory.js";
 import { registerGauges } from "./replica/gauges.js";
 import { systemClock } from "./runtime/clock.js";
@@ -117,7 +118,8 @@ async function startInDirectory(
   const edges: Edge[] = [];
   const clients = (): readonly ConnectedClient[] => edges.flatMap((edge) => edge.clients());
   const kick = (id: string): boolean => edges.some((edge) => edge.kick(id));
-  const shared = { ...edgeOptions(parts, core, logins), sockets, clusterSecret };
+  const { stop: stopMonitoring, ...monitoring } = startMonitoring(parts, core, { edges, sockets, tls });
+  const shared = { ...edgeOptions(parts, core, logins), ...monitoring, sockets, clusterSecret };
   const mqtt = createMqttEdge({
     ...config,
     ...shared,
@@ -146,7 +148,8 @@ async function startInDirectory(
   );
   edges.push(mqtt, http);
   registerGauges(metrics, { ...core, clients, logBytes: () => core.log.bytes() });
-  const stop = once(() => stopNode(core, edges, directory, lifecycle).finally(() => logins.close()));
+  const release = () => everyStep([stopMonitoring, () => logins.close()]);
+  const stop = once(() => stopNode(core, edges, directory, lifecycle).finally(release));
   try {
     mqttAddress = await mqtt.start();
     await local.write(await listener.open(), mqttAddress);

@@ -1,4 +1,5 @@
 /** Port: an edge is a listener that turns bytes into commands and batches into bytes. */
+import type { Subscriber } from "../overview/lags.js";
 
 /** A connected client, as GET /clients shows it. */
 export interface ClientView {
@@ -9,13 +10,11 @@ export interface ClientView {
   readonly address: string;
   readonly connectedAtMs: number;
   readonly subscriptions: readonly string[];
-  /** Positions between the client's cursor and the head; 0 when it has no subscription. */
-  readonly lag: number;
   readonly behind: boolean;
 }
 
 /** A connected client, cheap to list: its details are computed on demand. */
-export interface ConnectedClient extends Pick<ClientView, "id" | "edge"> {
+export interface ConnectedClient extends Subscriber {
   view(): ClientView;
 }
 
@@ -26,6 +25,7 @@ export interface Edge {
   stopAccepting(): void;
   /** Closes every connection in the protocol's way, then the listener. */
   stop(): Promise<void>;
+  readonly clientCount: number;
   clients(): readonly ConnectedClient[];
   /** Disconnects a client; false when there is none of that id. */
   kick(id: string): boolean;

@@ -3,17 +3,21 @@
  * get the process's limit minus a reserve for the node's own files.
  */
 export class SocketBudget {
-  readonly #socketsMax: number;
+  readonly socketsMax: number;
   #open = 0;
 
   /** `Infinity` leaves only the edges' own limits. */
   constructor(socketsMax: number) {
-    this.#socketsMax = socketsMax;
+    this.socketsMax = socketsMax;
+  }
+
+  get open(): number {
+    return this.#open;
   }
 
   /** Reserves a socket; false at the limit. */
   take(): boolean {
-    if (this.#open >= this.#socketsMax) return false;
+    if (this.#open >= this.socketsMax) return false;
     this.#open += 1;
     return true;
   }

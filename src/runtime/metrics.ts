@@ -30,6 +30,8 @@ export interface EdgeMetrics {
   dropped(reason: string, messages: number): void;
 }
 
+type Labelled = Iterable<readonly [string, number]>;
+
 export interface Metrics {
   edge(name: EdgeName): EdgeMetrics;
   /** Seconds from submit to applied, per command. */
@@ -51,14 +53,18 @@ export interface Metrics {
   /** Adds a gauge that is read at each scrape. */
   gauge(name: string, help: string, read: () => number): void;
   /** Adds a gauge with one label that is read at each scrape. */
-  gauges(name: string, help: string, label: string, read: () => Iterable<readonly [string, number]>): void;
+  gauges(name: string, help: string, label: string, read: () => Labelled | Promise<Labelled>): void;
   /** Adds a counter with one label whose totals the caller keeps, read at each scrape. A lower value counts as a reset. */
-  totals(name: string, help: string, label: string, read: () => Iterable<readonly [string, number]>): void;
+  totals(name: string, help: string, label: string, read: () => Labelled): void;
+  /** A counter's value for each set of labels; or a histogram's cumulative buckets, then its sum and count. */
+  values(name: string): Promise<readonly number[]>;
   /** The exposition text and its content type. */
   expose(): Promise<{ readonly text: string; readonly contentType: string }>;
 }
 
-const LATENCY_BUCKETS = [0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10];
+export const LATENCY_BUCKETS = [
+  0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10,
+];
 
 /** Real metrics in a registry of their own (several nodes may live in one process, in tests). */
 export function createMetrics(): Metrics {
@@ -104,6 +110,10 @@ export function createMetrics(): Metrics {
       "How often this node's wall clock was set, by more than a second",
     ),
     ...readersOf(registers),
+    async values(name) {
+      const metric = await registry.getSingleMetric(`jangada_${name}`)?.get();
+      return metric?.values.map(({ value }) => value) ?? [];
+    },
     expose: async () => ({ text: await registry.metrics(), contentType: registry.contentType }),
   };
 }
@@ -127,9 +137,10 @@ function readersOf(registers: Registry[]): Pick<Metrics, "gauge" | "gauges" | "t
         help,
         labelNames: [label],
         registers,
-        collect() {
+        async collect() {
+          const values = await read();
           this.reset();
-          for (const [value, number] of read()) this.labels(value).set(number);
+          for (const [value, number] of values) this.labels(value).set(number);
         },
       });
     },

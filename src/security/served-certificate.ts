@@ -130,11 +130,15 @@ function dateProblem({ validFromMs, expiresAtMs }: CertificatePair, nowMs: numbe
 }
 
 /** Warns once a day. A short-lived certificate is usually renewed with a third of its life left, so its warning waits for the last quarter. */
+export function expiresSoon({ validFromMs, expiresAtMs }: CertificatePair, nowMs: number): boolean {
+  return expiresAtMs - nowMs < Math.min(WARNING_MS, (expiresAtMs - validFromMs) / 4);
+}
+
 function expiryWarner({ clock, logger }: ServedCertificateOptions): (pair: CertificatePair) => void {
   let last = { text: "", atMs: 0 };
   return (pair) => {
     const nowMs = clock.nowMs();
-    const isSoon = pair.expiresAtMs - nowMs < Math.min(WARNING_MS, (pair.expiresAtMs - pair.validFromMs) / 4);
+    const isSoon = expiresSoon(pair, nowMs);
     const text = dateProblem(pair, nowMs) ?? (isSoon ? "the TLS certificate expires soon: renew it" : "");
     if (text === last.text && nowMs - last.atMs < DAY_MS) return;
     last = { text, atMs: nowMs };

@@ -36,6 +36,8 @@ export type { StateRecord } from "./records.js";
 export type { MachineOptions } from "./state.js";
 export type { Topic } from "./topics.js";
 
+import type { ShareView } from "./shared-groups.js";
+
 /** Records are hashed in portions of about this many bytes, so that a large state is never encoded at once. */
 const HASH_CHUNK_BYTES = 1024 * 1024;
 const NOTHING: readonly never[] = Object.freeze([]);
@@ -224,6 +226,11 @@ export class Machine {
     const { sessions, counters } = this.#state;
     const { size, connected, subscriptions } = sessions;
     return { sessions: size, connected, subscriptions, ...counters };
+  }
+
+  /** By the `source` of their subscriptions. */
+  get shares(): ReadonlyMap<number, ShareView> {
+    return this.#state.shares.byNumber;
   }
 
   /** Losses are counted since this machine was constructed. */

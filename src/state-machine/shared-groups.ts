@@ -15,6 +15,10 @@ const NO_GROUPS: readonly SharedGroup[] = Object.freeze([]);
 /** These limits decide results, so they must be equal on all nodes. */
 export type SharedCeilings = Pick<SharedTally, "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax">;
 
+export type ShareView = Pick<SharedGroup, "share" | "filter"> & {
+  readonly backlog: { readonly size: number };
+};
+
 export class SharedGroups {
   readonly #tally: SharedTally;
   readonly #takeNumber: () => number;
@@ -40,6 +44,10 @@ export class SharedGroups {
 
   get size(): number {
     return this.#byNumber.size;
+  }
+
+  get byNumber(): ReadonlyMap<number, ShareView> {
+    return this.#byNumber;
   }
 
   get counts(): Omit<SharedTally, keyof SharedCeilings> {

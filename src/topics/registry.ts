@@ -56,6 +56,8 @@ const NONE: readonly TopicBroker[] = [];
 const CACHED_TOPICS_MAX = 65_536;
 
 export class TopicBrokers {
+  /** Sees every message, with or without a subscriber. */
+  onPublish: ((messages: readonly StoredMessage[]) => void) | null = null;
   readonly #topics: PresentTopics;
   readonly #flusher: Flusher;
   readonly #catchUp: CatchUp;
@@ -93,6 +95,7 @@ export class TopicBrokers {
     const first = messages[0];
     const last = messages[messages.length - 1];
     if (first === undefined || last === undefined) return;
+    this.onPublish?.(messages);
     if (!this.#flusher.advance(first.position, last.position)) return;
     if (this.#byKey.size === 0) return;
     this.#flusher.scheduler.published();

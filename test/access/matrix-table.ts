@@ -91,6 +91,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "PATCH /topic": ["manage", 200, "topic=TOPIC", { retention: {} }],
   "DELETE /topics/{topic}": ["manage", 404],
   "DELETE /topic": ["manage", 404, "topic=TOPIC"],
+  "DELETE /topics": ["manage", 200, "prefix=none/"],
+  "GET /overview": ["metrics", 200],
   "GET /metrics": ["metrics", 200],
   "GET /sessions": ["metrics", 200],
   "GET /sessions/{id}": ["metrics", 404],

@@ -128,6 +128,8 @@ describe("a session", () => {
       since: expect.any(Number),
       subscriptions: 2,
       lag: 2,
+      lagExact: true,
+      lagTrend: null,
       inFlight: 1,
       will: true,
       filters: [
@@ -304,10 +306,12 @@ describe("the clients of a node", () => {
   const client = (id: string, edge: "mqtt" | "sse" = "mqtt"): ConnectedClient => ({
     id,
     edge,
+    meter: null,
+    backlog: () => null,
     view: () => {
       viewed += 1;
       const address = "127.0.0.1:1";
-      return { id, edge, address, connectedAtMs: 5, subscriptions: [], user: "", lag: 0, behind: false };
+      return { id, edge, address, connectedAtMs: 5, subscriptions: [], user: "", behind: false };
     },
   });
   let viewed = 0;

@@ -167,9 +167,9 @@ describe("connections and clients", () => {
       id: "me",
       edge: "mqtt",
       subscriptions: ["a/#", "b"],
-      lag: 0,
       behind: false,
     });
+    expect(server.edge.clients()[0]?.backlog()).toBeNull();
     expect(view?.address).toMatch(/^127\.0\.0\.1:\d+$/);
     client.send("e0 00");
     await client.expectClosed();

@@ -58,7 +58,12 @@ describe("the window of a QoS 1 subscriber", () => {
     publisher.send(Buffer.concat(Array.from({ length: total }, () => publishPacket("w", "x", 1))));
     await quick.take(total * 6);
     await publisher.take(4 * total);
-    await until(() => views().some(({ id, behind, lag }) => id === "slow" && behind && lag > 0));
+    await until(() => views().some(({ id, behind }) => id === "slow" && behind));
+    const backlog = server.edge
+      .clients()
+      .find(({ id }) => id === "slow")
+      ?.backlog();
+    expect(backlog?.cursor).toBeLessThan(server.broker.head);
   });
 });
 

@@ -65,13 +65,16 @@ describe("a reader that does not read", () => {
     for (let i = 0; i < 1_000; i += 1) await broker.perform(command("stall", i));
     await quick.count(1_000);
     expect(slowSink?.isWritable()).toBe(false);
-    const view = host.edge.clients()[0]?.view();
+    const slowest = async () => {
+      const page = await (await fetch(`${host.url}/clients?sort=lag`)).json();
+      return (page as { clients: { behind: boolean; lag: number }[] }).clients[0];
+    };
+    const view = await slowest();
     expect(view?.behind).toBe(true);
     expect(view?.lag).toBeGreaterThan(0);
     for (let i = 0; i < 100; i += 1) await broker.perform(command("stall", i));
     await quick.count(1_100);
-    const later = host.edge.clients()[0]?.view();
-    expect(later?.lag).toBe((view?.lag ?? 0) + 100);
+    await expect.poll(async () => (await slowest())?.lag, { timeout: 10_000 }).toBe((view?.lag ?? 0) + 100);
     quick.close();
     slow.close();
   });

@@ -3,7 +3,13 @@
  * through any position.
  */
 import type { StoredMessage } from "../../src/state-machine/effects.js";
-import type { MessageStore, ReadPage, ReadQuery, TopicSelection } from "../../src/store/message-store.js";
+import type {
+  MessageStore,
+  ReadPage,
+  ReadQuery,
+  TopicSelection,
+  TopicStats,
+} from "../../src/store/message-store.js";
 
 export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecent" | "pageBytes"> {
   readonly messages: StoredMessage[] = [];
@@ -42,6 +48,12 @@ export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecen
     if (query.after < this.recentAbove) return null;
     this.reads += 1;
     return this.#page(query);
+  }
+
+  stats(topicId: number): TopicStats {
+    const kept = this.messages.filter(({ topic }) => topic.id === topicId);
+    const bytes = kept.reduce((sum, { payload }) => sum + payload.length, 0);
+    return { messages: kept.length, bytes, firstPosition: kept[0]?.position ?? 0 };
   }
 
   pageBytes({ bytesMax }: ReadQuery): number {

@@ -6,6 +6,8 @@
 import type { Readiness, TopicView } from "../../src/broker.js";
 import { createHttpEdge, type HttpEdge, type HttpEdgeOptions } from "../../src/edges/http/server.js";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
+import { Meters } from "../../src/overview/meters.js";
+import { Overview } from "../../src/overview/overview.js";
 import { EventIds } from "../../src/replica/event-id.js";
 import { type Clock, systemClock } from "../../src/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/runtime/logger.js";
@@ -70,8 +72,27 @@ export async function startHttpHost(
   const cluster = new FakeCluster(broker);
   const errors: object[] = [];
   const logger: Logger = { ...silentLogger, error: (facts) => void errors.push(facts) };
+  const clock = overrides.clock ?? systemClock;
+  const meters = new Meters(clock);
+  const overview = new Overview({
+    clock,
+    meters,
+    metrics,
+    store: broker.store,
+    machine: () => broker.machine,
+    selection: (filters) => broker.brokers.selection(filters),
+    status: () => broker.status(),
+    clients: () => edge.clients(),
+    clientCount: () => edge.clientCount,
+    disks: () => new Map(),
+    ownProblems: () => [],
+    connectionsAt: async () => null,
+    reportAt: async () => null,
+  });
   const edge: HttpEdge = createHttpEdge({
-    gate: plainGate(broker, overrides.clock ?? systemClock),
+    meters,
+    overview,
+    gate: plainGate(broker, clock),
     node: () => ({
       nodeId: "1",
       version: "0.0.0",

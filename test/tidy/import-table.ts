@@ -50,6 +50,7 @@ const EDGE_VIEW = [
   RUNTIME,
   "src/broker.ts",
   "src/cluster-control.ts",
+  "src/overview/",
   "src/security/",
   ...EDGES_SHARE,
   "src/store/message-store.ts",
@@ -158,8 +159,30 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
   { files: "src/cluster-control.ts", may: ["src/broker.ts"] },
 
+  // Figures for operators: reads the node, changes nothing.
+  {
+    files: "src/overview/",
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "clients/format.ts",
+      "src/broker.ts",
+      "src/replica/retention-report.ts",
+      "src/state-machine/",
+      "src/store/message-store.ts",
+      "src/topic-names/",
+      "src/topics/filter-set.ts",
+      "node:timers/promises",
+      "npm:zod",
+    ],
+  },
+  {
+    files: "src/monitoring.ts",
+    may: [...COMMON, RUNTIME, "src/core.ts", "src/edges/", "src/overview/", "src/security/"],
+  },
+
   // Bytes to commands, batches to bytes. One edge knows nothing of another, but some things are the same for all.
-  { files: "src/edges/edge.ts", may: [] },
+  { files: "src/edges/edge.ts", may: ["src/overview/lags.ts"] },
   { files: "src/edges/socket-budget.ts", may: [] },
   { files: "src/edges/message-properties.ts", may: ["src/errors.ts", "src/commands/command.ts"] },
   { files: "src/edges/retained-queue.ts", may: EDGE_VIEW },
@@ -213,6 +236,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/config/",
       "src/core.ts",
       "src/edges/",
+      "src/monitoring.ts",
       "src/lifecycle.ts",
       "src/replica/",
       "src/security/",
@@ -287,6 +311,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/lifecycle.ts",
       "src/node.ts",
       "src/access/",
+      "src/overview/report.ts",
       "src/security/",
       "src/topic-names/topic-name.ts",
       // `cluster status` words a member's progress as that member's log does.

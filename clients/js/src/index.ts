@@ -14,4 +14,4 @@ export { onLoginChange } from "./login-changes.js";
 export { TopicMessage } from "./message.js";
 export type { Payload, PublishOptions } from "./publishing.js";
 export type { Gap } from "./stream-item.js";
-export type { Retention, RetentionChange, Topic, Topics } from "./topics.js";
+export type { DeletedTopics, Retention, RetentionChange, Topic, TopicSort, Topics } from "./topics.js";

@@ -28,9 +28,22 @@ export interface Topic {
   /** Milliseconds since 1970. */
   readonly createdAt: number;
   readonly retention: Retention;
+  /** Published per second, lately. Older nodes leave it out. */
+  readonly rates?: { readonly messagesIn: number; readonly bytesIn: number };
 }
 
-const TOPIC: Shape<Topic> = {
+export interface DeletedTopics {
+  readonly topics: number;
+  readonly messages: number;
+  readonly bytes: number;
+  /** The first ten names. */
+  readonly first: readonly string[];
+}
+
+/** A figure sorts highest first. */
+export type TopicSort = "name" | "messagesIn" | "bytesIn" | "messages" | "bytes";
+
+const TOPIC: Shape<Omit<Topic, "rates">> = {
   name: "string",
   messages: "number",
   bytes: "number",
@@ -53,11 +66,14 @@ export class Topics {
     this.#credentials = credentials;
   }
 
-  /** All topics whose names begin with `prefix`, by name. */
-  async *list(prefix = "", { signal }: Cancellable = {}): AsyncGenerator<Topic, void, void> {
+  /** All topics whose names begin with `prefix`, by name or by `sort`. */
+  async *list(
+    prefix = "",
+    { signal, sort }: Cancellable & { readonly sort?: TopicSort } = {},
+  ): AsyncGenerator<Topic, void, void> {
     let cursor: string | undefined;
     do {
-      const request = { method: "GET", path: "topics", query: { prefix, cursor }, signal } as const;
+      const request = { method: "GET", path: "topics", query: { prefix, sort, cursor }, signal } as const;
       const page = shaped<{ topics: unknown; next: string | null }>(await this.#ask(request), {
         topics: "object",
         next: "any",
@@ -101,6 +117,21 @@ export class Topics {
     } catch (failure) {
       if (!mayFollowOwnAttempt(failure, "topic_not_found")) throw failure;
     }
+  }
+
+  /** Deletes all topics whose names begin with `prefix`, which must not be empty; `preview` only counts them. */
+  async deleteByPrefix(
+    prefix: string,
+    { preview = false, signal }: Cancellable & { readonly preview?: boolean } = {},
+  ): Promise<DeletedTopics> {
+    const query = { prefix, preview: String(preview) };
+    const answer = await this.#ask({ method: "DELETE", path: "topics", query, signal });
+    return shaped<DeletedTopics>(answer, {
+      topics: "number",
+      messages: "number",
+      bytes: "number",
+      first: "object",
+    });
   }
 
   #ask(request: Request): Promise<unknown> {

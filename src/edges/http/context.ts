@@ -1,9 +1,12 @@
 /** The dependencies and helpers that all routes share. */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Rights } from "../../access/rights.js";
 import type { Broker } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
 import type { Command } from "../../commands/command.js";
 import { JangadaError } from "../../errors.js";
+import type { Meters } from "../../overview/meters.js";
+import type { Overview } from "../../overview/overview.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import type { EdgeMetrics, Metrics } from "../../runtime/metrics.js";
@@ -37,6 +40,8 @@ export interface HttpContext {
   readonly gate: Gate;
   readonly cluster: ClusterControl;
   readonly metrics: EdgeMetrics;
+  readonly meters: Meters;
+  readonly overview: Overview;
   readonly expose: Metrics["expose"];
   readonly logger: Logger;
   readonly clock: Clock;
@@ -94,6 +99,11 @@ export function refusalHeaders(cors: Cors, { headers }: IncomingMessage, { statu
 export function refuse(context: HttpContext, response: ServerResponse, problem: Problem): void {
   context.metrics.refused(problem.code);
   sendProblem(response, problem, refusalHeaders(context.cors, response.req, problem));
+}
+
+/** Gives the request's present rights at each call, since they may change while an answer is put together. */
+export function rightsOf({ gate, guard }: HttpContext, request: IncomingMessage): Promise<() => Rights> {
+  return guard.admit(request, (login) => () => gate.rightsOf(login));
 }
 
 /** Submits a command and waits until it is applied. Rejects with a `JangadaError` when it failed. */

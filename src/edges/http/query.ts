@@ -43,6 +43,10 @@ export class Query {
     }
   }
 
+  names(): readonly string[] {
+    return [...this.#values.keys()];
+  }
+
   /** Every value of an option, in order. */
   all(name: string): readonly string[] {
     return this.#values.get(name) ?? [];
@@ -68,6 +72,14 @@ export class Query {
     if (value === undefined || value === "false") return false;
     if (value === "true") return true;
     throw invalid(`?${name}= is either true or false`);
+  }
+
+  /** One of some words; `undefined` when it is not given. */
+  choice<Word extends string>(name: string, words: readonly Word[]): Word | undefined {
+    const value = this.one(name);
+    const word = words.find((known) => known === value);
+    if (word !== value) throw invalid(`?${name}= is one of ${words.join(", ")}`);
+    return word;
   }
 
   /** A whole decimal number from `min` to `max`. */

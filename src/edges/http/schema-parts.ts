@@ -40,6 +40,12 @@ const LEARNER = { type: "boolean", default: false, description: "Never votes." }
 const CURSOR = { type: ["string", "null"], description: "`cursor` of the next page; null on the last." };
 const NULLABLE_TIMESTAMP = { type: ["integer", "null"], description: TIMESTAMP.description };
 const USER = { type: "string", description: "Empty without a login." };
+const LAG = {
+  lag: { ...COUNT, description: "Kept messages that match and are not yet sent or acknowledged." },
+  lagExact: { type: "boolean", description: "False for an estimate." },
+  lagTrend: { type: ["number", "null"], description: "Growth in messages a second; null while unknown." },
+};
+const RATE = { type: "number", description: "Per second, over the last 5 to 10 seconds." };
 /** A session's fields in a list. */
 const SESSION = {
   clientId: TEXT,
@@ -61,7 +67,7 @@ const SESSION = {
     ...COUNT,
     description: "Replicated ones; those of a session that is not kept are its node's.",
   },
-  lag: { ...COUNT, description: "Positions between what is dealt with and the newest message." },
+  ...LAG,
   inFlight: { ...COUNT, description: "Messages of shares, and of QoS 2 between PUBREC and PUBCOMP." },
   will: { type: "boolean" },
 };
@@ -104,6 +110,17 @@ export function text(description: string): JsonSchema {
 /** A whole number in the query. */
 export function integerQuery(minimum: number, maximum: number, byDefault: number): JsonSchema {
   return { type: "integer", minimum, maximum, default: byDefault };
+}
+
+/** The orders of each list, the default first. */
+export const SORTS = {
+  topics: ["name", "messagesIn", "bytesIn", "messages", "bytes"],
+  clients: ["id", "messagesIn", "bytesIn", "messagesOut", "bytesOut", "lag"],
+  sessions: ["created", "lag"],
+} as const;
+
+export function sortQuery(name: keyof typeof SORTS): JsonSchema {
+  return { type: "string", enum: SORTS[name], description: "A figure sorts highest first, across pages." };
 }
 
 /** Whether a read waits until the node has caught up. */
@@ -199,7 +216,9 @@ export const components = {
     newestId: NULLABLE_ID,
     createdAt: TIMESTAMP,
     retention: { $ref: "Retention#" },
+    rates: object({ messagesIn: RATE, bytesIn: RATE }),
   }),
+  DeletedTopics: object({ topics: COUNT, messages: COUNT, bytes: COUNT, first: list(TEXT) }),
   TopicPage: object({ topics: list({ $ref: "Topic#" }), next: CURSOR }),
   Published: object({ topic: TEXT, id: ID, offset: OFFSET, timestamp: TIMESTAMP }),
   PublishedBatch: object({
@@ -247,12 +266,13 @@ export const components = {
   ),
   Client: object({
     id: TEXT,
-    edge: { type: "string", enum: ["mqtt", "sse"] },
+    edge: { type: "string", enum: ["mqtt", "sse", "http"], description: "`http` only with `sort`." },
     user: USER,
     address: TEXT,
     connectedAt: TIMESTAMP,
     subscriptions: list(TEXT),
-    lag: COUNT,
+    rates: object({ messagesIn: RATE, bytesIn: RATE, messagesOut: RATE, bytesOut: RATE }),
+    ...LAG,
     behind: { type: "boolean" },
   }),
   ClientPage: object({ clients: list({ $ref: "Client#" }), next: CURSOR }),

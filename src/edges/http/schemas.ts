@@ -16,6 +16,7 @@ import {
   propertyHeaderSchemas,
   type RouteSchema,
   ref,
+  sortQuery,
   text,
   topicParam,
   WRITES,
@@ -112,6 +113,7 @@ export const schemas = {
       type: "object",
       properties: {
         prefix: text("Only names that start so."),
+        sort: sortQuery("topics"),
         limit: integerQuery(1, limits.listLimitMax, limits.listLimitDefault),
         cursor: text("`next` of the page before."),
         consistency: consistencyQuery,

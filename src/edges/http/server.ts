@@ -40,6 +40,8 @@ export interface HttpEdgeOptions
   /** Clients of all edges, and how to disconnect one. */
   readonly clients: HttpContext["clients"];
   readonly kick: HttpContext["kick"];
+  readonly meters: HttpContext["meters"];
+  readonly overview: HttpContext["overview"];
   readonly clusterSecret?: HttpContext["clusterSecret"];
   /** Receives each opened WebSocket. */
   readonly serveMqtt: ServeMqtt;
@@ -136,6 +138,10 @@ class NodeHttpEdge implements HttpEdge {
     await this.#listener.ended();
     cancelPoll();
     cancelGrace();
+  }
+
+  get clientCount(): number {
+    return this.#streams.size;
   }
 
   clients(): ReturnType<Edge["clients"]> {

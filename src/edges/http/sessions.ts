@@ -3,16 +3,20 @@
  * protocols.
  */
 import type { FastifyInstance } from "fastify";
-import type { Broker } from "../../broker.js";
 import { SESSION_NEVER_EXPIRES } from "../../commands/command.js";
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
+import { type LagTable, NO_LAG } from "../../overview/lags.js";
+import type { HttpPublisher } from "../../overview/meters.js";
+import { inTurns } from "../../overview/pacing.js";
+import { clientKey, type Lag } from "../../overview/report.js";
 import type { Session, SessionSubscription } from "../../state-machine/session-view.js";
-import type { ClientView, ConnectedClient } from "../edge.js";
+import type { ConnectedClient } from "../edge.js";
 import { requires } from "./access/requirement.js";
 import { awaitConsistency } from "./consistency.js";
 import { type HttpContext, submitted } from "./context.js";
 import { askedPage, pageOf, Query } from "./query.js";
+import { Ranking } from "./ranking.js";
 import {
   consistencyQuery,
   integerQuery,
@@ -21,6 +25,8 @@ import {
   NO_CONTENT,
   problems,
   type RouteSchema,
+  SORTS,
+  sortQuery,
   text,
   WRITES,
 } from "./schema-parts.js";
@@ -30,7 +36,7 @@ const SESSIONS_PREFIX = "/sessions/";
 const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
 
 /** A session as JSON. Times are milliseconds since 1970. */
-interface SessionJson {
+interface SessionJson extends Lag {
   readonly clientId: string;
   /** "" without a login. */
   readonly user: string;
@@ -47,8 +53,6 @@ interface SessionJson {
   /** When the present connection began, or the last one ended. */
   readonly since: number;
   readonly subscriptions: number;
-  /** Positions between a kept session's cursor and the head; 0 without a subscription. */
-  readonly lag: number;
   /** Replicated open exchanges: shared messages, and QoS 2 between PUBREC and PUBCOMP. */
   readonly inFlight: number;
   readonly will: boolean;
@@ -62,8 +66,8 @@ function receivedOf({ live, passes, listed }: Session): number {
   return [live, ...passes].reduce((sum, { received }) => sum + received.length, inListings);
 }
 
-function sessionJson({ head }: Pick<Broker, "head">, session: Session): SessionJson {
-  const { clientId, owner, isKept, expirySeconds, endsAtMs, createdAtMs, sinceMs, live, shared } = session;
+function sessionJson(lags: LagTable, session: Session): SessionJson {
+  const { clientId, owner, isKept, expirySeconds, endsAtMs, createdAtMs, sinceMs, shared } = session;
   const subscriptions = session.subscriptions.filter(isStanding).length;
   return {
     clientId,
@@ -76,7 +80,7 @@ function sessionJson({ head }: Pick<Broker, "head">, session: Session): SessionJ
     createdAt: createdAtMs,
     since: sinceMs,
     subscriptions,
-    lag: isKept && subscriptions > 0 ? Math.max(0, head - live.through) : 0,
+    ...(lags.get(clientId) ?? NO_LAG),
     inFlight: shared.length + receivedOf(session),
     will: session.will !== null,
   };
@@ -97,15 +101,33 @@ function clientIdOf(url: string): string {
 
 export function addSessionRoutes(app: FastifyInstance, context: HttpContext): void {
   const { broker } = context;
+  const { lags } = context.overview;
+  const ranking = new Ranking(context.clock);
+
+  const byLag = async (query: Query) => {
+    const { rows, next } = await ranking.page(query, async (visit) => {
+      const all = await lags.ofAllSessions();
+      const sessions = broker.sessions(0, Number.POSITIVE_INFINITY);
+      await inTurns(sessions, ({ clientId }) => visit(clientId, all.get(clientId)?.lag ?? 0));
+    });
+    return { rows: rows.flatMap((clientId) => broker.sessionOf(clientId) ?? []), next };
+  };
+
+  const byAge = (query: Query) => {
+    const { after, limit } = askedPage(query, (key) => NUMBER.test(key));
+    return pageOf(broker.sessions(Number(after), limit + 1), limit, ({ number }) => String(number));
+  };
 
   app.get("/sessions", requires("monitor", schemas.listSessions), async (request) => {
     const url = request.raw.url ?? "";
-    const { after, limit } = askedPage(new Query(url), (key) => NUMBER.test(key));
+    const query = new Query(url);
+    const isByLag = query.choice("sort", SORTS.sessions) === "lag";
     await awaitConsistency(context, url);
-    const { rows, next } = pageOf(broker.sessions(Number(after), limit + 1), limit, ({ number }) =>
-      String(number),
-    );
-    return { sessions: rows.map((session) => sessionJson(broker, session)), next };
+    const { rows, next } = isByLag ? await byLag(query) : byAge(query);
+    const counted = await lags.ofSessions(rows);
+    const sessions = rows.map((session) => sessionJson(counted, session));
+    // A page is counted later and more exactly than the whole list.
+    return { sessions: isByLag ? sessions.sort((one, other) => other.lag - one.lag) : sessions, next };
   });
 
   app.get("/sessions/:id", requires("monitor", schemas.showSession), async (request) => {
@@ -115,7 +137,7 @@ export function addSessionRoutes(app: FastifyInstance, context: HttpContext): vo
     const session = broker.sessionOf(clientId);
     if (session === undefined) throw new JangadaError("session_not_found");
     const filters = session.subscriptions.filter(isStanding).map(filterJson);
-    return { ...sessionJson(broker, session), filters };
+    return { ...sessionJson(await lags.ofSessions([session]), session), filters };
   });
 
   app.delete("/sessions/:id", requires("admin", schemas.forgetSession), async (request, reply) => {
@@ -127,19 +149,36 @@ export function addSessionRoutes(app: FastifyInstance, context: HttpContext): vo
 
 const CLIENTS_PREFIX = "/clients/";
 
-/** The sort key. Client ids have no control characters, so the separator is unambiguous. */
-function keyOf({ id, edge }: Pick<ConnectedClient, "id" | "edge">): string {
-  return `${id}\n${edge}`;
+async function listClients(context: HttpContext, ranking: Ranking, query: Query): Promise<object> {
+  const { meters, overview } = context;
+  const sort = query.choice("sort", SORTS.clients);
+  const lags = await overview.lags.ofConnections();
+  // The plain list is of connections, each of which can be disconnected.
+  const publishers = sort === undefined ? [] : meters.httpPublishers.values();
+  const all = new Map<string, ConnectedClient | HttpPublisher>();
+  await inTurns([...context.clients(), ...publishers], (client) => all.set(clientKey(client), client));
+  const { rows, next } =
+    sort === undefined || sort === "id"
+      ? pageByKey(query, [...all.keys()])
+      : await ranking.page(query, (visit) =>
+          inTurns(all, ([key, { meter }]) =>
+            visit(key, (sort === "lag" ? lags.get(key)?.lag : meter?.[sort]) ?? 0),
+          ),
+        );
+  const { seconds } = meters;
+  const clients = rows.flatMap((key) => {
+    const client = all.get(key);
+    if (client === undefined) return [];
+    const { connectedAtMs: connectedAt, ...view } = client.view();
+    const rates = meters.rates(client.meter, seconds);
+    return { subscriptions: [], behind: false, ...view, connectedAt, rates, ...(lags.get(key) ?? NO_LAG) };
+  });
+  return { clients, next };
 }
 
-const byKey = (one: ConnectedClient, other: ConnectedClient): number => {
-  const [key, otherKey] = [keyOf(one), keyOf(other)];
-  if (key === otherKey) return 0;
-  return key < otherKey ? -1 : 1;
-};
-
-function clientJson({ connectedAtMs, ...client }: ClientView): object {
-  return { ...client, connectedAt: connectedAtMs };
+function pageByKey(query: Query, keys: readonly string[]): ReturnType<typeof pageOf<string>> {
+  const { after, limit } = askedPage(query, (key) => key.includes("\n"));
+  return pageOf(keys.filter((key) => after === null || key > after).sort(), limit, (key) => key);
 }
 
 /** Ends a client's connection. False when there is none on any node. */
@@ -153,15 +192,11 @@ async function disconnect(context: HttpContext, clientId: string): Promise<boole
 }
 
 export function addClientRoutes(app: FastifyInstance, context: HttpContext): void {
-  app.get("/clients", requires("monitor", schemas.clients), async (request) => {
-    const { after, limit } = askedPage(new Query(request.raw.url ?? ""), (key) => key.includes("\n"));
-    const found = [...context.clients()]
-      .sort(byKey)
-      .filter((client) => after === null || keyOf(client) > after)
-      .slice(0, limit + 1);
-    const { rows, next } = pageOf(found, limit, keyOf);
-    return { clients: rows.map((client) => clientJson(client.view())), next };
-  });
+  const ranking = new Ranking(context.clock);
+
+  app.get("/clients", requires("monitor", schemas.clients), (request) =>
+    listClients(context, ranking, new Query(request.raw.url ?? "")),
+  );
 
   app.delete("/clients/:id", requires("admin", schemas.kickClient), async (request, reply) => {
     const clientId = decodeSegment(pathBelow(CLIENTS_PREFIX, request.raw.url ?? ""));
@@ -191,7 +226,10 @@ const schemas = {
     operationId: "listSessions",
     tags: ["sessions"],
     summary: "Lists the MQTT sessions of the whole group, oldest first",
-    querystring: { type: "object", properties: { ...page, consistency: consistencyQuery } },
+    querystring: {
+      type: "object",
+      properties: { ...page, sort: sortQuery("sessions"), consistency: consistencyQuery },
+    },
     response: { 200: json("SessionPage", "A page."), ...problems("invalid_request", "no_leader") },
   },
   showSession: {
@@ -217,7 +255,7 @@ const schemas = {
     operationId: "clients",
     tags: ["operations"],
     summary: "Who is connected to this node, over all protocols",
-    querystring: { type: "object", properties: page },
+    querystring: { type: "object", properties: { ...page, sort: sortQuery("clients") } },
     response: { 200: json("ClientPage", "A page, by id."), ...problems("invalid_request") },
   },
   kickClient: {

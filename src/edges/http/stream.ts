@@ -7,6 +7,8 @@ import type { ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Login } from "../../access/model.js";
 import { limits } from "../../limits.js";
+import type { Backlog } from "../../overview/lags.js";
+import type { Meter, Meters } from "../../overview/meters.js";
 import type { EdgeMetrics } from "../../runtime/metrics.js";
 import type { FilterSet } from "../../topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../topics/subscriber.js";
@@ -38,11 +40,10 @@ export interface StreamOptions {
   readonly startId: string | null;
   readonly connectedAtMs: number;
   readonly metrics: EdgeMetrics;
+  readonly meters: Meters;
   /** Runs a task in a later turn of the event loop. */
   readonly soon: (task: () => void) => void;
   readonly eventId: (position: number) => string;
-  /** Position of the newest message. */
-  readonly head: () => number;
   /** Called when either side has ended the stream, possibly more than once. */
   readonly closed: (stream: EventStream) => void;
   readonly failed: (error: unknown) => void;
@@ -50,6 +51,7 @@ export interface StreamOptions {
 
 export class EventStream implements SubscriberSink, ConnectedClient {
   readonly id: string;
+  meter: Meter | null = null;
   readonly #options: StreamOptions;
   readonly #socket: Socket;
   readonly #address: string;
@@ -102,15 +104,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   deliver(batch: DeliveryBatch): number {
-    const { format, metrics, retained } = this.#options;
+    const { format, retained } = this.#options;
     if (!retained.isEmpty) return batch.after;
     const encoded = batch.encodedBy(format.encoder);
     this.#hasBegun = true;
-    if (encoded.messages > 0) {
-      this.#write(encoded);
-      metrics.messagesOut.inc(encoded.messages);
-      metrics.bytesOut.inc(encoded.bare.length);
-    }
+    if (encoded.messages > 0) this.#send(encoded);
     return batch.through;
   }
 
@@ -181,7 +179,6 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   view(): ClientView {
     const { connectedAtMs, filters } = this.#options;
-    const head = this.#options.head();
     return {
       id: this.id,
       edge: this.edge,
@@ -189,9 +186,21 @@ export class EventStream implements SubscriberSink, ConnectedClient {
       address: this.#address,
       connectedAtMs,
       subscriptions: filters.asked.map(({ filter }) => filter),
-      lag: Math.max(0, head - (this.#subscription?.cursor ?? head)),
       behind: this.#subscription?.behind ?? false,
     };
+  }
+
+  backlog(): Backlog | null {
+    if (!this.#subscription?.behind) return null;
+    return { cursor: this.#subscription.cursor, subscriptions: this.#filters.asked, unacknowledged: 0 };
+  }
+
+  #send(encoded: SharedBytes & { readonly messages: number }): void {
+    const { meters, metrics } = this.#options;
+    this.#write(encoded);
+    metrics.messagesOut.inc(encoded.messages);
+    metrics.bytesOut.inc(encoded.bare.length);
+    meters.of(this).sent(encoded.messages, encoded.bare.length);
   }
 
   #write(bytes: SharedBytes): void {
@@ -211,16 +220,13 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   /** Sends retained messages as fast as the client reads, then the start id. Live messages wait behind the cursor. */
   #sendRetained(): void {
-    const { filters, format, metrics, retained, soon, startId } = this.#options;
+    const { filters, format, retained, soon, startId } = this.#options;
     for (let page = 0; !retained.isEmpty && !this.#over && this.#hasRoom(); page += 1) {
       if (page === RETAINED_PAGES_PER_TURN) {
         soon(this.#drained);
         return;
       }
-      const encoded = format.retained(retained.next(RETAINED_PAGE_MESSAGES, filters));
-      this.#write(encoded);
-      metrics.messagesOut.inc(encoded.messages);
-      metrics.bytesOut.inc(encoded.bare.length);
+      this.#send(format.retained(retained.next(RETAINED_PAGE_MESSAGES, filters)));
     }
     if (this.#isPlaced || this.#over || !retained.isEmpty) return;
     this.#isPlaced = true;
@@ -233,6 +239,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#options.retained.clear();
     this.#subscription?.close();
     this.#subscription = null;
+    this.#options.meters.clients.delete(this);
     this.#options.closed(this);
   }
 }

@@ -59,7 +59,7 @@ export class EventStreams {
     login: Login,
     extraHeaders: Readonly<Record<string, string>>,
   ): void {
-    const { broker, clock, gate, logger, metrics } = this.#context;
+    const { broker, clock, gate, logger, meters, metrics } = this.#context;
     const { socket } = response;
     if (response.destroyed || socket === null || socket.destroyed) return;
     const { format, start } = plan;
@@ -84,8 +84,8 @@ export class EventStreams {
       connectedAtMs: clock.nowMs(),
       soon: (task) => void clock.soon(task),
       metrics,
+      meters,
       eventId: (position) => broker.eventId(position),
-      head: () => broker.head,
       closed: () => {
         if (!this.#open.delete(id)) return;
         cancelExpiry();
@@ -110,6 +110,10 @@ export class EventStreams {
       else if (filters !== stream.filters) widened.set(stream, filters);
     }
     for (const [stream, filters] of widened) stream.widen(filters);
+  }
+
+  get size(): number {
+    return this.#open.size;
   }
 
   clients(): readonly ConnectedClient[] {

@@ -3,6 +3,8 @@
  * outlives the connection is in the replicated session.
  */
 import { JangadaError } from "../../errors.js";
+import type { Backlog } from "../../overview/lags.js";
+import type { Meter } from "../../overview/meters.js";
 import { hasRates } from "../../security/usage.js";
 import type { DisplacedReason } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/session-view.js";
@@ -80,6 +82,7 @@ export class Client implements PacketHandler, ConnectedClient {
   readonly delivery: Delivery;
   /** Set during a re-authentication (MQTT 5.0, 4.12.1). */
   reauthentication: Authentication | null = null;
+  meter: Meter | null = null;
   readonly #keepAlive: KeepAlive;
   readonly #connectedAtMs: number;
   /** Made for the first publish of a user with rate limits. */
@@ -142,9 +145,16 @@ export class Client implements PacketHandler, ConnectedClient {
       address: this.connection.address,
       connectedAtMs: this.#connectedAtMs,
       subscriptions: this.subscriptions.all().map(nameOf).sort(),
-      lag: this.delivery.lag,
       behind: this.delivery.isBehind,
     };
+  }
+
+  backlog(): Backlog | null {
+    return this.delivery.backlog();
+  }
+
+  sent(messages: number, bytes: number): void {
+    this.context.meters?.of(this).sent(messages, bytes);
   }
 
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
@@ -295,6 +305,7 @@ export class Client implements PacketHandler, ConnectedClient {
     this.access.end();
     const { sentThrough } = this.delivery.close();
     this.context.clients.remove(this);
+    this.context.meters?.clients.delete(this);
     this.context.sysBoard.leave(this.delivery);
     if (this.#isDisplaced) return;
     const { number: session, epoch } = this.session;
@@ -320,6 +331,7 @@ export class Client implements PacketHandler, ConnectedClient {
     return new Delivery({
       context: context.delivery,
       outlet: connection,
+      meter: this,
       access: this.access,
       level,
       session,

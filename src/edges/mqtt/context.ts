@@ -1,5 +1,6 @@
 /** The options and the state that all connections of one MQTT edge share. */
 import type { Broker } from "../../broker.js";
+import type { Meters } from "../../overview/meters.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import type { EdgeMetrics } from "../../runtime/metrics.js";
@@ -21,6 +22,7 @@ export interface MqttEdgeOptions extends TransportOptions {
   readonly broker: Broker;
   readonly gate: Gate;
   readonly metrics: EdgeMetrics;
+  readonly meters?: Meters;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly random: Random;

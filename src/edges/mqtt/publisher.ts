@@ -118,6 +118,7 @@ export class Publisher {
     if (messages === 0) return;
     context.metrics.messagesIn.inc(messages);
     context.metrics.bytesIn.inc(bytes);
+    context.meters?.of(this.#client).received(messages, bytes);
   }
 
   /** A packet with both a name and an alias defines the alias (3.3.2.3.4). `null` for a topic that takes no publishes. */

@@ -148,6 +148,10 @@ class MqttServer implements MqttEdge, SessionListener {
     this.#connect(stream, address, channel);
   }
 
+  get clientCount(): number {
+    return this.#context.clients.size;
+  }
+
   clients(): readonly ConnectedClient[] {
     return this.#context.clients.all();
   }

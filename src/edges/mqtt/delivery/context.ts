@@ -52,6 +52,7 @@ export interface Outlet {
 export interface DeliveryOptions {
   readonly context: DeliveryContext;
   readonly outlet: Outlet;
+  readonly meter?: { sent(messages: number, bytes: number): void };
   /** Has the present rights of the client. */
   readonly access: { readonly rights: Rights };
   readonly level: 4 | 5;

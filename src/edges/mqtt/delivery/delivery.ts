@@ -13,6 +13,7 @@
  * anything after it, is sent.
  */
 import type { SubscriptionOptions } from "../../../commands/command.js";
+import type { Backlog } from "../../../overview/lags.js";
 import type { SharedItem, StoredMessage } from "../../../state-machine/effects.js";
 import type { Session } from "../../../state-machine/session-view.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
@@ -54,9 +55,11 @@ export class Delivery implements Pump, LiveOwner {
     this.#live = new LiveSource(options, this.#sender, this);
   }
 
-  /** Positions between the client and the head; 0 without a subscription. */
-  get lag(): number {
-    return Math.max(0, this.#options.context.broker.head - this.#live.cursor);
+  backlog(): Backlog | null {
+    const { isBehind, cursor } = this.#live;
+    const { unacknowledged } = this.#outbox;
+    if (!isBehind && unacknowledged === 0) return null;
+    return { cursor, subscriptions: isBehind ? this.#live.stretches() : [], unacknowledged };
   }
 
   /** Served from memory or the store instead of live. */

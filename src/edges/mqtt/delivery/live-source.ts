@@ -261,10 +261,10 @@ export class LiveSource implements SubscriberSink {
   }
 
   #wayFrom(after: number): FilterWay {
-    return wayOf(() => this.#stretches(), after, this.#options.session.number);
+    return wayOf(() => this.stretches(), after, this.#options.session.number);
   }
 
-  #stretches(): readonly Stretch[] {
+  stretches(): readonly Stretch[] {
     const { session, context } = this.#options;
     if (session.isKept) {
       const { subscriptions = [], sentThrough = 0 } = context.broker.session(session.number) ?? {};

@@ -81,6 +81,10 @@ export class Outbox {
     return this.#window - this.#held.length;
   }
 
+  get unacknowledged(): number {
+    return Math.min(this.#options.receiveMax, limits.inflightMax) - this.table.free + this.#held.length;
+  }
+
   /** Whether `writeShared` may be called. */
   get takesSharedBytes(): boolean {
     return this.#aliases === null && this.#held.length === 0 && this.#awaitedReport <= this.#committedReport;
@@ -241,10 +245,11 @@ export class Outbox {
 
   #write(bytes: Buffer, packets: number): void {
     if (packets === 0 || this.#isClosed) return;
-    const { outlet, context } = this.#options;
+    const { outlet, context, meter } = this.#options;
     outlet.send(bytes);
     this.#stream.look(outlet.backlogBytes);
     context.metrics.messagesOut.inc(packets);
     context.metrics.bytesOut.inc(bytes.length);
+    meter?.sent(packets, bytes.length);
   }
 }

@@ -1,0 +1,195 @@
+/** The lag of connections, sessions and shares, with its trend. It is counted on request only. */
+import type { Session, SessionSubscription } from "../state-machine/session-view.js";
+import type { Filter } from "../topics/filter-set.js";
+import { type Metered, rounded } from "./meters.js";
+import { inTurns, rationed } from "./pacing.js";
+import { clientKey, type Lag } from "./report.js";
+import { type Cursors, UnreadCounter, type UnreadSources } from "./unread.js";
+
+/** A subscription; one without a range has always been in force. */
+type Stretch = Filter & Partial<Pick<SessionSubscription, "share" | "since" | "until">>;
+
+/** The messages that a connection is owed. */
+export interface Backlog {
+  readonly cursor: number;
+  readonly subscriptions: readonly Stretch[];
+  readonly unacknowledged: number;
+}
+
+export interface Subscriber extends Metered {
+  /** `null` while the client is live and has acknowledged everything. */
+  backlog(): Backlog | null;
+}
+
+/** Readers without lag are left out. */
+export type LagTable = ReadonlyMap<string, Lag>;
+
+export interface LagSources extends UnreadSources {
+  readonly clients: () => readonly Subscriber[];
+  /** A member's `ofConnections`, this node's too; `null` without an answer. */
+  readonly connectionsAt: (node: string) => Promise<LagTable | null>;
+}
+
+interface Reader {
+  readonly key: string;
+  readonly cursors: Cursors;
+  /** Messages that count besides those above the cursors. */
+  readonly more: number;
+  /** Messages a second that the reader takes; `null` when rates do not tell its trend. */
+  readonly outflow: number | null;
+}
+
+type Look = { readonly lag: number; readonly atMs: number };
+
+export const NO_LAG: Lag = { lag: 0, lagExact: true, lagTrend: 0 };
+
+/** A trend compares with an earlier look of an age between these. */
+const TREND_MS_MIN = 4_000;
+const TREND_MS_MAX = 60_000;
+/** The counter's reads are kept this long after the last question. */
+const READS_KEPT_MS = 600_000;
+/** Counting everything takes at most a fifth of the node's time, however often it is asked for. */
+const REST_FACTOR = 4;
+
+export class Lags {
+  /** This node's connections, by `clientKey`. */
+  readonly ofConnections: () => Promise<LagTable>;
+  /** By client id. */
+  readonly ofAllSessions: () => Promise<LagTable>;
+  readonly #sources: LagSources;
+  readonly #counter: UnreadCounter;
+  readonly #looks = new Map<string, { older: Look | null; newer: Look }>();
+  #askedAtMs = 0;
+
+  constructor(sources: LagSources) {
+    const { clock, machine } = sources;
+    this.#sources = sources;
+    this.#counter = new UnreadCounter(sources);
+    this.ofConnections = rationed(clock, REST_FACTOR, () => this.#countConnections());
+    this.ofAllSessions = rationed(clock, REST_FACTOR, () =>
+      this.ofSessions(machine().sessions(0, Number.POSITIVE_INFINITY)),
+    );
+  }
+
+  /**
+   * By client id. A connected session has the lag of its connection, because the replicated cursor does not follow
+   * deliveries at QoS 0.
+   */
+  async ofSessions(sessions: readonly Session[]): Promise<LagTable> {
+    const nodes = new Set<string>();
+    for (const { owner } of sessions) if (owner !== null) nodes.add(owner.node);
+    const ask = async (node: string) => [node, await this.#sources.connectionsAt(node)] as const;
+    const connections = new Map(await Promise.all([...nodes].map(ask)));
+    const lags = new Map<string, Lag>();
+    const readers: Reader[] = [];
+    const add = (session: Session): void => {
+      const table = connections.get(session.owner?.node ?? "");
+      const lag = table?.get(clientKey({ id: session.clientId, edge: "mqtt" }));
+      if (lag) lags.set(session.clientId, lag);
+      else if (!table) readers.push(this.#readerOf(session));
+    };
+    await inTurns(sessions, add, ({ subscriptions }) => 4 + subscriptions.length);
+    return this.#count(readers, lags);
+  }
+
+  ofOfflineSessions(): Promise<LagTable> {
+    const sessions = this.#sources.machine().sessions(0, Number.POSITIVE_INFINITY);
+    return this.ofSessions(sessions.filter(({ owner }) => owner === null));
+  }
+
+  /** By `$share/name/filter`: the messages that wait for a member with room. */
+  ofShares(): LagTable {
+    const lags = new Map<string, Lag>();
+    for (const { share, filter, backlog } of this.#sources.machine().shares.values()) {
+      if (backlog.size === 0) continue;
+      const name = `$share/${share}/${filter}`;
+      lags.set(name, { lag: backlog.size, lagExact: true, lagTrend: this.#trend(`\n${name}`, backlog.size) });
+    }
+    return lags;
+  }
+
+  /** Frees the memory of questions that were not repeated. */
+  step(): void {
+    const nowMs = this.#sources.clock.monotonicMs();
+    if (nowMs - this.#askedAtMs > READS_KEPT_MS) this.#counter.forget();
+    for (const [key, { newer }] of this.#looks) {
+      if (nowMs - newer.atMs < TREND_MS_MAX) break;
+      this.#looks.delete(key);
+    }
+  }
+
+  async #countConnections(): Promise<LagTable> {
+    const { clients, machine, meters } = this.#sources;
+    const readers: Reader[] = [];
+    await inTurns(clients(), (client) => {
+      const backlog = client.backlog();
+      if (backlog === null) return;
+      const cursors = cursorsOf(backlog.subscriptions, backlog.cursor);
+      const waiting = client.edge === "mqtt" ? this.#waitingFor(machine().sessionOf(client.id)) : 0;
+      const outflow = waiting > 0 || cursors.size === 0 ? null : meters.rates(client.meter).messagesOut;
+      readers.push({ key: clientKey(client), cursors, more: backlog.unacknowledged + waiting, outflow });
+    });
+    return this.#count(readers, new Map());
+  }
+
+  #readerOf(session: Session): Reader {
+    const { clientId, live, listed, owner, shared, subscriptions } = session;
+    // A subscription of QoS 0 gets no backlog when its client returns.
+    const owed = subscriptions.filter(({ qos }) => qos > 0);
+    const open = listed?.filter(({ source }) => source === 0).length ?? 0;
+    const waiting = this.#waitingFor(session);
+    return {
+      key: clientId,
+      cursors: cursorsOf(owed, Math.max(live.through, live.listedThrough)),
+      more: open - live.done.length + shared.length + waiting,
+      outflow: owner === null && waiting === 0 ? 0 : null,
+    };
+  }
+
+  /** Messages that wait in the session's shares. */
+  #waitingFor(session: Session | undefined): number {
+    const { shares } = this.#sources.machine();
+    const subscriptions = session?.subscriptions ?? [];
+    return subscriptions.reduce((sum, { source }) => sum + (shares.get(source)?.backlog.size ?? 0), 0);
+  }
+
+  async #count(readers: readonly Reader[], lags: Map<string, Lag>): Promise<LagTable> {
+    this.#askedAtMs = this.#sources.clock.monotonicMs();
+    await this.#counter.count(readers, ({ key, more, outflow }, { messages, isExact, inflow }) => {
+      const lag = Math.max(0, messages + more);
+      if (lag === 0 && isExact) return;
+      // The difference of two estimates is mostly their error.
+      const seen = isExact ? this.#trend(key, lag) : null;
+      const lagTrend = seen ?? (outflow === null ? null : rounded(inflow - outflow));
+      lags.set(key, { lag, lagExact: isExact, lagTrend });
+    });
+    return lags;
+  }
+
+  /** Growth a second since an earlier look; `null` without one. */
+  #trend(key: string, lag: number): number | null {
+    const atMs = this.#sources.clock.monotonicMs();
+    let looks = this.#looks.get(key);
+    if (looks === undefined || atMs - looks.newer.atMs >= TREND_MS_MIN) {
+      looks = { older: looks?.newer ?? null, newer: { lag, atMs } };
+      // Keeps the map in the order of age.
+      this.#looks.delete(key);
+      this.#looks.set(key, looks);
+    }
+    const { older } = looks;
+    return older && rounded((1_000 * (lag - older.lag)) / (atMs - older.atMs));
+  }
+}
+
+/** A replaced subscription keeps its backlog (MQTT-3.8.4-4); a removed one does not. */
+function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
+  const cursors = new Map<string, number>();
+  const goesOnAt = new Map<string, number>();
+  const newestFirst = [...subscriptions].sort((one, other) => (other.since ?? 0) - (one.since ?? 0));
+  for (const { filter, share, since = 0, until, within = [filter] } of newestFirst) {
+    if (share || (Number.isFinite(until) && goesOnAt.get(filter) !== until)) continue;
+    goesOnAt.set(filter, since);
+    for (const part of within) cursors.set(part, Math.max(cursor, since));
+  }
+  return cursors;
+}

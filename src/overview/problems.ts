@@ -1,0 +1,195 @@
+/** The rules by which figures become problems, each with its cause and remedy. Pure. */
+import { formatBytes, formatNumber, formatSpan, quoted } from "../../clients/format.js";
+import type { NodeStatus } from "../broker.js";
+import { limits } from "../limits.js";
+import type { EarlyTopic } from "../replica/retention-report.js";
+import type { ClientRow, Lag, NodeReport, Problem } from "./report.js";
+
+/** The part of a ceiling or a disk above which its use is a problem. */
+const HIGH = 0.8;
+/** A flood is at least one of these a second, and so many times the average of all other clients. */
+const FLOOD = { messagesIn: 500, bytesIn: 5 * 1024 * 1024, times: 10 };
+/** A reader is slow when it lags by so many messages, and by more than it takes in so many seconds. */
+const SLOW = { messages: 1_000, seconds: 2 };
+const HOUR_MS = 3_600_000;
+
+export interface Ceiling {
+  readonly subject: string;
+  readonly used: number;
+  readonly max: number;
+  readonly remedy: string;
+  /** Equal on all nodes, so it is reported once. */
+  readonly isReplicated?: boolean;
+}
+
+export interface DiskUse {
+  readonly state: string;
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+}
+
+function problem(
+  kind: string,
+  isCritical: boolean,
+  fields: Pick<Problem, "cause" | "remedy"> & Partial<Problem>,
+): Problem {
+  return {
+    kind,
+    severity: isCritical ? "critical" : "warning",
+    node: null,
+    subject: "",
+    topics: [],
+    ...fields,
+  };
+}
+
+const whole = (value: number): string => formatNumber(Math.round(value));
+const percent = (part: number): string => `${Math.floor(100 * part)}%`;
+
+export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<Problem> {
+  const voters = members.filter(({ role }) => role !== "learner");
+  const alive = voters.filter((voter) => voter.alive).length;
+  const spare = alive - Math.floor(voters.length / 2) - 1;
+  if (leaderId === "")
+    yield problem("no_leader", true, {
+      cause: `Node ${nodeId} knows no leader and refuses writes. It reaches ${alive} of ${voters.length} voters.`,
+      remedy:
+        "Start the missing nodes and check the network. If most are lost for good, see `jangada recover --help`.",
+    });
+  for (const { id: node, role } of members.filter((member) => !member.alive)) {
+    const isVital = role !== "learner" && spare <= 0;
+    yield problem("member_down", isVital, {
+      node,
+      cause: `Node ${node} does not answer.${isVital && spare === 0 ? " One more failure stops all writes." : ""}`,
+      remedy: `Read its log and start it again. If it is lost for good, run \`jangada cluster remove ${node}\` and add a new node.`,
+    });
+  }
+}
+
+/** Only the leader knows the progress of all members. */
+export function* returnProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<Problem> {
+  for (const { id: node, catchUp } of nodeId === leaderId ? members : []) {
+    if (catchUp === undefined) continue;
+    const { by, bytesLeft, bytesTotal, secondsLeft } = catchUp;
+    const time = secondsLeft === null ? "" : `, about ${formatSpan(1_000 * secondsLeft)}`;
+    yield problem("member_returning", false, {
+      node,
+      cause: `Node ${node} catches up by ${by}: ${formatBytes(bytesLeft)} of ${formatBytes(bytesTotal)} left${time}.`,
+      remedy:
+        "Restart no other node until it is done. If it does not gain, check its disk, processor and network.",
+    });
+  }
+}
+
+export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Problem> {
+  for (const [node, { state, freeBytes, totalBytes }] of disks) {
+    const used = 1 - freeBytes / totalBytes;
+    const free = `${formatBytes(freeBytes)} of ${formatBytes(totalBytes)} free`;
+    const remedy =
+      "Delete large topics (`jangada topics ls --sort bytes`), lower `--retention-bytes`, or enlarge the disk.";
+    const effect = state === "paused" ? "takes no entries and serves no clients" : "refuses publishes";
+    if (state !== "ok") {
+      const cause = `The disk of node ${node} is full (${free}), so the node ${effect}.`;
+      yield problem("disk_full", true, { node, cause, remedy });
+    } else if (used > HIGH) {
+      const cause = `The disk of node ${node} is ${percent(used)} full (${free}).`;
+      yield problem("disk_low", false, { node, cause, remedy });
+    }
+  }
+}
+
+export function* ceilingProblems(node: string, ceilings: Iterable<Ceiling>): Iterable<Problem> {
+  for (const { subject, used, max, remedy, isReplicated } of ceilings) {
+    if (used <= HIGH * max) continue;
+    const place = isReplicated ? "The cluster" : `Node ${node}`;
+    const cause = `${place} has ${whole(used)} of at most ${whole(max)} ${subject} (${percent(used / max)}).`;
+    yield problem("ceiling", used >= max, { node: isReplicated ? null : node, subject, cause, remedy });
+  }
+}
+
+export function certificateProblem(node: string, leftMs: number): Problem {
+  const when = leftMs > 0 ? `expires in ${formatSpan(leftMs)}` : `expired ${formatSpan(-leftMs)} ago`;
+  return problem("certificate", leftMs <= 0, {
+    node,
+    cause: `The TLS certificate of node ${node}, or its issuer, ${when}.`,
+    remedy: "Replace the files of `--tls-cert` and `--tls-key`; the node takes them without a restart.",
+  });
+}
+
+/** The names of topics stay out of the text, because a user may not be allowed to see them. */
+export function* removalProblems(
+  node: string,
+  { latest, lost, nowMs }: { latest: readonly EarlyTopic[]; lost: number; nowMs: number },
+): Iterable<Problem> {
+  const recent = latest.filter(({ atMs }) => nowMs - atMs < HOUR_MS);
+  const own = recent.filter(({ isProtected }) => isProtected);
+  const limit = own.length > 0 ? "their topics' own retention" : "`--retention-age`";
+  if (recent.length > 0)
+    yield problem("removed_early", own.length > 0, {
+      node,
+      topics: (own.length > 0 ? own : recent).map(({ topic }) => topic),
+      cause: `In the last hour node ${node} reached \`--retention-bytes\` and removed messages within ${limit}.`,
+      remedy:
+        "Raise `--retention-bytes`, or shorten the retention of large topics (`jangada topics ls --sort bytes`).",
+    });
+  if (lost > 0)
+    yield problem("messages_lost", true, {
+      node,
+      cause: `In the last hour node ${node} removed up to ${whole(lost)} messages that sessions or shares still needed.`,
+      remedy: "Raise `--session-backlog-bytes`, or end unused sessions (`jangada sessions ls --sort lag`).",
+    });
+}
+
+const EDGE_NAMES = { mqtt: "MQTT client", sse: "Stream", http: "HTTP publisher" };
+
+function nameOf({ edge, id, node }: ClientRow): string {
+  return `${EDGE_NAMES[edge]} ${id} on node ${node}`;
+}
+
+function trendOf({ lagTrend }: Lag): string {
+  if (lagTrend === null || Math.abs(lagTrend) < 1) return "";
+  return `, ${whole(Math.abs(lagTrend))} ${lagTrend > 0 ? "more" : "fewer"} each second`;
+}
+
+export function* floodProblems(reports: readonly NodeReport[]): Iterable<Problem> {
+  const others = Math.max(1, reports.reduce((sum, { clientCount }) => sum + clientCount, 0) - 1);
+  const floods = ({ rates }: ClientRow, figure: "messagesIn" | "bytesIn"): boolean => {
+    const rest = reports.reduce((sum, { now }) => sum + now[figure], 0) - rates[figure];
+    return rates[figure] >= Math.max(FLOOD[figure], (FLOOD.times * rest) / others);
+  };
+  for (const client of reports.flatMap(({ clients }) => clients)) {
+    if (!floods(client, "messagesIn") && !floods(client, "bytesIn")) continue;
+    const { node, id, user, address, rates } = client;
+    const flag = floods(client, "messagesIn") ? "--publishes-per-second 100" : "--bytes-per-second 1MiB";
+    const limit = `\`jangada user limit ${quoted(user || "USER")} ${flag}\``;
+    yield problem("flooding_client", false, {
+      node,
+      subject: id,
+      cause: `${nameOf(client)} publishes ${whole(rates.messagesIn)} messages (${formatBytes(rates.bytesIn)}) a second, far more than the average client.`,
+      remedy: `If that is not intended, stop the program at ${address}, or ${user ? "limit its user" : "give it a login with a limit"}: ${limit}.`,
+    });
+  }
+}
+
+export function* slowProblems(
+  clients: readonly ClientRow[],
+  shares: readonly (Lag & { name: string })[],
+): Iterable<Problem> {
+  for (const client of clients) {
+    const { node, id, address, lag, lagExact, rates } = client;
+    const isGrowing = (client.lagTrend ?? 0) > rates.messagesOut;
+    if (lag < SLOW.messages || (lag < SLOW.seconds * rates.messagesOut && !isGrowing)) continue;
+    yield problem("slow_client", false, {
+      node,
+      subject: id,
+      cause: `${nameOf(client)} is ${lagExact ? "" : "about "}${whole(lag)} messages behind${trendOf(client)}.`,
+      remedy: `Check the program at ${address} and its network, narrow its filters, or spread the work over a share.`,
+    });
+  }
+  for (const share of shares.filter(({ lag }) => lag >= SLOW.messages))
+    yield problem("slow_share", share.lag > HIGH * limits.sharedBacklogMax, {
+      subject: share.name,
+      cause: `${whole(share.lag)} messages wait in ${share.name}${trendOf(share)}. Beyond ${whole(limits.sharedBacklogMax)} the oldest are lost.`,
+      remedy: "Start more members of the share, or find out why its members acknowledge slowly.",
+    });
+}

@@ -1,0 +1,94 @@
+/** The shapes of GET /overview. They check the answers of peers, and describe the route in /openapi.json. */
+import * as z from "zod";
+
+const rates = z
+  .object({ messagesIn: z.number(), bytesIn: z.number(), messagesOut: z.number(), bytesOut: z.number() })
+  .describe("Per second, over the last 5 to 10 seconds. `In` is published, `Out` is delivered.");
+
+const lag = z.object({
+  lag: z.number().describe("Kept messages that match and are not yet sent or acknowledged."),
+  lagExact: z.boolean().describe("False for an estimate."),
+  lagTrend: z.number().nullable().describe("The lag's growth in messages a second; null while unknown."),
+});
+
+const clientName = z.object({
+  id: z.string(),
+  edge: z.enum(["mqtt", "sse", "http"]),
+  user: z.string(),
+  address: z.string(),
+});
+
+const clientRow = z.object({ node: z.string(), ...clientName.shape, rates, ...lag.shape });
+
+const problem = z.object({
+  kind: z.string(),
+  severity: z.enum(["critical", "warning"]),
+  node: z.string().nullable().describe("Null for the whole cluster."),
+  subject: z.string().describe("The client, share or ceiling; may be empty."),
+  cause: z.string(),
+  remedy: z.string(),
+  topics: z.array(z.string()).describe("Affected topics that the user may read."),
+});
+
+const latency = z.number().nullable();
+
+const point = z.object({
+  at: z.number(),
+  published: z.number().describe("Messages a second in the whole cluster; all else is of one node."),
+  ...rates.shape,
+  refused: z.number(),
+  clients: z.number(),
+  memoryBytes: z.number(),
+  heapBytes: z.number(),
+  publishP50Ms: latency,
+  publishP99Ms: latency,
+  deliveryP99Ms: latency,
+  diskP50Ms: latency,
+  diskP99Ms: latency,
+});
+
+const nodeReport = z.object({
+  now: point,
+  problems: z.array(problem),
+  /** The leaders by each figure. */
+  clients: z.array(clientRow),
+  /** With the HTTP publishers. */
+  clientCount: z.number(),
+});
+
+const overview = z.object({
+  nodeId: z.string(),
+  at: z.number(),
+  problems: z.array(problem).describe("The worst first."),
+  now: point,
+  history: z.object({ stepMs: z.number(), points: z.array(point) }),
+  nodes: z.array(
+    z.object({
+      id: z.string(),
+      role: z.string(),
+      alive: z.boolean(),
+      now: point.nullable().describe("Null without an answer; the node's clients are then left out."),
+    }),
+  ),
+  publishers: z.array(clientRow),
+  subscribers: z.array(clientRow),
+  slow: z.array(clientRow),
+  shares: z.array(z.object({ name: z.string(), ...lag.shape })),
+  topics: z.array(z.object({ name: z.string(), rates: rates.pick({ messagesIn: true, bytesIn: true }) })),
+});
+
+export const shapes = { overview, nodeReport, lags: z.array(z.tuple([z.string(), lag])) };
+
+export type Rates = z.infer<typeof rates>;
+export type Lag = z.infer<typeof lag>;
+export type ClientName = z.infer<typeof clientName>;
+export type ClientRow = z.infer<typeof clientRow>;
+export type Problem = z.infer<typeof problem>;
+export type Point = z.infer<typeof point>;
+export type NodeReport = z.infer<typeof nodeReport>;
+export type OverviewReport = z.infer<typeof overview>;
+
+/** Client ids have no control characters, so the separator is unambiguous. */
+export function clientKey({ id, edge }: Pick<ClientName, "id" | "edge">): string {
+  return `${id}\n${edge}`;
+}
