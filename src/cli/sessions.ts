@@ -1,6 +1,6 @@
 /** `jangada sessions`: the MQTT sessions of the whole group, over HTTP from any node. */
 
-import { toggle } from "../config/kinds.js";
+import { oneOf, toggle } from "../config/kinds.js";
 import { described, rowsOf, timeText } from "./answers.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
 import { ClientFailure } from "./base/failure.js";
@@ -8,8 +8,10 @@ import { oneLine, print } from "./base/output.js";
 import { askedVerb, type Verb, type Verbs } from "./base/verbs.js";
 import { address, type Fields, fieldsOf, jsonOf, request } from "./remote/http.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
+import { lagText } from "./overview-text.js";
 
 const options = {
+  sort: { kind: oneOf(["created", "lag"]), help: "ls: the oldest first, or the highest lag" },
   local: { kind: toggle(), help: "as that node sees it, also without a leader" },
   json: { kind: toggle(), help: "print what the node answers, one JSON line a session" },
   ...nodeOptions,
@@ -26,7 +28,7 @@ const WORDS: ReadonlyMap<string, Verb<SessionOptions>> = new Map([
 const verbs: Verbs<SessionOptions> = {
   command: "sessions",
   words: WORDS,
-  onlyWith: { local: ["ls", "show"] },
+  onlyWith: { sort: ["ls"], local: ["ls", "show"] },
 };
 
 export const sessions: CliCommand = {
@@ -36,7 +38,7 @@ export const sessions: CliCommand = {
   options,
   verbs,
   details: () =>
-    `sessions ls [--local]\nsessions show CLIENT-ID [--local]\nsessions rm CLIENT-ID\n\n${optionsHelp(options)}`,
+    `sessions ls [--sort lag] [--local]\nsessions show CLIENT-ID [--local]\nsessions rm CLIENT-ID\n\n${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const { verb, args } = askedVerb(verbs, positionals, given);
@@ -58,19 +60,19 @@ function pathOf([clientId = ""]: readonly string[]): string {
 }
 
 async function list(base: URL, _args: readonly string[], given: SessionOptions): Promise<void> {
-  for await (const row of rowsOf(base, "sessions", consistencyOf(given))) {
+  for await (const row of rowsOf(base, "sessions", { sort: given.sort, ...consistencyOf(given) })) {
     await print(given.json === true ? `${JSON.stringify(row)}\n` : listLine(row));
   }
 }
 
-function listLine({ clientId, connected, node, endsAt, kept, subscriptions, lag, user }: Fields): string {
+function listLine({ clientId, connected, node, endsAt, kept, subscriptions, user, ...lag }: Fields): string {
   const end = typeof endsAt === "number" ? `offline, ends ${timeText(endsAt)}` : "offline";
   const place = connected === true ? `connected to node ${String(node)}` : end;
   const count = subscriptions === 1 ? "1 subscription" : `${String(subscriptions)} subscriptions`;
   // Only its own node knows the subscriptions of a session that is not kept; see `GET /clients` there.
   const follows = kept === true ? count : "not kept";
   const owner = user ? `\tuser ${oneLine(String(user))}` : "";
-  return `${oneLine(String(clientId))}\t${place}\t${follows}\tlag ${String(lag)}${owner}\n`;
+  return `${oneLine(String(clientId))}\t${place}\t${follows}\tlag ${lagText(lag)}${owner}\n`;
 }
 
 async function show(base: URL, args: readonly string[], given: SessionOptions): Promise<void> {

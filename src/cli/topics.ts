@@ -1,6 +1,6 @@
 /** `jangada topics`: list, make, show, delete and copy out topics over HTTP. */
 
-import { bytes, duration, text, toggle } from "../config/kinds.js";
+import { bytes, duration, oneOf, text, toggle } from "../config/kinds.js";
 import { approximateBytes } from "../config/units.js";
 import { described, rowsOf } from "./answers.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
@@ -9,9 +9,12 @@ import { askedVerb, type Verb, type Verbs } from "./base/verbs.js";
 import { recordLine, recordsOf } from "./records.js";
 import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./remote/http.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
+import { ConfigError } from "../errors.js";
 
 const options = {
-  prefix: { kind: text("PREFIX"), help: "ls: only names that begin so" },
+  prefix: { kind: text("PREFIX"), help: "ls, delete: the names that begin so" },
+  sort: { kind: { ...oneOf(["name", "messagesIn", "bytesIn", "messages", "bytes"]), placeholder: "FIGURE" }, help: "ls: highest first: messagesIn, bytesIn, messages or bytes" },
+  yes: { kind: toggle(), help: "delete --prefix: delete them; without it they are only counted" },
   local: { kind: toggle(), help: "ls, show: as that node sees it, also without a leader" },
   "retention-age": { kind: duration(1), help: "create: keep messages so long" },
   "retention-bytes": { kind: bytes(1), help: "create: keep so many bytes of them" },
@@ -19,18 +22,23 @@ const options = {
   ...nodeOptions,
 };
 
+/** The node answers when the last topic is gone. */
+const DELETING_MS_MAX = 600_000;
+
 type TopicOptions = Given<typeof options>;
 
 const WORDS: ReadonlyMap<string, Verb<TopicOptions>> = new Map([
   ["ls", { takes: [], run: list }],
   ["create", { takes: ["NAME"], run: create }],
   ["show", { takes: ["NAME"], run: show }],
-  ["delete", { takes: ["NAME"], run: remove }],
+  ["delete", { takes: ["[NAME]"], run: remove }],
   ["export", { takes: ["NAME"], run: copyOut }],
 ]);
 
 const ONLY_WITH = {
-  prefix: ["ls"],
+  prefix: ["ls", "delete"],
+  sort: ["ls"],
+  yes: ["delete"],
   local: ["ls", "show"],
   "retention-age": ["create"],
   "retention-bytes": ["create"],
@@ -45,12 +53,14 @@ export const topics: CliCommand = {
   options,
   verbs,
   details: () =>
-    `topics ls [--prefix PREFIX] [--local]\ntopics create NAME [--retention-age 1h] [--retention-bytes 10MiB]\n` +
-    `topics show NAME [--local]\ntopics delete NAME\n` +
+    `topics ls [--prefix PREFIX] [--sort bytes] [--local]\ntopics create NAME [--retention-age 1h] [--retention-bytes 10MiB]\n` +
+    `topics show NAME [--local]\ntopics delete NAME\ntopics delete --prefix PREFIX [--yes]\n` +
     `topics export NAME    all its messages, a record a line: pub --records publishes them again\n\n${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const { verb, args } = askedVerb(verbs, positionals, given);
+    if (verb.run === remove && (args.length === 0) === (given.prefix === undefined))
+      throw new ConfigError("topics delete needs NAME or --prefix PREFIX, but not both");
     await verb.run(await logIn(given), args, given);
     return 0;
   },
@@ -61,16 +71,22 @@ function consistencyOf(given: TopicOptions): { readonly consistency: string | un
 }
 
 async function list(base: URL, _args: readonly string[], given: TopicOptions): Promise<void> {
-  for await (const row of rowsOf(base, "topics", { prefix: given.prefix, ...consistencyOf(given) })) {
+  for await (const row of rowsOf(base, "topics", { prefix: given.prefix, sort: given.sort, ...consistencyOf(given) })) {
     await print(listLine(row, given));
   }
 }
 
 function listLine(topic: Fields, given: TopicOptions): string {
   if (given.json === true) return `${JSON.stringify(topic)}\n`;
-  const { name, messages, bytes } = topic;
-  const count = messages === 1 ? "1 message" : `${String(messages)} messages`;
-  return `${oneLine(String(name))}\t${count}\t${sizeOf(bytes)}\n`;
+  const { name, messages, bytes, rates = {} } = topic;
+  const { messagesIn, bytesIn } = fieldsOf(rates);
+  const hasRates = given.sort !== undefined && messagesIn !== undefined;
+  const flow = hasRates ? `\t${String(messagesIn)}/s\t${sizeOf(Math.round(Number(bytesIn)))}/s` : "";
+  return `${oneLine(String(name))}\t${counted(messages, "message")}\t${sizeOf(bytes)}${flow}\n`;
+}
+
+function counted(count: unknown, noun: string): string {
+  return `${String(count)} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 async function create(base: URL, [name = ""]: readonly string[], given: TopicOptions): Promise<void> {
@@ -90,7 +106,20 @@ async function show(base: URL, [name = ""]: readonly string[], given: TopicOptio
   await print(given.json === true ? `${JSON.stringify(topic)}\n` : described(topic, ""));
 }
 
-async function remove(base: URL, [name = ""]: readonly string[]): Promise<void> {
+async function removeByPrefix(base: URL, { prefix, yes = false, json }: TopicOptions): Promise<void> {
+  const url = address(base, "topics", { prefix, preview: String(!yes) });
+  const answer = fieldsOf(jsonOf(await request(url, { method: "DELETE" }, DELETING_MS_MAX)));
+  if (json === true) return print(`${JSON.stringify(answer)}\n`);
+  const { topics: count, messages, bytes, first } = answer;
+  const all = `${counted(count, "topic")} with ${counted(messages, "message")} (${sizeOf(bytes)})`;
+  if (count === 0) return print(`no topic begins with ${oneLine(String(prefix))}\n`);
+  if (yes) return print(`deleted ${all}\n`);
+  const names = [first].flat().map((name) => `${oneLine(String(name))}\n`);
+  await print(`${names.join("")}${names.length === count ? "" : "...\n"}nothing deleted: --yes deletes ${all}\n`);
+}
+
+async function remove(base: URL, [name = ""]: readonly string[], given: TopicOptions): Promise<void> {
+  if (given.prefix !== undefined) return removeByPrefix(base, given);
   await request(address(base, topicPath(name)), { method: "DELETE" });
   await print(`deleted ${oneLine(name)}\n`);
 }

@@ -25,6 +25,7 @@ it("shows what happens, look by look, and ends when it has looked enough", async
     expect(look).toMatch(/^1 +leader +- +yes/m);
   }
   expect(looks.at(-1)).toMatch(/^publish +median [\d.]+ m?s, p99 [\d.]+ m?s$/m);
+  expect(looks.at(-1)).toMatch(/ 1 +http {2}127\.0\.0\.1\n\n.* topic\n.* B {2}a$/m);
   expect(code).toBe(0);
 });
 

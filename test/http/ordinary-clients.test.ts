@@ -75,7 +75,7 @@ describe("a batch", () => {
 
 describe("a refusal says what would do", () => {
   it.each([
-    ["DELETE", "/topics", undefined, "this path takes GET, HEAD, OPTIONS, POST"],
+    ["PUT", "/topics", undefined, "this path takes DELETE, GET, HEAD, OPTIONS, POST"],
     ["GET", "/topics/a/messages", { accept: "text/html" }, "application/x-ndjson"],
     ["POST", "/topics/a/messages", { origin: "https://b.example" }, "--cors-origins"],
     ["GET", "/topics/50%/messages", undefined, "%25"],

@@ -37,6 +37,7 @@ describe("creating", () => {
       bytes: 0,
       nextOffset: 0,
       newestId: null,
+      rates: { messagesIn: 0, bytesIn: 0 },
       createdAt: expect.any(Number),
       retention: { ageMs: 60_000 },
     });
@@ -180,7 +181,7 @@ describe("what is not there", () => {
   );
 
   it.each([
-    ["PUT", "/topics", "GET, HEAD, OPTIONS, POST"],
+    ["PUT", "/topics", "DELETE, GET, HEAD, OPTIONS, POST"],
     ["POST", "/topics/a", "DELETE, GET, HEAD, OPTIONS, PATCH"],
     ["DELETE", "/topics/a/messages", "GET, HEAD, OPTIONS, POST"],
     ["PUT", "/topics/a%2Fb/stream?x=1", "GET, HEAD, OPTIONS"],

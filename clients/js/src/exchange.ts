@@ -15,6 +15,8 @@ export interface Request {
   readonly query?: Query;
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string | Uint8Array<ArrayBuffer>;
+  /** For a request that takes the node longer than usual. */
+  readonly answerMsMax?: number;
   readonly credentials?: Credentials;
   readonly signal?: AbortSignal | undefined;
 }
@@ -66,7 +68,8 @@ export class Exchange {
       ...(credentials?.withCredentials === true ? { credentials: "include" } : {}),
       ...(body === undefined ? {} : { body }),
     });
-    const response = await this.receive(answering, ANSWER_MS_MAX + (body?.length ?? 0) / SENT_BYTES_PER_MS);
+    const { answerMsMax = ANSWER_MS_MAX } = this.#request;
+    const response = await this.receive(answering, answerMsMax + (body?.length ?? 0) / SENT_BYTES_PER_MS);
     if (response.ok) return response;
     throw problemOf(response, await this.receive(response.text()), this.#isWrite);
   }

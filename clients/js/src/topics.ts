@@ -125,7 +125,8 @@ export class Topics {
     { preview = false, signal }: Cancellable & { readonly preview?: boolean } = {},
   ): Promise<DeletedTopics> {
     const query = { prefix, preview: String(preview) };
-    const answer = await this.#ask({ method: "DELETE", path: "topics", query, signal });
+    const answerMsMax = 600_000;
+    const answer = await this.#ask({ method: "DELETE", path: "topics", query, signal, answerMsMax });
     return shaped<DeletedTopics>(answer, {
       topics: "number",
       messages: "number",
