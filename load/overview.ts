@@ -46,9 +46,9 @@ async function flood(old: string | undefined): Promise<boolean> {
   const isFound = await shows("flooding_client", "device-137 on node 2");
   const isUnharmed = (await ask(third, "/topics/d%2F137")).messages > 0;
   clearInterval(timer);
-  await third.child.kill();
+  await third.child.stop("SIGKILL");
   const isMissed = await waitUntil(() => shows("member_down", "Node 3"), 10_000, 500);
-  await Promise.all([asked, used].map(({ child }) => child.kill()));
+  await Promise.all([asked, used].map(({ child }) => child.stop("SIGKILL")));
   return isFound && isUnharmed && isMissed;
 }
 
@@ -89,13 +89,14 @@ async function size(sessions: number): Promise<boolean> {
     client.socket.end(disconnectPacket);
   });
   await fill(3);
-  for (const path of ["/overview", "/sessions", "/sessions", "/topics?sort=bytes"]) await measured(server, path);
+  for (const path of ["/overview", "/sessions", "/sessions", "/topics?sort=bytes"])
+    await measured(server, path);
   const [wide, narrow] = (await measured(server, "/sessions?sort=lag")).sessions;
   console.log(`lag of dev/#: ${wide.lag} of ${topics}; of one device: ${narrow.lag} of ${TOPICS_EACH}`);
   await measured(server, "/topics?prefix=dev/&preview=true", "DELETE");
   const deleted = await measured(server, "/topics?prefix=dev/", "DELETE");
   const isEmpty = deleted.topics === topics && (await ask(server, "/topics")).topics.length === 0;
-  await server.child.kill();
+  await server.child.stop("SIGKILL");
   return isEmpty && narrow.lag === TOPICS_EACH && Math.abs(wide.lag / topics - 1) < 0.1;
 }
 
@@ -103,7 +104,9 @@ runMain(async () => {
   const given = new Options(["only", "sessions", "old"]);
   setDeadline(600_000, "overview");
   for (const part of given.words("only", ["flood", "size"])) {
-    const hasPassed = await (part === "flood" ? flood(given.oldProgram()) : size(given.number("sessions", 20_000, 2)));
+    const hasPassed = await (part === "flood"
+      ? flood(given.oldProgram())
+      : size(given.number("sessions", 20_000, 2)));
     console.log(`${part}: ${hasPassed ? "passed" : "FAILED"}`);
     if (!hasPassed) return 1;
   }

@@ -5,14 +5,14 @@ import { type Figures, figuresOf, quantileOf, rateOf, sumOf } from "../../client
 import { formatBytes, formatNumber, formatSpan } from "../../clients/format.js";
 import { count, duration, oneOf } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
+import { type OverviewReport, shapes } from "../overview/report.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
+import { ClientFailure } from "./base/failure.js";
 import { print } from "./base/output.js";
 import { leaderLine, memberTable } from "./cluster.js";
+import { clientTable, problemsText, topicTable } from "./overview-text.js";
 import { address, fieldsOf, jsonOf, request } from "./remote/http.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
-import { type OverviewReport, shapes } from "../overview/report.js";
-import { ClientFailure } from "./base/failure.js";
-import { clientTable, problemsText, topicTable } from "./overview-text.js";
 
 const options = {
   every: { kind: duration(100, 3_600_000), help: "how often it looks (2s)" },
@@ -42,7 +42,9 @@ export const top: CliCommand = {
     for (let looks = given.count ?? Number.POSITIVE_INFINITY; looks > 0; looks -= 1) {
       await sleep(given.every ?? EVERY_MS);
       const now = await look(base);
-      await print(`${process.stdout.isTTY ? HOME_AND_CLEAR : ""}${await screenText(base, given, before, now)}\n`);
+      await print(
+        `${process.stdout.isTTY ? HOME_AND_CLEAR : ""}${await screenText(base, given, before, now)}\n`,
+      );
       before = now;
     }
     return 0;
@@ -66,7 +68,12 @@ async function overviewOf(base: URL): Promise<OverviewReport | null> {
   }
 }
 
-async function screenText(base: URL, { sort = "in", rows = ROWS }: Given<typeof options>, before: Figures, now: Figures): Promise<string> {
+async function screenText(
+  base: URL,
+  { sort = "in", rows = ROWS }: Given<typeof options>,
+  before: Figures,
+  now: Figures,
+): Promise<string> {
   const group = fieldsOf(jsonOf(await request(address(base, "cluster", { consistency: "local" }))));
   const lines = rowsOf(before, now).map(
     ([name, ...values]) => `${name.padEnd(NAME_WIDTH)}${values.join("   ")}\n`,

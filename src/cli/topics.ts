@@ -2,6 +2,7 @@
 
 import { bytes, duration, oneOf, text, toggle } from "../config/kinds.js";
 import { approximateBytes } from "../config/units.js";
+import { ConfigError } from "../errors.js";
 import { described, rowsOf } from "./answers.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "./base/command.js";
 import { oneLine, print } from "./base/output.js";
@@ -9,11 +10,13 @@ import { askedVerb, type Verb, type Verbs } from "./base/verbs.js";
 import { recordLine, recordsOf } from "./records.js";
 import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./remote/http.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
-import { ConfigError } from "../errors.js";
 
 const options = {
   prefix: { kind: text("PREFIX"), help: "ls, delete: the names that begin so" },
-  sort: { kind: { ...oneOf(["name", "messagesIn", "bytesIn", "messages", "bytes"]), placeholder: "FIGURE" }, help: "ls: highest first: messagesIn, bytesIn, messages or bytes" },
+  sort: {
+    kind: { ...oneOf(["name", "messagesIn", "bytesIn", "messages", "bytes"]), placeholder: "FIGURE" },
+    help: "ls: highest first: messagesIn, bytesIn, messages or bytes",
+  },
   yes: { kind: toggle(), help: "delete --prefix: delete them; without it they are only counted" },
   local: { kind: toggle(), help: "ls, show: as that node sees it, also without a leader" },
   "retention-age": { kind: duration(1), help: "create: keep messages so long" },
@@ -71,7 +74,11 @@ function consistencyOf(given: TopicOptions): { readonly consistency: string | un
 }
 
 async function list(base: URL, _args: readonly string[], given: TopicOptions): Promise<void> {
-  for await (const row of rowsOf(base, "topics", { prefix: given.prefix, sort: given.sort, ...consistencyOf(given) })) {
+  for await (const row of rowsOf(base, "topics", {
+    prefix: given.prefix,
+    sort: given.sort,
+    ...consistencyOf(given),
+  })) {
     await print(listLine(row, given));
   }
 }
@@ -115,7 +122,9 @@ async function removeByPrefix(base: URL, { prefix, yes = false, json }: TopicOpt
   if (count === 0) return print(`no topic begins with ${oneLine(String(prefix))}\n`);
   if (yes) return print(`deleted ${all}\n`);
   const names = [first].flat().map((name) => `${oneLine(String(name))}\n`);
-  await print(`${names.join("")}${names.length === count ? "" : "...\n"}nothing deleted: --yes deletes ${all}\n`);
+  await print(
+    `${names.join("")}${names.length === count ? "" : "...\n"}nothing deleted: --yes deletes ${all}\n`,
+  );
 }
 
 async function remove(base: URL, [name = ""]: readonly string[], given: TopicOptions): Promise<void> {

@@ -16,7 +16,7 @@ import { inTurns } from "./pacing.js";
 export interface UnreadSources {
   /** A getter because a snapshot replaces the machine. */
   readonly machine: () => Machine;
-  readonly store: Pick<MessageStore, "stats" | "read">;
+  readonly store: Pick<MessageStore, "stats" | "read" | "readRecent">;
   readonly selection: (filters: FilterSet) => TopicSelection;
   readonly meters: Meters;
   readonly clock: Clock;
@@ -220,7 +220,8 @@ export class UnreadCounter {
   async #read(topic: Topic, after: number): Promise<number> {
     const { id, newestPosition: through } = topic;
     const query = { topics: { ids: [id] }, after, through, messagesMax: 1, bytesMax: 1 };
-    const [first] = (await this.#sources.store.read(query)).messages;
+    const { store } = this.#sources;
+    const [first] = (store.readRecent(query) ?? (await store.read(query))).messages;
     if (first === undefined) return 0;
     if (this.#offsets.size === OFFSETS_MAX) this.forget();
     this.#offsets.set(`${id} ${after}`, first.offset);

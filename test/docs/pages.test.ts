@@ -71,6 +71,11 @@ const CHAPTERS: readonly Chapter[] = [
     begins: "with nothing",
   },
   {
+    page: "docs/overview.md",
+    sections: ["Problems", "Rates", "Deleting by prefix"],
+    begins: "with one node",
+  },
+  {
     page: "docs/operations.md",
     sections: ["How long messages are kept", "What to watch"],
     begins: "with one node",

@@ -14,7 +14,14 @@ import { ManualClock } from "../support/manual-clock.js";
 
 const metrics = createMetrics();
 const NO_BYTES = new Uint8Array(0);
-const MESSAGE = { payload: NO_BYTES, properties: NO_BYTES, contentType: "", qos: 1, retain: false, expiresAtMs: 0 } as const;
+const MESSAGE = {
+  payload: NO_BYTES,
+  properties: NO_BYTES,
+  contentType: "",
+  qos: 1,
+  retain: false,
+  expiresAtMs: 0,
+} as const;
 
 function publish(broker: FakeBroker, topic: string, count = 1): void {
   const rest = { autoCreate: true, idempotency: null, publisher: 0, receipt: null };
@@ -47,14 +54,22 @@ function stage(isWide = false) {
 it("lag equals a count of the matching messages, with overlapping filters too", () => {
   const topics = fc.array(fc.constantFrom("a", "a/b", "a/c", "d/b"), { minLength: 20, maxLength: 40 });
   const filters = fc.subarray(["#", "a/#", "+/b", "a", "none"]);
-  const property = fc.asyncProperty(topics, filters, fc.nat(30), fc.boolean(), async (all, asked, cursor, isWide) => {
-    const { broker, lagOf } = stage(isWide);
-    const unread = [...all, ...all].slice(cursor).filter((name) => asked.some((it) => filterMatches(it, name)));
-    for (const topic of all) publish(broker, topic);
-    await lagOf(cursor, ...asked);
-    for (const topic of all) publish(broker, topic);
-    expect((await lagOf(cursor, ...asked))?.lag ?? 0).toBe(unread.length);
-  });
+  const property = fc.asyncProperty(
+    topics,
+    filters,
+    fc.nat(30),
+    fc.boolean(),
+    async (all, asked, cursor, isWide) => {
+      const { broker, lagOf } = stage(isWide);
+      const unread = [...all, ...all]
+        .slice(cursor)
+        .filter((name) => asked.some((it) => filterMatches(it, name)));
+      for (const topic of all) publish(broker, topic);
+      await lagOf(cursor, ...asked);
+      for (const topic of all) publish(broker, topic);
+      expect((await lagOf(cursor, ...asked))?.lag ?? 0).toBe(unread.length);
+    },
+  );
   return fc.assert(property, { numRuns: 50 });
 });
 

@@ -24,7 +24,10 @@ test.each([
 it("a returning member is shown with its progress", () => {
   const group = status("1", [true]);
   const catchUp = { by: "log", bytesLeft: 1_024, bytesTotal: 4_096, secondsLeft: 90 } as const;
-  const [problem] = rules.returnProblems({ ...group, members: group.members.map((it) => ({ ...it, catchUp })) });
+  const [problem] = rules.returnProblems({
+    ...group,
+    members: group.members.map((it) => ({ ...it, catchUp })),
+  });
   expect(problem?.cause).toContain("1 KiB of 4 KiB left, about 1.5 min");
 });
 

@@ -104,7 +104,8 @@ export function addSessionRoutes(app: FastifyInstance, context: HttpContext): vo
   const { lags } = context.overview;
   const ranking = new Ranking(context.clock);
 
-  const byLag = async (query: Query) => {
+  const byLag = async (query: Query, url: string) => {
+    await awaitConsistency(context, url);
     const { rows, next } = await ranking.page(query, async (visit) => {
       const all = await lags.ofAllSessions();
       const sessions = broker.sessions(0, Number.POSITIVE_INFINITY);
@@ -113,8 +114,9 @@ export function addSessionRoutes(app: FastifyInstance, context: HttpContext): vo
     return { rows: rows.flatMap((clientId) => broker.sessionOf(clientId) ?? []), next };
   };
 
-  const byAge = (query: Query) => {
+  const byAge = async (query: Query, url: string) => {
     const { after, limit } = askedPage(query, (key) => NUMBER.test(key));
+    await awaitConsistency(context, url);
     return pageOf(broker.sessions(Number(after), limit + 1), limit, ({ number }) => String(number));
   };
 
@@ -122,8 +124,7 @@ export function addSessionRoutes(app: FastifyInstance, context: HttpContext): vo
     const url = request.raw.url ?? "";
     const query = new Query(url);
     const isByLag = query.choice("sort", SORTS.sessions) === "lag";
-    await awaitConsistency(context, url);
-    const { rows, next } = isByLag ? await byLag(query) : byAge(query);
+    const { rows, next } = await (isByLag ? byLag : byAge)(query, url);
     const counted = await lags.ofSessions(rows);
     const sessions = rows.map((session) => sessionJson(counted, session));
     // A page is counted later and more exactly than the whole list.
