@@ -75,13 +75,15 @@ function question<Answer>(
 function* ownProblems({ config }: CoreParts, core: Core, front: Front, lost: number): Iterable<Problem> {
   const { nodeId, connectionsMax } = config;
   const [mqtt, http] = front.edges;
-  yield* removalProblems(nodeId, { latest: [], lost, nowMs: core.clock.nowMs() });
+  const { latest, held } = core.housekeeping.report();
+  yield* removalProblems(nodeId, { latest, lost, nowMs: core.clock.nowMs() });
   yield* ceilingProblems(nodeId, [
     ...stateCeilings(core.replica.machine, config.topicsMax),
     nodeCeiling("MQTT clients", mqtt?.clientCount ?? 0, connectionsMax),
     nodeCeiling("HTTP connections", http?.connectionsOpen ?? 0, connectionsMax),
     nodeCeiling("sockets", front.sockets.open, front.sockets.socketsMax),
     nodeCeiling("commands waiting for commit", core.submitter.pendingCommands, limits.submitCommandsMax),
+    nodeCeiling("bytes held for sessions", held.sessions, config.sessionBacklogBytes),
   ]);
   const pair = front.tls?.certificate.pair();
   if (pair && expiresSoon(pair, clock.nowMs()))

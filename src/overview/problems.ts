@@ -100,7 +100,7 @@ export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Pro
 
 export function* ceilingProblems(node: string, ceilings: Iterable<Ceiling>): Iterable<Problem> {
   for (const { subject, used, max, remedy, isReplicated } of ceilings) {
-    if (used <= HIGH * max) continue;
+    if (max === 0 || used <= HIGH * max) continue;
     const place = isReplicated ? "The cluster" : `Node ${node}`;
     const cause = `${place} has ${whole(used)} of at most ${whole(max)} ${subject} (${percent(used / max)}).`;
     yield problem("ceiling", used >= max, { node: isReplicated ? null : node, subject, cause, remedy });
