@@ -29,6 +29,8 @@ export interface RaftNodeOptions {
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
+  /** The state comes from a backup: without a log, a new group begins from it. */
+  readonly isRestored?: boolean;
   /** The newest behaviour that the state machine knows; see behaviours.ts. */
   readonly behaviour: number;
   /** The group's behaviour, as applied here. */

@@ -20,6 +20,8 @@ export interface Stores {
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
+  /** The state comes from a backup: without a log, a new group begins from it. */
+  readonly isRestored?: boolean;
 }
 
 export interface Restart {
@@ -50,25 +52,26 @@ export async function restart(
   return { hardState: { ...recovered.hardState, commit }, from, offer };
 }
 
-/** A new group begins from a snapshot at index 1, so that every later member starts from the same base (engine rule 4). */
+/** A new group begins from a snapshot at index 1, or at that of its restored state, so that every later member starts from the same base (engine rule 4). */
 async function bootstrap(
-  { log, machine, snapshots }: Stores,
+  { log, machine, snapshots, isRestored = false }: Stores,
   founding: ConfState | null,
   recovered: RecoveredLog,
 ): Promise<RecoveredLog> {
   const founded = founding === null ? 0 : (snapshots.latest()?.meta.index ?? 0);
   const held = Math.max(machine.durableIndex, founded);
-  if (held > 0) {
+  if (held > 0 && !isRestored) {
     throw new ClusterError(
       "log_corrupt",
       `the state holds entry ${held} but there is no log: the log directory was lost; ${DAMAGE_REMEDY}`,
     );
   }
   if (founding === null) return recovered;
-  const snapshot = { index: 1, term: 1, confState: founding };
-  const hardState = { term: 1, vote: "", commit: 1 };
+  const index = Math.max(1, held);
+  const snapshot = { index, term: 1, confState: founding };
+  const hardState = { term: 1, vote: "", commit: index };
   await log.append({ entries: [], hardState, snapshot });
-  return { ...recovered, hardState, snapshot, firstIndex: 2, lastIndex: 1 };
+  return { ...recovered, hardState, snapshot, firstIndex: index + 1, lastIndex: index };
 }
 
 /** The log must reach back to what the state machine holds; where it does not, the newest snapshot fills the gap. */

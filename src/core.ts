@@ -16,7 +16,7 @@ import type { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
 import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
 import { settleCopy } from "./replica/copied-directory.js";
-import type { DataDirectory } from "./replica/data-directory.js";
+import { type DataDirectory, GROUP } from "./replica/data-directory.js";
 import { DiskWatch } from "./replica/disk-watch.js";
 import { SessionEvents } from "./replica/edge-events.js";
 import { EventIds } from "./replica/event-id.js";
@@ -46,9 +46,6 @@ import {
   type Group,
   type Upkeep,
 } from "./upkeep.js";
-
-/** The one Raft group of today; directories, frames and event ids carry its number. */
-export const GROUP = 0;
 
 /** Raft's clock: an election after half a second to a second without a leader, a heartbeat every tick. */
 const RAFT_TICKS = { tickMs: 50, electionTicks: 10, heartbeatTicks: 1 } as const;
@@ -236,6 +233,7 @@ function createRaft(
   return new RaftNode({
     id: config.nodeId,
     tag: directory.tag,
+    isRestored: directory.restoredFrom !== "",
     log: parts.log,
     snapshots: new FileSnapshotStore({ dir: directory.snapshotDir, group: GROUP }),
     machine: parts.replica,

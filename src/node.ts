@@ -1,9 +1,10 @@
 /** Wires one node together: lock, open, connect, listen; closes in reverse order. Nothing is decided here. */
 import { setTimeout as wait } from "node:timers/promises";
+import { takeBackup } from "./backup/take-backup.js";
 import { isLoopback } from "./config/hosts.js";
 import { readClusterSecret } from "./config/secret-file.js";
 import type { ServeConfig } from "./config.js";
-import { type Core, type CoreParts, closingSteps, GROUP, startCore } from "./core.js";
+import { type Core, type CoreParts, closingSteps, startCore } from "./core.js";
 import type { ConnectedClient, Edge } from "./edges/edge.js";
 import type { NodeFacts } from "./edges/http/context.js";
 import { HttpListener } from "./edges/http/listener.js";
@@ -15,7 +16,7 @@ import { SocketBudget } from "./edges/socket-budget.js";
 import { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
 import { startMonitoring } from "./monitoring.js";
-import { type DataDirectory, openDataDirectory } from "./replica/data-directory.js";
+import { type DataDirectory, GROUP, openDataDirectory } from "./replica/data-directory.js";
 import { registerGauges } from "./replica/gauges.js";
 import { systemClock } from "./runtime/clock.js";
 import { everyStep } from "./runtime/every-step.js";
@@ -142,6 +143,7 @@ async function startInDirectory(
       node: () => factsOf(config, core, mqttAddress, secure()),
       clients,
       kick,
+      backup: (eventId, send) => takeBackup(core.replica, { nodeId: config.nodeId, eventId }, send),
       serveMqtt: (stream, address, channel) => mqtt.attach(stream, address, channel),
     },
     listener,

@@ -129,6 +129,12 @@ async function join(
   logger: Logger,
   secret: Uint8Array | null,
 ): Promise<JoinTicket> {
+  if (directory.restoredFrom !== "") {
+    throw new FatalError(
+      "join_refused",
+      `${directory.root} holds a restored backup, which founds a new cluster: start without --join, or join with an empty --data-dir`,
+    );
+  }
   if (directory.hasLog) {
     throw new FatalError(
       "join_refused",
@@ -160,7 +166,10 @@ async function originOf(
   for (const founder of initialCluster)
     members[founder.id] = { peer: founder.peer, tag: "", wantsVote: true };
   const ids = Object.keys(members).sort();
-  const clusterId = clusterIdOf(ids.map((id) => `${id}=${members[id]?.peer}`).join(","));
+  // Founders with different backups, or with none, get different ids and refuse each other.
+  const clusterId = clusterIdOf(
+    ids.map((id) => `${id}=${members[id]?.peer}`).join(",") + directory.restoredFrom,
+  );
   const roster = { clusterId, members, removed: [] };
   return {
     peer,
@@ -207,7 +216,8 @@ export function awaitedMembers(
     return `${named(founders)} (a new cluster needs all its founders once, later a majority)`;
   const leader = peers.filter(({ id }) => id === leaderId);
   if (leader.length > 0) return `the leader, ${named(leader)}, to bring this node up to date`;
-  if (silent.length > 0) return `${named(silent)} (the cluster needs a majority of its voters)`;
+  if (silent.length > 0)
+    return `${named(silent)} (the cluster needs a majority of its voters; if that is lost for good, see jangada recover in docs/recovery.md)`;
   if (leaderId !== "" || peers.length === 0) return "its own log to be applied";
   return `a leader among this node and ${named(peers)} (each must be able to connect to the others)`;
 }

@@ -77,7 +77,8 @@ const REFUSAL_TEXTS: Readonly<Record<RefusalCode, string>> = {
   peer_unauthorized:
     "the cluster secrets differ: give all nodes the same --cluster-secret-file, and let no proxy between them end TLS",
   peer_version: "the two nodes have no version of the peer protocol in common: upgrade the older one",
-  wrong_cluster: "the two nodes belong to different clusters: look at the address that is dialled",
+  wrong_cluster:
+    "the two nodes belong to different clusters: look at the address that is dialled; founders need the same --initial-cluster, and all the same restored backup or none",
   wrong_node_id: "at the dialled address listens a node of another id: look at --initial-cluster or --join",
   member_unknown: "the node is no member: add it first, or wait until this node has heard of it",
   member_removed:
@@ -85,6 +86,21 @@ const REFUSAL_TEXTS: Readonly<Record<RefusalCode, string>> = {
   member_wiped:
     "the id belongs to another data directory: start with that very one, no older copy of it, or remove the member and join with a new --node-id and an empty --data-dir",
 };
+
+const SHUT_OUT =
+  "jangada recover has made a new cluster without this node: join it with --join, a new --node-id and an empty --data-dir";
+/** Keeps a cluster id within `TEXT_LENGTH_MAX`. */
+const FORMER_IDS_MAX = 8;
+
+/** The id of a recovered cluster: `fresh`, then the ids before it, by which it recognises their members. */
+export function successorId(former: string, fresh: string): string {
+  return [fresh, ...former.split("-", FORMER_IDS_MAX)].join("-");
+}
+
+function isSuccessor(self: PeerIdentity, peer: PeerIdentity): boolean {
+  const [own = ""] = peer.clusterId.split("-");
+  return own !== "" && self.clusterId.split("-").includes(own, 1);
+}
 
 export function refusalText(code: RefusalCode): string {
   return REFUSAL_TEXTS[code];
@@ -182,7 +198,8 @@ export class AcceptorHandshake {
       ? this.#refusalOf(dialer, admit)
       : "peer_unauthorized";
     const code = refusal ?? "";
-    const text = refusal === null ? "" : REFUSAL_TEXTS[refusal];
+    const isShutOut = refusal === "member_removed" && isSuccessor(this.#self, dialer);
+    const text = refusal === null ? "" : isShutOut ? SHUT_OUT : REFUSAL_TEXTS[refusal];
     const { id, clusterId, tag, address, lane } = dialer;
     return {
       verdict: Buffer.concat([toJson({ code, text }), this.#mac(`verdict ${code}`)]),
@@ -193,6 +210,7 @@ export class AcceptorHandshake {
   #refusalOf(dialer: Hello, admit: Admit): RefusalCode | null {
     const { id, clusterId, tag, address, oldest, newest } = dialer;
     if (oldest > PROTOCOL_VERSION || newest < PROTOCOL_VERSION_OLDEST) return "peer_version";
+    if (isSuccessor(this.#self, dialer)) return "member_removed";
     if (isOtherCluster(this.#self, dialer)) return "wrong_cluster";
     if (dialer.to !== this.#self.id || id === this.#self.id) return "wrong_node_id";
     return admit({ id, clusterId, tag, address });

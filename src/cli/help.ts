@@ -6,6 +6,7 @@ import { access } from "./access/access.js";
 import { grant, revoke } from "./access/grant.js";
 import { issuer } from "./access/issuer.js";
 import { user } from "./access/user.js";
+import { backup, recover, restore } from "./backup/commands.js";
 import type { CliCommand } from "./base/command.js";
 import { bench } from "./bench.js";
 import { certs } from "./certs/certs.js";
@@ -28,6 +29,9 @@ const COMMANDS: readonly CliCommand[] = [
   topics,
   sessions,
   cluster,
+  backup,
+  restore,
+  recover,
   user,
   grant,
   revoke,

@@ -43,6 +43,9 @@ export const httpLimits = {
   httpKeepAliveMs: 620_000,
   /** Large responses that clients have not read yet, all connections together. */
   httpAnswerBytesMax: 64 * MIB,
+  /** Backups that a node sends at a time, and how long one may stall: it keeps deleted messages on the disk. */
+  backupsMax: 4,
+  backupStallMs: 120_000,
   /** Pipelined requests that wait on one connection, and requests not yet started on all connections. */
   httpPipelinedMax: 1_024,
   httpPipelinedHeldMax: 8_192,

@@ -3,6 +3,7 @@
  * and each Raft group has a subdirectory. node.json also holds the directory's unique tag and its incarnation.
  */
 import { randomBytes } from "node:crypto";
+import { existsSync } from "node:fs";
 import { type FileHandle, open, readdir, readFile, rename, stat } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { lockDirectory } from "../../cluster/log/directory-lock.js";
@@ -19,6 +20,23 @@ import {
   parseIdentity,
 } from "./node-identity.js";
 
+/** The one Raft group of today; directories, frames and event ids carry its number. */
+export const GROUP = 0;
+
+/** Names in the data directory, and from `log` on in a group's directory. */
+export const NAMES = {
+  identity: "node.json",
+  groups: "groups",
+  /** Becomes `groups` when a restore is complete. */
+  restoring: "groups.restoring",
+  /** Exists while a recovery is incomplete. */
+  recovering: "recovering",
+  log: "log",
+  snapshots: "snapshots",
+  /** Identifies the backup from which the group was restored. */
+  restored: "restored",
+} as const;
+
 const TAG_BYTES = 8;
 
 export interface DataDirectory {
@@ -33,6 +51,8 @@ export interface DataDirectory {
   /** A Raft log was begun here. */
   readonly hasLog: boolean;
   readonly ticket: JoinTicket | null;
+  /** Identifies a restored state that is still to found its cluster; otherwise "". */
+  readonly restoredFrom: string;
   /** The directory is a copy and may lack writes that this node acknowledged. Stays set across starts until `keepSettled`. */
   readonly isCopy: boolean;
   /** A sentence for each feature that its file system lacks. */
@@ -48,7 +68,7 @@ export interface DataDirectory {
 
 /**
  * Makes the directory (mode 0700) when it is missing and locks it. Throws `ClusterError` `directory_locked`, `FatalError`
- * `wrong_node_id`, `data_version`, `directory_unusable`, or `log_corrupt` where a log was and is no more.
+ * `wrong_node_id`, `data_version`, `directory_unusable`, `directory_unfinished`, or `log_corrupt` where a log was and is no more.
  */
 export async function openDataDirectory(
   dataDir: string,
@@ -57,7 +77,8 @@ export async function openDataDirectory(
   nowMs: number,
 ): Promise<DataDirectory> {
   const root = resolve(dataDir);
-  const groupDir = join(root, "groups", String(group));
+  const groupDir = join(root, NAMES.groups, String(group));
+  assertFinished(root);
   try {
     // Each new directory entry is synced, or a power cut could lose the synced files below it.
     await nodeDisk.makeDirectory(groupDir);
@@ -72,8 +93,8 @@ export async function openDataDirectory(
     );
   }
   const lock = await lockDirectory(root);
-  const path = join(root, "node.json");
-  const hasLog = (await readdir(join(groupDir, "log")).catch(() => [])).length > 0;
+  const path = join(root, NAMES.identity);
+  const hasLog = (await readdir(join(groupDir, NAMES.log)).catch(() => [])).length > 0;
   let identity: Identity;
   let warnings: readonly string[];
   try {
@@ -92,13 +113,16 @@ export async function openDataDirectory(
   };
   return {
     root,
-    logDir: join(groupDir, "log"),
-    snapshotDir: join(groupDir, "snapshots"),
+    logDir: join(groupDir, NAMES.log),
+    snapshotDir: join(groupDir, NAMES.snapshots),
     storeDir: groupDir,
     tag: identity.tag,
     incarnation: identity.incarnation,
     hasLog,
     ticket: identity.ticket,
+    restoredFrom: identity.hasRun
+      ? ""
+      : await readFile(join(groupDir, NAMES.restored), "utf8").catch(() => ""),
     isCopy: identity.isCopy,
     warnings,
     keepTicket: (ticket) => amend({ ticket }),
@@ -108,6 +132,16 @@ export async function openDataDirectory(
     keepSettled: () => amend({ isCopy: false }),
     unlock: () => lock.release(),
   };
+}
+
+function assertFinished(root: string): void {
+  for (const [command, name] of Object.entries({ restore: NAMES.restoring, recover: NAMES.recovering })) {
+    if (existsSync(join(root, name)))
+      throw new FatalError(
+        "directory_unfinished",
+        `jangada ${command} has not finished in ${root}: wait for it, or run it again`,
+      );
+  }
 }
 
 /** A directory belongs to the node that made it: two ids on one history would let one node vote twice. */

@@ -11,17 +11,22 @@ export class EventIds {
   readonly #group: number;
   readonly #stream: Pick<Machine, "streamTag" | "formerTags">;
   readonly #suffix: string;
+  /** The last position under a former tag; -1 without one. */
+  readonly #formerThrough: number;
 
   /** A tag is four characters of [a-z0-9]. */
   constructor(group: number, stream: Pick<Machine, "streamTag" | "formerTags">) {
     this.#group = group;
     this.#stream = { streamTag: stream.streamTag, formerTags: stream.formerTags };
     this.#suffix = `-${group}-${stream.streamTag}`;
+    this.#formerThrough = stream.formerTags.at(-1)?.through ?? -1;
   }
 
-  /** Printable ASCII, no spaces. */
+  /** Printable ASCII, no spaces. A message keeps the tag under which it was published. */
   format(position: number): string {
-    return position + this.#suffix;
+    if (position > this.#formerThrough) return position + this.#suffix;
+    const former = this.#stream.formerTags.find(({ through }) => position <= through);
+    return `${position}-${this.#group}-${former?.tag}`;
   }
 
   /**

@@ -15,6 +15,7 @@ import {
   type StoredMessage,
 } from "./effects.js";
 import { RecordSetHash } from "./hash.js";
+import { leaveCluster } from "./leave-cluster.js";
 import { loadState } from "./load-state.js";
 import { applyAdopt, applyGenesis, applyNodeDown, applyNodeUp } from "./node-commands.js";
 import type { NodeUp } from "./nodes.js";
@@ -162,6 +163,11 @@ export class Machine {
   skip(index: number): void {
     assertInvariant(index > this.#appliedIndex, `entry ${index} comes after entry ${this.#appliedIndex}`);
     this.#appliedIndex = index;
+  }
+
+  /** Only while no node runs on this state; see leave-cluster.ts. The change is stored with the next entry. */
+  leaveCluster(): void {
+    leaveCluster(this.#state);
   }
 
   topicByName(name: string): Topic | undefined {

@@ -22,7 +22,7 @@ export function applyNodeUp(
 ): CommandResult {
   const { origin, incarnation } = envelope;
   const known = state.nodes.get(origin);
-  if (known !== undefined && known.owner.incarnation < incarnation)
+  if (known !== undefined && known.owner.incarnation !== incarnation)
     loseConnections(state, sessionsOf(known), effects);
   state.nodes.start(origin, incarnation, command.mqtt);
   return DONE;
@@ -70,10 +70,15 @@ export function applyGenesis(state: State, { streamTag, renews = "" }: GenesisCo
     return { kind: "failed", code: "invalid_request", detail: "a stream tag is four of a-z and 0-9" };
   }
   if (state.streamTag !== renews) return DONE;
-  if (renews !== "") {
-    const former = [...state.formerTags, { tag: renews, through: state.head }];
-    state.formerTags = former.slice(-FORMER_TAGS_MAX);
-  }
+  retireTag(state);
   state.streamTag = streamTag;
   return DONE;
+}
+
+/** Ends the present tag at the newest message, and leaves the stream without one. */
+export function retireTag(state: State): void {
+  if (state.streamTag === "") return;
+  const former = [...state.formerTags, { tag: state.streamTag, through: state.head }];
+  state.formerTags = former.slice(-FORMER_TAGS_MAX);
+  state.streamTag = "";
 }

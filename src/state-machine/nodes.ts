@@ -113,6 +113,14 @@ export class Origins {
     return "applied";
   }
 
+  /** Admits any incarnation of every origin again. */
+  reset(): void {
+    for (const origin of this.#byName.keys()) {
+      this.#byName.set(origin, NEVER);
+      this.#changed.add(origin);
+    }
+  }
+
   /** The last proposal of an origin that was applied; zeros when there is none. */
   lastOf(origin: string): OriginRecord {
     return this.#byName.get(origin) ?? NEVER;

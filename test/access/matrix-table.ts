@@ -104,6 +104,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "DELETE /cluster/members/{id}": ["manage", 404],
   "POST /cluster/members/{id}/promote": ["manage", 404],
   "POST /cluster/leader": ["manage", 404, "", { id: "9" }],
+  "POST /backup": ["manage", 200],
   "GET /access": ["manage", 200],
   "PUT /access": [
     "manage",

@@ -80,7 +80,7 @@ const CHAPTERS: readonly Chapter[] = [
     sections: ["How long messages are kept", "What to watch"],
     begins: "with one node",
   },
-  { page: "docs/maintenance.md", sections: ["Backups"], begins: "with one node" },
+  { page: "docs/maintenance.md", sections: ["Copies"], begins: "with one node" },
   { page: "docs/failures.md", sections: ["Replacing a node"], begins: "with three machines" },
   {
     page: "docs/tutorial.md",

@@ -62,6 +62,7 @@ it("has every route of the contract", () => {
   ).toEqual(
     [
       ...["GET /overview", "DELETE /topics"],
+      "POST /backup",
       ...["POST /topics/{topic}/records", "POST /topic/records"],
       ...["GET /login", "POST /login", "POST /logout", "GET /access", "PUT /access", "POST /access/import"],
       ...["GET", "POST", "PATCH", "DELETE"].map((method) => `${method} /access/users`),

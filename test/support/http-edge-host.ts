@@ -93,6 +93,7 @@ export async function startHttpHost(
     meters,
     overview,
     gate: plainGate(broker, clock),
+    backup: async () => undefined,
     node: () => ({
       nodeId: "1",
       version: "0.0.0",

@@ -153,6 +153,21 @@ export const IMPORT_TABLE: readonly Row[] = [
       "node:",
     ],
   },
+  // A replica's state as a file, and as the beginning of a new cluster.
+  {
+    files: "src/backup/",
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "cluster/",
+      "common/",
+      "src/commands/",
+      "src/replica/",
+      "src/state-machine/",
+      "src/store/",
+      "node:",
+    ],
+  },
   {
     files: "src/broker.ts",
     may: [...VALUES, "src/store/message-store.ts", "src/topics/filter-set.ts", "src/topics/subscriber.ts"],
@@ -234,6 +249,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       RUNTIME,
       "src/config.ts",
       "src/config/",
+      "src/backup/take-backup.ts",
       "src/core.ts",
       "src/edges/",
       "src/monitoring.ts",
@@ -312,6 +328,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/node.ts",
       "src/access/",
       "src/overview/report.ts",
+      "src/backup/",
       "src/security/",
       "src/topic-names/topic-name.ts",
       // `cluster status` words a member's progress as that member's log does.

@@ -29,6 +29,7 @@ function sideOf(
 ): { side: PeerSide; kept: JoinTicket[] } {
   const kept: JoinTicket[] = [];
   const directory: DataDirectory = {
+    restoredFrom: "",
     root: "/data",
     logDir: "/data/log",
     snapshotDir: "/data/snapshots",

@@ -14,6 +14,7 @@ import { asError } from "../../../common/errors.js";
 import { ERROR_CODES, JangadaError } from "../../errors.js";
 import { limits } from "../../limits.js";
 import { addAccessRoutes } from "./access-routes.js";
+import { addBackupRoute } from "./backup.js";
 import { sendContinue } from "./body.js";
 import { addClusterRoutes } from "./cluster.js";
 import { ACCEPTED_CODINGS } from "./content-coding.js";
@@ -265,6 +266,7 @@ export async function buildApp(context: HttpContext, streams: EventStreams): Pro
   addSessionRoutes(app, context);
   addClientRoutes(app, context);
   addClusterRoutes(app, context);
+  addBackupRoute(app, context);
   addLoginRoutes(app, context);
   addAccessRoutes(app, context);
   addWebSocketRoute(app);

@@ -52,3 +52,8 @@ function mayBeDueToLag(error: unknown): boolean {
 export function positionHeader({ broker }: Pick<HttpContext, "broker">): Readonly<Record<string, string>> {
   return { [POSITION_HEADER]: broker.eventId(broker.head) };
 }
+
+/** Whether an event id was resolved to an earlier position than its own: the reader has seen messages that a restore or a recovery lost. */
+export function isLost(eventId: string, position: number): boolean {
+  return Number.parseInt(eventId, 10) > position;
+}

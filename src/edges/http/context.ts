@@ -60,6 +60,8 @@ export interface HttpContext {
   /** Clients of all edges. */
   readonly clients: () => readonly ConnectedClient[];
   readonly kick: (id: string) => boolean;
+  /** Streams a backup of the applied state, whose newest message has `eventId`. The state is pinned before the first `send`. */
+  readonly backup: (eventId: string, send: (bytes: Uint8Array) => Promise<void>) => Promise<void>;
   /** True once the edge is stopping; responses then close their connections. */
   readonly isStopping: () => boolean;
 }

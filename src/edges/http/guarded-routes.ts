@@ -55,7 +55,8 @@ async function check(
 
 function managing(context: HttpContext, { handler, url }: RouteOptions, requirement: Requirement): Handler {
   return async function (request, reply) {
-    if (context.gate.isOpen && !url.startsWith("/access")) return handler.call(this, request, reply);
+    if (context.gate.isOpen && !url.startsWith("/access") && url !== "/backup")
+      return handler.call(this, request, reply);
     // A node that is behind must neither obey a dismissed administrator nor show old rules.
     await context.cluster.readBarrier();
     const actor = await check(context, request, requirement);

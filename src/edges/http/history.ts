@@ -7,7 +7,7 @@ import type { ReadPage } from "../../store/message-store.js";
 import { FilterSet } from "../../topics/filter-set.js";
 import { preferredType } from "./accept.js";
 import { requires } from "./access/requirement.js";
-import { awaitConsistency, caughtUp, positionHeader } from "./consistency.js";
+import { awaitConsistency, caughtUp, isLost, positionHeader } from "./consistency.js";
 import type { HttpContext } from "./context.js";
 import { envelopeJson } from "./envelope.js";
 import { gapLine } from "./ndjson.js";
@@ -25,7 +25,7 @@ interface HistoryPage {
   readonly records: readonly string[];
   /** Where the next page begins; `null` when this one reaches the newest message. */
   readonly next: string | null;
-  /** Messages after the given id that retention trimmed: the same notice that a stream gives. */
+  /** Messages after the given id that retention trimmed, or a restore lost: the same notice that a stream gives. */
   readonly gap: { readonly after: string; readonly resumedAt: string } | null;
 }
 
@@ -85,7 +85,9 @@ async function history(context: HttpContext, request: FastifyRequest, reply: Fas
 }
 
 function gapOf({ broker }: HttpContext, after: string, page: ReadPage): HistoryPage["gap"] {
-  return page.trimmedThrough === 0 ? null : { after, resumedAt: broker.eventId(page.trimmedThrough) };
+  if (page.trimmedThrough > 0) return { after, resumedAt: broker.eventId(page.trimmedThrough) };
+  const position = broker.positionOf(after);
+  return isLost(after, position) ? { after, resumedAt: broker.eventId(position) } : null;
 }
 
 export function addHistoryRoutes(app: FastifyInstance, context: HttpContext): void {

@@ -42,6 +42,7 @@ export interface HttpEdgeOptions
   readonly kick: HttpContext["kick"];
   readonly meters: HttpContext["meters"];
   readonly overview: HttpContext["overview"];
+  readonly backup: HttpContext["backup"];
   readonly clusterSecret?: HttpContext["clusterSecret"];
   /** Receives each opened WebSocket. */
   readonly serveMqtt: ServeMqtt;

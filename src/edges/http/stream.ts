@@ -38,6 +38,8 @@ export interface StreamOptions {
   readonly chunked: boolean;
   /** `null` starts at the earliest kept message, and reports no gap before it. */
   readonly startId: string | null;
+  /** The reader's id, if a restore or a recovery lost that part of the stream. */
+  readonly lostId?: string | undefined;
   readonly connectedAtMs: number;
   readonly metrics: EdgeMetrics;
   readonly meters: Meters;
@@ -81,10 +83,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#socket.cork();
     response.writeHead(200, headers);
     response.flushHeaders();
-    const { retained, startId } = this.#options;
+    const { lostId, retained, startId } = this.#options;
     this.#isPlaced = retained.isEmpty;
     const id = startId === null || this.#isPlaced ? startId : withRetainedToCome(startId);
-    this.#write(chunkOf(format.opening + (id === null ? "" : format.place(id))));
+    const gap = lostId === undefined || startId === null ? "" : format.gap(lostId, startId, this.#isPlaced);
+    this.#write(chunkOf(format.opening + gap + (id === null ? "" : format.place(id))));
     this.#sendRetained();
     this.#socket.uncork();
   }

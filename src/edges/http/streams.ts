@@ -17,6 +17,8 @@ export interface StreamPlan {
   readonly format: StreamFormat;
   /** Where it begins: after a position, live, or with the earliest message that is kept. */
   readonly start: number | "live" | "earliest";
+  /** The reader's id, if a restore or a recovery lost that part of the stream. */
+  readonly lostId?: string | undefined;
   /**
    * The retained messages to send first: "none" after a normal reconnect; "older" (than the start) if the connection
    * broke while they were being sent, since newer ones come in the stream.
@@ -81,6 +83,7 @@ export class EventStreams {
       retained,
       chunked: request.httpVersionMinor > 0,
       startId: start === "earliest" ? null : broker.eventId(after ?? broker.head),
+      lostId: plan.lostId,
       connectedAtMs: clock.nowMs(),
       soon: (task) => void clock.soon(task),
       metrics,

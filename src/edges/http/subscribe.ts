@@ -12,7 +12,7 @@ import { FilterSet } from "../../topics/filter-set.js";
 import { preferredType } from "./accept.js";
 import { requires } from "./access/requirement.js";
 import { readableFilters } from "./access/stream-rights.js";
-import { caughtUp, positionHeader } from "./consistency.js";
+import { caughtUp, isLost, positionHeader } from "./consistency.js";
 import type { HttpContext } from "./context.js";
 import { Query } from "./query.js";
 import { schemas } from "./schemas.js";
@@ -91,10 +91,13 @@ export function streamPlanOf(
   const retained = query.flag("retained");
   const given = resumed ?? queryCursor(query) ?? query.one("from");
   const cursor = given === undefined ? undefined : readCursor(given);
+  const format = formatOf(request, query, formats, single && filters.exactTopic !== null);
+  const start = startOf(context, cursor?.id, resumed === undefined);
   return {
     filters,
-    format: formatOf(request, query, formats, single && filters.exactTopic !== null),
-    start: startOf(context, cursor?.id, resumed === undefined),
+    format,
+    start,
+    lostId: cursor && typeof start === "number" && isLost(cursor.id, start) ? cursor.id : undefined,
     retained: retained ? retainedFor(cursor, resumed !== undefined) : "none",
   };
 }

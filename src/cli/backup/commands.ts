@@ -1,0 +1,101 @@
+/** `jangada backup`, `restore` and `recover`. Their work is loaded only when they run, so that the other commands start quickly. */
+import { resolve } from "node:path";
+import { asError, isDiskFull, systemCode } from "../../../common/errors.js";
+import { path, toggle } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import { ClientFailure } from "../base/failure.js";
+import { checkCount } from "../base/verbs.js";
+import { DEFAULT_DIRECTORY, namedDirectory } from "../remote/local-nodes.js";
+import { logIn, nodeOptions } from "../remote/log-in.js";
+
+const directoryOptions = {
+  "data-dir": {
+    kind: path(),
+    help: `the node's data directory (JANGADA_DATA_DIR, else ${DEFAULT_DIRECTORY})`,
+  },
+  config: nodeOptions.config,
+};
+
+const recoverOptions = {
+  "dry-run": { kind: toggle(), help: "only show how far this node's data goes" },
+  yes: { kind: toggle(), help: "do not ask for confirmation" },
+  ...directoryOptions,
+};
+
+export const backup: CliCommand = {
+  name: "backup",
+  usage: "backup [verify] FILE",
+  summary: "save a running cluster in one file, or check such a file",
+  options: nodeOptions,
+  takes: ["FILE", "FILE"],
+  details: () =>
+    "backup FILE           all topics, messages, sessions and users, from any node; - is standard output\n" +
+    `backup verify FILE    checks every byte, without a node; - is standard input\n\n${optionsHelp(nodeOptions)}`,
+  async run(argv) {
+    const { options, positionals } = readArguments(argv, nodeOptions);
+    const { save, verify } = await import("./files.js");
+    if (positionals[0] === "verify") return await done(verify(fileOf("backup verify", positionals.slice(1))));
+    const file = fileOf("backup", positionals);
+    return await done(save(await logIn(options), file));
+  },
+};
+
+export const restore: CliCommand = {
+  name: "restore",
+  usage: "restore FILE",
+  summary: "fill a new data directory from a backup",
+  options: directoryOptions,
+  takes: ["FILE"],
+  details: () =>
+    "Restore the same file for a single node, or for every node of --initial-cluster; then start as usual.\n" +
+    `- is standard input.\n\n${optionsHelp(directoryOptions)}`,
+  async run(argv) {
+    const { options, positionals } = readArguments(argv, directoryOptions);
+    const file = fileOf("restore", positionals);
+    const { runRestore } = await import("./offline.js");
+    return await done(runRestore(await rootOf(options), file));
+  },
+};
+
+export const recover: CliCommand = {
+  name: "recover",
+  usage: "recover [--dry-run]",
+  summary: "make a new cluster of a survivor, when the majority is lost for good",
+  options: recoverOptions,
+  details: () =>
+    "Stop all nodes that are left, compare them with --dry-run, and recover only the one that is furthest.\n" +
+    `Then start it as before. See docs/recovery.md.\n\n${optionsHelp(recoverOptions)}`,
+  async run(argv) {
+    const { options, positionals } = readArguments(argv, recoverOptions);
+    checkCount("recover", [], positionals);
+    const { runRecover } = await import("./offline.js");
+    const mode = options["dry-run"] === true ? "show" : options.yes === true ? "confirmed" : "ask";
+    return await done(runRecover(await rootOf(options), mode));
+  },
+};
+
+function fileOf(command: string, args: readonly string[]): string {
+  checkCount(command, ["FILE"], args);
+  if (!args[0]) throw new ConfigError(`${command}: the file's name is empty`);
+  return args[0];
+}
+
+async function rootOf(given: Given<typeof directoryOptions>): Promise<string> {
+  // Passed as if it were the flag: an unreadable file must not lead to the default directory.
+  const config = given.config ?? process.env["JANGADA_CONFIG"];
+  return resolve((await namedDirectory(given["data-dir"], config)) ?? DEFAULT_DIRECTORY);
+}
+
+/** Gives exit code 0, or throws an error of the node's code or of the system as a `ClientFailure`. */
+async function done(work: Promise<void>): Promise<number> {
+  try {
+    await work;
+    return 0;
+  } catch (error) {
+    const [code, { message }] = [systemCode(error), asError(error)];
+    if (code === "") throw error;
+    if (!/^E[A-Z]/.test(code)) throw new ClientFailure(code, message);
+    throw new ClientFailure(isDiskFull(error) ? "disk_full" : "directory_unusable", message);
+  }
+}

@@ -1,0 +1,142 @@
+/** Backups as files and pipes: saves one from a node, and reads one. */
+import { randomBytes } from "node:crypto";
+import { createReadStream, rmSync } from "node:fs";
+import { open as openFile, realpath, rename, stat } from "node:fs/promises";
+import { dirname } from "node:path";
+import { buffer } from "node:stream/consumers";
+import { asError, systemCode } from "../../../common/errors.js";
+import { nodeDisk } from "../../../common/node-disk.js";
+import {
+  BACKUP_MAGIC,
+  type BackupHeader,
+  BackupReader,
+  PAYLOAD_BYTES_MAX,
+  type WriteBytes,
+} from "../../backup/backup-file.js";
+import { approximateBytes } from "../../config/units.js";
+import { ConfigError } from "../../errors.js";
+import { limits } from "../../limits.js";
+import { ClientFailure } from "../base/failure.js";
+import { note, print } from "../base/output.js";
+import { address, chunksOf, open, silenceOf } from "../remote/http.js";
+import { withRetryAfter } from "../remote/retry.js";
+
+const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+/** One sync of gigabytes would stall the log of a node on the same disk. */
+const SYNC_STEP_BYTES = 4 * 1024 * 1024;
+
+export function described({ id, bytes }: BackupReader, { takenAt, nodeId }: BackupHeader): string {
+  return `backup ${id}, ${approximateBytes(bytes)}, taken ${takenAt} at node ${nodeId}`;
+}
+
+/** The bytes of a file, or of standard input for `-`. */
+export async function* inputOf(file: string): AsyncIterable<Uint8Array> {
+  if (file === "-" && process.stdin.isTTY)
+    throw new ConfigError("- reads the backup from a pipe, and there is none");
+  try {
+    yield* file === "-" ? process.stdin : createReadStream(file, { highWaterMark: PAYLOAD_BYTES_MAX });
+  } catch (error) {
+    throw new ClientFailure("input_failed", `cannot read ${file}: ${asError(error).message}`);
+  }
+}
+
+export async function verify(file: string): Promise<void> {
+  await print(`intact: ${await checked(inputOf(file))}\n`);
+}
+
+export async function save(base: URL, file: string): Promise<void> {
+  const take = (write: WriteBytes): Promise<string> => checked(download(address(base, "backup"), write));
+  if (file === "-") {
+    if (process.stdout.isTTY)
+      throw new ConfigError("a backup is binary: name a file, or pipe it into a program");
+    // A closed pipe ends the program with this code, and half a backup is a failure.
+    process.exitCode = 1;
+    note(
+      `saved ${await take((bytes) => new Promise((resolve) => process.stdout.write(bytes, (error) => error ?? resolve())))}`,
+    );
+    return;
+  }
+  const description = await intoFile(file, take).catch((error: unknown) => {
+    if (!/^E[A-Z]/.test(systemCode(error))) throw error;
+    throw new ClientFailure("output_failed", `cannot write ${file}: ${asError(error).message}`);
+  });
+  await print(`saved ${description}\n`);
+}
+
+/** Reads a whole backup and describes it. */
+async function checked(chunks: AsyncIterable<Uint8Array>): Promise<string> {
+  const reader = new BackupReader(chunks);
+  const header = await reader.header();
+  await reader.files();
+  return `${described(reader, header)}, complete through event id ${header.eventId}`;
+}
+
+async function* download(url: URL, write: WriteBytes): AsyncIterable<Uint8Array> {
+  const silence = new AbortController();
+  const watch = (): NodeJS.Timeout => setTimeout(() => silence.abort(), limits.backupStallMs);
+  let watchdog = watch();
+  try {
+    const response = await withRetryAfter(() => open(url, { method: "POST", signal: silence.signal }));
+    for await (const chunk of chunksOf(response)) {
+      clearTimeout(watchdog);
+      await write(chunk);
+      yield chunk;
+      watchdog = watch();
+    }
+  } catch (failure) {
+    if (silence.signal.aborted) throw silenceOf(url);
+    if (systemCode(failure) === "not_found")
+      throw new ClientFailure("not_found", `${url.origin} has no backups: upgrade that node, or check --url`);
+    if (systemCode(failure) !== "connection_lost") throw failure;
+    throw new ClientFailure(
+      "connection_lost",
+      "the backup was broken off: see the node's log, then try again or ask another node",
+    );
+  } finally {
+    clearTimeout(watchdog);
+  }
+}
+
+/** Writes aside with mode 0600, and renames when `fill` has succeeded. */
+async function intoFile(name: string, fill: (write: WriteBytes) => Promise<string>): Promise<string> {
+  const path = await replaceable(name);
+  const aside = `${path}.${randomBytes(4).toString("hex")}.partial`;
+  const file = await openFile(aside, "wx", 0o600);
+  const interrupted = (signal: NodeJS.Signals): void => {
+    rmSync(aside, { force: true });
+    process.kill(process.pid, signal);
+  };
+  for (const signal of SIGNALS) process.once(signal, interrupted);
+  try {
+    let unsynced = 0;
+    const result = await fill(async (bytes) => {
+      await file.appendFile(bytes);
+      unsynced += bytes.length;
+      if (unsynced < SYNC_STEP_BYTES) return;
+      await file.datasync();
+      unsynced = 0;
+    });
+    await file.sync();
+    await rename(aside, path);
+    await nodeDisk.syncDirectory(dirname(path));
+    return result;
+  } finally {
+    for (const signal of SIGNALS) process.off(signal, interrupted);
+    rmSync(aside, { force: true });
+    await file.close();
+  }
+}
+
+/** The path behind any symbolic link. Throws unless it is free, an empty file or an earlier backup. */
+async function replaceable(name: string): Promise<string> {
+  const found = await stat(name).catch(() => null);
+  if (found === null) return name;
+  const start = found.isFile()
+    ? await buffer(createReadStream(name, { end: BACKUP_MAGIC.length - 1 }))
+    : null;
+  if (start?.length === 0 || start?.equals(BACKUP_MAGIC)) return await realpath(name);
+  throw new ClientFailure(
+    "output_failed",
+    `${name} exists and is not a backup: name another file, or - for standard output`,
+  );
+}

@@ -1,0 +1,74 @@
+/** The dialogue of `jangada restore` and `jangada recover`. */
+import { createInterface } from "node:readline";
+import { BackupReader } from "../../backup/backup-file.js";
+import type { Contents } from "../../backup/offline-replica.js";
+import { recoverDirectory, type Survivor } from "../../backup/recover.js";
+import { restoreInto } from "../../backup/restore.js";
+import { ClientFailure } from "../base/failure.js";
+import { deferOutputErrors, print } from "../base/output.js";
+import { described, inputOf } from "./files.js";
+
+function contentsLine({ topics, sessions, eventId }: Contents): string {
+  return `topics: ${topics}, sessions: ${sessions}, last event id: ${eventId}`;
+}
+
+export async function runRestore(root: string, file: string): Promise<void> {
+  const reader = new BackupReader(inputOf(file));
+  const header = await reader.header();
+  const contents = await restoreInto(root, reader, header);
+  await print(
+    `restored ${described(reader, header)}, into ${root}\n${contentsLine(contents)}\n` +
+      "Start a node on this directory, with retention settings that keep the backup's messages.\n" +
+      "With --initial-cluster, first restore the same file for every node of the list.\n",
+  );
+}
+
+export async function runRecover(root: string, mode: "show" | "ask" | "confirmed"): Promise<void> {
+  deferOutputErrors();
+  let outcome = "Nothing was changed.\n";
+  await recoverDirectory(root, async (survivor) => {
+    await print(report(survivor));
+    if (mode === "show") return false;
+    if (mode === "ask" && !(await isConfirmed()))
+      throw new ClientFailure(
+        "recover_refused",
+        "not confirmed, so nothing was changed: answer yes on a terminal, or add --yes",
+      );
+    outcome = nextSteps(survivor);
+    return true;
+  });
+  await print(outcome);
+}
+
+function report(survivor: Survivor): string {
+  const { nodeId, term, index, unconfirmed, timeMs, roster } = survivor;
+  const others = Object.entries(roster.members).flatMap(([id, { peer }]) =>
+    id === nodeId ? [] : [`node ${id} at ${peer}`],
+  );
+  return [
+    `node ${nodeId}: its log ends at term ${term}, entry ${index}`,
+    contentsLine(survivor),
+    `may be missing: all that the others acknowledged after that entry, which is of ${new Date(timeMs).toISOString()}`,
+    `entries that are kept although they may not have been acknowledged: ${unconfirmed}`,
+    `members to be shut out for good: ${others.join(", ") || "none"}`,
+    "",
+    "Stop those members first. Of several survivors recover only one: the highest term, then the highest entry.",
+    "",
+  ].join("\n");
+}
+
+function nextSteps({ nodeId, roster }: Survivor): string {
+  const unused = Math.max(...[...Object.keys(roster.members), ...roster.removed].map(Number)) + 1;
+  return (
+    `Recovered: node ${nodeId} is the only member of a new cluster. Start it with the same command as before.\n` +
+    `Then add nodes with --join, an empty --data-dir and a --node-id from ${unused} on.\n`
+  );
+}
+
+async function isConfirmed(): Promise<boolean> {
+  if (!process.stdin.isTTY) return false;
+  process.stderr.write("This cannot be undone. Type yes to recover: ");
+  for await (const line of createInterface({ input: process.stdin }))
+    return line.trim().toLowerCase() === "yes";
+  return false;
+}

@@ -1,0 +1,31 @@
+/**
+ * Prepares a state to found a new cluster, after a restore or a recovery. The old cluster may have gone on beyond this state,
+ * so none of its later numbers may be mistaken for a new one. Connections stay: they end as after a crash of all nodes, so
+ * that wills and expiry count from the new start.
+ */
+import { retireTag } from "./node-commands.js";
+import { CHANGED_PROGRESS } from "./session-state.js";
+import type { State } from "./state.js";
+
+/** More changes of access than the old cluster can have made since. */
+const REVISIONS_SKIPPED = 2 ** 32;
+
+/** Deterministic, so that all founders get the same state. May be repeated. */
+export function leaveCluster(state: State): void {
+  // The first leader draws the next tag, as in any new cluster.
+  retireTag(state);
+  // A new node may have an old id and a lower incarnation.
+  state.origins.reset();
+  for (const session of state.sessions.page(0, state.sessions.size)) {
+    // The client may have released these since. Its next message with such an identifier would pass for a repeat and be lost.
+    for (const packetId of [...session.incoming]) {
+      session.releaseIncoming(packetId);
+      state.sessions.touch(session, CHANGED_PROGRESS);
+    }
+  }
+  const { access } = state;
+  if (!access.isClosed) return;
+  // A new password ends only the cookies of lower revisions.
+  access.revision += REVISIONS_SKIPPED;
+  state.accessRecords.touch({ op: "set-key", key: access.key });
+}
