@@ -139,7 +139,9 @@ export function builds<Ends>(
   };
   if (old === undefined) return [ours];
   const checkout = dirname(dirname(old));
-  const version = `${OLD} ${output("git", ["--git-dir=.git", "rev-parse", "--short", "HEAD"], checkout) || basename(checkout)}`;
+  // An exported tree has no history, but may have the commit in its name.
+  const named = /\b[0-9a-f]{7}/.exec(basename(checkout))?.[0] ?? "of an unknown commit";
+  const version = `${OLD} ${output("git", ["--git-dir=.git", "rev-parse", "--short=7", "HEAD"], checkout) || named}`;
   return [ours, { ...ours, name: OLD + variant, version, start: (group) => start(group, { program: old }) }];
 }
 

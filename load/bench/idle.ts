@@ -9,7 +9,7 @@ import { startThree } from "./stores/jangada.js";
 import { at } from "./stores/store.js";
 
 /** V8 shrinks its heap about eight seconds after the start. */
-export const START_UP_MS = 12_000;
+const START_UP_MS = 12_000;
 const REST_SECONDS_MIN = 5;
 /** Time for the garbage collector and the kernel. */
 const SETTLE_MS = 3_000;
@@ -38,7 +38,7 @@ export const rest: Part = {
     const { rounds, keys } = settings;
     const works = Array.from(
       { length: rounds },
-      (_, round) => ["at rest", resting(round === rounds - 1)] as const,
+      (_, round) => ["no client", resting(round === rounds - 1)] as const,
     );
     return contest<Broker>(
       { rounds: 1, keys },

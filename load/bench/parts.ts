@@ -10,11 +10,13 @@ import { liveApp } from "./live-app.js";
 import { fanout, qos0, qos1, qos2, tlsMqtt } from "./mqtt.js";
 import { newOverOld, type Row, tableOf } from "./report.js";
 import type { Settings } from "./rounds.js";
+import { steady } from "./steady.js";
 
 export const PARTS = {
   single,
   cluster,
   rest,
+  steady,
   connections,
   http,
   "mqtt-fanout": fanout,
@@ -41,10 +43,8 @@ export async function runPart(name: PartName, settings: Settings): Promise<Row[]
       "temporary files are in memory here, where fsync costs nothing: set TMPDIR to a directory on a disk",
     );
   const part = PARTS[name];
-  const deadline = setDeadline(
-    settings.rounds * MEASUREMENTS_MAX * (settings.seconds + OVERHEAD_SECONDS_MAX) * 1000,
-    name,
-  );
+  const seconds = settings.seconds + settings.given.number("duration", 0) + OVERHEAD_SECONDS_MAX;
+  const deadline = setDeadline(settings.rounds * MEASUREMENTS_MAX * seconds * 1000, name);
   console.log(canPin() ? name : `${name} (no taskset or only one core: server and load share all cores)`);
   const rows = await part.run(settings);
   clearTimeout(deadline);

@@ -30,10 +30,12 @@ export type Columns = Partial<Record<Figure, string>>;
 export const LATENCY: Columns = { p50: "p50", p99: "p99" };
 export const CPU: Columns = { serverCpu: "server CPU", loadCpu: "load CPU" };
 
+export type Point = Record<"second" | "core" | "memory", number>;
+
 export interface Sample extends Partial<Record<Figure, number>> {
   /** "ok", or the fault. */
   readonly proof: string;
-  readonly series?: readonly Record<"second" | "core" | "memory", number>[];
+  readonly series?: readonly Point[];
 }
 
 export interface Row {

@@ -8,7 +8,8 @@ import { createInterface } from "node:readline";
 import { findProgram } from "./paths.js";
 
 const TAIL_LINES = 20;
-const live = new Set<Child>();
+/** With the signal that ends each at our exit. */
+const live = new Map<Child, NodeJS.Signals>();
 let hooked = false;
 let signalsEndUs = true;
 
@@ -23,7 +24,7 @@ export function hookExit(): void {
   hooked = true;
   // Children have to end before their directories are removed.
   process.prependOnceListener("exit", () => {
-    for (const child of live) child.signal("SIGKILL");
+    for (const [child, signal] of live) child.signal(signal);
   });
   if (!signalsEndUs) return;
   process.once("SIGINT", () => process.exit(130));
@@ -43,6 +44,8 @@ export interface SpawnOptions {
   readonly cwd?: string;
   /** In a process group of its own, so that Ctrl-C on the terminal reaches us alone. */
   readonly ownGroup?: boolean;
+  /** It gets SIGTERM at our exit, so that it can. */
+  readonly endsItsChildren?: boolean;
 }
 
 export class Child {
@@ -55,11 +58,11 @@ export class Child {
   readonly #listeners = new Set<(line: string) => void>();
   #ended = false;
 
-  private constructor(name: string, process: ChildProcess, pid: number) {
+  private constructor(name: string, process: ChildProcess, pid: number, options: SpawnOptions) {
     this.#name = name;
     this.#process = process;
     this.pid = pid;
-    live.add(this);
+    live.set(this, options.endsItsChildren ? "SIGTERM" : "SIGKILL");
     this.exited = new Promise((resolve) => {
       process.once("close", (code) => {
         this.#ended = true;
@@ -89,7 +92,7 @@ export class Child {
     return new Promise((resolve, reject) => {
       started.once("error", reject);
       started.once("spawn", () => {
-        if (started.pid !== undefined) resolve(new Child(command, started, started.pid));
+        if (started.pid !== undefined) resolve(new Child(command, started, started.pid, options));
       });
     });
   }

@@ -27,10 +27,11 @@ const options = {
 const DEFAULTS = { clients: 50, time: 5_000, size: 100 } as const;
 const TAG_LENGTH = 8;
 /** Short, so that a stopped node does not hold up the exit. */
-const DELETE_MS_MAX = 5_000;
+const CLOSING_MS_MAX = 5_000;
 /** Limits count by the second. */
 const LIMITED_WAIT_MS = 1_000;
 const BAR_WIDTH = 40;
+const UNCHECKED = "not checked";
 
 export const bench: CliCommand = {
   name: "bench",
@@ -51,10 +52,12 @@ export const bench: CliCommand = {
     let hasRun = false;
     try {
       const run = { ...DEFAULTS, ...given, signal: stopped.signal };
-      await print(report(await measure(address(base, `${path}/messages`), run)));
+      const measured = await measure(address(base, `${path}/messages`), run);
+      const proof = run.signal.aborted ? UNCHECKED : await prove(address(base, path), measured.times.length);
+      await print(report(run, measured, proof));
       hasRun = true;
     } finally {
-      await request(address(base, path), { method: "DELETE" }, DELETE_MS_MAX).catch((failure: unknown) => {
+      await request(address(base, path), { method: "DELETE" }, CLOSING_MS_MAX).catch((failure: unknown) => {
         if (hasRun && isRefusal(failure)) note(`the topic ${topic} stays: only @admins delete topics`);
       });
     }
@@ -73,6 +76,8 @@ interface Run {
 interface Measured {
   /** Milliseconds that each answer took. */
   readonly times: readonly number[];
+  /** Answers in each third of the planned time. */
+  readonly thirds: readonly number[];
   readonly elapsedMs: number;
 }
 
@@ -84,6 +89,7 @@ async function measure(url: URL, { clients, time, size, signal }: Run): Promise<
   signal.addEventListener("abort", () => agent.destroy());
   const payload = Buffer.alloc(size, "x");
   const times: number[] = [];
+  const thirds = [0, 0, 0];
   const begunMs = performance.now();
   const endsAtMs = begunMs + time;
   const progress = new ProgressLine(() => ({
@@ -98,6 +104,8 @@ async function measure(url: URL, { clients, time, size, signal }: Run): Promise<
       try {
         await publish(proof, payload, agent);
         times.push(performance.now() - askedMs);
+        const third = Math.floor((3 * (performance.now() - begunMs)) / time);
+        if (third < 3) thirds[third] = (thirds[third] ?? 0) + 1;
       } catch (failure) {
         if (!(failure instanceof ClientFailure && failure.asksToWait)) throw failure;
         limited = failure;
@@ -115,7 +123,7 @@ async function measure(url: URL, { clients, time, size, signal }: Run): Promise<
   }
   if (limited !== undefined && times.length === 0) throw limited;
   if (limited !== undefined) note(`a limit slowed this run: ${limited.message}`);
-  return { times, elapsedMs: performance.now() - begunMs };
+  return { times, thirds, elapsedMs: performance.now() - begunMs };
 }
 
 /** Uses `node:http`: the overhead of `fetch` would dominate the measurement. */
@@ -140,15 +148,38 @@ async function refusal(answer: IncomingMessage): Promise<ClientFailure> {
   return problemOf(new Response(said, { status: answer.statusCode ?? 0 }));
 }
 
+/** Compares the topic's count with the answers. A user may have the right to write and not to read. */
+async function prove(topic: URL, acknowledged: number): Promise<string> {
+  try {
+    const { nextOffset } = JSON.parse(await request(topic, {}, CLOSING_MS_MAX)) as { nextOffset: number };
+    if (!Number.isInteger(nextOffset)) return UNCHECKED;
+    return nextOffset >= acknowledged ? "ok" : `LOST ${formatNumber(acknowledged - nextOffset)}`;
+  } catch {
+    return UNCHECKED;
+  }
+}
+
 const SHARES = [0.5, 0.9, 0.99, 0.999] as const;
 
-function report({ times, elapsedMs }: Measured): string {
+function report(
+  { clients, size, signal }: Run,
+  { times, thirds, elapsedMs }: Measured,
+  proof: string,
+): string {
   const sorted = [...times].sort((one, other) => one - other);
   const at = (share: number): number =>
     sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] ?? 0;
   const quantiles = SHARES.map((share) => `p${share * 100} ${formatSpan(at(share))}`).join(", ");
   const rate = formatNumber(Math.round((times.length * 1_000) / elapsedMs));
-  return `${formatNumber(times.length)} published, ${rate}/s\n${quantiles}, slowest ${formatSpan(at(1))}\n\n${histogram(sorted)}`;
+  const [least = 0, middle = 0, most = 0] = [...thirds].sort((one, other) => one - other);
+  const spread = signal.aborted || middle === 0 ? "-" : `${Math.round((100 * (most - least)) / middle)}%`;
+  const work = `${formatNumber(clients)} ${clients === 1 ? "publisher" : "publishers"}, ${formatNumber(size)} B, window 1`;
+  return [
+    `${formatNumber(times.length)} published, ${rate}/s`,
+    `${quantiles}, slowest ${formatSpan(at(1))}`,
+    `HTTP, ${work}: ${rate} publishes/s, spread ${spread}, proof ${proof}`,
+    `\n${histogram(sorted)}`,
+  ].join("\n");
 }
 
 /** A line for each doubling of the time. */

@@ -19,11 +19,25 @@ it("publishes for so long, says how it went, and leaves no topic behind", async 
   const [, published] = /^([\d,]+) published, [\d,]+\/s$/m.exec(stdout.toString()) ?? [];
   expect(Number(published?.replaceAll(",", ""))).toBeGreaterThan(0);
   expect(stdout.toString()).toMatch(/^p50 .*, p90 .*, p99 .*, p99.9 .*, slowest /m);
+  expect(stdout.toString()).toMatch(
+    /^HTTP, 4 publishers, 100 B, window 1: [\d,]+ publishes\/s, spread (\d+%|-), proof ok$/m,
+  );
   const bars = [...stdout.toString().matchAll(/^up to .*?#+ ([\d,]+)$/gm)].map(([, count]) =>
     Number(count?.replaceAll(",", "")),
   );
   expect(bars.reduce((sum, count) => sum + count, 0)).toBe(Number(published?.replaceAll(",", "")));
   expect(await (await fetch(`${broker.url}/topics`)).json()).toEqual({ topics: [], next: null });
+});
+
+it.each([
+  [200, "proof LOST "],
+  [403, "proof not checked"],
+])("says of an empty topic that is read with %i: %s", async (status, words) => {
+  const { url } = await node(({ method }, response) => {
+    response.writeHead(method === "GET" ? status : 201).end('{"nextOffset":0}');
+  });
+  const { stdout } = await run(["bench", "--url", url, "--time", "300ms", "--clients", "1"]);
+  expect(stdout.toString()).toContain(words);
 });
 
 it("ends with the node's own words when a message is refused", async () => {

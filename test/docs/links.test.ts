@@ -8,7 +8,7 @@ const pagesIn = (directory: string): string[] =>
   readdirSync(directory).flatMap((name) => (name.endsWith(".md") ? [join(directory, name)] : []));
 
 const PAGES = [".", "docs", "docker", "clients/js", "clients/chat", "clients/dashboard"].flatMap(pagesIn);
-const GENERATED = ["docs/configuration.md", "docs/demo.md"];
+const GENERATED = ["docs/configuration.md"];
 
 const proseOf = (page: string): string => readText(page).replace(/^```[\s\S]*?^```/gm, "");
 

@@ -1,0 +1,6 @@
+/** Busy publishers and event streams on one topic. */
+import { setting, withStreams } from "./jangada.js";
+
+export { finish, listen, publish, setupStreams as setup, teardown } from "./jangada.js";
+
+export const options = withStreams(setting("STREAMS", 50), setting("RATE", 500), setting("PUBLISHERS", 50));

@@ -1,0 +1,136 @@
+/** From samples to verdicts: proofs, rounds, tables, targets and the chart. */
+import { expect, it } from "vitest";
+import { chartOf } from "../../../load/bench/chart.js";
+import { judgeQos2 } from "../../../load/bench/mqtt.js";
+import { isProved, newOverOld, proofOf, type Row, tableOf } from "../../../load/bench/report.js";
+import { contest } from "../../../load/bench/rounds.js";
+import { judgeAnswers, judgeStored } from "../../../load/bench/stores/store.js";
+import { targetTable } from "../../../load/bench/targets.js";
+import { PacedTally } from "../../../load/lib/paced-tally.js";
+import { lastTableIn, renderText } from "../../../load/lib/table.js";
+
+const work = "100 B, window 1";
+const row = (name: string, values: number[], proof = "ok"): Row => ({
+  work,
+  name,
+  samples: values.map((value, at) => ({
+    rate: value,
+    p50: value,
+    cpuEach: value,
+    proof: at === 1 ? proof : "ok",
+  })),
+});
+const table = {
+  title: "T",
+  columns: ["", "b  c"],
+  rows: [
+    ["one, two", ""],
+    ["x", "1 ms / 2 ms"],
+  ],
+  notes: ["A note."],
+};
+
+it.each([
+  [{}, "ok"],
+  [{ delivered: 297 }, "LOST 3"],
+  [{ doubled: 2 }, "DOUBLED 2"],
+  [{ inOrder: false }, "OUT OF ORDER"],
+  [{ failure: "closed", delivered: 1 }, "FAILED: closed"],
+])("QoS 2 with %o is %s", (part, verdict) => {
+  expect(
+    judgeQos2({ published: 300, delivered: 300, doubled: 0, inOrder: true, failure: null, ...part }),
+  ).toBe(verdict);
+});
+
+it("publishes must be acknowledged, and stored once on each node", async () => {
+  const report = { published: 10, acknowledged: 10, failure: null };
+  const reports = [report, { ...report, acknowledged: 8 }, { ...report, failure: "closed" }];
+  expect(reports.map(judgeAnswers)).toEqual(["ok", "2 UNACKNOWLEDGED", "FAILED: closed"]);
+  expect(await judgeStored([10, 10], async (count) => count, 10, 0)).toBe("ok");
+  expect(await judgeStored([9, 10, 12], async (count) => count, 10, 0)).toBe("node 1: -1, node 3: 2");
+});
+
+it.each([
+  [2, [0, 1], "ok"],
+  [2, [0], "LOST 1"],
+  [2, [0, 0], "1 UNEXPECTED"],
+  [2, [1, 0], "2 UNEXPECTED"],
+  [1, [0, 1], "2 UNEXPECTED"],
+])("paced subscriber %i that hears %j is %s", (subscriber, heard, proof) => {
+  const tally = new PacedTally(3, 2);
+  const sent = [tally.send(0), tally.send(0)];
+  for (const payload of sent) tally.hear(0, payload);
+  for (const at of heard) tally.hear(subscriber, sent[at]!);
+  expect(tally.proof).toBe(proof);
+});
+
+it("a missing or failing peer is named, and the others go on", async () => {
+  const start = async (): Promise<number> => 7;
+  const rows = await contest(
+    { rounds: 2, keys: [] },
+    {
+      contestants: [
+        { key: "etcd", name: "etcd", start: () => Promise.reject(new Error("no leader")) },
+        { key: "mochi", name: "mochi", missing: "not installed", start },
+        { key: "jangada", name: "jangada", start },
+      ],
+      works: [[work, async (rate) => ({ rate, proof: "ok" })]],
+    },
+  );
+  expect(rows.map((one) => `${one.samples.length} ${proofOf(one)}`)).toEqual([
+    "0 FAILED: no leader",
+    "0 not installed",
+    "2 ok",
+  ]);
+  expect([isProved(rows), isProved([row("jangada", [1, 1], "LOST")])]).toEqual([true, false]);
+});
+
+it("a table has medians, their ratio, the spread and the worst proof", () => {
+  const rows = [row("jangada", [10, 50, 30]), row("etcd", [60, 60, 90], "LOST"), row("Redis", [3])];
+  expect(tableOf({ title: "", note: "", columns: { rate: "/s" } }, rows).rows).toEqual([
+    [work, "jangada", "30", "", "133%", "ok"],
+    [work, "etcd", "60", "0.50x", "50%", "LOST"],
+    [work, "Redis", "3", "10.0x", "-", "ok"],
+  ]);
+});
+
+it.each([
+  [
+    [120, 121],
+    ["better", "WORSE"],
+  ],
+  [
+    [104, 105],
+    ["within the spread", "within the spread"],
+  ],
+  [[200], ["-", "-"]],
+])("new %j over old 100, as a rate and as a time, is %j", (values, verdicts) => {
+  const { rows } = newOverOld({ rate: "/s", p50: "p50" }, [
+    row("jangada", values),
+    row("old build", [95, 105]),
+  ]);
+  expect(rows.map((cells) => cells.at(-1))).toEqual(verdicts);
+});
+
+it.each([
+  [row("jangada", [2, 2]), "fb81f78", ["met", "met"]],
+  [row("jangada", [3, 3]), "e20cf82", ["not met", "not measured"]],
+  [row("jangada", [1, 1], "LOST"), "fb81f78", ["not met: no proof", "not met: no proof"]],
+])("a target needs its figure, its peer and its proof (%#)", (ours, commit, verdicts) => {
+  const rows = [ours, row("etcd", [2]), { ...row("old build", [4]), version: `old build ${commit}` }];
+  const judged = targetTable(new Map([["cluster", { rows, table, isProved: true }]]));
+  expect(judged.rows.slice(0, 3).map((cells) => cells.at(-1))).toEqual([...verdicts, "not measured"]);
+});
+
+it("a printed table is read back", () => {
+  expect(lastTableIn(`progress\n\n${renderText(table)}\n\nlater`.split("\n"))).toEqual(table);
+  expect(lastTableIn(["no leader"])).toBeUndefined();
+});
+
+it("the chart draws to scale from zero, and names a failure", () => {
+  const series = [30, 60].map((second) => ({ second, core: 0, memory: second }));
+  const svg = chartOf([{ work, name: "jangada", samples: [{ series, proof: "a < b" }] }], "");
+  expect(svg).toContain('d="M168,52 336,0"');
+  expect(svg).toContain('d="M168,104 336,104"');
+  expect(svg).toContain("jangada: a &lt; b");
+});
