@@ -1,5 +1,5 @@
 /**
- * `npm run bench:catch-up -- [--mib 400] [--batch-mib 4] [--only log,snapshot] [--old BUILT_CHECKOUT] [--write]`: a member of three
+ * `npm run bench:catch-up -- [--mib 400] [--batch-mib 4] [--only log,snapshot] [--old BUILT_CHECKOUT]`: a member of three
  * returns far behind, while a publisher stays connected to the leader. Fails if this build has an election or shows no progress.
  */
 import { spawnSync } from "node:child_process";
@@ -11,9 +11,8 @@ import type { ClusterNode } from "./lib/cluster-node.js";
 import { HttpConnection } from "./lib/http-client.js";
 import { Options } from "./lib/options.js";
 import { builtFile } from "./lib/paths.js";
-import { writePart } from "./lib/results-page.js";
 import { delay, removeDirectory, runMain, temporaryDirectory } from "./lib/support.js";
-import { formatMs, renderMarkdown, renderText } from "./lib/table.js";
+import { formatMs, renderText } from "./lib/table.js";
 import { LoopbackTerrain } from "./lib/terrain.js";
 
 /** `--snapshot-log-bytes` decides whether the leader still has the missed entries. */
@@ -109,7 +108,7 @@ async function measure(plan: Plan): Promise<Sample> {
 }
 
 runMain(async () => {
-  const options = new Options(["mib", "batch-mib", "only", "old"], ["write"]);
+  const options = new Options(["mib", "batch-mib", "only", "old"]);
   const [mib, batchMib] = [options.number("mib", 400), options.number("batch-mib", 4, 1 / LINES_PER_MIB)];
   const builds = Object.entries({ old: options.oldProgram(), this: builtFile("jangada.js") });
   const rows: string[][] = [];
@@ -132,6 +131,5 @@ runMain(async () => {
     ],
   };
   console.log(renderText(table));
-  if (options.has("write")) writePart("bench:catch-up", renderMarkdown(table));
   return hasFailed ? 1 : 0;
 });

@@ -16,10 +16,10 @@ import { builtFile, repositoryRoot } from "./lib/paths.js";
 import { runMain } from "./lib/support.js";
 import { lastTableIn, renderMarkdown, renderText } from "./lib/table.js";
 
-const NAMES = [...PART_NAMES, "return", "handshakes"] as const;
+const NAMES = [...PART_NAMES, "return", "handshakes", "catch-up"] as const;
 type Name = (typeof NAMES)[number];
 /** They have neither a peer nor a target, and are measured only when named. */
-const EXTRAS: readonly Name[] = ["grants", "logins"];
+const EXTRAS: readonly Name[] = ["grants", "logins", "catch-up"];
 const CHART = "steady-load.svg";
 const CHART_MARK = "<!-- chart -->";
 const image = (path: string): string =>
@@ -59,7 +59,7 @@ function measure(name: Name, settings: Settings): Promise<Outcome> {
   if (name === "return")
     return runProgram(name, "--sizes", settings.given.numbers("sizes", [1000, 5000]).join());
   if (name === "handshakes") return runProgram(name, "--calm", String(Math.max(settings.seconds, 3)));
-  return runOwn(name, settings);
+  return name === "catch-up" ? runProgram(name) : runOwn(name, settings);
 }
 
 function pageOf(kept: ReadonlyMap<Name, Kept>, commit: string): string {

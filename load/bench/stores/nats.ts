@@ -2,7 +2,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Address } from "../../lib/server.js";
-import { waitUntil } from "../../lib/support.js";
+import { delay, waitUntil } from "../../lib/support.js";
 import { NatsConnection, natsSubject } from "../../wires/nats.js";
 import { type Contestant, freePorts, type Group, HOST, installed } from "../contestants.js";
 import { at, judgeStored, NODES, type Store } from "./store.js";
@@ -94,8 +94,8 @@ export function nats(syncAlways: boolean): Contestant<Store> {
   const program = installed("nats-server");
   const start = async (group: Group): Promise<Store> => {
     const nodes = await startThree(group, syncAlways);
-    // JetStream takes streams once its own group has a leader.
-    await group.until(() => createStream(at(nodes, 0), "first").then(() => true));
+    // JetStream takes streams once its own group has a leader, and leaves earlier requests unanswered.
+    await group.until(() => Promise.race([createStream(at(nodes, 0), "first"), delay(1_000)]).then(Boolean));
     return {
       protocol: "nats",
       route: async (channel) => at(nodes, Number((await createStream(at(nodes, 0), channel)).slice(1))),
