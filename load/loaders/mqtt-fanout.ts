@@ -46,7 +46,7 @@ export interface FanoutReport {
 
 const PACKETS_PER_WRITE = 128;
 /** A broker that drops leaves messages outstanding for ever: after this long without progress they are written off. */
-const WRITE_OFF_MS = 250;
+const WRITE_OFF_MS = 5_000;
 /** Long enough for a slow broker to encrypt a whole window, which would otherwise count as dropped. */
 const DRAIN_MS = 20_000;
 
