@@ -16,14 +16,14 @@ const packaged = (name: string, ...file: string[]): string => {
 
 const FILES: readonly (readonly [from: string, to: string])[] = [
   [join(sources, "dashboard", "index.html"), "index.html"],
-  [join(sources, "dashboard", "dashboard.css"), "assets/dashboard.css"],
-  [join(sources, "dashboard", "access.css"), "assets/access.css"],
+  ...["dashboard.css", "access.css", "tables.css", "views.css"].map(
+    (file) => [join(sources, "dashboard", file), `assets/${file}`] as const,
+  ),
   [join(sources, "chat", "web", "chat.html"), "chat.html"],
   [join(sources, "reference", "docs.html"), "docs.html"],
   [join(built, "clients", "reference"), "assets/reference"],
   [join(built, "clients", "dashboard", "src"), "assets/dashboard/src"],
   [join(built, "clients", "chat"), "assets/chat"],
-  [join(built, "clients", "figures.js"), "assets/figures.js"],
   [join(built, "clients", "format.js"), "assets/format.js"],
   [join(built, "clients", "js", "src"), "assets/js/src"],
   [packaged("preact", "dist", "preact.mjs"), "assets/preact/dist/preact.mjs"],

@@ -65,12 +65,7 @@ describe("imports", () => {
   });
 
   it("tie no two folders in a circle", () => {
-    expect(
-      folderCircles([
-        ...core,
-        ...product.filter(under("clients/")).filter((file) => !under("clients/dashboard/")(file)),
-      ]),
-    ).toEqual([]);
+    expect(folderCircles([...core, ...product.filter(under("clients/"))])).toEqual([]);
   });
 
   it("lead somewhere", () => {

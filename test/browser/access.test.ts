@@ -10,7 +10,7 @@ import { repositoryRoot } from "../../load/lib/paths.js";
 import { type Server, startServer } from "../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import { type Account, Admin, KEY, tokenOf } from "../clients/closed-node.js";
-import { brokenRules, DESK, launchBrowser, PATIENCE, PHONE, pixelsTooWide } from "./support.js";
+import { brokenRules, DESK, launchBrowser, PATIENCE, PHONE, pixelsTooWide, wrappedCells } from "./support.js";
 
 const LONG = "<b>&é".padEnd(60, "thermometer");
 const directory = temporaryDirectory("access");
@@ -64,6 +64,7 @@ async function judge(name: string): Promise<void> {
     await page.emulateMedia({ colorScheme });
     expect(await brokenRules(page), name).toEqual([]);
     expect(await pixelsTooWide(page), name).toBe(0);
+    expect(await wrappedCells(page), name).toEqual([]);
   }
 }
 
@@ -96,7 +97,7 @@ it("adds, groups, blocks and unblocks a user, whose password is shown once", asy
   await shows("[role=alert]", "exists");
   await fill({ Name: LONG });
   await press("Add");
-  device = { user: LONG, password: (await page.textContent(".secret"))! };
+  device = { user: LONG, password: (await page.textContent(".whole"))! };
   await judge("password");
   await press("Done");
   await click(`Groups of ${LONG}`);
@@ -234,7 +235,7 @@ it("a user gets the views that are of use, and the form when the login ends", as
   await open("#/access");
   await shows(".rights", "a b/+");
   await judge("own rights");
-  await open("#/messages");
+  await open("");
   await shows(".state", "live");
   await click("Publish");
   await shows(".tail", `devices/${LONG}/1`);

@@ -6,17 +6,27 @@ import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import mqtt from "mqtt";
 import type { BrowserContext, Page } from "playwright-core";
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../clients/js/src/index.js";
 import { Cluster } from "../../load/lib/cluster.js";
 import { repositoryRoot } from "../../load/lib/paths.js";
 import { type Server, startServer } from "../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import { LoopbackTerrain } from "../../load/lib/terrain.js";
-import { brokenRules, DESK, launchBrowser, newPage, PATIENCE, PHONE, pixelsTooWide } from "./support.js";
+import {
+  brokenRules,
+  DESK,
+  launchBrowser,
+  newPage,
+  PATIENCE,
+  PHONE,
+  pixelsTooWide,
+  wrappedCells,
+} from "./support.js";
 
 const PICTURES = join(repositoryRoot(), "test-output", "dashboard");
-const VIEWS = ["messages", "topics", "connections", "sessions", "cluster", "node"] as const;
+const VIEWS = ["overview", "messages", "topics", "connections", "sessions", "cluster", "node"] as const;
+const LONG = "<b>/plant_7/".padEnd(58, "assembly/");
 
 let server: Server;
 let browser: BrowserContext;
@@ -32,6 +42,7 @@ beforeAll(async () => {
   browser = await launchBrowser(profileDir);
   const url = `mqtt://${server.mqtt.host}:${server.mqtt.port}`;
   thermometer = await mqtt.connectAsync(url, { clientId: "thermometer", clean: false });
+  for (const end of ["17", "18"]) await client.topics.create(LONG + end);
   await thermometer.subscribeAsync("room/#", { qos: 1 });
 });
 afterAll(async () => {
@@ -69,11 +80,11 @@ describe.each([
     if (view === "messages") await page.locator(".dot.open").waitFor();
     await client.publish("room/1", `${view}, again`);
     await expect
-      // Figures are differences: there is one after the second look.
       .poll(() => page.locator("main").textContent(), { timeout: 15_000 })
-      .toMatch(/room|thermometer|leader|process\s*\d/);
+      .toMatch(/Busiest|room|thermometer|leader|process\s*\d/);
     expect(await brokenRules(page)).toEqual([]);
     expect(await pixelsTooWide(page)).toBe(0);
+    expect(await wrappedCells(page)).toEqual([]);
     await page.screenshot({ path: join(PICTURES, `${view} ${where}.png`), fullPage: true });
     expect(said).toEqual([]);
   });
@@ -101,11 +112,101 @@ it("publishes, follows and replays", async () => {
   expect(said).toEqual([]);
 });
 
+it("opens on the overview, which ranks a busy client first and keeps the end of its name in sight", async () => {
+  const clientId = `${LONG}42`;
+  const busy = await mqtt.connectAsync(`mqtt://${server.mqtt.host}:${server.mqtt.port}`, { clientId });
+  const publishing = setInterval(() => busy.publish("work", "x"), 10);
+  onTestFinished(() => {
+    clearInterval(publishing);
+    busy.end(true);
+  });
+  await page.setViewportSize(PHONE);
+  await page.goto(home());
+  const first = page.getByRole("table", { name: "Busiest publishers" }).locator("td").first();
+  await expect.poll(() => first.textContent(), PATIENCE).toBe(clientId);
+  const [cell, text] = [(await first.boundingBox())!, (await first.locator("bdi").boundingBox())!];
+  expect(text.width).toBeGreaterThan(cell.width);
+  expect(text.x + text.width).toBeLessThan(Math.min(cell.x + cell.width, PHONE.width));
+  await first.getByRole("button").press("Enter");
+  expect(await page.locator("dialog code").textContent()).toBe(clientId);
+  await open("topics");
+  await page.getByRole("link", { name: "In/s" }).click();
+  await expect.poll(() => page.locator("td").first().textContent(), PATIENCE).toBe("work");
+  expect(said).toEqual([]);
+});
+
+it("shows problems, trends and a member's progress as text, and works below a proxy's path", async () => {
+  const topics = [`${LONG}17`];
+  const problem = {
+    kind: "member_returning",
+    severity: "warning",
+    cause: `${LONG} is late.`,
+    remedy: "Run `<i>`.",
+    topics,
+  };
+  const catchUp = { by: "log", bytesLeft: 1_024, bytesTotal: 4_096, secondsLeft: 90 };
+  const changes: Record<string, object> = {
+    "/broker/overview": { problems: [problem], shares: [{ name: "$share/g/a", lag: 900, lagTrend: 40 }] },
+    "/broker/cluster": { members: [{ id: "2", catchUp }] },
+  };
+  await page.route(`${home()}broker/**`, async (route) => {
+    const asked = route.request().url();
+    const [url, change] = [asked.replace("/broker", ""), changes[new URL(asked).pathname]];
+    if (change === undefined) return route.continue({ url });
+    return route.fulfill({ json: Object.assign({}, await (await fetch(url)).json(), change) });
+  });
+  await page.setViewportSize(PHONE);
+  await page.goto(`${home()}broker/`);
+  await page.getByRole("cell", { name: "900 grows by 40 a second" }).waitFor();
+  expect(await page.locator(".problems li p").allTextContents()).toEqual([problem.cause, "Run <i>."]);
+  expect(
+    await page.evaluate('[...document.querySelectorAll(".elsewhere a")].map((a) => a.pathname)'),
+  ).toEqual(["/broker/docs", "/broker/chat"]);
+  expect(await brokenRules(page)).toEqual([]);
+  expect(await pixelsTooWide(page)).toBe(0);
+  await page.getByRole("link", { name: "Cluster" }).click();
+  await page.getByRole("progressbar", { name: "1 KiB of 4 KiB left, about 1.5 min" }).waitFor();
+  await page.unrouteAll({ behavior: "wait" });
+});
+
+it("shows JSON, hex, properties and the retain flag", async () => {
+  await client.publish("forms/a", '{"n":9007199254740993}', {
+    retain: true,
+    userProperties: [["<i>", "<b>"]],
+  });
+  await open("messages?topic=forms/%2B&from=retained");
+  await page.locator(".tail li").waitFor();
+  await client.publish("forms/b", new Uint8Array([0xff, 0x41]), { retain: true });
+  await client.publish("forms/c", "<p>");
+  await expect
+    .poll(tail, PATIENCE)
+    .toEqual(["<p>", expect.stringContaining("ff 41"), '{\n  "n": 9007199254740993\n}']);
+  expect(await page.locator(".about:has(.badge) a").allTextContents()).toEqual(["forms/b", "forms/a"]);
+  expect(await page.locator(".properties").last().textContent()).toContain("<i> <b>");
+  await page.getByRole("button", { name: "hex" }).click();
+  await expect.poll(async () => (await tail())[0], PATIENCE).toContain("3c 70 3e");
+});
+
+it("deletes by prefix after a preview and a confirmation", async () => {
+  await open("topics");
+  await page.getByLabel("Begins with").fill("<b>/");
+  await page.getByRole("button", { name: "Delete by prefix" }).click();
+  await page.getByLabel("to confirm").fill("no");
+  expect(await page.locator(".preview li").allTextContents()).toEqual([`${LONG}17`, `${LONG}18`]);
+  await page.keyboard.press("Enter");
+  await page.getByRole("alert").waitFor();
+  expect(await brokenRules(page)).toEqual([]);
+  await page.getByLabel("to confirm").fill("delete");
+  await page.keyboard.press("Enter");
+  await expect.poll(() => page.getByRole("status").textContent(), PATIENCE).toBe("deleted 2 topics");
+  await expect(client.topics.get(`${LONG}17`)).rejects.toMatchObject({ code: "topic_not_found" });
+});
+
 it("shows commands for what is on screen", async () => {
   await open("messages?topic=room%2F%2B&from=earliest");
   await page.getByText("The same as a command").last().click();
   await page.getByText("mosquitto_sub").waitFor();
-  const lines = await page.locator("section").last().locator("code").allInnerTexts();
+  const lines = await page.locator("section").last().locator("li code").allInnerTexts();
   expect(lines).toEqual([
     `curl -N '${home()}topic/stream?topic=room/%2B&from=earliest'`,
     `new EventSource("${home()}topic/stream?topic=room/%2B&from=earliest").onmessage = ({ data }) => console.log(data);`,
@@ -123,7 +224,7 @@ it("creates, keeps and deletes a topic by keyboard alone", async () => {
       page.evaluate(
         `(document.activeElement.getAttribute("aria-label") ?? document.activeElement.closest("label")?.textContent ?? document.activeElement.textContent).startsWith(${JSON.stringify(name)})`,
       );
-    for (let steps = 0; steps < 60 && !(await isThere()); steps += 1) await press("Tab");
+    for (let steps = 0; steps < 100 && !(await isThere()); steps += 1) await press("Tab");
     expect(await isThere(), `Tab comes to ${name}`).toBe(true);
   };
   await focus("New topic");

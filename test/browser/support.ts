@@ -79,3 +79,13 @@ export async function servePage(): Promise<{ readonly server: Server; readonly o
   const port = typeof address === "object" ? address?.port : undefined;
   return { server, origin: `http://127.0.0.1:${port}` };
 }
+
+/** The text of each table cell that takes more than one line. */
+export function wrappedCells(page: Page): Promise<readonly string[]> {
+  return page.evaluate(`[...document.querySelectorAll("td[data-name]:not(:has(dialog))")].filter((cell) => {
+    const range = new Range();
+    range.selectNodeContents(cell);
+    const boxes = [...range.getClientRects()];
+    return boxes.some((one) => boxes.some((other) => one.top >= other.bottom));
+  }).map((cell) => cell.textContent)`);
+}

@@ -1,25 +1,49 @@
 /** The operator routes of the node that serves this page, which `@jangada/client` does not cover. */
-import { Jangada, JangadaError } from "@jangada/client";
+import { Jangada, JangadaError, type Topic } from "@jangada/client";
 import type { MqttPlace } from "./command-lines.js";
 
 /** The page lies at the node's root, or where a proxy has put that. */
 export const HOME = new URL(".", document.baseURI);
 export const jangada = new Jangada(HOME);
 
-export interface ConnectedClient {
+/** Per second. */
+export interface TopicRates {
+  readonly messagesIn: number;
+  readonly bytesIn: number;
+}
+
+export interface Rates extends TopicRates {
+  readonly messagesOut: number;
+  readonly bytesOut: number;
+}
+
+export interface Lagging {
+  /** Kept messages that match, and that the reader has yet to get. */
+  readonly lag: number;
+  /** `false` for an estimate. */
+  readonly lagExact?: boolean;
+  /** The lag's growth per second; `null` while unknown. */
+  readonly lagTrend: number | null;
+}
+
+export interface Client extends Lagging {
   readonly id: string;
   /** "" without a login. */
   readonly user: string;
-  readonly edge: "mqtt" | "sse";
+  /** `http` stands for the publishes of one user from one address. */
+  readonly edge: "mqtt" | "sse" | "http";
   readonly address: string;
-  readonly connectedAt: number;
-  readonly subscriptions: readonly string[];
-  /** Messages between the client's cursor and the newest one. */
-  readonly lag: number;
-  readonly behind: boolean;
+  readonly rates: Rates;
 }
 
-export interface Session {
+export interface ConnectedClient extends Client {
+  readonly connectedAt: number;
+  readonly subscriptions: readonly string[];
+}
+
+export type RatedTopic = Topic & { readonly rates: TopicRates };
+
+export interface Session extends Lagging {
   readonly clientId: string;
   /** "" without a login. */
   readonly user: string;
@@ -29,7 +53,6 @@ export interface Session {
   readonly endsAt: number | null;
   readonly since: number;
   readonly subscriptions: number;
-  readonly lag: number;
   readonly inFlight: number;
 }
 
@@ -39,6 +62,14 @@ export interface Member {
   readonly peer: string | null;
   readonly alive: boolean;
   readonly matchIndex: number;
+  readonly catchUp?: CatchUp;
+}
+
+export interface CatchUp {
+  readonly by: "log" | "snapshot";
+  readonly bytesLeft: number;
+  readonly bytesTotal: number;
+  readonly secondsLeft: number | null;
 }
 
 export interface Cluster {
@@ -79,13 +110,21 @@ export async function ask(method: string, path: string, body?: object): Promise<
   );
 }
 
-async function read<Answer>(path: string): Promise<Answer> {
+export async function read<Answer>(path: string): Promise<Answer> {
   return (await ask("GET", path)).json();
+}
+
+async function firstRows<Row, List extends string>(
+  list: List,
+  query: Readonly<Record<string, string>>,
+): Promise<readonly Row[]> {
+  return (
+    await read<Record<List, readonly Row[]>>(`${list}?limit=${ROWS_MAX}&${new URLSearchParams(query)}`)
+  )[list];
 }
 
 export const node = {
   mqttPlace: (): Promise<MqttPlace> => read("node"),
-  metrics: async (): Promise<string> => (await ask("GET", "metrics")).text(),
   /** As this node sees it when there is no leader. */
   cluster: async (): Promise<ClusterView> => {
     try {
@@ -95,10 +134,10 @@ export const node = {
       return { ...seen, knowsAll: seen.nodeId === seen.leaderId };
     }
   },
-  clients: async (): Promise<readonly ConnectedClient[]> =>
-    (await read<{ clients: readonly ConnectedClient[] }>(`clients?limit=${ROWS_MAX}`)).clients,
-  sessions: async (): Promise<readonly Session[]> =>
-    (await read<{ sessions: readonly Session[] }>(`sessions?limit=${ROWS_MAX}`)).sessions,
+  clients: (sort: string): Promise<readonly ConnectedClient[]> => firstRows("clients", { sort }),
+  sessions: (): Promise<readonly Session[]> => firstRows("sessions", { sort: "lag" }),
+  topics: (sort: string, prefix: string): Promise<readonly RatedTopic[]> =>
+    firstRows("topics", { sort, prefix }),
   disconnect: (id: string): Promise<unknown> => ask("DELETE", `clients/${encodeURIComponent(id)}`),
   forget: (clientId: string): Promise<unknown> => ask("DELETE", `sessions/${encodeURIComponent(clientId)}`),
   lead: (id: string): Promise<unknown> => ask("POST", "cluster/leader", { id }),

@@ -1,8 +1,9 @@
 /** The members with their roles and lag, and the transfer of leadership. */
 import type { VNode } from "preact";
-import { formatNumber } from "../../format.js";
-import { type ClusterView, type Member, node } from "./api.js";
+import { formatBytes, formatNumber, formatSpan } from "../../format.js";
+import { type CatchUp, type ClusterView, type Member, node } from "./api.js";
 import { type Column, columnsFor, Grid } from "./grid.js";
+import { Name } from "./name.js";
 import { useRunAction } from "./notice.js";
 import { usePolled } from "./use-polled.js";
 
@@ -24,6 +25,7 @@ export function Cluster({ mayAct }: { readonly mayAct: boolean }): VNode {
             <Fact name="Committed" value={formatNumber(answer.commitIndex)} />
             <Fact name="Applied" value={formatNumber(answer.appliedIndex)} />
           </dl>
+          {answer.members.map(({ id, catchUp }) => catchUp && <Progress key={id} id={id} {...catchUp} />)}
           <Grid
             caption="Members"
             columns={columnsFor(mayAct, columnsOf(answer, lead))}
@@ -37,12 +39,23 @@ export function Cluster({ mayAct }: { readonly mayAct: boolean }): VNode {
   );
 }
 
-function Fact({ name, value }: { readonly name: string; readonly value: string }): VNode {
+export function Fact({ name, value }: { readonly name: string; readonly value: string }): VNode {
   return (
     <div>
       <dt>{name}</dt>
       <dd>{value}</dd>
     </div>
+  );
+}
+
+function Progress({ id, by, bytesLeft, bytesTotal, secondsLeft }: CatchUp & { readonly id: string }): VNode {
+  return (
+    <label class="progress">
+      Node {id} catches up from {by === "log" ? "the log" : "a snapshot"}: {formatBytes(bytesLeft)} of{" "}
+      {formatBytes(bytesTotal)} left
+      {secondsLeft !== null && `, about ${formatSpan(Math.max(1, Math.round(secondsLeft)) * 1_000)}`}
+      <progress max={bytesTotal} value={bytesTotal - bytesLeft} />
+    </label>
   );
 }
 
@@ -54,11 +67,24 @@ function columnsOf(
   const known = ({ alive, matchIndex }: Member, entries: number): string =>
     knowsAll && (alive || matchIndex !== 0) ? formatNumber(entries) : "-";
   return [
-    { name: "Node", cell: ({ id }) => (id === nodeId ? `${id} (this one)` : id) },
+    {
+      name: "Node",
+      cell: ({ id }) => (
+        <div class="line">
+          <Name text={id} />
+          {id === nodeId && <small> (this one)</small>}
+        </div>
+      ),
+    },
     { name: "Role", cell: ({ role }) => role },
     {
       name: "State",
-      cell: ({ alive }) => <span class={alive ? "alive" : "failure"}>{alive ? "alive" : "not heard"}</span>,
+      cell: ({ alive, catchUp }) =>
+        catchUp ? (
+          <span class="warning">catching up</span>
+        ) : (
+          <span class={alive ? "alive" : "failure"}>{alive ? "alive" : "not heard"}</span>
+        ),
     },
     { name: "Log", isNumber: true, cell: (member) => known(member, member.matchIndex) },
     {
@@ -66,7 +92,7 @@ function columnsOf(
       isNumber: true,
       cell: (member) => known(member, Math.max(0, commitIndex - member.matchIndex)),
     },
-    { name: "Address", cell: ({ peer }) => peer ?? "-" },
+    { name: "Address", cell: ({ peer }) => <Name text={peer ?? "-"} /> },
     {
       name: "Actions",
       cell: ({ id, role, alive }) =>

@@ -62,7 +62,8 @@ export function followLines(
   const mqtt = mosquitto("mosquitto_sub", home, place, user, `-t ${quoted(topic)} -v`);
   // No event stream has these topics.
   if (topic.startsWith("$SYS/")) return mqtt;
-  const url = topicUrl(home, "stream", topic, from === "" ? "" : `&from=${encodeURIComponent(from)}`);
+  const start = from === "retained" ? "&retained=true" : `&from=${encodeURIComponent(from)}`;
+  const url = topicUrl(home, "stream", topic, from === "" ? "" : start);
   const [options, note] = user === null ? ["", ""] : [", { withCredentials: true }", " // after POST /login"];
   return [
     { what: "curl", line: `${curl(user)} -N ${quoted(url.href)}` },

@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import type { CommandLine } from "./command-lines.js";
 import { useRunAction } from "./notice.js";
+import { Prose } from "./prose.js";
 
 export function Commands({ lines }: { readonly lines: readonly CommandLine[] }): VNode {
   const runAction = useRunAction();
@@ -12,7 +13,9 @@ export function Commands({ lines }: { readonly lines: readonly CommandLine[] }):
         {lines.map(({ what, line }) => (
           <li key={what}>
             <span>{what}</span>
-            <code>{line}</code>
+            <code>
+              <Prose text={line} />
+            </code>
             <button
               type="button"
               onClick={() => runAction(() => copy(line), `copied: ${what}`)}

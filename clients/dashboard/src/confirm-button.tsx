@@ -1,6 +1,8 @@
 /** A button that asks for confirmation before an irreversible action. */
 import type { VNode } from "preact";
-import { useRef } from "preact/hooks";
+import { useState } from "preact/hooks";
+import { Dialog } from "./dialog.js";
+import { Prose } from "./prose.js";
 
 interface ConfirmButtonProps {
   /** On the button and on the confirming button. */
@@ -11,27 +13,38 @@ interface ConfirmButtonProps {
 }
 
 export function ConfirmButton({ label, question, onSure }: ConfirmButtonProps): VNode {
-  const dialog = useRef<HTMLDialogElement>(null);
-  const act = (): void => {
-    dialog.current?.close();
-    onSure();
-  };
+  const [isOpen, setIsOpen] = useState(false);
   return (
     <>
-      <button type="button" aria-label={`${label}: ${question}`} onClick={() => dialog.current?.showModal()}>
+      <button type="button" aria-label={`${label}: ${question}`} onClick={() => setIsOpen(true)}>
         {label}
       </button>
-      <dialog ref={dialog} aria-label={label}>
-        <p>{question}</p>
-        <div class="row">
-          <button type="button" onClick={() => dialog.current?.close()}>
-            Cancel
-          </button>
-          <button type="button" class="danger" onClick={act}>
-            {label}
-          </button>
-        </div>
-      </dialog>
+      {isOpen && (
+        <Dialog title={label} onClose={() => setIsOpen(false)}>
+          {(close) => (
+            <>
+              <p>
+                <Prose text={question} />
+              </p>
+              <div class="row">
+                <button type="button" onClick={close}>
+                  Cancel
+                </button>
+                <button
+                  type="button"
+                  class="danger"
+                  onClick={() => {
+                    close();
+                    onSure();
+                  }}
+                >
+                  {label}
+                </button>
+              </div>
+            </>
+          )}
+        </Dialog>
+      )}
     </>
   );
 }

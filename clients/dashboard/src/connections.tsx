@@ -1,40 +1,45 @@
-/** The clients connected to this node, the slowest first. */
+/** The clients connected to this node, with their rates and lag. */
 import type { VNode } from "preact";
+import { useCallback } from "preact/hooks";
 import { formatNumber, formatSpan } from "../../format.js";
 import { type ConnectedClient, node, ROWS_MAX } from "./api.js";
+import { CLIENT, LAG, rateColumn, USER } from "./columns.js";
 import { ConfirmButton } from "./confirm-button.js";
-import { type Column, columnsFor, Grid } from "./grid.js";
+import { type Column, columnsFor, Grid, type ListProps } from "./grid.js";
+import { Name } from "./name.js";
 import { useRunAction } from "./notice.js";
 import { usePolled } from "./use-polled.js";
 
-const slowestFirst = async (): Promise<readonly ConnectedClient[]> =>
-  [...(await node.clients())].sort(
-    (one, other) => other.lag - one.lag || one.connectedAt - other.connectedAt,
-  );
+const EDGES = { mqtt: "MQTT", sse: "SSE", http: "HTTP" } as const;
 
-export function Connections({ mayAct }: { readonly mayAct: boolean }): VNode {
+export function Connections({ mayAct, sort = "lag" }: ListProps): VNode {
   const runAction = useRunAction();
-  const { answer, failure, refresh } = usePolled(slowestFirst);
+  const { answer, failure, refresh } = usePolled(useCallback(() => node.clients(sort), [sort]));
   const disconnect = async (id: string): Promise<void> => {
     if (await runAction(() => node.disconnect(id), `disconnected ${id}`)) refresh();
   };
   const columns: readonly Column<ConnectedClient>[] = [
-    { name: "Client", cell: ({ id }) => id },
-    { name: "User", cell: ({ user }) => user || "-" },
-    { name: "By", cell: ({ edge }) => (edge === "mqtt" ? "MQTT" : "event stream") },
-    { name: "Behind", isNumber: true, cell: ({ lag }) => formatNumber(lag) },
-    { name: "Follows", cell: ({ subscriptions }) => subscriptions.join(", ") },
-    { name: "From", cell: ({ address }) => address },
+    CLIENT,
+    rateColumn("In/s", "messagesIn"),
+    rateColumn("Out/s", "messagesOut"),
+    LAG,
+    rateColumn("B/s in", "bytesIn"),
+    rateColumn("B/s out", "bytesOut"),
+    USER,
+    { name: "Follows", cell: ({ subscriptions }) => <Name text={subscriptions.join(", ") || "-"} /> },
+    { name: "By", cell: ({ edge }) => EDGES[edge] },
+    { name: "From", cell: ({ address }) => <Name text={address} /> },
     { name: "Since", cell: ({ connectedAt }) => formatSpan(Date.now() - connectedAt) },
     {
       name: "Actions",
-      cell: ({ id }) => (
-        <ConfirmButton
-          label="Disconnect"
-          question={`Disconnect ${id}? It may come back.`}
-          onSure={() => disconnect(id)}
-        />
-      ),
+      cell: ({ id, edge }) =>
+        edge !== "http" && (
+          <ConfirmButton
+            label="Disconnect"
+            question={`Disconnect ${id}? It may come back.`}
+            onSure={() => disconnect(id)}
+          />
+        ),
     },
   ];
   return (
@@ -44,13 +49,14 @@ export function Connections({ mayAct }: { readonly mayAct: boolean }): VNode {
       <Grid
         caption={
           answer?.length === ROWS_MAX
-            ? `${ROWS_MAX} of this node's clients`
-            : "Clients of this node, the slowest first"
+            ? `The first ${formatNumber(ROWS_MAX)} of this node's clients`
+            : "Clients of this node"
         }
         columns={columnsFor(mayAct, columns)}
         rows={answer ?? []}
-        keyOf={({ id }) => id}
-        empty={answer === null ? "…" : "Nobody is connected to this node."}
+        keyOf={({ edge, id }) => `${edge} ${id}`}
+        sorting={{ view: "connections", by: sort }}
+        empty={answer === null ? "…" : "No client is connected to this node."}
       />
     </section>
   );

@@ -1,7 +1,10 @@
 /** Modal dialogs that exist only while they are open: a table has one for each row. */
 import type { ComponentChildren, VNode } from "preact";
 import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { copy } from "./commands.js";
 import { Form, type FormProps } from "./form.js";
+import { Prose } from "./prose.js";
+import { messageOf } from "./use-polled.js";
 
 interface DialogProps {
   readonly title: string;
@@ -14,8 +17,10 @@ export function Dialog({ title, onClose, children }: DialogProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => dialog.current?.showModal(), []);
   return (
-    <dialog ref={dialog} class="wide" aria-label={title} onClose={onClose}>
-      <h2>{title}</h2>
+    <dialog ref={dialog} aria-label={title} onClose={onClose}>
+      <h2>
+        <Prose text={title} />
+      </h2>
       {children(() => dialog.current?.close())}
     </dialog>
   );
@@ -45,5 +50,39 @@ export function FormButton({ label, title = label, action, onSubmit, children }:
         </Dialog>
       )}
     </>
+  );
+}
+
+interface CopyDialogProps extends Omit<DialogProps, "children"> {
+  readonly text: string;
+  readonly hint?: string;
+}
+
+export function CopyDialog({ text, hint, ...dialog }: CopyDialogProps): VNode {
+  const [outcome, setOutcome] = useState("");
+  const copyIt = (): Promise<void> =>
+    copy(text)
+      .then(() => "copied", messageOf)
+      .then(setOutcome);
+  return (
+    <Dialog {...dialog}>
+      {(close) => (
+        <>
+          {hint !== undefined && <p class="hint">{hint}</p>}
+          <code class="whole">
+            <Prose text={text} />
+          </code>
+          <div class="row">
+            <button type="button" onClick={copyIt}>
+              Copy
+            </button>
+            <button type="button" onClick={close}>
+              Done
+            </button>
+            <span aria-live="polite">{outcome}</span>
+          </div>
+        </>
+      )}
+    </Dialog>
   );
 }

@@ -1,6 +1,7 @@
 /** A form that waits for the node's answer, shows a refusal beside its fields, and keeps the input. */
 import type { ComponentChildren, VNode } from "preact";
 import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { Prose } from "./prose.js";
 import { messageOf } from "./use-polled.js";
 
 /** Gives the text of a field by its name; "" for a box that is not checked. */
@@ -12,6 +13,7 @@ export interface FormProps {
   readonly onSubmit: (value: Values) => Promise<unknown>;
   readonly onCancel?: (() => void) | undefined;
   readonly cancel?: string;
+  readonly isDangerous?: boolean;
   readonly takesFocus?: boolean;
   readonly children: ComponentChildren;
 }
@@ -21,6 +23,7 @@ export function Form({
   onSubmit,
   onCancel,
   cancel = "Cancel",
+  isDangerous = false,
   takesFocus = false,
   children,
 }: FormProps): VNode {
@@ -48,11 +51,13 @@ export function Form({
       {children}
       {failure !== null && (
         <p class="failure" role="alert">
-          {failure}
+          <Prose text={failure} />
         </p>
       )}
       <div class="row">
-        <button type="submit">{action}</button>
+        <button type="submit" class={isDangerous ? "danger" : undefined}>
+          {action}
+        </button>
         {onCancel !== undefined && (
           <button type="button" onClick={onCancel}>
             {cancel}

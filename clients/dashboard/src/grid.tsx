@@ -1,19 +1,36 @@
-/** A table that can be read at any width: on a narrow screen each row becomes a list with the names of its columns. */
+/** A table with one line a row. Long names shrink first; then the table scrolls sideways. */
 import type { ComponentChildren, VNode } from "preact";
+import { useRef } from "preact/hooks";
+import { hashOf, type View } from "./route.js";
 
 export interface Column<Row> {
   readonly name: string;
   readonly isNumber?: boolean;
+  /** The order that the heading selects: numbers descend, names ascend. */
+  readonly sort?: string;
   readonly cell: (row: Row) => ComponentChildren;
+}
+
+/** The node sorts, since a page holds only the first rows. */
+interface Sorting {
+  readonly by: string;
+  readonly view: View;
+}
+
+/** Of a view that is one sortable list. */
+export interface ListProps {
+  readonly mayAct: boolean;
+  readonly sort: string | undefined;
 }
 
 export interface GridProps<Row> {
   readonly caption: string;
-  readonly columns: readonly Column<Row>[];
+  readonly columns: readonly Column<NoInfer<Row>>[];
   readonly rows: readonly Row[];
   readonly keyOf: (row: Row) => string;
   /** Instead of rows, when there are none. */
   readonly empty: string;
+  readonly sorting?: Sorting;
 }
 
 /** Leaves out the actions for a read-only user. */
@@ -21,35 +38,77 @@ export function columnsFor<Row>(mayAct: boolean, columns: readonly Column<Row>[]
   return columns.filter(({ name }) => mayAct || name !== "Actions");
 }
 
-export function Grid<Row>({ caption, columns, rows, keyOf, empty }: GridProps<Row>): VNode {
+export function Grid<Row>({ caption, columns, rows, keyOf, empty, sorting }: GridProps<Row>): VNode {
+  const body = useRef<HTMLTableSectionElement>(null);
+  const shown = useRef(rows);
+  // A row that moves in the document loses its focus and its open dialog.
+  if (!body.current?.querySelector("dialog[open]")) {
+    shown.current = body.current?.querySelector(":focus-visible")
+      ? inOrderOf(shown.current, rows, keyOf)
+      : rows;
+  }
   return (
-    <table>
-      <caption>{caption}</caption>
-      <thead>
-        <tr>
-          {columns.map(({ name, isNumber }) => (
-            <th key={name} scope="col" class={isNumber === true ? "number" : undefined}>
-              {name}
-            </th>
-          ))}
-        </tr>
-      </thead>
-      <tbody>
-        {rows.map((row) => (
-          <tr key={keyOf(row)}>
-            {columns.map(({ name, isNumber, cell }) => (
-              <td key={name} data-name={name} class={isNumber === true ? "number" : undefined}>
-                {cell(row)}
-              </td>
+    <>
+      <p class="caption" aria-hidden="true">
+        {caption}
+      </p>
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: the arrow keys scroll only an element with the focus */}
+      <div class="grid" tabIndex={0}>
+        <table aria-label={caption}>
+          <thead>
+            <tr>
+              {columns.map((column) => (
+                <Heading key={column.name} {...column} sorting={sorting} />
+              ))}
+            </tr>
+          </thead>
+          <tbody ref={body}>
+            {shown.current.map((row) => (
+              <tr key={keyOf(row)}>
+                {columns.map(({ name, isNumber, cell }) => (
+                  <td key={name} data-name={name} class={isNumber === true ? "number" : undefined}>
+                    {cell(row)}
+                  </td>
+                ))}
+              </tr>
             ))}
-          </tr>
-        ))}
-        {rows.length === 0 ? (
-          <tr>
-            <td colSpan={columns.length}>{empty}</td>
-          </tr>
-        ) : null}
-      </tbody>
-    </table>
+            {shown.current.length === 0 && (
+              <tr>
+                <td colSpan={columns.length}>
+                  <p class="empty">{empty}</p>
+                </td>
+              </tr>
+            )}
+          </tbody>
+        </table>
+      </div>
+    </>
+  );
+}
+
+/** New rows come last. */
+function inOrderOf<Row>(
+  before: readonly Row[],
+  rows: readonly Row[],
+  keyOf: (row: Row) => string,
+): readonly Row[] {
+  const places = new Map(before.map((row, at) => [keyOf(row), at]));
+  const placeOf = (row: Row): number => places.get(keyOf(row)) ?? places.size;
+  return rows.toSorted((one, other) => placeOf(one) - placeOf(other));
+}
+
+type HeadingProps = Omit<Column<never>, "cell"> & { readonly sorting: Sorting | undefined };
+
+function Heading({ name, isNumber = false, sort, sorting }: HeadingProps): VNode {
+  const isSortable = sort !== undefined && sorting !== undefined;
+  const order = isNumber ? "descending" : "ascending";
+  return (
+    <th
+      scope="col"
+      class={isNumber ? "number" : undefined}
+      aria-sort={isSortable && sort === sorting.by ? order : undefined}
+    >
+      {isSortable ? <a href={hashOf(sorting.view, { sort })}>{name}</a> : name}
+    </th>
   );
 }

@@ -1,19 +1,19 @@
 /** Publishing and following side by side. */
-import type { Identity, TopicMessage } from "@jangada/client";
+import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { formatNumber, formatTime } from "../../format.js";
+import { formatNumber } from "../../format.js";
 import { HOME, jangada, node } from "./api.js";
 import { type Draft, followLines, type MqttPlace, publishLines } from "./command-lines.js";
 import { Commands } from "./commands.js";
+import { Message } from "./message.js";
 import { useRunAction } from "./notice.js";
+import { PAYLOAD_FORMS, type PayloadForm } from "./payload.js";
+import { Prose } from "./prose.js";
 import { mayFollow, topicToWrite } from "./rights.js";
 import { hashOf } from "./route.js";
 import { usePolled } from "./use-polled.js";
 import { type TailLine, useTail } from "./use-tail.js";
-
-/** Longer payloads are cut on screen: the browser would spend its time on one line. */
-const SHOWN_CHARACTERS_MAX = 2_000;
 
 export function Messages({
   topic,
@@ -142,6 +142,7 @@ interface Followed {
 
 function Follow({ topic, from, place, user, onAsked }: Followed): VNode {
   const [isPaused, setIsPaused] = useState(false);
+  const [form, setForm] = useState<PayloadForm>("formatted");
   const { lines, count, connection, failure } = useTail(topic, from, isPaused);
   const go = (event: Event): void => {
     event.preventDefault();
@@ -155,7 +156,12 @@ function Follow({ topic, from, place, user, onAsked }: Followed): VNode {
   };
   return (
     <section aria-labelledby="follow">
-      <h2 id="follow">Follow</h2>
+      <h2 id="follow">
+        Follow{" "}
+        <code>
+          <Prose text={topic} />
+        </code>
+      </h2>
       <form onSubmit={go} class="row">
         <label>
           Topic or filter
@@ -163,9 +169,10 @@ function Follow({ topic, from, place, user, onAsked }: Followed): VNode {
         </label>
         <label>
           From
-          <input name="from" defaultValue={from} list="places" placeholder="now" />
+          <input name="from" defaultValue={from} list="places" placeholder="now, retained, earliest" />
           <datalist id="places">
             <option value="earliest" />
+            <option value="retained" />
           </datalist>
         </label>
         <button type="submit">Follow</button>
@@ -173,14 +180,17 @@ function Follow({ topic, from, place, user, onAsked }: Followed): VNode {
           Pause
         </button>
       </form>
-      <p class="state">
-        <span class={`dot ${failure === null ? connection : "lost"}`} aria-hidden="true" />
-        {failure ?? `${stateOf(connection)}, ${formatNumber(count)} received`}
-      </p>
+      <div class="bar">
+        <p class="state">
+          <span class={`dot ${failure === null ? connection : "lost"}`} aria-hidden="true" />
+          {failure ?? `${stateOf(connection)}, ${formatNumber(count)} received`}
+        </p>
+        <FormChoice form={form} onChoose={setForm} />
+      </div>
       {topic.startsWith("$SYS/") && <p>$SYS topics are served over MQTT only: use the command below.</p>}
       <ol class="tail" aria-label="Messages, newest first">
         {lines.map((line) => (
-          <Line key={line.key} line={line} />
+          <Line key={line.key} line={line} form={form} />
         ))}
       </ol>
       <Commands lines={followLines(HOME, topic, from, place, user)} />
@@ -188,11 +198,29 @@ function Follow({ topic, from, place, user, onAsked }: Followed): VNode {
   );
 }
 
+function FormChoice({
+  form,
+  onChoose,
+}: {
+  readonly form: PayloadForm;
+  readonly onChoose: (form: PayloadForm) => void;
+}): VNode {
+  return (
+    <fieldset class="choice" aria-label="Show as">
+      {PAYLOAD_FORMS.map((name) => (
+        <button key={name} type="button" aria-pressed={name === form} onClick={() => onChoose(name)}>
+          {name}
+        </button>
+      ))}
+    </fieldset>
+  );
+}
+
 function stateOf(connection: string): string {
   return connection === "open" ? "live" : connection === "lost" ? "reconnecting" : "connecting";
 }
 
-function Line({ line }: { readonly line: TailLine }): VNode {
+function Line({ line, form }: { readonly line: TailLine; readonly form: PayloadForm }): VNode {
   if (!("message" in line)) {
     return (
       <li class="gap">
@@ -200,21 +228,5 @@ function Line({ line }: { readonly line: TailLine }): VNode {
       </li>
     );
   }
-  const { message } = line;
-  return (
-    <li>
-      <div class="about">
-        <time dateTime={message.publishedAt.toISOString()}>{formatTime(message.publishedAt)}</time>
-        <a href={hashOf("messages", { topic: message.topic, from: "earliest" })}>{message.topic}</a>
-        <span title={`event id ${message.id}`}>{message.offset}</span>
-      </div>
-      <pre>{shownText(message)}</pre>
-    </li>
-  );
-}
-
-function shownText(message: TopicMessage): string {
-  const text = message.text();
-  if (text.length <= SHOWN_CHARACTERS_MAX) return text;
-  return `${text.slice(0, SHOWN_CHARACTERS_MAX)}… (${formatNumber(text.length)} characters)`;
+  return <Message message={line.message} form={form} />;
 }

@@ -1,6 +1,7 @@
 /** A status line at the foot of the page with the result of the last action. Screen readers announce it. */
 import { type ComponentChildren, createContext, type VNode } from "preact";
 import { useCallback, useContext, useLayoutEffect, useState } from "preact/hooks";
+import { Prose } from "./prose.js";
 import { messageOf } from "./use-polled.js";
 
 interface Word {
@@ -38,7 +39,7 @@ export function Notice({ user, children }: NoticeProps): VNode {
     <RunActionContext.Provider value={runAction}>
       {children}
       <p class={word?.isFailure === true ? "notice failure" : "notice"} role="status">
-        {word?.text || null}
+        {word?.text ? <Prose text={word.text} /> : null}
       </p>
     </RunActionContext.Provider>
   );

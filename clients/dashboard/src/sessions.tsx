@@ -2,25 +2,24 @@
 import type { VNode } from "preact";
 import { formatNumber, formatSpan } from "../../format.js";
 import { node, ROWS_MAX, type Session } from "./api.js";
+import { LAG, USER } from "./columns.js";
 import { ConfirmButton } from "./confirm-button.js";
 import { type Column, columnsFor, Grid } from "./grid.js";
+import { Name } from "./name.js";
 import { useRunAction } from "./notice.js";
 import { usePolled } from "./use-polled.js";
 
-const furthestBehindFirst = async (): Promise<readonly Session[]> =>
-  [...(await node.sessions())].sort((one, other) => other.lag - one.lag || one.since - other.since);
-
 export function Sessions({ mayAct }: { readonly mayAct: boolean }): VNode {
   const runAction = useRunAction();
-  const { answer, failure, refresh } = usePolled(furthestBehindFirst);
+  const { answer, failure, refresh } = usePolled(node.sessions);
   const forget = async (id: string): Promise<void> => {
     if (await runAction(() => node.forget(id), `forgot ${id}`)) refresh();
   };
   const columns: readonly Column<Session>[] = [
-    { name: "Client", cell: ({ clientId }) => clientId },
-    { name: "User", cell: ({ user }) => user || "-" },
+    { name: "Client", cell: ({ clientId }) => <Name text={clientId} /> },
+    LAG,
+    USER,
     { name: "Is", cell: connectionText },
-    { name: "Behind", isNumber: true, cell: ({ lag }) => formatNumber(lag) },
     { name: "On their way", isNumber: true, cell: ({ inFlight }) => formatNumber(inFlight) },
     {
       name: "Subscriptions",

@@ -1,11 +1,15 @@
-/** The topics with their sizes and retention, and links to their history. */
-import type { Retention, Topic } from "@jangada/client";
+/** The topics with their rates, sizes and retention, and links to their history. */
+import type { Retention } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { formatBytes, formatNumber, formatSpan } from "../../format.js";
-import { jangada, ROWS_MAX } from "./api.js";
+import { jangada, node, type RatedTopic, ROWS_MAX } from "./api.js";
+import { rateColumn, TOPIC } from "./columns.js";
 import { ConfirmButton } from "./confirm-button.js";
-import { type Column, Grid } from "./grid.js";
+import { DeleteByPrefix } from "./delete-by-prefix.js";
+import { FormButton } from "./dialog.js";
+import type { Values } from "./form.js";
+import { type Column, Grid, type ListProps } from "./grid.js";
 import { useRunAction } from "./notice.js";
 import { hashOf } from "./route.js";
 import { usePolled } from "./use-polled.js";
@@ -13,34 +17,31 @@ import { usePolled } from "./use-polled.js";
 const HOUR_MS = 3_600_000;
 const MIB = 1024 * 1024;
 
-async function topicsFrom(prefix: string): Promise<readonly Topic[]> {
-  const topics: Topic[] = [];
-  for await (const topic of jangada.topics.list(prefix)) {
-    topics.push(topic);
-    if (topics.length === ROWS_MAX) break;
-  }
-  return topics;
-}
+const COLUMNS: readonly Column<RatedTopic>[] = [
+  TOPIC,
+  rateColumn("In/s", "messagesIn"),
+  rateColumn("Bytes/s", "bytesIn"),
+  { name: "Messages", sort: "messages", isNumber: true, cell: ({ messages }) => formatNumber(messages) },
+  { name: "Size", sort: "bytes", isNumber: true, cell: ({ bytes }) => formatBytes(bytes) },
+  { name: "Published", isNumber: true, cell: ({ nextOffset }) => formatNumber(nextOffset) },
+  { name: "Kept", cell: ({ retention }) => keptFor(retention) },
+];
 
-export function Topics({ mayAct }: { readonly mayAct: boolean }): VNode {
+export function Topics({ mayAct, sort = "name" }: ListProps): VNode {
   const runAction = useRunAction();
   const [prefix, setPrefix] = useState("");
-  const load = useCallback(() => topicsFrom(prefix), [prefix]);
+  const load = useCallback(() => node.topics(sort, prefix), [sort, prefix]);
   const { answer, failure, refresh } = usePolled(load, 5_000);
   const act = async (task: () => Promise<unknown>, done: string): Promise<void> => {
     if (await runAction(task, done)) refresh();
   };
   const all = mayAct ? "All topics" : "Topics that you may read";
-  const columns: readonly Column<Topic>[] = [
-    { name: "Topic", cell: ({ name }) => <a href={hashOf("messages", { topic: name })}>{name}</a> },
-    { name: "Messages", isNumber: true, cell: ({ messages }) => formatNumber(messages) },
-    { name: "Size", isNumber: true, cell: ({ bytes }) => formatBytes(bytes) },
-    { name: "Published in all", isNumber: true, cell: ({ nextOffset }) => formatNumber(nextOffset) },
-    { name: "Kept", cell: ({ retention }) => keptFor(retention) },
+  const columns: readonly Column<RatedTopic>[] = [
+    ...COLUMNS,
     {
       name: "Actions",
       cell: ({ name, messages, retention }) => (
-        <div class="row">
+        <div class="line">
           <a href={hashOf("messages", { topic: name, from: "earliest" })}>Replay</a>
           {mayAct && (
             <>
@@ -68,19 +69,22 @@ export function Topics({ mayAct }: { readonly mayAct: boolean }): VNode {
           Begins with
           <input
             type="search"
+            autocapitalize="none"
             value={prefix}
             onInput={({ currentTarget }) => setPrefix(currentTarget.value)}
           />
         </label>
+        {mayAct && <DeleteByPrefix prefix={prefix} onDeleted={(done) => act(async () => undefined, done)} />}
         {mayAct && <Create onCreate={(name) => act(() => jangada.topics.create(name), `created ${name}`)} />}
       </div>
       {failure === null ? null : <p class="failure">{failure}</p>}
       <Grid
         caption={answer?.length === ROWS_MAX ? `The first ${ROWS_MAX} topics` : all}
         columns={columns}
+        sorting={{ view: "topics", by: sort }}
         rows={answer ?? []}
         keyOf={({ name }) => name}
-        empty={answer === null ? "…" : "There is none yet: publish to one, and it appears."}
+        empty={answer === null ? "…" : "No topic was found. The first publish creates one."}
       />
     </section>
   );
@@ -91,7 +95,7 @@ function keptFor({ ageMs, bytes }: Retention): string {
     ageMs === undefined ? "" : formatSpan(ageMs),
     bytes === undefined ? "" : formatBytes(bytes),
   ];
-  return limits.filter((limit) => limit !== "").join(", ") || "as the node says";
+  return limits.filter((limit) => limit !== "").join(", ") || "default";
 }
 
 function Create({ onCreate }: { readonly onCreate: (name: string) => void }): VNode {
@@ -115,37 +119,23 @@ function Create({ onCreate }: { readonly onCreate: (name: string) => void }): VN
 interface KeepProps {
   readonly name: string;
   readonly retention: Retention;
-  readonly onKeep: (retention: { ageMs: number | null; bytes: number | null }) => void;
+  readonly onKeep: (retention: { ageMs: number | null; bytes: number | null }) => Promise<void>;
 }
 
-/** An empty field restores the node's default. */
 function Keep({ name, retention: { ageMs, bytes }, onKeep }: KeepProps): VNode {
-  const [isOpen, setIsOpen] = useState(false);
-  const keep = (event: Event): void => {
-    event.preventDefault();
-    if (!(event.currentTarget instanceof HTMLFormElement)) return;
-    const given = new FormData(event.currentTarget);
+  const keep = (value: Values): Promise<void> => {
     const amount = (field: string, unit: number): number | null =>
-      Math.round(Number(given.get(field)) * unit) || null;
-    onKeep({ ageMs: amount("hours", HOUR_MS), bytes: amount("mib", MIB) });
-    setIsOpen(false);
+      Math.round(Number(value(field)) * unit) || null;
+    return onKeep({ ageMs: amount("hours", HOUR_MS), bytes: amount("mib", MIB) });
   };
-  if (!isOpen) {
-    return (
-      <button type="button" aria-label={`Retention of ${name}`} onClick={() => setIsOpen(true)}>
-        Retention
-      </button>
-    );
-  }
   return (
-    <form class="row" onSubmit={keep}>
-      <Amount label="Hours" name="hours" value={ageMs} unit={HOUR_MS} />
-      <Amount label="MiB" name="mib" value={bytes} unit={MIB} />
-      <button type="submit">Keep</button>
-      <button type="button" onClick={() => setIsOpen(false)}>
-        Cancel
-      </button>
-    </form>
+    <FormButton label="Retention" title={`Retention of ${name}`} action="Keep" onSubmit={keep}>
+      <p class="hint">An empty field restores the node's default.</p>
+      <div class="pairs">
+        <Amount label="Hours" name="hours" value={ageMs} unit={HOUR_MS} />
+        <Amount label="MiB" name="mib" value={bytes} unit={MIB} />
+      </div>
+    </FormButton>
   );
 }
 

@@ -44,7 +44,7 @@ export function useTail(topic: string, from: string, isPaused: boolean): Tail {
       change({ lines: [line, ...next.lines.slice(0, LINES_MAX - 1)], count: next.count + count });
     const options = {
       signal: ending.signal,
-      ...(from === "" ? {} : { from }),
+      ...(from === "" ? {} : from === "retained" ? { retained: true } : { from }),
       onGap: (gap: Gap) => add({ key: `gap ${gap.after}`, gap }, 0),
       onConnection: (now: ConnectionState) =>
         change({
@@ -53,7 +53,8 @@ export function useTail(topic: string, from: string, isPaused: boolean): Tail {
         }),
     };
     const follow = async (): Promise<void> => {
-      for await (const message of jangada.subscribe(topic, options)) add({ key: message.id, message }, 1);
+      for await (const message of jangada.subscribe(topic, options))
+        add({ key: String(next.count), message }, 1);
       change({ failure: "the topic was deleted" });
     };
     setTail(EMPTY);

@@ -10,6 +10,7 @@ export interface MessageRecord {
   readonly payload?: string;
   readonly payloadBase64?: string;
   readonly contentType?: string;
+  readonly retain?: boolean;
   readonly userProperties?: readonly (readonly [name: string, value: string])[];
   readonly responseTopic?: string;
   readonly correlationData?: string;
@@ -32,6 +33,8 @@ export class TopicMessage {
   readonly responseTopic: string | undefined;
   /** Data for the response to carry back (MQTT 5.0, 3.3.2.3.6). */
   readonly correlationData: Uint8Array<ArrayBuffer> | undefined;
+  /** The publisher set the retain flag. */
+  readonly retain: boolean;
   /** The message was sent as its topic's retained message, not as a new one. */
   readonly isRetained: boolean;
   readonly #text: string | undefined;
@@ -47,6 +50,7 @@ export class TopicMessage {
     this.userProperties = record.userProperties ?? [];
     this.responseTopic = responseTopic;
     this.correlationData = correlationData === undefined ? undefined : bytesOf(correlationData);
+    this.retain = record.retain ?? false;
     this.isRetained = isRetained;
     this.#text = record.payload;
     this.#base64 = record.payloadBase64 ?? "";

@@ -24,8 +24,8 @@ function topicJson(topic: TopicRef): string {
 }
 
 /**
- * The envelope on one line. `timestamp` is milliseconds since 1970; content type and properties appear only if the
- * publisher gave them. `id` must need no escaping.
+ * The envelope on one line. `timestamp` is milliseconds since 1970; content type, retain flag and properties appear
+ * only if the publisher gave them. `id` must need no escaping.
  */
 export function envelopeJson(message: StoredMessage, id: string): string {
   const payload = asBuffer(message.payload);
@@ -33,6 +33,7 @@ export function envelopeJson(message: StoredMessage, id: string): string {
     ? `"payload":${JSON.stringify(payload.toString("utf8"))}`
     : `"payloadBase64":"${payload.toString("base64")}"`;
   const type = message.contentType === "" ? "" : `,"contentType":${JSON.stringify(message.contentType)}`;
+  const retain = message.retain ? ',"retain":true' : "";
   const place = `"offset":${message.offset},"timestamp":${message.timestampMs}`;
-  return `{"id":"${id}","topic":${topicJson(message.topic)},${place},${body}${type}${propertiesJson(message)}}`;
+  return `{"id":"${id}","topic":${topicJson(message.topic)},${place},${body}${type}${retain}${propertiesJson(message)}}`;
 }

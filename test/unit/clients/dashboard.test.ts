@@ -1,15 +1,18 @@
 /** What the dashboard works out before it shows anything: addresses, commands to copy, figures, and how they are written. */
+import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { groupsIn, keysIn } from "../../../clients/dashboard/src/access/input.js";
 import { followLines, publishLines } from "../../../clients/dashboard/src/command-lines.js";
+import { shownPayload } from "../../../clients/dashboard/src/payload.js";
 import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
 import { figuresOf, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../../clients/format.js";
 
 describe("an address", () => {
   it.each([
-    ["", { view: "messages", topic: "#", from: "" }],
-    ["#/nowhere", { view: "messages", topic: "#", from: "" }],
+    ["", { view: undefined, topic: "#", from: "" }],
+    ["#/nowhere", { view: undefined, topic: "#", from: "" }],
+    ["#/?topic=a", { view: "messages", topic: "a", from: "" }],
     ["#/topics", { view: "topics", topic: "#", from: "" }],
     ["#/messages?topic=room%2F%2B&from=earliest", { view: "messages", topic: "room/+", from: "earliest" }],
   ] as const)("%j is a view", (hash, route) => {
@@ -81,6 +84,35 @@ describe("a command", () => {
   it("keeps the path below which a proxy has put the node", () => {
     const [curl] = followLines(new URL("https://example.org/broker/"), "a/b", "earliest", usual);
     expect(curl?.line).toBe("curl -N 'https://example.org/broker/topic/stream?topic=a/b&from=earliest'");
+  });
+});
+
+describe("a payload", () => {
+  const shown = (payload: string | number[], lengthMax = 2_048) =>
+    shownPayload(Buffer.from(payload), "formatted", lengthMax);
+
+  it("of JSON is indented like JSON.stringify does it", () => {
+    fc.assert(
+      fc.property(fc.jsonValue(), (value) => {
+        expect(shown(JSON.stringify(value), Infinity).text).toBe(JSON.stringify(value, null, 2));
+      }),
+      { seed: 1 },
+    );
+  });
+
+  it("keeps its numbers, its escapes, and its keys in their order", () => {
+    expect(shown('{"b":12345678901234567891,"1":1.10,"b":1e999,"s":"\\u00e9\\",{"}').text).toBe(
+      '{\n  "b": 12345678901234567891,\n  "1": 1.10,\n  "b": 1e999,\n  "s": "\\u00e9\\",{"\n}',
+    );
+  });
+
+  it.each([
+    ['{"a": 1,', "text", '{"a": 1,', false],
+    ['["one, two, three, four"]', "json", '[\n  "one, two, thre', true],
+    [[0xff, 0x41, 0x42], "hex", "0000  ff 41                    .A", true],
+    [[0x08, 0x01], "hex", "0000  08 01                    ..", false],
+  ])("%j is shown as %s", (payload, kind, text, isCut) => {
+    expect(shown(payload, 16)).toEqual({ kind, text, isCut });
   });
 });
 

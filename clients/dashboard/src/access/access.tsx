@@ -3,6 +3,7 @@ import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { jangada } from "../api.js";
 import { Field, Form, type Values } from "../form.js";
+import { Prose } from "../prose.js";
 import { ACCESS_PARTS, type AccessPart, hashOf } from "../route.js";
 import { access } from "./api.js";
 import { Grants } from "./grants.js";
@@ -83,7 +84,9 @@ function OwnRights({ identity: { user, groups, read, write } }: { readonly ident
       <p class="hint">An administrator can grant more.</p>
       <dl class="rights">
         <dt>User</dt>
-        <dd>{user ?? "not logged in"}</dd>
+        <dd>
+          <Prose text={user ?? "not logged in"} />
+        </dd>
         <dt>Groups</dt>
         <dd>
           <Tags names={groups} none="none" />

@@ -5,14 +5,15 @@ import { ConfirmButton } from "../confirm-button.js";
 import { Dialog, FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import type { Column } from "../grid.js";
+import { Name } from "../name.js";
 import { usePolled } from "../use-polled.js";
 import { access, type Grant, type User } from "./api.js";
 import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.js";
 
 export const GRANT_COLUMNS: readonly Column<Grant>[] = [
-  { name: "To", cell: ({ to }) => to },
+  { name: "To", cell: ({ to }) => <Name text={to} /> },
   { name: "Right", cell: ({ right }) => right },
-  { name: "Filter", cell: ({ filter }) => <code>{filter}</code> },
+  { name: "Filter", cell: ({ filter }) => <Name text={filter} /> },
 ];
 
 export const keyOfGrant = (grant: Grant): string => JSON.stringify(grant);

@@ -4,10 +4,11 @@ import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import { type Column, Grid } from "../grid.js";
+import { Name } from "../name.js";
 import { usePolled } from "../use-polled.js";
 import { access, type Issuer } from "./api.js";
 import { keysIn, wordsIn } from "./input.js";
-import { Tags, useChanges } from "./parts.js";
+import { useChanges } from "./parts.js";
 
 function settingsIn(value: Values): object {
   const texts = ["audience", "jwksUrl", "userClaim", "groupsClaim", "userPrefix"].map((name) => [
@@ -34,11 +35,11 @@ export function Issuers(): VNode {
     await tell(`tokens of ${name} are accepted`);
   };
   const columns: readonly Column<Issuer>[] = [
-    { name: "Issuer", cell: ({ name }) => name },
-    { name: "Audience", cell: ({ audience }) => audience },
-    { name: "Algorithms", cell: ({ algorithms }) => <Tags names={algorithms} none="-" /> },
-    { name: "Keys", cell: ({ jwksUrl }) => jwksUrl ?? "stored" },
-    { name: "Claims", cell: claimsOf },
+    { name: "Issuer", cell: ({ name }) => <Name text={name} /> },
+    { name: "Audience", cell: ({ audience }) => <Name text={audience} /> },
+    { name: "Algorithms", cell: ({ algorithms }) => <Name text={algorithms.join(", ")} /> },
+    { name: "Keys", cell: ({ jwksUrl }) => <Name text={jwksUrl ?? "stored"} /> },
+    { name: "Claims", cell: (issuer) => <Name text={claimsOf(issuer)} /> },
     {
       name: "Actions",
       cell: ({ name }) => (

@@ -6,6 +6,7 @@ import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import type { Column } from "../grid.js";
+import { Name } from "../name.js";
 import { type Polled, usePolled } from "../use-polled.js";
 import { access, type LimitName, type Limits, type LimitsTo, type Usage } from "./api.js";
 import { isFound, PagedGrid, Search, useChanges, WHOLE_LIST_MS } from "./parts.js";
@@ -50,7 +51,7 @@ export function UserLimits(): VNode {
     await tell(`set the limits of ${to}`);
   };
   const actions = ({ to, ...limits }: LimitsTo): VNode => (
-    <div class="row actions">
+    <div class="line">
       <FormButton
         label="Change"
         title={`Change the limits of ${to}`}
@@ -68,7 +69,7 @@ export function UserLimits(): VNode {
     </div>
   );
   const columns: readonly Column<LimitsTo>[] = [
-    { name: "To", cell: ({ to }) => to },
+    { name: "To", cell: ({ to }) => <Name text={to} /> },
     ...LIMITS.map(([name, label, show]) => ({
       name: label,
       isNumber: true,
@@ -118,7 +119,7 @@ function share(used: number, limit = 0): VNode | string {
 }
 
 const USAGE_COLUMNS: readonly Column<Usage>[] = [
-  { name: "User", cell: ({ user }) => user || "without a login" },
+  { name: "User", cell: ({ user }) => <Name text={user || "without a login"} /> },
   {
     name: "Connections",
     isNumber: true,

@@ -4,6 +4,7 @@ import { useState } from "preact/hooks";
 import { formatNumber } from "../../../format.js";
 import { Grid, type GridProps } from "../grid.js";
 import { useRunAction } from "../notice.js";
+import { Prose } from "../prose.js";
 import { lookAtLogin } from "../use-login.js";
 import { PAGE_ROWS } from "./api.js";
 
@@ -57,7 +58,9 @@ export function Tags({ names, none }: { readonly names: readonly string[]; reado
   return (
     <span class="tags">
       {names.map((name) => (
-        <code key={name}>{name}</code>
+        <code key={name}>
+          <Prose text={name} />
+        </code>
       ))}
     </span>
   );

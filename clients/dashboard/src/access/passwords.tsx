@@ -1,11 +1,7 @@
-/** Choosing a password, and showing a generated one. */
+/** Choosing a password. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { copy } from "../commands.js";
-import { Dialog } from "../dialog.js";
 import { Field, type Values } from "../form.js";
-import { messageOf } from "../use-polled.js";
-import type { ChangedUser } from "./api.js";
 
 /** Typed twice and never generated: a slip would lock the administrator out. */
 export function OwnPassword(): VNode {
@@ -45,35 +41,4 @@ export function OtherPassword(): VNode {
 export function otherPassword(value: Values): { readonly password: string | null } | undefined {
   if (value("kind") === "generated") return undefined;
   return { password: value("kind") === "none" ? null : value("password") };
-}
-
-export function Generated({
-  name,
-  password,
-  onClose,
-}: Required<ChangedUser> & { readonly onClose: () => void }): VNode {
-  const [outcome, setOutcome] = useState("");
-  const copyIt = (): Promise<void> =>
-    copy(password)
-      .then(() => "copied", messageOf)
-      .then(setOutcome);
-  return (
-    <Dialog title={`New password of ${name}`} onClose={onClose}>
-      {(close) => (
-        <>
-          <p class="hint">It is shown only now: the nodes keep a hash of it.</p>
-          <code class="secret">{password}</code>
-          <div class="row">
-            <button type="button" onClick={copyIt}>
-              Copy
-            </button>
-            <button type="button" onClick={close}>
-              Done
-            </button>
-            <span aria-live="polite">{outcome}</span>
-          </div>
-        </>
-      )}
-    </Dialog>
-  );
 }

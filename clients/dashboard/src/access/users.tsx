@@ -3,15 +3,16 @@ import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
 import { jangada } from "../api.js";
 import { ConfirmButton } from "../confirm-button.js";
-import { FormButton } from "../dialog.js";
+import { CopyDialog, FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";
 import { type Column, Grid } from "../grid.js";
+import { Name } from "../name.js";
 import { usePolled } from "../use-polled.js";
 import { access, type ChangedUser, type User } from "./api.js";
 import { RightsOf } from "./grants.js";
 import { groupsIn } from "./input.js";
-import { type Changes, Pager, Search, Tags, useChanges } from "./parts.js";
-import { Generated, OtherPassword, OwnPassword, otherPassword, ownPassword } from "./passwords.js";
+import { type Changes, Pager, Search, useChanges } from "./parts.js";
+import { OtherPassword, OwnPassword, otherPassword, ownPassword } from "./passwords.js";
 
 const GROUPS_HINT = "With commas between them. @admins may do everything.";
 
@@ -36,13 +37,13 @@ export function Users({ me }: { readonly me: string | null }): VNode {
     {
       name: "User",
       cell: ({ name }) => (
-        <>
-          <bdi>{name}</bdi>
+        <div class="line">
+          <Name text={name} />
           {name === me && <small> (you)</small>}
-        </>
+        </div>
       ),
     },
-    { name: "Groups", cell: ({ groups }) => <Tags names={groups} none="-" /> },
+    { name: "Groups", cell: ({ groups }) => <Name text={groups.join(", ") || "-"} /> },
     {
       name: "Login",
       cell: ({ blocked, hasPassword }) =>
@@ -66,7 +67,12 @@ export function Users({ me }: { readonly me: string | null }): VNode {
       />
       <Pager page={afters.length} hasNext={next !== null} onTurn={turn} />
       {changed?.password !== undefined && (
-        <Generated name={changed.name} password={changed.password} onClose={() => onPassword(null)} />
+        <CopyDialog
+          title={`New password of ${changed.name}`}
+          hint="It is shown only now: the nodes keep a hash of it."
+          text={changed.password}
+          onClose={() => onPassword(null)}
+        />
       )}
     </>
   );
@@ -122,7 +128,7 @@ function Actions({
   const toggle = (): Promise<void> =>
     act(() => access.changeUser(name, { blocked: !blocked }), `${blocked ? "unblocked" : "blocked"} ${name}`);
   return (
-    <div class="row actions">
+    <div class="line">
       <RightsOf user={user} />
       <FormButton label="Groups" title={`Groups of ${name}`} action="Save" onSubmit={setGroups}>
         <Field

@@ -2,6 +2,7 @@
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
 import { Field, Form, type Values } from "../form.js";
+import { Prose } from "../prose.js";
 import { access, type Decision } from "./api.js";
 import { GRANT_COLUMNS, keyOfGrant } from "./grants.js";
 import { groupsIn } from "./input.js";
@@ -43,7 +44,9 @@ export function Why(): VNode {
         ) : (
           <>
             <h3 class={decision.allowed ? "alive" : "failure"}>{decision.allowed ? "Allowed" : "Refused"}</h3>
-            <p>{decision.reason}</p>
+            <p>
+              <Prose text={decision.reason} />
+            </p>
             {decision.grants.length > 0 && (
               <PagedGrid
                 caption="Grants"

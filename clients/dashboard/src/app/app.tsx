@@ -2,22 +2,24 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import { Access } from "./access/access.js";
-import { node } from "./api.js";
-import { Cluster } from "./cluster.js";
-import { Connections } from "./connections.js";
-import { Account, Admitted } from "./login.js";
-import { Messages } from "./messages.js";
-import { NodeFigures } from "./node-figures.js";
-import { Notice } from "./notice.js";
-import { mayManage, mayMonitor } from "./rights.js";
-import { hashOf, type Route, routeOf, VIEWS, type View } from "./route.js";
-import { Sessions } from "./sessions.js";
-import { Topics } from "./topics.js";
-import { useLogin } from "./use-login.js";
-import { usePolled } from "./use-polled.js";
+import { Access } from "../access/access.js";
+import { node } from "../api.js";
+import { Cluster } from "../cluster.js";
+import { Connections } from "../connections.js";
+import { Account, Admitted } from "../login.js";
+import { Messages } from "../messages.js";
+import { Notice } from "../notice.js";
+import { NodeFigures } from "../overview/node-figures.js";
+import { Overview } from "../overview/overview.js";
+import { mayManage, mayMonitor } from "../rights.js";
+import { hashOf, type Route, routeOf, VIEWS, type View } from "../route.js";
+import { Sessions } from "../sessions.js";
+import { Topics } from "../topics.js";
+import { useLogin } from "../use-login.js";
+import { usePolled } from "../use-polled.js";
 
 const TITLES: Readonly<Record<View, string>> = {
+  overview: "Overview",
   messages: "Messages",
   topics: "Topics",
   connections: "Connections",
@@ -37,13 +39,15 @@ function useRoute(): Route {
   return route;
 }
 
-const MONITORING: ReadonlySet<View> = new Set(["connections", "sessions", "cluster", "node"]);
+const MONITORING: ReadonlySet<View> = new Set(["overview", "connections", "sessions", "cluster", "node"]);
 const mayView = (identity: Identity, view: View): boolean => !MONITORING.has(view) || mayMonitor(identity);
 
 export function App(): VNode {
   const route = useRoute();
   const login = useLogin(3_000);
-  const title = login.showsForm ? "Log in" : TITLES[route.view];
+  const view =
+    route.view ?? (login.identity === null || mayMonitor(login.identity) ? "overview" : "messages");
+  const title = login.showsForm ? "Log in" : TITLES[view];
   useEffect(() => {
     document.title = `${title} · Jangada`;
   }, [title]);
@@ -51,13 +55,11 @@ export function App(): VNode {
     <Notice user={login.identity?.user}>
       <header>
         <h1>Jangada</h1>
-        {login.identity !== null && !login.showsForm && (
-          <Views identity={login.identity} current={route.view} />
-        )}
+        {login.identity !== null && !login.showsForm && <Views identity={login.identity} current={view} />}
         <Account login={login} />
       </header>
       <main>
-        <Admitted login={login}>{(identity) => viewOf(route, identity)}</Admitted>
+        <Admitted login={login}>{(identity) => viewOf(view, route, identity)}</Admitted>
       </main>
     </Notice>
   );
@@ -74,6 +76,10 @@ function Views({ identity, current }: { readonly identity: Identity; readonly cu
           </a>
         ))}
       </nav>
+      <div class="elsewhere">
+        <a href="docs">API docs</a>
+        <a href="chat">Chat</a>
+      </div>
       {identity.open && (
         <a class="account" href={hashOf("access")}>
           open, no users
@@ -83,25 +89,28 @@ function Views({ identity, current }: { readonly identity: Identity; readonly cu
   );
 }
 
-function viewOf({ view, topic, from, part = "users" }: Route, identity: Identity): VNode {
+function viewOf(view: View, { topic, from, sort, part = "users" }: Route, identity: Identity): VNode {
   if (!mayView(identity, view)) {
     return (
       <section aria-label={TITLES[view]}>
         <h2>{TITLES[view]}</h2>
         <p class="hint">
-          This view is for administrators, and for users who may read <code>$SYS/#</code>.
+          This view is for administrators, and for users who may read <code>$SYS/#</code>.{" "}
+          <a href={hashOf("messages")}>Go to the messages</a>.
         </p>
       </section>
     );
   }
   const mayAct = mayManage(identity);
   switch (view) {
+    case "overview":
+      return <Overview />;
     case "messages":
       return <Messages topic={topic} from={from} identity={identity} />;
     case "topics":
-      return <Topics mayAct={mayAct} />;
+      return <Topics sort={sort} mayAct={mayAct} />;
     case "connections":
-      return <Connections mayAct={mayAct} />;
+      return <Connections sort={sort} mayAct={mayAct} />;
     case "sessions":
       return <Sessions mayAct={mayAct} />;
     case "cluster":

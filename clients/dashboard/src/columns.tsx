@@ -1,0 +1,55 @@
+/** The columns that the overview shares with the full lists. */
+import type { VNode } from "preact";
+import { formatBytes, formatNumber } from "../../format.js";
+import type { Client, Lagging, Rates } from "./api.js";
+import type { Column } from "./grid.js";
+import { Name } from "./name.js";
+import { hashOf } from "./route.js";
+
+/** A fraction matters only for a slow rate. */
+export const formatRate = (rate: number): string => formatNumber(rate < 10 ? rate : Math.round(rate));
+
+export function rateColumn<Rate extends keyof Rates>(
+  name: string,
+  sort: Rate,
+): Column<{ readonly rates: Pick<Rates, Rate> }> {
+  const show = sort.startsWith("bytes") ? (bytes: number) => formatBytes(Math.ceil(bytes)) : formatRate;
+  return { name, sort, isNumber: true, cell: ({ rates }) => show(rates[sort]) };
+}
+
+export const CLIENT: Column<Client> = { name: "Client", sort: "id", cell: ({ id }) => <Name text={id} /> };
+
+export const USER: Column<{ readonly user: string }> = {
+  name: "User",
+  cell: ({ user }) => <Name text={user || "-"} />,
+};
+
+export const TOPIC: Column<{ readonly name: string }> = {
+  name: "Topic",
+  sort: "name",
+  cell: ({ name }) => <Name text={name} href={hashOf("messages", { topic: name })} />,
+};
+
+export const LAG: Column<Lagging> = {
+  name: "Lag",
+  sort: "lag",
+  isNumber: true,
+  cell: (row) => <Lag {...row} />,
+};
+
+function Lag({ lag, lagExact = true, lagTrend }: Lagging): VNode {
+  const trend = lag === 0 ? 0 : (lagTrend ?? 0);
+  const rate = formatRate(Math.abs(trend));
+  const words = `${trend > 0 ? "grows" : "shrinks"} by ${rate} a second`;
+  return (
+    <>
+      {lagExact ? "" : "~"}
+      {formatNumber(lag)}{" "}
+      {rate !== "0" && (
+        <small class={trend > 0 ? "warning" : "alive"} role="img" aria-label={words} title={words}>
+          {trend > 0 ? "↗" : "↘"} {rate}/s
+        </small>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,88 @@
+/** Deletes all topics with a prefix, after a preview of the loss. */
+import type { VNode } from "preact";
+import { useCallback, useState } from "preact/hooks";
+import { formatBytes, formatNumber } from "../../format.js";
+import { jangada } from "./api.js";
+import { Dialog } from "./dialog.js";
+import { Field, Form, type Values } from "./form.js";
+import { Name } from "./name.js";
+import { Prose } from "./prose.js";
+import { usePolled } from "./use-polled.js";
+
+interface DeleteProps {
+  readonly prefix: string;
+  readonly onDeleted: (outcome: string) => void;
+}
+
+const counted = (count: number, thing: string): string =>
+  `${formatNumber(count)} ${thing}${count === 1 ? "" : "s"}`;
+
+export function DeleteByPrefix(props: DeleteProps): VNode {
+  const [isOpen, setIsOpen] = useState(false);
+  return (
+    <>
+      <button type="button" disabled={props.prefix === ""} onClick={() => setIsOpen(true)}>
+        Delete by prefix
+      </button>
+      {isOpen && (
+        <Dialog title="Delete by prefix" onClose={() => setIsOpen(false)}>
+          {(close) => <Preview {...props} close={close} />}
+        </Dialog>
+      )}
+    </>
+  );
+}
+
+function Preview({ prefix, onDeleted, close }: DeleteProps & { readonly close: () => void }): VNode {
+  const load = useCallback(() => jangada.topics.deleteByPrefix(prefix, { preview: true }), [prefix]);
+  const { answer, failure } = usePolled(load, 5_000);
+  if (answer === null || answer.topics === 0) {
+    return (
+      <>
+        <p>
+          <Prose text={failure ?? (answer === null ? "…" : `No topic begins with ${prefix}`)} />
+        </p>
+        <button type="button" onClick={close}>
+          Cancel
+        </button>
+      </>
+    );
+  }
+  const remove = async (value: Values): Promise<void> => {
+    if (value("word").trim().toLowerCase() !== "delete") throw new Error('type "delete" to confirm');
+    const { topics } = await jangada.topics.deleteByPrefix(prefix);
+    close();
+    onDeleted(`deleted ${counted(topics, "topic")}`);
+  };
+  const { topics, messages, bytes, first } = answer;
+  return (
+    <Form
+      action={`Delete ${counted(topics, "topic")}`}
+      isDangerous
+      takesFocus
+      onSubmit={remove}
+      onCancel={close}
+    >
+      <p>
+        Every topic that begins with{" "}
+        <code>
+          <Prose text={prefix} />
+        </code>{" "}
+        is deleted for good. Now that is{" "}
+        <strong>
+          {counted(topics, "topic")} with {counted(messages, "message")}
+        </strong>{" "}
+        ({formatBytes(bytes)}).
+      </p>
+      <ol class="preview">
+        {first.map((name) => (
+          <li key={name}>
+            <Name text={name} />
+          </li>
+        ))}
+        {topics > first.length && <li>and {formatNumber(topics - first.length)} more</li>}
+      </ol>
+      <Field label='Type "delete" to confirm' name="word" required />
+    </Form>
+  );
+}

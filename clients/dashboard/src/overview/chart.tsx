@@ -1,0 +1,134 @@
+/** A time series chart, drawn by uPlot. The legend has the values under the pointer, or else the newest. */
+import type { VNode } from "preact";
+import { useEffect, useRef, useState } from "preact/hooks";
+// The page loads uPlot as a global from its minified script, a third of the module's size.
+import type UPlot from "uplot";
+import { formatClock } from "../../../format.js";
+import type { Point } from "./use-report.js";
+
+export interface ChartKind {
+  readonly title: string;
+  /** The figures by their names in the legend. */
+  readonly lines: Readonly<Record<string, keyof Point>>;
+  readonly show: (value: number) => string;
+  /** Allowed distances between ticks of the value axis; round decimal ones by default. */
+  readonly steps?: readonly number[] | undefined;
+}
+
+interface ChartProps {
+  readonly kind: ChartKind;
+  readonly points: readonly Point[];
+  readonly now: Point;
+}
+
+const HEIGHT = 140;
+/** The least width of the time axis. */
+const SECONDS_MIN = 60;
+/** Pixels: the height of one line of text, and the least distance between labels. */
+const TIME_AXIS = { size: 30, space: 80 } as const;
+const COLOURS = ["--line-1", "--line-2", "--line-3"] as const;
+
+export function Chart({ kind, points, now }: ChartProps): VNode {
+  const [pointedAt, setPointedAt] = useState(-1);
+  const place = useRef<HTMLDivElement>(null);
+  const plot = useRef<UPlot | null>(null);
+  useEffect(() => {
+    const element = place.current;
+    if (element === null) return;
+    const hooks = { setCursor: [({ cursor }: UPlot) => setPointedAt(cursor.idx ?? -1)] };
+    const made = new uPlot({ ...optionsOf(element, kind), hooks }, dataOf(kind, []), element);
+    const fit = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height: HEIGHT }));
+    fit.observe(element);
+    const theme = matchMedia("(prefers-color-scheme: dark)");
+    theme.onchange = () => made.redraw(false);
+    plot.current = made;
+    return () => {
+      theme.onchange = null;
+      fit.disconnect();
+      made.destroy();
+    };
+  }, [kind]);
+  useEffect(() => {
+    plot.current?.setData(dataOf(kind, points.length === 0 ? [now] : points));
+  }, [kind, points, now]);
+  const point = points[pointedAt] ?? now;
+  return (
+    <figure>
+      <figcaption>
+        <div>
+          {kind.title} {point !== now && <small>at {formatClock(new Date(point.at))}</small>}
+        </div>
+        {Object.entries(kind.lines).map(([name, figure], at) => (
+          <span key={name} class={`line-${at + 1}`}>
+            {name} {point[figure] === null ? "-" : kind.show(point[figure])}
+          </span>
+        ))}
+      </figcaption>
+      <div ref={place} aria-hidden="true" />
+    </figure>
+  );
+}
+
+function dataOf({ lines }: ChartKind, points: readonly Point[]): UPlot.AlignedData {
+  return [
+    points.map(({ at }) => at / 1_000),
+    ...Object.values(lines).map((figure) => points.map((point) => point[figure])),
+  ];
+}
+
+/** A canvas cannot use CSS variables. Resolved at each drawing, since the theme may change. */
+function colour(element: HTMLElement, variable: string): () => string {
+  return () => {
+    element.style.color = `var(${variable})`;
+    return getComputedStyle(element).color;
+  };
+}
+
+function optionsOf(element: HTMLElement, { lines, show, steps }: ChartKind): UPlot.Options {
+  const grid = { stroke: colour(element, "--rule"), width: 1 };
+  const axis = { stroke: colour(element, "--muted"), grid, ticks: { show: false } };
+  return {
+    width: element.clientWidth,
+    height: HEIGHT,
+    legend: { show: false },
+    cursor: { y: false, drag: { x: false }, points: { show: false } },
+    axes: [
+      {
+        ...axis,
+        ...TIME_AXIS,
+        values: (_, moments) => moments.map((moment) => formatClock(new Date(moment * 1_000))),
+      },
+      {
+        ...axis,
+        size: 70,
+        space: 20,
+        values: (_, values) => values.map(show),
+        ...(steps && { incrs: [...steps] }),
+      },
+    ],
+    scales: {
+      x: { range: ({ data: [moments] }) => windowOf(moments) },
+      y: { range: (_, __, most) => [0, Math.max(1.1 * most, 1)] },
+    },
+    series: [
+      {},
+      ...Object.keys(lines).map((_, at) => ({
+        stroke: colour(element, COLOURS[at] ?? COLOURS[0]),
+        width: 1.5,
+        points: { show: false, size: 4, filter: lonePoints },
+      })),
+    ],
+  };
+}
+
+/** A value between two gaps has no line, as the latency of a rare publish. */
+function lonePoints({ data }: UPlot, series: number): number[] {
+  const has = (at: number): boolean => typeof data[series]?.[at] === "number";
+  return [...data[0].keys()].filter((at) => has(at) && !has(at - 1) && !has(at + 1));
+}
+
+/** uPlot's own range for a single sample spans years. */
+function windowOf(moments: ArrayLike<number>): [first: number, last: number] {
+  const last = moments[moments.length - 1] ?? 0;
+  return [Math.min(moments[0] ?? last, last - SECONDS_MIN), last];
+}

@@ -1,0 +1,55 @@
+/** The cluster's problems, each with its cause and its remedy. */
+import type { VNode } from "preact";
+import { Name } from "../name.js";
+import { Prose } from "../prose.js";
+import { hashOf } from "../route.js";
+import type { Problem } from "./use-report.js";
+
+/** Further ones are folded, so that the charts stay near. */
+const OPEN_MAX = 5;
+
+export function Problems({ problems }: { readonly problems: readonly Problem[] }): VNode {
+  const count = problems.length;
+  const items = problems.map((problem) => (
+    <Item key={`${problem.kind} ${problem.node} ${problem.subject}`} {...problem} />
+  ));
+  return (
+    <section class="problems" data-severity={problems[0]?.severity} aria-labelledby="problems">
+      <h2 id="problems" aria-live="polite">
+        {count === 0 ? "Nothing needs attention" : count === 1 ? "1 problem" : `${count} problems`}
+      </h2>
+      {count > 0 && <ol>{items.slice(0, OPEN_MAX)}</ol>}
+      {count > OPEN_MAX && (
+        <details>
+          <summary>{count - OPEN_MAX} more</summary>
+          <ol>{items.slice(OPEN_MAX)}</ol>
+        </details>
+      )}
+    </section>
+  );
+}
+
+/** Text in backticks is a command or a flag. */
+function Sentence({ text }: { readonly text: string }): VNode {
+  const parts = text.split(/`([^`]*)`/).map((part, at) => <Prose key={at} text={part} />);
+  return <>{parts.map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))}</>;
+}
+
+function Item({ severity, cause, remedy, topics }: Problem): VNode {
+  return (
+    <li>
+      <span class={severity === "critical" ? "badge failure" : "badge warning"}>{severity}</span>
+      <div>
+        <p>
+          <Sentence text={cause} />
+        </p>
+        {topics.map((topic) => (
+          <Name key={topic} text={topic} href={hashOf("messages", { topic })} />
+        ))}
+        <p class="hint">
+          <Sentence text={remedy} />
+        </p>
+      </div>
+    </li>
+  );
+}

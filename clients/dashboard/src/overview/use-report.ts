@@ -1,0 +1,77 @@
+/** A hook that polls GET /overview. The node keeps the history; after the first answer only its new points travel. */
+import { useMemo } from "preact/hooks";
+import { type Client, type Lagging, read, type TopicRates } from "../api.js";
+import { type Polled, usePolled } from "../use-polled.js";
+
+export interface Problem {
+  readonly kind: string;
+  readonly severity: "critical" | "warning";
+  readonly node: string | null;
+  readonly subject: string;
+  /** Both have commands in backticks. */
+  readonly cause: string;
+  readonly remedy: string;
+  readonly topics: readonly string[];
+}
+
+/** One node's figures over a few seconds. Rates are per second; latencies are `null` without traffic. */
+export interface Point {
+  readonly at: number;
+  /** In the whole cluster. */
+  readonly published: number;
+  readonly messagesIn: number;
+  readonly messagesOut: number;
+  readonly bytesIn: number;
+  readonly bytesOut: number;
+  readonly refused: number;
+  readonly clients: number;
+  readonly memoryBytes: number;
+  readonly heapBytes: number;
+  readonly publishP50Ms: number | null;
+  readonly publishP99Ms: number | null;
+  readonly deliveryP99Ms: number | null;
+  readonly diskP50Ms: number | null;
+  readonly diskP99Ms: number | null;
+}
+
+export type ClientOfNode = Client & { readonly node: string };
+
+export interface Report {
+  readonly nodeId: string;
+  readonly at: number;
+  /** The worst first. */
+  readonly problems: readonly Problem[];
+  readonly now: Point;
+  readonly history: { readonly points: readonly Point[] };
+  readonly nodes: readonly {
+    readonly id: string;
+    readonly role: string;
+    readonly alive: boolean;
+    readonly now: Point | null;
+  }[];
+  readonly publishers: readonly ClientOfNode[];
+  readonly subscribers: readonly ClientOfNode[];
+  readonly slow: readonly ClientOfNode[];
+  readonly shares: readonly (Lagging & { readonly name: string })[];
+  readonly topics: readonly { readonly name: string; readonly rates: TopicRates }[];
+}
+
+const HISTORY_MS = 3_600_000;
+
+function reportLoader(): () => Promise<Report> {
+  let last: Report | null = null;
+  return async () => {
+    const before = last;
+    // After a failure the node may have started anew.
+    last = null;
+    const known = before?.history.points ?? [];
+    const report = await read<Report>(`overview?since=${known.at(-1)?.at ?? 0}`);
+    const points = [...known.filter(({ at }) => at > report.at - HISTORY_MS), ...report.history.points];
+    // A balancer may pick another node.
+    const isSameNode = before === null || before.nodeId === report.nodeId;
+    last = isSameNode ? { ...report, history: { points } } : await read<Report>("overview");
+    return last;
+  };
+}
+
+export const useReport = (): Polled<Report> => usePolled(useMemo(reportLoader, []));

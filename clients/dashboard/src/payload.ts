@@ -1,0 +1,81 @@
+/** Payloads as people read them. Pure. */
+
+const JSON_TOKEN = /"(?:[^"\\]|\\.)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g;
+const DEPTH_MAX = 20;
+const HEX_ROW_BYTES = 8;
+
+/** The bytes as text; `null` unless they are UTF-8 without control characters other than white space. */
+export function textOf(bytes: Uint8Array): string | null {
+  try {
+    const text = new TextDecoder("utf-8", { fatal: true }).decode(bytes);
+    return /[^\P{Cc}\t\n\r]/u.test(text) ? null : text;
+  } catch {
+    return null;
+  }
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * Indents valid JSON, or its beginning. Only white space changes: parsing would round numbers above 2^53, reorder
+ * keys and drop repeated ones.
+ */
+function indented(json: string): string {
+  let depth = 0;
+  const newLine = (step: number): string => {
+    depth += step;
+    return `\n${"  ".repeat(Math.min(depth, DEPTH_MAX))}`;
+  };
+  const spaced = (token: string): string => {
+    if (token === "{" || token === "[") return token + newLine(1);
+    if (token === "}" || token === "]") return newLine(-1) + token;
+    if (token === ",") return token + newLine(0);
+    return token === ":" ? ": " : token;
+  };
+  return (json.match(JSON_TOKEN) ?? []).map(spaced).join("");
+}
+
+export function hexOf(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(" ");
+}
+
+/** Offset, bytes and printable ASCII, in rows that fit a phone. */
+function hexDump(bytes: Uint8Array): string {
+  const rows: string[] = [];
+  for (let at = 0; at < bytes.length; at += HEX_ROW_BYTES) {
+    const row = bytes.subarray(at, at + HEX_ROW_BYTES);
+    const letters = String.fromCharCode(...row).replace(/[^ -~]/g, ".");
+    rows.push(`${at.toString(16).padStart(4, "0")}  ${hexOf(row).padEnd(3 * HEX_ROW_BYTES)} ${letters}`);
+  }
+  return rows.join("\n");
+}
+
+/** `formatted` indents JSON, leaves other text alone and shows the rest as hex. */
+export const PAYLOAD_FORMS = ["formatted", "text", "hex"] as const;
+export type PayloadForm = (typeof PAYLOAD_FORMS)[number];
+
+export interface ShownPayload {
+  readonly kind: "json" | "text" | "hex";
+  readonly text: string;
+  readonly isCut: boolean;
+}
+
+/** Shows `lengthMax` characters of the payload, or as many bytes as take about that room in hex. */
+export function shownPayload(bytes: Uint8Array, form: PayloadForm, lengthMax: number): ShownPayload {
+  const text = form === "hex" ? null : form === "text" ? new TextDecoder().decode(bytes) : textOf(bytes);
+  if (text === null) {
+    const part = bytes.subarray(0, lengthMax / HEX_ROW_BYTES);
+    return { kind: "hex", text: hexDump(part), isCut: part.length < bytes.length };
+  }
+  const [part, isCut] = [text.slice(0, lengthMax), text.length > lengthMax];
+  return form === "formatted" && isJson(text)
+    ? { kind: "json", text: indented(part), isCut }
+    : { kind: "text", text: part, isCut };
+}
