@@ -193,7 +193,8 @@ export class UnreadCounter {
         let count = this.#known(topic, after);
         if (count === null && reading.leftMs > 0) {
           const startMs = clock.monotonicMs();
-          count = await this.#read(topic, after);
+          // The overview must also answer while the store is damaged or being replaced.
+          count = await this.#read(topic, after).catch(() => null);
           reading.leftMs -= clock.monotonicMs() - startMs;
           await reading.breathe();
         }
