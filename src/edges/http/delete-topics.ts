@@ -1,5 +1,5 @@
 /** DELETE /topics?prefix=. Topics go by ordinary commands in small steps, so other commands pass between them. */
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import type { FastifyInstance } from "fastify";
 import type { Broker, TopicView } from "../../broker.js";
 import { JangadaError } from "../../errors.js";
@@ -10,6 +10,8 @@ import { json, problems, type RouteSchema, text, WRITES } from "./schema-parts.j
 
 const LISTED_PER_TURN = 5_000;
 const DELETED_PER_STEP = 500;
+/** A checkpoint writes all deletions since the last in one turn; this keeps them to a few thousand. */
+const STEP_PAUSE_MS = 40;
 const NAMES_SHOWN = 10;
 
 export function addDeleteTopicsRoute(app: FastifyInstance, context: HttpContext): void {
@@ -22,6 +24,7 @@ export function addDeleteTopicsRoute(app: FastifyInstance, context: HttpContext)
     const all = `${topics.length} topics with the prefix ${JSON.stringify(prefix)}`;
     audit.note(raw, [`${isPreview ? "preview" : "delete"} ${all}`]);
     for (let done = 0; !isPreview && done < topics.length; done += DELETED_PER_STEP) {
+      if (done > 0) await wait(STEP_PAUSE_MS);
       try {
         await guard.admit(raw, (login) => assertMet(gate, login, "admin"));
         await Promise.all(topics.slice(done, done + DELETED_PER_STEP).map((topic) => remove(context, topic)));
