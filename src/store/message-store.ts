@@ -152,7 +152,7 @@ export interface MessageStore {
   /** Applies the limits: hides the messages past them, and drops the segments that have no others. */
   retain(policy: RetentionPolicy): Promise<RetentionOutcome>;
 
-  /** Frees the room of dead messages that share segments with live ones. Must not overlap `retain` or itself. */
+  /** Frees the room of dead messages that share segments with live ones. One at a time; it ends early if `retain` drops segments. */
   rewrite(policy: RewritePolicy): Promise<RewriteOutcome>;
 
   /** A deletion or an unfinished rewrite left room to free, and no hold is in the way. */

@@ -79,15 +79,14 @@ export class Reclaimer {
   }
 
   async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
-    const { writer, usage } = this.#parts;
+    const { usage } = this.#parts;
     const round = new RewriteRound(this.#parts, policy);
     this.hasWork = false;
     try {
       await round.run();
       this.held = await usage.held(this.#spared);
     } catch (error) {
-      // After a snapshot has reopened the store, the files are no longer this round's.
-      if (!writer.isClosed) throw diskError(error, "rewriting messages");
+      if (!round.isOvertaken) throw diskError(error, "rewriting messages");
     }
     this.hasWork ||= round.isUnfinished;
     return { freedBytes: round.freedBytes, writtenBytes: round.writtenBytes };

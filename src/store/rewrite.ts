@@ -39,10 +39,18 @@ export class RewriteRound implements RewriteOutcome {
   isUnfinished = false;
   readonly #parts: RewriteParts;
   readonly #policy: RewritePolicy;
+  readonly #version: number;
 
   constructor(parts: RewriteParts, policy: RewritePolicy) {
     this.#parts = parts;
     this.#policy = policy;
+    this.#version = parts.catalog.version;
+  }
+
+  /** The chosen segments may be gone, because retention dropped some or a snapshot reopened the store. */
+  get isOvertaken(): boolean {
+    const { catalog, writer } = this.#parts;
+    return writer.isClosed || catalog.version !== this.#version;
   }
 
   async run(): Promise<void> {
@@ -86,7 +94,7 @@ export class RewriteRound implements RewriteOutcome {
     const copy = await writer
       .beside(() => copyRun(this.#parts, run, number))
       .catch((error: unknown) => {
-        if (isDiskFull(error)) return null;
+        if (isDiskFull(error) || this.isOvertaken) return null;
         throw error;
       });
     if (copy !== null && (await this.#swap(run, copy))) {
@@ -110,12 +118,13 @@ export class RewriteRound implements RewriteOutcome {
       const mustWait = isHeld() || mark.segment <= copy.number;
       this.isUnfinished ||= mustWait;
       if (mustWait) return false;
-      await writer.exclusive(async () => {
+      return writer.exclusive(async () => {
+        if (this.isOvertaken) return false;
         await catalog.replace(run.segments, copy);
         const covered = run.segments.slice(0, -1).map(({ number }) => number);
         if (covered.length > 0) await drop(new Set(covered));
+        return true;
       });
-      return true;
     });
   }
 }

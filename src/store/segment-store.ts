@@ -65,7 +65,8 @@ export class SegmentStore implements MessageStore {
   /** Files that go once no snapshot needs them. */
   #removals: string[] = [];
   #removing: Promise<void> = Promise.resolve();
-  #retaining: Promise<RetentionOutcome> | null = null;
+  /** The end of the round of retention that is under way. */
+  #retaining: Promise<void> | null = null;
 
   constructor(options: SegmentStoreOptions) {
     this.#options = {
@@ -182,12 +183,18 @@ export class SegmentStore implements MessageStore {
     return this.#state.table.trimmedThrough(topics, after);
   }
 
-  /** A round that comes while one is under way waits for that one instead. */
-  retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
-    this.#retaining ??= this.#retain(policy).finally(() => {
+  /** Rounds come one after the other. */
+  async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
+    const { reclaimer } = this.#state;
+    while (this.#retaining !== null) await this.#retaining;
+    const round = reclaimer.retain(policy);
+    const end = (): void => {
       this.#retaining = null;
-    });
-    return this.#retaining;
+    };
+    this.#retaining = round.then(end, end);
+    const outcome = await round;
+    await this.#removing;
+    return outcome;
   }
 
   async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
@@ -265,7 +272,7 @@ export class SegmentStore implements MessageStore {
   async close(): Promise<void> {
     if (this.#opened === null) return;
     const { catalog, writer } = this.#opened;
-    await this.#retaining?.catch(() => undefined);
+    await this.#retaining;
     await writer.sync().catch(() => undefined);
     await writer.close();
     this.#opened = null;
@@ -284,12 +291,6 @@ export class SegmentStore implements MessageStore {
     const opened = this.#state;
     opened.table.countThrough(opened.recent, opened.recent.lastPosition);
     return opened;
-  }
-
-  async #retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
-    const outcome = await this.#state.reclaimer.retain(policy);
-    await this.#removing;
-    return outcome;
   }
 
   /** Removes dropped and superseded files, unless a snapshot holds them. Recovery removes any that a crash leaves. */

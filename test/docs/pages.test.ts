@@ -57,6 +57,11 @@ interface Chapter {
 
 const CHAPTERS: readonly Chapter[] = [
   { page: "README.md", sections: ["Five commands"], begins: "with one node" },
+  {
+    page: "docs/retention.md",
+    sections: ["How long messages are kept", "Sessions that are behind"],
+    begins: "with one node",
+  },
   { page: "docs/http.md", sections: ["Publishing", "Streams", "History and state"], begins: "with one node" },
   { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
   {
@@ -77,7 +82,7 @@ const CHAPTERS: readonly Chapter[] = [
   },
   {
     page: "docs/operations.md",
-    sections: ["How long messages are kept", "What to watch"],
+    sections: ["What to watch"],
     begins: "with one node",
   },
   { page: "docs/maintenance.md", sections: ["Copies"], begins: "with one node" },

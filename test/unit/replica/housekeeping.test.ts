@@ -94,3 +94,30 @@ it("nobody is asked what he needs when there is no session; a loss is told, with
   expect(home.losses).toEqual([{ messages: 7, topics: 1, sessions: 1 }]);
   expect(home.failures).toEqual([]);
 });
+
+it("a topic with its own retention is protected, and early removals add up in the report", async () => {
+  const home = new Home();
+  home.driver.apply(publishOf("a", "x"), {
+    kind: "create-topic",
+    topic: "b",
+    retention: { ageMs: 5 },
+    ifMissing: false,
+  });
+  home.round = async ({ onEarly }) => {
+    onEarly?.([
+      { topic: "a", isProtected: false, messages: 3, bytes: 30 },
+      { topic: "b", isProtected: true, messages: 1, bytes: 5 },
+    ]);
+    return { lostMessages: 0, lost: new Map() };
+  };
+  await home.housekeeping.reclaim(0);
+  await home.housekeeping.reclaim(0);
+  expect([1, 2].map((id) => home.rounds[0]?.topic(id))).toMatchObject([
+    { ageMs: 60_000, isProtected: false },
+    { ageMs: 5, isProtected: true },
+  ]);
+  expect(home.housekeeping.report()).toMatchObject({
+    early: { node: { messages: 6, bytes: 60 }, topic: { messages: 2, bytes: 10 } },
+    latest: [{ topic: "b" }, { topic: "a" }],
+  });
+});

@@ -1,6 +1,6 @@
 /** Rewriting segments without their dead messages, and the limit on bytes beside protected topics. */
 import { describe, expect, it } from "vitest";
-import type { EarlyRemoval, RetentionPolicy } from "../../../src/store/message-store.js";
+import type { EarlyRemoval, RetentionPolicy, RewritePolicy } from "../../../src/store/message-store.js";
 import type { SegmentStore } from "../../../src/store/segment-store.js";
 import {
   EMPTY_MARK,
@@ -10,6 +10,7 @@ import {
   rewriteAll,
   Stream,
   show,
+  topicOf,
 } from "../../contracts/message-store.stream.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { opened, segmentsOf } from "./store-on-disk.js";
@@ -97,6 +98,30 @@ describe("a rewrite", () => {
     expect(work.length).toBeGreaterThan(50);
   });
 
+  it("ends without a trace when the store is opened anew before its checkpoint", async () => {
+    const { disk, store, stream } = await mixed(20);
+    store.forget(FLOOD);
+    const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => {
+      const mark = await store.sync();
+      await store.open(mark, topicOf);
+      return work(mark);
+    };
+    expect(await rewriteAll(store, undefined, { atCheckpoint })).toBe(0);
+    await expectWhole(store, stream, FLOOD);
+    expect(disk.paths().filter((path) => path.endsWith(".tmp"))).toEqual([]);
+  });
+
+  it("brings nothing back that retention drops while it waits for its checkpoint", async () => {
+    const { disk, store } = await mixed(20);
+    store.forget(FLOOD);
+    const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => {
+      await store.retain(policy({ bytesMax: 0 }));
+      return work(await store.sync());
+    };
+    expect(await rewriteAll(store, undefined, { atCheckpoint })).toBe(0);
+    expect(bytesOn(disk)).toBeLessThan(200);
+  });
+
   it("keeps the order of many topics in a group that is stretched over many positions", async () => {
     const { store, stream } = await mixed(0, 100_000);
     const kept = Array.from({ length: 60 }, (_, i) => stream.message(10 + (i % 20)));
@@ -165,4 +190,19 @@ describe("the limit on bytes", () => {
     expect(store.held.sessions).toBeGreaterThan(2_000);
     expect(store.bytes()).toBeLessThan(4_000);
   });
+});
+
+it("dropped segments behind one that stays are written as a range, once all members can read that", async () => {
+  const disk = new SimulatedDisk();
+  const store = await opened(disk);
+  const stream = new Stream();
+  store.append(stream.batch(AUDIT));
+  const trimsBytesAfter = async (segments: number, isSparseKnown: boolean): Promise<number | undefined> => {
+    store.append(Array.from({ length: segments }, () => stream.message(FLOOD, KILOBYTE)));
+    await store.retain(policy({ bytesMax: 1_000, topic: protecting(AUDIT), isSparseKnown }));
+    return store.files(await store.sync()).at(-1)?.bytes;
+  };
+  expect(await trimsBytesAfter(1_030, false)).toBeGreaterThan(8_000);
+  expect(await trimsBytesAfter(1, true)).toBe(64);
+  await expectWhole(await opened(disk.copy(), await store.sync()), stream);
 });

@@ -2,6 +2,7 @@
 import { crc32 } from "node:zlib";
 import { expect, test } from "vitest";
 import { decodeTrims, encodeTrims, type Trims } from "../../../src/store/trims.js";
+import { readGolden } from "../../golden/read-golden.js";
 
 const PATH = "messages/trims";
 const TRIMS: Trims = {
@@ -22,8 +23,10 @@ function with32(at: number, value: number): Buffer {
   return bytes;
 }
 
-test("what is written is read", () => {
-  expect(decodeTrims(encodeTrims(TRIMS), PATH)).toEqual(TRIMS);
+test.each([1, 2] as const)("version %i is written and read as in its golden file", (version) => {
+  const golden = readGolden("trims.txt").get(`v${version}`)!;
+  expect(encodeTrims({ ...TRIMS, version })).toEqual(golden);
+  expect(decodeTrims(golden, PATH)).toEqual({ ...TRIMS, version });
 });
 
 test.each([
