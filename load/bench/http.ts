@@ -47,7 +47,10 @@ function publish(route: Route, base: number, measureMs: number): Promise<HttpLoa
     base,
     measureMs,
   };
-  return hasWrk() ? runWrk(args, LOAD_CPU) : runLoader("http-load", args, LOAD_CPU);
+  // wrk would count its TLS handshakes in the measured time.
+  return hasWrk() && route.caFile === undefined
+    ? runWrk(args, LOAD_CPU)
+    : runLoader("http-load", args, LOAD_CPU);
 }
 
 function fewestReceived(report: SseDrainReport): number {
@@ -147,7 +150,7 @@ export const http: Part = {
 export const tlsSse: Part = {
   title: "Event streams with TLS and on all cores",
   columns: { deliveries: "deliveries/s", ...CPU },
-  note: "Load and proof are those of the HTTP publishes. Load CPU is that of the subscribers. A server on all cores shares one with the load.",
+  note: "Load and proof are those of the HTTP publishes; over TLS they come from load/loaders/http-load.ts. Load CPU is that of the subscribers. A server on all cores shares one with the load.",
   run: async (settings) =>
     contestEach(settings, {
       contestants: fourWays(settings, await makeCertificate()),

@@ -52,7 +52,7 @@ export async function runWrk(args: HttpLoadArgs, cpu: number | undefined): Promi
     "wrk",
     [
       ...["-t1", `-c${args.connections}`, `-d${seconds}s`, "--timeout", "30s", "-s", file],
-      `${args.caFile === undefined ? "http" : "https"}://${args.host}:${args.port}/`,
+      `http://${args.host}:${args.port}/`,
     ],
     { cpu },
   );
