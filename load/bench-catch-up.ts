@@ -1,6 +1,7 @@
 /**
- * `npm run bench:catch-up -- [--mib 400] [--batch-mib 4] [--only log,snapshot] [--old BUILT_CHECKOUT]`: a member of three
- * returns far behind, while a publisher stays connected to the leader. Fails if this build has an election or shows no progress.
+ * `npm run bench:catch-up -- [--mib 400] [--batch-mib 4] [--only log,snapshot] [--old BUILT_CHECKOUT] [--builds old,this]`:
+ * a member of three returns far behind, while a publisher stays connected to the leader.
+ * Fails if this build has an election or shows no progress.
  */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -55,7 +56,7 @@ function uncache({ place }: ClusterNode): void {
 
 async function look(leader: ClusterNode, away: ClusterNode, shown: Set<string>): Promise<void> {
   const places = [
-    [leader, "cluster", /"catchUp":\{.*?\d\}/],
+    [leader, "cluster", /"catchUp":\{[^}]*\d\}/],
     [leader, "metrics", /^jangada_raft_catch_up_bytes\{.*/m],
     [away, "readyz", /to bring this node up to date: [^"]*/],
   ] as const;
@@ -108,13 +109,14 @@ async function measure(plan: Plan): Promise<Sample> {
 }
 
 runMain(async () => {
-  const options = new Options(["mib", "batch-mib", "only", "old"]);
+  const options = new Options(["mib", "batch-mib", "only", "old", "builds"]);
   const [mib, batchMib] = [options.number("mib", 400), options.number("batch-mib", 4, 1 / LINES_PER_MIB)];
-  const builds = Object.entries({ old: options.oldProgram(), this: builtFile("jangada.js") });
+  const builds = { old: options.oldProgram(), this: builtFile("jangada.js") };
   const rows: string[][] = [];
   let hasFailed = false;
   for (const by of options.words("only", ["log", "snapshot"])) {
-    for (const [build, program] of builds) {
+    for (const build of options.words("builds", ["old", "this"])) {
+      const program = builds[build];
       if (program === undefined) continue;
       console.log(`by ${by}, ${build} build`);
       const { times, elections, shown } = await measure({ by, program, mib, batchMib });

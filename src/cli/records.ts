@@ -65,6 +65,8 @@ export function postOf(line: Uint8Array): Post | Unpublishable {
   const body = payloadOf(record);
   if (body === null) throw notOne("it has no payload");
   const { contentType, userProperties, responseTopic, correlationData } = record;
+  if ((contentType ?? userProperties ?? responseTopic ?? correlationData) === undefined)
+    return { body, headers: {} };
   if (typeof contentType === "string" && NDJSON.test(contentType))
     return { unfit: `its type is ${oneLine(contentType)}, which nodes take for many messages` };
   const pairs = Array.isArray(userProperties) ? userProperties.map(textsOf) : [];

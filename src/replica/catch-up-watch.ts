@@ -19,13 +19,13 @@ export function catchUpText({ by, bytesLeft, bytesTotal, secondsLeft }: CatchUp)
 export class CatchUpWatch {
   readonly #raft: Pick<RaftNode, "matches">;
   readonly #nodeId: string;
-  readonly #logger: Logger;
+  readonly #logger: Pick<Logger, "info">;
   #current: CatchUp | undefined;
   /** Answers since this node fell behind. */
   #answers = 0;
   stop: () => void = () => undefined;
 
-  constructor(raft: Pick<RaftNode, "matches">, nodeId: string, logger: Logger) {
+  constructor(raft: Pick<RaftNode, "matches">, nodeId: string, logger: Pick<Logger, "info">) {
     this.#raft = raft;
     this.#nodeId = nodeId;
     this.#logger = logger;

@@ -34,6 +34,14 @@ describe("status", () => {
     expect(seen.map(({ method, url: path }) => `${method} ${path}`)).toEqual(["GET /cluster"]);
   });
 
+  it("shows what is left for a member that catches up", async () => {
+    const catchUp = { by: "snapshot", bytesLeft: 2 ** 29, bytesTotal: 2 ** 31, secondsLeft: 170 };
+    const members = [{ ...GROUP.members[1], catchUp }];
+    const { url } = await node((_request, response) => json(response, 200, { ...GROUP, members }));
+    const { stdout } = await run(["cluster", "status", "--url", url]);
+    expect(stdout.toString()).toContain("10   catching up: 512MiB of 2GiB left by snapshot, about 3 min\n");
+  });
+
   it("of one node alone says what that one knows, also without a leader", async () => {
     const lost = { ...GROUP, leaderId: "" };
     const { url, seen } = await node((_request, response) => json(response, 200, lost));

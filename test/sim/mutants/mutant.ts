@@ -73,9 +73,15 @@ export const FAREWELLS: Conditions = {
   profile: {
     ...PUBLISHERS,
     publishers: 1,
-    membershipChance: 0.5,
-    thinkMs: 100,
+    membershipChance: 0.9,
+    hostileMs: 5_000,
+    strokeMs: 300,
+    thinkMs: 500,
+    files: null,
+    // A removed node must hear of it before the leader's next write is done: quick redials, slow disks.
+    tickMs: 10,
     diskMs: 4,
+    diskSlowChance: 0.2,
     cutsAtFarewell: true,
   },
 };
