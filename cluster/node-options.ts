@@ -5,6 +5,7 @@ import type { LogStore } from "./log/log-store.js";
 import type { SnapshotStore } from "./log/snapshot-store.js";
 import type { CoreStatus } from "./raft-core.js";
 import type { CrashPoint } from "./ready-loop.js";
+import type { Space } from "./room.js";
 import type { StateMachine } from "./state-machine.js";
 import type { Transport } from "./transport/transport.js";
 
@@ -31,6 +32,7 @@ export interface RaftNodeOptions {
   readonly machine: StateMachine;
   /** The state comes from a backup: without a log, a new group begins from it. */
   readonly isRestored?: boolean;
+  readonly space?: Space | undefined;
   /** The newest behaviour that the state machine knows; see behaviours.ts. */
   readonly behaviour: number;
   /** The group's behaviour, as applied here. */

@@ -16,6 +16,7 @@ import { type CoreStatus, RaftCore } from "./raft-core.js";
 import { Reads } from "./reads.js";
 import { ReadyLoop } from "./ready-loop.js";
 import { type Restart, restart, tagsInLog } from "./restart.js";
+import { Room } from "./room.js";
 import { neededFrom, SnapshotKeeper } from "./snapshot-keeper.js";
 import { SnapshotReceiver } from "./snapshot-receiver.js";
 import { SnapshotSender } from "./snapshot-sender.js";
@@ -34,6 +35,7 @@ export class RaftNode {
   readonly clocks: WallClocks;
   readonly behaviours: Behaviours;
   readonly catchUps: CatchUps;
+  readonly room: Room;
   readonly #options: RaftNodeOptions;
   readonly #membership = new Membership();
   readonly #core: RaftCore;
@@ -99,8 +101,10 @@ export class RaftNode {
         await this.#loop?.settled();
         await this.#keeper?.idle();
       },
+      hasRoom: (bytes) => this.room.admitsSnapshot(bytes),
       onReady: (offer) => this.#loop?.offer(offer),
     });
+    this.room = this.#createRoom();
     transport.onFrame((from, frame) => this.#receive(from, frame));
     transport.onUnreachable((member) => this.#unreachable(member));
   }
@@ -219,6 +223,20 @@ export class RaftNode {
     });
   }
 
+  #createRoom(): Room {
+    return new Room({
+      id: this.#options.id,
+      space: this.#options.space,
+      calls: this.calls,
+      core: this.#core,
+      members: () => this.#membership.current,
+      isAlive: (member) => this.#isAlive(member),
+      isReceiving: () => this.#receiver.isReceiving || this.#loop?.isInstalling === true,
+      barrier: () => this.barrier(),
+      refreshSnapshot: () => this.#keeper?.refresh(),
+    });
+  }
+
   #createKeeper(): SnapshotKeeper {
     const { id, log, snapshots, machine, limits, onWarning, onSnapshot, crashPoint } = this.#options;
     return new SnapshotKeeper({
@@ -227,11 +245,12 @@ export class RaftNode {
       machine,
       membership: this.#membership,
       snapshotLogBytes: limits.snapshotLogBytes,
+      tightLogBytes: () => this.#options.space?.tightLogBytes() ?? null,
       neededFrom: () =>
         neededFrom({
           id,
           status: this.#core.status(),
-          isAlive: (member) => this.#isAlive(member),
+          isAlive: (member) => this.#isAlive(member) && this.room.keepsLogFor(member),
           ofTransfers: this.#sender.neededFrom(),
         }),
       isAlone: () => this.#membership.isOnlyVoter(id) && this.#membership.current.learners.length === 0,
@@ -282,17 +301,17 @@ export class RaftNode {
       this.#sender.offered(message.to, message.snapshot.index);
     }
     if (isTooEarly(message, this.#membership, snapshots.latest()?.meta.index ?? 0)) return;
-    transport.send(message.to, { kind: "raft", group, message });
+    if (this.room.maySend(message)) transport.send(message.to, { kind: "raft", group, message });
   }
 
   #receive(from: NodeId, frame: PeerFrame): void {
     if (frame.group !== this.#options.group || !this.#core.isOpen) return;
     switch (frame.kind) {
       case "raft":
-        this.#step(frame.message);
+        if (this.room.admits(frame.message)) this.#step(frame.message);
         return;
       case "proposal":
-        this.#proposals.received(from, frame.payload);
+        if (this.room.admitsProposal(frame.payload)) this.#proposals.received(from, frame.payload);
         this.#loop?.kick();
         return;
       default:
@@ -314,6 +333,7 @@ export class RaftNode {
   }
 
   #membershipChanged(index: LogIndex, change: MembershipChange | null): void {
+    if (change === null) this.room.installed();
     if (change === null) this.#options.onInstalled?.(index);
     else this.#changes.applied(index, change);
     this.#dialPeers();
@@ -343,6 +363,7 @@ export class RaftNode {
 
   #tick(): void {
     this.#core.tick();
+    this.room.tick();
     this.#keeper?.takeWhenDue();
     this.#ticks += 1;
     if (this.#ticks % CHORE_TICKS !== 0 || this.#isStopping) return;

@@ -165,6 +165,11 @@ export class RaftCore {
     return this.#wasOpened ? this.#engine.raft.lead : "";
   }
 
+  /** Includes entries that are not on the disk yet. */
+  get lastIndex(): LogIndex {
+    return this.#engine.raft.raftLog.lastIndex();
+  }
+
   get applied(): LogIndex {
     return this.#engine.raft.raftLog.applied;
   }

@@ -85,7 +85,10 @@ export class ReadyLoop {
     this.#options = options;
     this.#hardState = options.hardState;
     const { commit } = options.hardState;
-    this.#uncommittedChanges = options.log.lastIndex() > commit ? [commit + 1] : [];
+    this.#uncommittedChanges = Array.from(
+      { length: options.log.lastIndex() - commit },
+      (_, nth) => commit + 1 + nth,
+    );
     this.#applied = options.from;
     this.#appliedBefore = options.machine.durableIndex;
   }
@@ -120,7 +123,8 @@ export class ReadyLoop {
         if (isDue) {
           keeper.takeWhenDue();
           await keeper.compactWhenDue();
-        } else await this.#sleep();
+        } else if (keeper.hasUrgentCut) await keeper.compactWhenDue();
+        else await this.#sleep();
       }
     } finally {
       this.#settle();

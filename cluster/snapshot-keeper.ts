@@ -1,7 +1,7 @@
 /**
  * Takes snapshots in the background: when the log has grown, after each membership change, and when the newest snapshot
  * holds much deleted data on the disk. Compacts the log, never past the newest snapshot and, within a bound, not past
- * entries that a member needs.
+ * entries that a member needs. On a tight disk both happen early.
  */
 import { systemCode } from "../common/errors.js";
 import type { ClusterError } from "./base/errors.js";
@@ -19,6 +19,8 @@ export interface SnapshotKeeperOptions {
   readonly membership: Membership;
   /** The log may grow by this many bytes before a snapshot is taken. */
   readonly snapshotLogBytes: number;
+  /** See `Space.tightLogBytes`. */
+  readonly tightLogBytes?: () => number | null;
   /** The lowest entry that a member or a transfer under way still needs from this log, `null` for none. */
   readonly neededFrom: () => LogIndex | null;
   /** A single voter needs no log behind its snapshot. */
@@ -40,6 +42,7 @@ const REST_ROUNDS = 256;
 const PARTIAL_CUTS = 8;
 /** Rounds between two calls of `StateMachine.hasOutgrown`. */
 const LOOK_ROUNDS = 64;
+const TIGHT_LOOK_ROUNDS = 4;
 
 export class SnapshotKeeper {
   readonly #options: SnapshotKeeperOptions;
@@ -57,6 +60,10 @@ export class SnapshotKeeper {
   #isRenewing = false;
   /** The newest snapshot holds much data on the disk that the state has deleted. */
   #isOutgrown = false;
+  /** A paused member has asked for a new snapshot. */
+  #isAsked = false;
+  /** The index of that snapshot: the member is offered it only once the log is cut. */
+  #askedIndex: LogIndex = 0;
   #rounds = 0;
   /** Rounds that go by before the next attempt. */
   #restRounds = 0;
@@ -86,6 +93,11 @@ export class SnapshotKeeper {
     this.#wantedIndex = Math.max(this.#wantedIndex, index);
   }
 
+  /** Takes a snapshot even if the state has not changed, and cuts the log up to it at once. */
+  refresh(): void {
+    this.#isAsked = true;
+  }
+
   /** Replaces the damaged newest snapshot, even if the state has not changed. */
   renew({ code, message }: ClusterError): void {
     const { snapshots, onWarning } = this.#options;
@@ -107,9 +119,12 @@ export class SnapshotKeeper {
     const { log, snapshots, snapshotLogBytes } = this.#options;
     if (this.#isRunning || this.#isStopping || this.#options.isReceiving()) return;
     this.#rounds += 1;
-    if (this.#rounds % LOOK_ROUNDS === 0) this.#isOutgrown = this.#hasOutgrown();
+    const tightBytes = this.#tightLogBytes();
+    const lookRounds = tightBytes === null ? LOOK_ROUNDS : TIGHT_LOOK_ROUNDS;
+    if (this.#rounds % lookRounds === 0) this.#isOutgrown = this.#hasOutgrown();
     const isBehind = (snapshots.latest()?.meta.index ?? 0) < this.#wantedIndex;
-    const isWanted = this.#isRenewing || this.#isOutgrown || isBehind;
+    const isTooLong = tightBytes !== null && log.bytes() > tightBytes && !this.#hasCutAhead();
+    const isWanted = this.#isRenewing || this.#isOutgrown || this.#isAsked || isBehind || isTooLong;
     if (!isWanted && log.bytes() < this.#takeAtBytes) return;
     this.#restRounds -= 1;
     if (this.#restRounds >= 0) return;
@@ -121,6 +136,13 @@ export class SnapshotKeeper {
         this.#isRunning = false;
         this.#takeAtBytes = log.bytes() + snapshotLogBytes;
       });
+  }
+
+  /** Whether a cut is due that must not wait for the next round: a node with a full disk may have none. */
+  get hasUrgentCut(): boolean {
+    if (!this.#hasCutAhead() || !this.#isUrgent()) return false;
+    const { index, isPartial } = this.#cutIndex();
+    return !isPartial && index >= this.#options.log.firstIndex();
   }
 
   /** Called by the loop between two rounds. True when the log was cut. */
@@ -143,10 +165,26 @@ export class SnapshotKeeper {
     await this.#running;
   }
 
+  #tightLogBytes(): number | null {
+    return this.#options.tightLogBytes?.() ?? null;
+  }
+
+  #hasCutAhead(): boolean {
+    return (this.#cuts.at(-1)?.index ?? 0) >= this.#options.log.firstIndex();
+  }
+
+  #isUrgent(): boolean {
+    const { log } = this.#options;
+    return (
+      this.#askedIndex >= log.firstIndex() ||
+      log.bytes() > (this.#tightLogBytes() ?? Number.POSITIVE_INFINITY)
+    );
+  }
+
   /** A cut waits for half of `snapshotLogBytes` after its snapshot, so that slightly lagging members catch up from the log. */
   #cutIndex(): { readonly index: LogIndex; readonly isPartial: boolean } {
     const { log, snapshotLogBytes, neededFrom, isAlone } = this.#options;
-    const tailBytes = isAlone() ? 0 : snapshotLogBytes / 2;
+    const tailBytes = isAlone() || this.#isUrgent() ? 0 : snapshotLogBytes / 2;
     const due = this.#cuts.findLast((cut) => this.#appendedBytes - cut.atBytes >= tailBytes);
     if (due === undefined) return { index: 0, isPartial: false };
     const needed = neededFrom();
@@ -184,6 +222,8 @@ export class SnapshotKeeper {
   async #take(): Promise<void> {
     const { machine, snapshots, log, membership, onTaken, crashPoint } = this.#options;
     const atBytes = this.#appendedBytes;
+    const isAsked = this.#isAsked;
+    this.#isAsked = false;
     this.#isOutgrown = false;
     const pinned = await machine.pin();
     try {
@@ -191,13 +231,15 @@ export class SnapshotKeeper {
       const { index } = pinned;
       const newest = snapshots.latest()?.meta.index ?? 0;
       // Nothing new, or overtaken by a snapshot that a peer sent.
-      const isNew = index > newest || (index === newest && (this.#isRenewing || this.#hasOutgrown()));
+      const isNew =
+        index > newest || (index === newest && (this.#isRenewing || isAsked || this.#hasOutgrown()));
       if (!isNew || index < log.firstIndex() - 1) return;
       const meta = { index, term: log.term(index), confState: membership.asOf(index) };
       await snapshots.create(meta, (sink) => pinned.write(sink));
       this.#isRenewing = false;
       crashPoint("snapshot-written");
       this.#cuts.push({ index, atBytes });
+      if (isAsked) this.#askedIndex = index;
       onTaken(meta);
     } finally {
       pinned.release();

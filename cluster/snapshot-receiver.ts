@@ -20,6 +20,8 @@ export interface SnapshotReceiverOptions {
   readonly idle: () => Promise<void>;
   /** The offer's snapshot, or a newer one, is on disk: the core may be told. */
   readonly onReady: (offer: PeerMessage) => void;
+  /** Whether a snapshot of this size fits on the disk. */
+  readonly hasRoom?: (bytes: number) => boolean;
   readonly isAlive: (peer: NodeId) => boolean;
   readonly after: (delayMs: number, task: () => void) => () => void;
   readonly onWarning: (facts: object, text: string) => void;
@@ -111,6 +113,10 @@ export class SnapshotReceiver {
       const listing = listingOf(params);
       if (listing.meta.index < this.#wanted(from)) {
         throw new ClusterError("call_failed", "the peer has only an older one");
+      }
+      if (this.#options.hasRoom?.(listing.files.reduce((sum, { bytes }) => sum + bytes, 0)) === false) {
+        void this.#tellFailed(from, { isComplete: false });
+        return;
       }
       received = await snapshots.create(listing.meta, (sink) => this.#fetchAll(from, listing, sink));
     }

@@ -30,19 +30,49 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer"
 
+      - alert: JangadaDiskLow
+        expr: jangada_disk_free_bytes / jangada_disk_size_bytes < 0.2
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the disk of {{ $labels.instance }} is free"
+
       - alert: JangadaDiskFull
+        # The refusals count only for a release without the gauge.
         expr: >
-          sum by (job, instance) (increase(jangada_refused_total{code="disk_full"}[5m])) > 0
-          or sum by (job, instance) (increase(jangada_messages_dropped_total{reason="disk_full"}[5m])) > 0
+          max by (job, instance) (jangada_disk_full) == 1
+          or (
+            sum by (job, instance) (increase(jangada_refused_total{code="disk_full"}[5m])) > 0
+            or sum by (job, instance) (increase(jangada_messages_dropped_total{reason="disk_full"}[5m])) > 0
+          ) unless on (job, instance) jangada_disk_full
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} refuses writes: its disk is full"
+
+      - alert: JangadaMemberPaused
+        expr: jangada_disk_paused == 1
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} has no room for entries: it serves no clients and stores no new messages"
 
       - alert: JangadaMessagesLost
         expr: increase(jangada_session_messages_lost_total[10m]) > 0
         labels: { severity: page }
         annotations:
           summary: "retention removed {{ $value }} messages that sessions on {{ $labels.instance }} had not got"
+
+      - alert: JangadaRetentionCutShort
+        expr: increase(jangada_retention_early_messages_total{retention="topic"}[10m]) > 0
+        labels: { severity: page }
+        annotations:
+          summary: "--retention-bytes of {{ $labels.instance }} removed messages within their topic's own retention"
+
+      - alert: JangadaSessionsHoldDisk
+        expr: jangada_store_held_bytes{reason="sessions"} > on (job, instance) jangada_disk_free_bytes
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "sessions that are behind hold {{ $value | humanize1024 }}B on {{ $labels.instance }}, more than is free"
 
       - alert: JangadaOverloaded
         expr: sum by (job, instance) (rate(jangada_refused_total{code="overloaded"}[5m])) > 0

@@ -54,6 +54,18 @@ export interface NodeStatus {
   readonly members: readonly MembershipView[];
 }
 
+/** The account of its disk that a node adds to GET /readyz. */
+export interface DiskNotice {
+  readonly state: "ok" | "low" | "full" | "paused";
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+  readonly takesPublishes: boolean;
+  /** By the reason that they stay. */
+  readonly heldBytes: Readonly<Record<string, number>>;
+  /** Messages since the start, by whose retention was cut short. */
+  readonly removedEarly: { readonly node: number; readonly topic: number };
+}
+
 /** Whether the node takes reads and writes; `reason` is for people. `canRead`: a node without a leader still serves reads. */
 export type Readiness =
   | { readonly ready: true }

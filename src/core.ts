@@ -4,8 +4,7 @@
  */
 import { setTimeout as wait } from "node:timers/promises";
 import { ClusterError } from "../cluster/base/errors.js";
-import { FileSnapshotStore } from "../cluster/log/file-snapshot-store.js";
-import { SegmentLog } from "../cluster/log/segment-log.js";
+import type { SegmentLog } from "../cluster/log/segment-log.js";
 import { RaftNode } from "../cluster/node.js";
 import type { RefusalCode } from "../cluster/transport/handshake.js";
 import type { Transport } from "../cluster/transport/transport.js";
@@ -17,7 +16,7 @@ import { limits } from "./limits.js";
 import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
 import { settleCopy } from "./replica/copied-directory.js";
 import { type DataDirectory, GROUP } from "./replica/data-directory.js";
-import { DiskWatch } from "./replica/disk-watch.js";
+import type { DiskWatch } from "./replica/disk-watch.js";
 import { SessionEvents } from "./replica/edge-events.js";
 import { EventIds } from "./replica/event-id.js";
 import { GroupControl } from "./replica/group-control.js";
@@ -25,6 +24,7 @@ import type { Housekeeping } from "./replica/housekeeping.js";
 import { LocalBroker } from "./replica/local-broker.js";
 import type { Presence } from "./replica/presence.js";
 import { Replica } from "./replica/replica.js";
+import { createStorage, roomRefusal, type Storage, spaceOf } from "./replica/storage.js";
 import { Submitter } from "./replica/submitter.js";
 import type { Timekeeper } from "./replica/timekeeper.js";
 import { topicsBefore, topicsOf } from "./replica/topic-directory.js";
@@ -35,7 +35,7 @@ import type { Metrics } from "./runtime/metrics.js";
 import { systemRandom } from "./runtime/random.js";
 import { NEWEST_BEHAVIOUR } from "./state-machine/behaviour.js";
 import { LmdbStateStore } from "./store/lmdb-state-store.js";
-import { SegmentStore } from "./store/segment-store.js";
+import type { SegmentStore } from "./store/segment-store.js";
 import { TopicBrokers } from "./topics/registry.js";
 import {
   createHousekeeping,
@@ -90,7 +90,8 @@ export interface CoreParts {
  */
 export async function startCore(parts: CoreParts): Promise<Core> {
   const { config, logger, directory, metrics, lifecycle } = parts;
-  const store = new SegmentStore({ dir: directory.storeDir, segmentBytes: config.messageSegmentBytes });
+  const storage = await createStorage(parts, GROUP);
+  const { store, log, disk } = storage;
   const replica = new Replica({
     stateStore: new LmdbStateStore({ dir: directory.storeDir }),
     messageStore: store,
@@ -112,33 +113,30 @@ export async function startCore(parts: CoreParts): Promise<Core> {
       sessions.restored(before, replica.machine);
     },
     diskLeftBytes: () => disk.leftBytes,
+    segmentBytes: storage.messageSegmentBytes,
     onBroken: lifecycle.fail,
   });
   const sessions = new SessionEvents(config.nodeId, () => directory.incarnation);
   const brokers: TopicBrokers = createTopicBrokers(replica, store, metrics, logger);
-  const disk = new DiskWatch(directory.root, logger);
-  for (const warning of directory.warnings) logger.warn({ path: directory.root }, warning);
-  const { logSegmentBytes: segmentBytes, durability } = config;
-  const log = new SegmentLog({ dir: directory.logDir, group: GROUP, segmentBytes, durability });
   const peers: PeerSide = createPeerSide(config, directory, logger, {
     clusterId: () => raft.status().roster.clusterId || (directory.ticket?.clusterId ?? ""),
     refusalOf: (peer) => raft.refusalOf(peer),
     meet: (peer) => raft.meet(peer),
     refused: (peer, code, text) => handleRefusal(raft, logger, { peer, code, text }),
   });
-  const raft: RaftNode = createRaft(parts, { log, replica, transport: peers.transport }, (leaderId) => {
+  const raft: RaftNode = createRaft(parts, { storage, replica, transport: peers.transport }, (leaderId) => {
     lifecycle.leaderIs(leaderId);
     metrics.leaderChanges.inc();
     logger.info({ leaderId, term: raft.status().term }, leaderId === "" ? "no leader" : "leader");
     if (leaderId !== "") submitter.proposeAgain();
   });
   const clock = createLogClock(parts, replica);
-  const submitter: Submitter = createSubmitter(parts, raft, disk, clock);
+  const submitter: Submitter = createSubmitter(parts, raft, storage, clock);
   const group: Group = { raft, replica, submitter, clock };
   const presence = createPresence(parts, group);
   const timekeeper = createTimekeeper(parts, group);
   const upkeep = createUpkeep(parts, group, store);
-  const housekeeping = createHousekeeping(parts, { replica, store, clock });
+  const housekeeping = createHousekeeping(parts, group, storage);
   const half = { replica, store, raft, log, submitter, brokers, disk };
   const made = { ...half, housekeeping, presence, clock, timekeeper, upkeep };
   try {
@@ -210,32 +208,35 @@ function createTopicBrokers(
 function createSubmitter(
   { config, directory, lifecycle, metrics }: CoreParts,
   raft: RaftNode,
-  disk: DiskWatch,
+  storage: Storage,
   clock: LogClock,
 ): Submitter {
-  return new Submitter({
+  const submitter: Submitter = new Submitter({
     origin: config.nodeId,
     incarnation: () => directory.incarnation,
     propose: raft.propose,
     leads: () => raft.isLeader,
-    refusal: (command) => lifecycle.refusal() ?? (disk.refuses(command) ? "disk_full" : null),
+    refusal: (command) =>
+      lifecycle.refusal() ?? roomRefusal(storage, raft.room, command, submitter.pendingBytes),
     clock,
     publishSeconds: metrics.publishSeconds,
     limits,
   });
+  return submitter;
 }
 
 function createRaft(
   { config, logger, directory, metrics, lifecycle }: CoreParts,
-  parts: { log: SegmentLog; replica: Replica; transport: Transport },
+  parts: { storage: Storage; replica: Replica; transport: Transport },
   onLeader: (leaderId: string) => void,
 ): RaftNode {
   return new RaftNode({
     id: config.nodeId,
     tag: directory.tag,
     isRestored: directory.restoredFrom !== "",
-    log: parts.log,
-    snapshots: new FileSnapshotStore({ dir: directory.snapshotDir, group: GROUP }),
+    log: parts.storage.log,
+    snapshots: parts.storage.snapshots,
+    space: spaceOf(parts.storage, parts.replica, { logger, lifecycle }),
     machine: parts.replica,
     behaviour: NEWEST_BEHAVIOUR,
     groupBehaviour: () => parts.replica.machine.behaviour,
@@ -249,7 +250,7 @@ function createRaft(
       applyBytesMax: limits.raftApplyBytesMax,
       uncommittedBytesMax: limits.submitBytesMax * 2,
       inflightMessagesMax: limits.raftInflightMessagesMax,
-      snapshotLogBytes: config.snapshotLogBytes,
+      snapshotLogBytes: parts.storage.snapshotLogBytes,
       snapshotBytesPerSecondMax: limits.snapshotBytesPerSecondMax,
     },
     onWarning: (facts, text) => logger.warn(facts, text),
@@ -361,8 +362,9 @@ function submitGenesis(submitter: Submitter, more: Pick<GenesisCommand, "renews"
   return new Promise((resolve) => submitter.submit(command, () => resolve()));
 }
 
+/** A paused member starts without having caught up, so that it shows its state and applies retention. */
 async function caughtUp(raft: RaftNode, lifecycle: Lifecycle): Promise<void> {
-  while (lifecycle.phase === "starting") {
+  while (lifecycle.phase === "starting" && !raft.room.isPaused) {
     try {
       await raft.barrier();
       return;
@@ -382,6 +384,7 @@ function createBroker(
   return new LocalBroker({
     ...parts,
     eventIds: () => eventIds,
+    isPaused: () => lifecycle.isPaused,
     readiness: () => lifecycle.readiness(),
     nowMs: () => parts.clock.nowMs(),
     historyBytesMax: limits.historyBytesMax,

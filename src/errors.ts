@@ -89,3 +89,7 @@ export class ConfigError extends Error {
 }
 
 export { assertInvariant, FatalError } from "../common/errors.js";
+
+/** The reason that a paused member gives for serving no clients. */
+export const PAUSED =
+  "this member's disk is full and it is behind its group: use another member, and there delete topics or lower their retention";

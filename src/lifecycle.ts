@@ -1,6 +1,6 @@
 /** The node's phase, readiness and fatal error, shared by all its parts. */
 import type { Readiness } from "./broker.js";
-import type { ErrorCode } from "./errors.js";
+import { type ErrorCode, PAUSED } from "./errors.js";
 import { limits } from "./limits.js";
 import type { Clock } from "./runtime/clock.js";
 
@@ -23,6 +23,9 @@ export class Lifecycle {
   phase: "starting" | "serving" | "leaving" | "stopping" = "starting";
   /** Ends the sentence "waiting for ..." while the node starts. */
   awaited: () => string = () => "its data directory to be read, then for a majority of its group";
+  /** Called when the member pauses for lack of room. */
+  onPause: () => void = () => undefined;
+  #isPaused = false;
   /** When the start began, in ISO 8601. */
   readonly #since: string;
   readonly #startedMs: number;
@@ -55,16 +58,26 @@ export class Lifecycle {
     this.#leaderlessSinceMs = leaderId === "" ? this.#clock.monotonicMs() : null;
   }
 
+  get isPaused(): boolean {
+    return this.#isPaused;
+  }
+
+  pausedIs(isPaused: boolean): void {
+    this.#isPaused = isPaused;
+    if (isPaused) this.onPause();
+  }
+
   /** For the log and GET /readyz of a node that is starting. */
   waiting(): string {
     const seconds = Math.round((this.#clock.monotonicMs() - this.#startedMs) / 1_000);
-    return `waiting since ${this.#since} (${seconds} s) for ${this.awaited()}`;
+    return `waiting since ${this.#since} (${seconds} s) for ${this.#isPaused ? "room on its disk" : this.awaited()}`;
   }
 
   readiness(): Readiness {
     const not = (reason: string, canRead = false): Readiness => ({ ready: false, reason, canRead });
     if (this.phase === "starting") return not("the node is starting");
     if (this.phase === "leaving" || this.phase === "stopping") return not("the node is stopping");
+    if (this.#isPaused) return not(PAUSED);
     return this.#isLeaderless() ? not("the group has no leader", true) : { ready: true };
   }
 

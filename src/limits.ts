@@ -12,6 +12,8 @@ import { mqttLimits } from "./limits/mqtt.js";
 import { readingLimits } from "./limits/reading.js";
 import { stateLimits } from "./limits/state.js";
 
+export { type DiskBounds, diskBounds } from "./limits/disk.js";
+
 const KIB = 1024;
 const MIB = 1024 * KIB;
 const HOUR_MS = 3_600_000;

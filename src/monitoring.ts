@@ -38,7 +38,7 @@ export function startMonitoring(
     machine: () => core.replica.machine,
     selection: (filters) => core.brokers.selection(filters),
     status: () => core.broker.status(),
-    disks: () => new Map(),
+    disks: () => core.raft.room.disks(),
     clients: () => front.edges.flatMap((edge) => edge.clients()),
     clientCount: () => front.edges.reduce((sum, edge) => sum + edge.clientCount, 0),
     ownProblems: ({ lost }) => ownProblems(parts, core, front, lost),

@@ -11,13 +11,15 @@ import { HttpListener } from "./edges/http/listener.js";
 import { createHttpEdge } from "./edges/http/server.js";
 import { TlsService } from "./edges/listen/tls-service.js";
 import { TLS_MARK } from "./edges/mqtt/refusal-notices.js";
-import { createMqttEdge } from "./edges/mqtt/server.js";
+import { createMqttEdge, type MqttEdge } from "./edges/mqtt/server.js";
 import { SocketBudget } from "./edges/socket-budget.js";
+import { PAUSED } from "./errors.js";
 import { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
 import { startMonitoring } from "./monitoring.js";
 import { type DataDirectory, GROUP, openDataDirectory } from "./replica/data-directory.js";
 import { registerGauges } from "./replica/gauges.js";
+import { diskNotice } from "./replica/storage.js";
 import { systemClock } from "./runtime/clock.js";
 import { everyStep } from "./runtime/every-step.js";
 import type { Logger } from "./runtime/logger.js";
@@ -149,6 +151,7 @@ async function startInDirectory(
     listener,
   );
   edges.push(mqtt, http);
+  lifecycle.onPause = () => sendAway(mqtt, http);
   registerGauges(metrics, { ...core, clients, logBytes: () => core.log.bytes() });
   const release = () => everyStep([stopMonitoring, () => logins.close()]);
   const stop = once(() => stopNode(core, edges, directory, lifecycle).finally(release));
@@ -165,6 +168,12 @@ async function startInDirectory(
   }
 }
 
+/** A paused member gets no messages, and its subscribers would not notice. */
+function sendAway(mqtt: MqttEdge, http: Edge): void {
+  mqtt.sendAway(PAUSED);
+  for (const { id } of http.clients()) http.kick(id);
+}
+
 /** The options that both edges take. */
 function edgeOptions(parts: CoreParts, core: Core, authenticator: Authenticator) {
   const { host, payloadBytesMax, connectionsMax, autoCreate } = parts.config;
@@ -172,6 +181,7 @@ function edgeOptions(parts: CoreParts, core: Core, authenticator: Authenticator)
     broker: core.broker,
     gate: createGate(parts, core, authenticator),
     cluster: core.cluster,
+    diskNotice: () => diskNotice(core, core.raft.room, core.housekeeping.report()),
     logger: parts.logger,
     clock: systemClock,
     host,

@@ -13,6 +13,7 @@ import { CatchUpWatch } from "./replica/catch-up-watch.js";
 import { Housekeeping } from "./replica/housekeeping.js";
 import { Presence } from "./replica/presence.js";
 import type { Replica } from "./replica/replica.js";
+import type { Storage } from "./replica/storage.js";
 import type { Submitter } from "./replica/submitter.js";
 import { Timekeeper } from "./replica/timekeeper.js";
 import { TopicKeeper } from "./replica/topic-keeper.js";
@@ -69,7 +70,10 @@ export function createPresence({ config, logger }: UpkeepParts, group: Group): P
     nodesUp: () => replica.machine.nodesUp(),
     nextDueMs: () => replica.machine.nextDueMs(),
     isLeader: () => raft.isLeader,
-    isAlive: (node) => raft.peers().some(({ id, isAlive }) => id === node && isAlive),
+    // A paused member cannot report the end of its connections.
+    isAlive: (node) =>
+      raft.peers().some(({ id, isAlive }) => id === node && isAlive) &&
+      raft.room.diskOf(node)?.state !== "paused",
     goneAfterMs: limits.nodeGoneAfterMs,
     clock,
     logger,
@@ -78,9 +82,10 @@ export function createPresence({ config, logger }: UpkeepParts, group: Group): P
 
 export function createHousekeeping(
   { config, lifecycle, logger, metrics }: UpkeepParts,
-  { replica, store, clock }: Pick<Group, "replica" | "clock"> & { readonly store: MessageStore },
+  { raft, replica, clock }: Group,
+  { store, disk }: Pick<Storage, "store" | "disk">,
 ): Housekeeping {
-  const housekeeping = new Housekeeping({
+  return new Housekeeping({
     replica,
     store,
     clock,
@@ -91,6 +96,10 @@ export function createHousekeeping(
       bytes: config.retentionBytes,
       heldBytes: config.sessionBacklogBytes,
     },
+    // The other half is for the log, and for the snapshot that lets go of the old files.
+    roomBytes: () => disk.freeBytes / 2,
+    // A paused peer waits for this node's messages to fit on its disk.
+    isEager: () => [...raft.room.disks().values()].some(({ state }) => state !== "ok"),
     onSessionLoss: (loss) => {
       metrics.sessionMessagesLost.inc(loss.messages);
       logger.warn(loss, "sessions lost messages: retention could hold them back no longer");
@@ -106,16 +115,6 @@ export function createHousekeeping(
     },
     onFailed: lifecycle.fail,
   });
-  metrics.gauges("store_held_bytes", "Bytes of message files, by the reason they stay", "reason", () =>
-    Object.entries(housekeeping.report().held),
-  );
-  for (const unit of ["messages", "bytes"] as const) {
-    const help = `The ${unit} that --retention-bytes removed within the node's or a topic's retention`;
-    metrics.totals(`retention_early_${unit}`, help, "retention", () =>
-      Object.entries(housekeeping.report().early).map(([retention, count]) => [retention, count[unit]]),
-    );
-  }
-  return housekeeping;
 }
 
 export interface Upkeep {

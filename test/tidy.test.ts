@@ -51,6 +51,7 @@ const EXEMPT: readonly Exemption[] = [
   },
   { path: "cluster/transport/peer-sockets.ts", reason: "the real network behind the Transport port" },
   { path: "cluster/transport/peer-tls.ts", reason: "the encryption of that network" },
+  { path: "src/replica/reserve.ts", reason: "holds room on the real disk, behind the Disk port" },
   { path: "src/replica/data-directory.ts", reason: "makes and locks the directory, before anything runs" },
 ];
 

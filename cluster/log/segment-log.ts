@@ -35,6 +35,8 @@ export interface SegmentLogOptions {
   /** "os": writes are left to the operating system and are lost when the power fails. */
   readonly durability: Durability;
   readonly disk?: Disk;
+  /** Whether the disk is short of room. */
+  readonly isTight?: () => boolean;
   /** Newest entries kept in memory. */
   readonly cacheBytesMax?: number;
 }
@@ -79,7 +81,7 @@ export class SegmentLog implements LogStore {
     );
     this.#options = options;
     this.#disk = options.disk ?? nodeDisk;
-    this.#pool = new SegmentPool(this.#disk, dir, segmentBytes);
+    this.#pool = new SegmentPool(this.#disk, dir, segmentBytes, options.isTight);
     this.#recent = new RecentEntries(options.cacheBytesMax ?? CACHE_BYTES_MAX);
   }
 
@@ -192,12 +194,24 @@ export class SegmentLog implements LogStore {
     let dropped: Promise<void> = Promise.resolve();
     await this.#exclusive(async () => {
       if (!checkCompact(this.#state, marker, (index) => this.term(index))) return;
+      await this.#pool.shrink();
       await this.#write({ entries: [], marker, installs: false });
       const kept = this.#segments.findIndex((segment) => segment.indexMax > marker.index);
       const last = this.#segments.length - 1;
       dropped = this.#drop(kept < 0 ? last : Math.min(kept, last));
     });
     await dropped;
+    if (this.#pool.isWasteful(this.#segments.at(-1)?.capacity ?? 0)) await this.#leaveSegment(marker.index);
+  }
+
+  /** Goes on in a small segment, so that a large one can be dropped. Follows the other drops, which make room for it. */
+  #leaveSegment(base: LogIndex): Promise<void> {
+    return this.#exclusive(async () => {
+      await this.#roll(0).catch((error: unknown) => {
+        throw this.#fail(error, `beginning a segment in ${this.#options.dir}`);
+      });
+      if (this.lastIndex() === base) await this.#drop(this.#segments.length - 1);
+    });
   }
 
   bytes(from: LogIndex = 0): number {

@@ -2,6 +2,7 @@
  * Files for the segments to come, allocated ahead of need: writing over space that the file has is what makes an append cheap.
  * A segment that compaction lets go of is kept as a spare (at most two); without one, a file is filled with zeros in the background;
  * when even that is not ready, a small file is made on the spot rather than let an append wait for a large one.
+ * A tight disk keeps no spares, and gets the smallest files.
  *
  * Spares have names of their own and mean nothing to recovery: a crash at any point costs at most the work.
  */
@@ -32,6 +33,7 @@ export class SegmentPool {
   readonly #disk: Disk;
   readonly #directory: string;
   readonly #segmentBytes: number;
+  readonly #isTight: () => boolean;
   #spares: SpareFile[] = [];
   #serial = 0;
   #filling: Promise<void> | null = null;
@@ -43,7 +45,8 @@ export class SegmentPool {
   /** Segments that are made on the spot before another spare is tried. */
   #rests = 0;
 
-  constructor(disk: Disk, directory: string, segmentBytes: number) {
+  constructor(disk: Disk, directory: string, segmentBytes: number, isTight = (): boolean => false) {
+    this.#isTight = isTight;
     this.#disk = disk;
     this.#directory = directory;
     this.#segmentBytes = segmentBytes;
@@ -54,7 +57,7 @@ export class SegmentPool {
     for (const name of names) {
       const path = join(this.#directory, name);
       this.#serial = Math.max(this.#serial, Number(/\d+/.exec(name)?.[0] ?? 0));
-      const usable = name.endsWith(".free") && this.#spares.length < SPARES_MAX;
+      const usable = name.endsWith(".free") && this.#wantsSpare();
       if (usable && (await this.#sizeOf(path)) === this.#segmentBytes) {
         this.#spares.push({ path, capacity: this.#segmentBytes, recycled: true });
       } else {
@@ -72,14 +75,16 @@ export class SegmentPool {
     }
     this.#isLate = !first;
     this.#rests = Math.max(0, this.#rests - 1);
-    const extent = Math.min(this.#segmentBytes, first ? FIRST_EXTENT_BYTES : EXTENT_BYTES);
+    const extent = Math.min(this.#segmentBytes, first || this.#isTight() ? FIRST_EXTENT_BYTES : EXTENT_BYTES);
     const capacity = bytes <= extent ? extent : roundUp(Math.max(bytes, extent), PAGE_BYTES);
     return { path: await this.#fill(capacity, false), capacity, recycled: false };
   }
 
   /** Begins to prepare a spare when there is none. A failure is no harm: the next segment is then made on the spot. */
   prepareSoon(): void {
+    if (this.#isTight()) void this.shrink();
     if (this.#spares.length > 0 || this.#filling !== null || this.#stopped || this.#rests > 0) return;
+    if (this.#isTight()) return;
     this.#filling = this.#prepare().finally(() => {
       this.#filling = null;
     });
@@ -87,7 +92,7 @@ export class SegmentPool {
 
   /** Keeps the file of a segment that is not needed any more, or removes it. Durable when it resolves. */
   async recycle(path: string, capacity: number): Promise<void> {
-    if (capacity === this.#segmentBytes && this.#spares.length < SPARES_MAX) {
+    if (capacity === this.#segmentBytes && this.#wantsSpare()) {
       const spare = this.#nextPath("free");
       await this.#disk.rename(path, spare);
       this.#spares.push({ path: spare, capacity, recycled: true });
@@ -97,10 +102,25 @@ export class SegmentPool {
     await this.#disk.syncDirectory(this.#directory);
   }
 
+  /** On a tight disk, removes the spares. A file that stays is removed at the next start. */
+  async shrink(): Promise<void> {
+    if (!this.#isTight()) return;
+    for (const { path } of this.#spares.splice(0)) await this.#disk.unlink(path).catch(() => undefined);
+  }
+
+  /** Whether a segment of this size should be given up before it is full. */
+  isWasteful(capacity: number): boolean {
+    return capacity > EXTENT_BYTES && this.#isTight();
+  }
+
   /** Resolves when nothing is being prepared any more. */
   async stop(): Promise<void> {
     this.#stopped = true;
     await this.#filling;
+  }
+
+  #wantsSpare(): boolean {
+    return this.#spares.length < SPARES_MAX && !this.#isTight();
   }
 
   async #prepare(): Promise<void> {

@@ -152,16 +152,16 @@ export function smallDisksUnavailable(): string | null {
 export class SmallDiskTerrain extends ToolTerrain {
   readonly #directory: string;
 
-  constructor(directory: string) {
+  constructor(directory: string, mibOf = (_id: number): number => DISK_MIB, flags = SMALL_FILES) {
     const undo = new UndoList();
     super(
       directory,
       async (id) => {
         const mountedAt = this.#disk(id);
         mkdirSync(mountedAt);
-        await runCommand("mount", "-t", "tmpfs", "-o", `size=${DISK_MIB}m`, "jangada-small", mountedAt);
+        await runCommand("mount", "-t", "tmpfs", "-o", `size=${mibOf(id)}m`, "jangada-small", mountedAt);
         undo.push("umount", "-l", mountedAt);
-        return { dataDir: join(mountedAt, "data"), flags: SMALL_FILES };
+        return { dataDir: join(mountedAt, "data"), flags };
       },
       async () => {
         await undo.run();

@@ -106,6 +106,10 @@ async function examine(
   const snapshots = new FileSnapshotStore({ dir: join(groupDir, NAMES.snapshots), group: GROUP });
   const membership = new Membership();
   const { hardState, from } = await restart({ log, snapshots, machine: replica }, null, membership);
+  if (replica.isHollow)
+    throw refused(
+      `node ${nodeId} dropped its messages on a full disk: choose another survivor, or restore a backup`,
+    );
   const { machine } = replica;
   let { roster } = membership;
   for (const page of pagesAfter(log, from)) {

@@ -11,10 +11,10 @@ export function needsRoom(command: Command): boolean {
     case "change-access":
       return command.changes.some(addsRule);
     case "create-topic":
-    case "genesis":
     case "open-session":
     case "subscribe":
       return true;
+    case "genesis":
     case "update-topic":
     case "delete-topic":
     case "close-session":
@@ -29,4 +29,9 @@ export function needsRoom(command: Command): boolean {
     case "end-topics":
       return false;
   }
+}
+
+/** Whether a command is worth the last bytes of a disk. */
+export function freesRoom({ kind }: Command): boolean {
+  return kind === "delete-topic" || kind === "update-topic";
 }

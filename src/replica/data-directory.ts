@@ -19,6 +19,7 @@ import {
   newIdentity,
   parseIdentity,
 } from "./node-identity.js";
+import { removeSparesIfRunOut, spendReserveIfRunOut } from "./reserve.js";
 
 /** The one Raft group of today; directories, frames and event ids carry its number. */
 export const GROUP = 0;
@@ -92,12 +93,14 @@ export async function openDataDirectory(
       },
     );
   }
+  await spendReserveIfRunOut(root);
   const lock = await lockDirectory(root);
   const path = join(root, NAMES.identity);
   const hasLog = (await readdir(join(groupDir, NAMES.log)).catch(() => [])).length > 0;
   let identity: Identity;
   let warnings: readonly string[];
   try {
+    await removeSparesIfRunOut(join(groupDir, "log"));
     warnings = await fileSystemWarnings(root).catch((error: NodeJS.ErrnoException) => {
       throw error instanceof FatalError ? error : unwritable(root, error);
     });

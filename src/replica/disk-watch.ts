@@ -1,34 +1,44 @@
 /**
  * Refuses writes before the disk is full: a failed log append stops the node, while a refused publisher only has to
- * wait. Commands that free space are still accepted.
+ * wait. Commands that free space are still accepted. Also fills and spends the reserve.
  */
+import type { Floor } from "../../cluster/room.js";
 import type { Command } from "../commands/command.js";
-import { needsRoom } from "../commands/room.js";
+import { freesRoom, needsRoom } from "../commands/room.js";
+import { type DiskBounds, diskBounds } from "../limits.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
-import { type DiskSpace, diskSpace } from "../store/file-system.js";
+import type { DiskSpace } from "../store/file-system.js";
+import type { Reserve } from "./reserve.js";
 
-/** Free bytes below which writes are refused: a prepared log segment, a checkpoint and a snapshot's state still fit. */
-const FREE_BYTES_MIN = 192 * 1024 * 1024;
-/** Free bytes above which writes are accepted again. */
-const FREE_BYTES_ENOUGH = 256 * 1024 * 1024;
-/** Free bytes below which every command is refused: the log may need one more segment for accepted entries. */
-const FREE_BYTES_LAST = 64 * 1024 * 1024;
+export interface DiskWatchOptions {
+  readonly path: string;
+  readonly logger: Logger;
+  readonly measure: (path: string) => Promise<DiskSpace | null>;
+  readonly reserve: Pick<Reserve, "bytes" | "open" | "fill" | "spend" | "stop">;
+}
+
 const PERIOD_MS = 500;
+/** The disk is also measured whenever the node has written this fraction of the free space. */
+const WRITTEN_SHARE = 1 / 32;
+/** With this much free, the reserve waits for a minute, so that a short-lived node does not pay for it. */
+const AMPLE_BYTES = 2 * 1024 ** 3;
+const AMPLE_PERIODS = 120;
 
 export class DiskWatch {
-  readonly #path: string;
-  readonly #logger: Logger;
-  readonly #measure: (path: string) => Promise<DiskSpace | null>;
+  readonly #options: DiskWatchOptions;
+  #space: DiskSpace | null = null;
+  #bounds = diskBounds(Number.POSITIVE_INFINITY);
   #full = false;
-  #isReserveSpent = false;
-  #freeBytes = 0;
-  #cancel: Cancel = () => undefined;
+  #isTight = false;
+  /** Since the last measurement began. */
+  #writtenBytes = 0;
+  #looking: Promise<void> | null = null;
+  #periods = 0;
+  #cancel: Cancel | null = null;
 
-  constructor(path: string, logger: Logger, measure = diskSpace) {
-    this.#path = path;
-    this.#logger = logger;
-    this.#measure = measure;
+  constructor(options: DiskWatchOptions) {
+    this.#options = options;
   }
 
   /** Whether commands that need space are refused. */
@@ -36,43 +46,102 @@ export class DiskWatch {
     return this.#full;
   }
 
-  /** Free bytes while the disk counts as full, otherwise `null`. */
+  /** As last measured; `null` when the system does not say. */
+  get space(): DiskSpace | null {
+    return this.#space;
+  }
+
+  get bounds(): DiskBounds {
+    return this.#bounds;
+  }
+
+  get reserveBytes(): number {
+    return this.#options.reserve.bytes;
+  }
+
+  /** Free bytes while room is tight, otherwise `null`. */
   get leftBytes(): number | null {
-    return this.#full ? this.#freeBytes : null;
+    return this.#isTight ? this.freeBytes : null;
+  }
+
+  /** A lower bound, as far as this node's own writes go. */
+  get freeBytes(): number {
+    return (this.#space?.freeBytes ?? Number.POSITIVE_INFINITY) - this.#writtenBytes;
+  }
+
+  bytesAbove(floor: Floor): number {
+    return this.freeBytes - this.#bounds[floor] + (floor === "last" ? this.reserveBytes : 0);
   }
 
   refuses(command: Command): boolean {
-    return this.#full && (this.#isReserveSpent || needsRoom(command));
+    if (!this.#full) return false;
+    return this.bytesAbove("last") < 0 ? !freesRoom(command) : needsRoom(command);
+  }
+
+  /** Counts a write of this node: publishers can fill a small disk between two periodic measurements. */
+  wrote(bytes: number): void {
+    this.#writtenBytes += bytes;
+    if (this.#writtenBytes > this.freeBytes * WRITTEN_SHARE) void this.look();
   }
 
   /** Looks once, then every half second. */
   async start(clock: Clock): Promise<void> {
-    await this.#look();
-    this.#cancel = clock.every(PERIOD_MS, () => void this.#look());
+    await this.#options.reserve.open();
+    await this.look();
+    this.#cancel = clock.every(PERIOD_MS, () => {
+      this.#periods += 1;
+      void this.look().then(() => this.#fillReserve());
+    });
+    await this.#fillReserve();
   }
 
-  stop(): void {
-    this.#cancel();
+  async stop(): Promise<void> {
+    this.#cancel?.();
+    this.#cancel = null;
+    await this.#options.reserve.stop();
+  }
+
+  look(): Promise<void> {
+    this.#looking ??= this.#look().finally(() => {
+      this.#looking = null;
+    });
+    return this.#looking;
   }
 
   async #look(): Promise<void> {
-    const space = await this.#measure(this.#path);
-    if (space === null) return;
-    const { freeBytes, totalBytes } = space;
-    // On a small disk the bounds shrink with it.
-    const min = Math.min(FREE_BYTES_MIN, totalBytes / 10);
-    const enough = Math.min(FREE_BYTES_ENOUGH, totalBytes / 8);
-    this.#freeBytes = freeBytes;
-    this.#isReserveSpent = freeBytes < Math.min(FREE_BYTES_LAST, totalBytes / 40);
-    if (!this.#full && freeBytes < min) {
-      this.#full = true;
-      this.#logger.error(
-        { code: "disk_full", freeBytes, path: this.#path },
-        "the disk is almost full: writes are refused",
-      );
-    } else if (this.#full && freeBytes > enough) {
-      this.#full = false;
-      this.#logger.info({ freeBytes, path: this.#path }, "there is room on the disk again: writes are taken");
+    const { path, measure, reserve } = this.#options;
+    const writtenBytes = this.#writtenBytes;
+    let space = await measure(path);
+    if (space !== null && space.freeBytes < this.#bounds.last && this.#space !== null && reserve.bytes > 0) {
+      await reserve.spend();
+      space = await measure(path);
     }
+    this.#writtenBytes -= writtenBytes;
+    if (space === null) return;
+    this.#space = space;
+    this.#bounds = diskBounds(space.totalBytes);
+    this.#judge(space.freeBytes);
+  }
+
+  #judge(freeBytes: number): void {
+    const { path, logger } = this.#options;
+    this.#isTight = freeBytes < this.#bounds.tight;
+    if (!this.#full && freeBytes < this.#bounds.full) {
+      this.#full = true;
+      logger.error({ code: "disk_full", freeBytes, path }, "the disk is almost full: writes are refused");
+    } else if (this.#full && freeBytes > this.#bounds.resume) {
+      this.#full = false;
+      logger.info({ freeBytes, path }, "there is room on the disk again: writes are taken");
+    }
+  }
+
+  async #fillReserve(): Promise<void> {
+    const { reserve } = this.#options;
+    const { reserveBytes } = this.#bounds;
+    if (this.#cancel === null || this.#space === null || this.#full || reserve.bytes >= reserveBytes) return;
+    if (this.freeBytes > AMPLE_BYTES && this.#periods < AMPLE_PERIODS) return;
+    // The reserve itself must not make the disk full.
+    await reserve.fill(Math.min(reserveBytes, reserve.bytes + this.bytesAbove("resume")));
+    await this.look();
   }
 }

@@ -5,11 +5,15 @@ import type { Metrics } from "../runtime/metrics.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
+import type { DiskWatch } from "./disk-watch.js";
+import type { Housekeeping } from "./housekeeping.js";
 import type { Replica } from "./replica.js";
 import type { Submitter } from "./submitter.js";
 
 export interface GaugeSources {
   readonly raft: RaftNode;
+  readonly housekeeping: Housekeeping;
+  readonly disk: DiskWatch;
   readonly logBytes: () => number;
   readonly replica: Replica;
   readonly store: MessageStore;
@@ -53,6 +57,7 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   metrics.gauge("store_bytes", "Bytes of the message segments", () => store.bytes());
   metrics.gauge("topics", "Topics", () => replica.machine.topicCount);
   metrics.gauge("retained_messages", "Retained messages", () => replica.machine.retainedCount);
+  registerDiskGauges(metrics, sources);
   registerSessionGauges(metrics, () => replica.machine);
   metrics.gauge("topic_brokers", "Topic brokers at work", () => brokers.stats().brokers);
   metrics.gauge("subscriptions", "Running subscriptions", () => brokers.stats().subscriptions);
@@ -94,6 +99,31 @@ function registerCatchUpGauges(metrics: Metrics, raft: RaftNode): void {
     "Estimated time until a peer is up to date",
     "peer",
     left("secondsLeft"),
+  );
+}
+
+function registerDiskGauges(metrics: Metrics, { disk, raft, housekeeping }: GaugeSources): void {
+  metrics.gauges("store_held_bytes", "Bytes of message files, by the reason they stay", "reason", () =>
+    Object.entries(housekeeping.report().held),
+  );
+  for (const unit of ["messages", "bytes"] as const) {
+    const help = `The ${unit} that --retention-bytes removed within the node's or a topic's retention`;
+    metrics.totals(`retention_early_${unit}`, help, "retention", () =>
+      Object.entries(housekeeping.report().early).map(([retention, count]) => [retention, count[unit]]),
+    );
+  }
+  metrics.gauge(
+    "disk_free_bytes",
+    "Free bytes on the data directory's disk",
+    () => disk.space?.freeBytes ?? Number.NaN,
+  );
+  metrics.gauge("disk_size_bytes", "Size of that disk", () => disk.space?.totalBytes ?? Number.NaN);
+  metrics.gauge("disk_reserve_bytes", "Bytes set aside for a disk that runs out", () => disk.reserveBytes);
+  metrics.gauge("disk_full", "1 while this node refuses publishes because of its disk", () =>
+    Number(disk.full || raft.room.isPaused),
+  );
+  metrics.gauge("disk_paused", "1 while this member is behind for lack of room", () =>
+    Number(raft.room.isPaused),
   );
 }
 

@@ -3,7 +3,7 @@ import { ClusterError } from "../../cluster/base/errors.js";
 import type { RaftNode } from "../../cluster/node.js";
 import type { MembershipView, NodeStatus } from "../broker.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../cluster-control.js";
-import { ERROR_CODES, type ErrorCode, JangadaError } from "../errors.js";
+import { ERROR_CODES, type ErrorCode, JangadaError, PAUSED } from "../errors.js";
 
 export class GroupControl implements ClusterControl {
   readonly #raft: RaftNode;
@@ -15,6 +15,7 @@ export class GroupControl implements ClusterControl {
   }
 
   readBarrier(): Promise<void> {
+    if (this.#raft.room.isPaused) return Promise.reject(new JangadaError("not_ready", PAUSED));
     return translated(this.#raft.barrier());
   }
 

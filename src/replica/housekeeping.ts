@@ -29,6 +29,8 @@ export interface HousekeepingOptions {
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
   /** The bytes that a periodic round may write; no limit by default. */
   readonly roomBytes?: () => number;
+  /** Whether a full disk calls for frequent rounds that take small gains too. */
+  readonly isEager?: () => boolean;
   /** A disk error: the node must stop. */
   readonly onFailed: (error: Error) => void;
 }
@@ -57,7 +59,7 @@ export class Housekeeping {
       this.#every(clock, checkpointPeriodMs, () => this.#options.replica.checkpoint()),
       this.#every(clock, retentionPeriodMs, () => this.#roundUnlessTooSoon()),
       this.#every(clock, checkpointPeriodMs, async () => {
-        if (store.wantsRound) await this.#roundUnlessTooSoon();
+        if (store.wantsRound || this.#options.isEager?.()) await this.#roundUnlessTooSoon();
       }),
     ];
   }
@@ -107,14 +109,14 @@ export class Housekeeping {
   }
 
   #roundUnlessTooSoon(): Promise<void> {
-    const { clock, retention, roomBytes } = this.#options;
+    const { clock, retention, roomBytes, isEager } = this.#options;
     return this.#inTurn(async () => {
       const startMs = clock.monotonicMs();
       if (startMs < this.#retainNotBeforeMs) return;
       await this.#retain();
       const endMs = clock.monotonicMs();
       this.#retainNotBeforeMs = endMs + REST_FACTOR * (endMs - startMs);
-      await this.#rewrite(roomBytes?.() ?? Number.POSITIVE_INFINITY, retention.bytes);
+      await this.#rewrite(roomBytes?.() ?? Number.POSITIVE_INFINITY, isEager?.() ? 0 : retention.bytes);
     });
   }
 

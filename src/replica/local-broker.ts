@@ -10,6 +10,7 @@ import type {
   TopicView,
 } from "../broker.js";
 import type { Command } from "../commands/command.js";
+import { JangadaError, PAUSED } from "../errors.js";
 import { ACCESS_SINCE } from "../state-machine/behaviour.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -34,6 +35,8 @@ export interface LocalBrokerOptions {
   readonly presence: Pick<Presence, "otherNode">;
   /** Throws while the stream has no identity yet; readiness keeps the edges away until then. */
   readonly eventIds: () => EventIds;
+  /** See `Room.isPaused`. */
+  readonly isPaused?: () => boolean;
   readonly readiness: () => Readiness;
   readonly status: () => NodeStatus;
   readonly nowMs: () => number;
@@ -88,7 +91,8 @@ export class LocalBroker implements Broker {
   }
 
   async history(topic: TopicRef, after: number, limit: number): Promise<ReadPage> {
-    const { store, historyBytesMax, nowMs } = this.#options;
+    const { store, historyBytesMax, nowMs, isPaused } = this.#options;
+    if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
     const query = {
       topics: { ids: [topic.id] },
       after,

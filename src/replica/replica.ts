@@ -27,9 +27,13 @@ export interface ReplicaOptions {
   readonly onRestored?: (before: Machine) => void;
   /** Free bytes of an almost full disk, otherwise `null`. Snapshots are then replaced sooner. */
   readonly diskLeftBytes?: () => number | null;
+  /** The size of a message segment, if it is not the default. */
+  readonly segmentBytes?: number;
   /** A checkpoint could not be written: the node must stop. Called once. */
   readonly onBroken: (error: Error) => void;
 }
+
+type StoredMark = StoreMark & { readonly isHollow?: boolean };
 
 /** The store's mark lives beside the machine's records; no record of the machine has this key. */
 const MARK_KEY = "mark";
@@ -43,6 +47,7 @@ export class Replica implements StateMachine {
   #machine: Machine;
   #durableIndex = 0;
   #mark = EMPTY_MARK;
+  #isHollow = false;
   /** Applied since the last checkpoint began. */
   #dirty = false;
   /**
@@ -76,6 +81,26 @@ export class Replica implements StateMachine {
 
   get appliedIndex(): number {
     return this.#machine.appliedIndex;
+  }
+
+  /** The messages were shed: the state must not be served or copied until a peer's snapshot has replaced it. */
+  get isHollow(): boolean {
+    return this.#isHollow;
+  }
+
+  /** Drops all messages to make room for a snapshot; see cluster/room.ts. An error is reported through `onBroken`. */
+  async shed(): Promise<void> {
+    const { messageStore, onBroken } = this.#options;
+    const machine = this.#machine;
+    await this.#inTurn(async () => {
+      // A snapshot came first.
+      if (this.#machine !== machine) return;
+      this.#isHollow = true;
+      this.#dirty = true;
+      await this.#checkpoint();
+      // The next round of retention removes the files.
+      for (const { id } of machine.allTopics()) messageStore.forget(id);
+    }).catch((error: unknown) => onBroken(asError(error)));
   }
 
   /** Rethrows errors of the machine and of listeners; no checkpoint is written after one. */
@@ -140,9 +165,12 @@ export class Replica implements StateMachine {
   }
 
   hasOutgrown({ files }: SnapshotSource): boolean {
-    const { messageStore, diskLeftBytes } = this.#options;
-    const kept = new Set(messageStore.files(this.#mark).map(({ name }) => name));
-    return isOutgrown(files, kept, diskLeftBytes?.() ?? null);
+    const { messageStore, diskLeftBytes, segmentBytes } = this.#options;
+    const sizes = new Map(messageStore.files(this.#mark).map(({ name, bytes }) => [name, bytes]));
+    // A rewritten file keeps its name and is smaller.
+    const kept = files.filter(({ name, bytes }) => (sizes.get(name) ?? -1) >= bytes).map(({ name }) => name);
+    const leftBytes = diskLeftBytes?.() ?? (this.#isHollow ? Number.POSITIVE_INFINITY : null);
+    return isOutgrown(files, new Set(kept), leftBytes, segmentBytes);
   }
 
   restore(source: SnapshotSource): Promise<void> {
@@ -201,11 +229,14 @@ export class Replica implements StateMachine {
 
   #load(): void {
     const records: { readonly key: string; readonly value: Uint8Array }[] = [];
-    this.#mark = EMPTY_MARK;
+    let stored: StoredMark = EMPTY_MARK;
     for (const record of this.#options.stateStore.load()) {
-      if (record.key === MARK_KEY) this.#mark = JSON.parse(DECODER.decode(record.value));
+      if (record.key === MARK_KEY) stored = JSON.parse(DECODER.decode(record.value));
       else records.push(record);
     }
+    const { isHollow = false, ...mark } = stored;
+    this.#mark = mark;
+    this.#isHollow = isHollow;
     this.#machine = Machine.load(records);
     this.#durableIndex = this.#machine.appliedIndex;
     this.accessEvents.notice(this.#machine.access);
@@ -258,7 +289,8 @@ export class Replica implements StateMachine {
     const changes = this.#machine.takeChanges();
     const mark = await messageStore.sync();
     assertInvariant(mark.position <= messageStore.lastPosition, "the store's mark is beyond its messages");
-    await stateStore.commit([...changes, { key: MARK_KEY, value: ENCODER.encode(JSON.stringify(mark)) }]);
+    const stored: StoredMark = this.#isHollow ? { ...mark, isHollow: true } : mark;
+    await stateStore.commit([...changes, { key: MARK_KEY, value: ENCODER.encode(JSON.stringify(stored)) }]);
     this.#mark = mark;
     this.#durableIndex = index;
   }
@@ -276,6 +308,7 @@ export function isOutgrown(
   files: readonly Pick<SnapshotFile, "name" | "bytes">[],
   kept: ReadonlySet<string>,
   leftBytes: number | null,
+  segmentBytes: number = limits.messageSegmentBytes,
 ): boolean {
   let [bytes, stateBytes, freedBytes] = [0, 0, 0];
   for (const file of files) {
@@ -285,5 +318,5 @@ export function isOutgrown(
   }
   // The log and the checkpoints need the other half.
   if (leftBytes !== null) return freedBytes > stateBytes && stateBytes < leftBytes / 2;
-  return freedBytes > Math.max(limits.messageSegmentBytes, bytes * SHARE_MIN);
+  return freedBytes > Math.max(segmentBytes, bytes * SHARE_MIN);
 }

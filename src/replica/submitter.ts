@@ -128,6 +128,10 @@ export class Submitter {
     return this.#pendingCommands;
   }
 
+  get pendingBytes(): number {
+    return this.#pendingBytes;
+  }
+
   /** An envelope was applied. If it is one of this submitter's, its callers are answered, in order. */
   applied(applied: Applied): void {
     if (applied.origin !== this.#options.origin || applied.incarnation !== this.#incarnation) return;

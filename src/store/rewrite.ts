@@ -66,6 +66,8 @@ export class RewriteRound implements RewriteOutcome {
     for (const run of runs) {
       // The next round of retention drops a run that a deletion has just emptied.
       this.isUnfinished ||= run.liveBytes === 0;
+      // The room that this round frees lets the next one go on.
+      this.isUnfinished ||= done > 0 && this.writtenBytes + run.liveBytes > roomBytes;
       if (run.liveBytes === 0 || this.writtenBytes + run.liveBytes > roomBytes) continue;
       const mustWait = done === RUNS_MAX || isHeld();
       this.isUnfinished ||= mustWait;

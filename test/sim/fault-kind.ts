@@ -25,6 +25,8 @@ export const FAULT_KINDS = [
   "fsync fails (EIO)",
   "write done by half",
   "disk full (ENOSPC)",
+  "member pauses for lack of room",
+  "member sheds its messages",
   "no descriptors (EMFILE)",
   "disk stands still",
   "node stops by a disk error",

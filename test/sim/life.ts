@@ -7,6 +7,7 @@ import type { Duplex } from "node:stream";
 import { ClusterError } from "../../cluster/base/errors.js";
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { RaftNode } from "../../cluster/node.js";
+import type { Space } from "../../cluster/room.js";
 import type { Command } from "../../src/commands/command.js";
 import type { LogClock } from "../../src/commands/log-clock.js";
 import type { MqttEdge } from "../../src/edges/mqtt/server.js";
@@ -71,7 +72,7 @@ export class Life {
   readonly #upkeep: SimUpkeep;
   #isStopping = false;
 
-  constructor(host: Host) {
+  constructor(host: Host, spaceOf: (life: Life) => Space | undefined) {
     this.#host = host;
     this.scope = host.scope;
     this.clock = host.clock;
@@ -110,6 +111,7 @@ export class Life {
     this.raft = createSimRaft(host, {
       log,
       machine,
+      space: spaceOf(this),
       groupBehaviour: () => this.replica.machine.behaviour,
       onFailed: (error) => this.#fail(error),
       onRestore: () => {

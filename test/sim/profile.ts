@@ -23,6 +23,8 @@ export interface Profile {
   readonly members: number;
   /** Whether the cluster is closed, with users whose rights come and go. The other clients then work by grants to `@anonymous`. */
   readonly hasUsers: boolean;
+  /** Whether disks run out of room, so that members pause. */
+  readonly hasFullDisks: boolean;
   /** Packet identifiers that deliveries have: few of them collide all the time. */
   readonly packetIds: number;
   /** Between two commands of one publisher. */
@@ -193,6 +195,7 @@ export function profileOf(
     clients: chance.whole(0, 3),
     ...roamersOf(chance.stream("roamers")),
     hasUsers: chance.stream("users").of(length === "short" ? 0.05 : 0.25),
+    hasFullDisks: chance.stream("full disks").of(length === "short" ? 0.05 : 0.2),
     packetIds: chance.stream("packet identifiers").pick([31, 65_535]),
     retentionBytes: chance.of(0.25) ? chance.whole(300, 3_000) : PLENTY,
     topicRetention: chance.stream("topic retention").of(0.15),

@@ -15,9 +15,10 @@ import { inspect } from "./inspect.js";
 import { join, type Ticket } from "./joining.js";
 import { Life } from "./life.js";
 import { addressOf, foundingOf, tagOf } from "./roster.js";
-import type { Setting } from "./setting.js";
+import type { Host, Setting } from "./setting.js";
 import { SimClock } from "./sim-clock.js";
 import { emptyImages, type Images, SimDisk } from "./sim-disk.js";
+import { SimSpace } from "./sim-space.js";
 import { Crashed } from "./world.js";
 
 /** What a node says whose disk is damaged. */
@@ -54,6 +55,7 @@ export class SimNode {
   readonly #options: SimNodeOptions;
   readonly #chance: Chance;
   readonly #builds: Chance;
+  readonly #space: SimSpace | null;
   #images: Images = emptyImages();
   #lastDisk: SimDisk | null = null;
   /** Of the disk under its life; `null` without one. */
@@ -74,6 +76,10 @@ export class SimNode {
     this.#options = options;
     this.#chance = options.setting.world.chance.stream(`node ${options.id}`);
     this.#builds = this.#chance.stream("builds");
+    const restart = (): void => this.crash("with a full disk");
+    this.#space = options.setting.profile.hasFullDisks
+      ? new SimSpace(options.setting, this.id, restart)
+      : null;
     const isNew = options.arrival !== "founds" || this.#builds.of(0.6) || options.setting.profile.hasUsers;
     this.#behaviour = isNew ? NEWEST_BEHAVIOUR : FIRST_BEHAVIOUR;
   }
@@ -299,7 +305,7 @@ export class SimNode {
     this.#lastDisk = disk;
     this.#lives += 1;
     if (this.#lives > 1 && this.#builds.of(0.5)) this.#behaviour = NEWEST_BEHAVIOUR;
-    const life: Life = new Life({
+    const host: Host = {
       id: this.id,
       setting,
       scope,
@@ -317,7 +323,8 @@ export class SimNode {
       onExpelled: (code) => this.#expelled(life, code),
       explains: (error) => this.#explains(error),
       onDiskFailed: (error) => this.#diskFailed(life, error),
-    });
+    };
+    const life: Life = new Life(host, (made) => this.#space?.of(made));
     return life;
   }
 

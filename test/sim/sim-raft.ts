@@ -1,6 +1,7 @@
 /** A life's member of the group, joined to the simulated network as src/core.ts joins it to the real one. */
 import type { LogStore } from "../../cluster/log/log-store.js";
 import { RaftNode } from "../../cluster/node.js";
+import type { Space } from "../../cluster/room.js";
 import type { StateMachine } from "../../cluster/state-machine.js";
 import type { RefusalCode } from "../../cluster/transport/handshake.js";
 import { recorded } from "./recorded.js";
@@ -17,6 +18,7 @@ const RAFT_TICKS = { electionTicks: 10, heartbeatTicks: 1 } as const;
 export interface SimRaftParts {
   readonly log: LogStore;
   readonly machine: StateMachine;
+  readonly space: Space | undefined;
   readonly groupBehaviour: () => number;
   readonly onFailed: (error: Error) => void;
   /** A snapshot begins to replace the state; and again when it has. */
@@ -27,7 +29,7 @@ export interface SimRaftParts {
 
 export function createSimRaft(
   host: Host,
-  { log, machine, groupBehaviour, onFailed, onRestore, onLeader }: SimRaftParts,
+  { log, machine, space, groupBehaviour, onFailed, onRestore, onLeader }: SimRaftParts,
 ): RaftNode {
   const { id, tag, setting, scope, disk, random, onCrashPoint } = host;
   const { world, profile, network, seams } = setting;
@@ -37,6 +39,7 @@ export function createSimRaft(
     log,
     snapshots: seams.snapshots(disk),
     machine: seen(host, { log, machine, onRestore }),
+    space,
     behaviour: host.behaviour,
     groupBehaviour,
     transport: network.join(

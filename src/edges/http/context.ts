@@ -1,7 +1,7 @@
 /** The dependencies and helpers that all routes share. */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Rights } from "../../access/rights.js";
-import type { Broker } from "../../broker.js";
+import type { Broker, DiskNotice } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
 import type { Command } from "../../commands/command.js";
 import { JangadaError } from "../../errors.js";
@@ -35,6 +35,7 @@ export interface NodeFacts {
 }
 
 export interface HttpContext {
+  readonly diskNotice?: () => DiskNotice | null;
   readonly node: () => NodeFacts;
   readonly broker: Broker;
   readonly gate: Gate;

@@ -1,5 +1,6 @@
 /** Routes for operators and probes: health, readiness, node facts, metrics and OpenAPI. */
 import type { FastifyInstance } from "fastify";
+import type { DiskNotice } from "../../broker.js";
 import { JangadaError } from "../../errors.js";
 import { requires } from "./access/requirement.js";
 import type { HttpContext } from "./context.js";
@@ -12,8 +13,9 @@ export function addOperatorRoutes(app: FastifyInstance, context: HttpContext): v
 
   app.get("/readyz", requires("nothing", schemas.readyz), async () => {
     const readiness = broker.readiness();
-    if (!readiness.ready) throw new JangadaError("not_ready", readiness.reason);
-    return { status: "ready" };
+    const disk = context.diskNotice?.() ?? null;
+    if (readiness.ready) return { status: "ready", ...(disk && { disk }) };
+    throw new JangadaError("not_ready", readiness.reason + (disk === null ? "" : inWords(disk)));
   });
 
   app.get("/node", requires("admission", schemas.node), async () => context.node());
@@ -27,4 +29,10 @@ export function addOperatorRoutes(app: FastifyInstance, context: HttpContext): v
   app.get("/openapi.json", requires("nothing", schemas.openapi), async (_request, reply) =>
     reply.type("application/json").send(app.swagger()),
   );
+}
+
+function inWords({ freeBytes, totalBytes, heldBytes, removedEarly }: DiskNotice): string {
+  const held = Object.entries(heldBytes).map(([reason, bytes]) => `${reason} ${bytes}`);
+  const early = removedEarly.node + removedEarly.topic;
+  return ` (${freeBytes} of ${totalBytes} bytes free; bytes held: ${held.join(", ")}; ${early} messages removed early)`;
 }

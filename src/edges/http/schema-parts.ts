@@ -259,6 +259,20 @@ export const components = {
   ),
   HistoryPage: object({ messages: list({ $ref: "Envelope#" }), next: NULLABLE_ID, gap: GAP }, ["gap"]),
   Status: object({ status: TEXT }),
+  Readiness: object(
+    {
+      status: TEXT,
+      disk: object({
+        state: { type: "string", enum: ["ok", "low", "full"] },
+        freeBytes: COUNT,
+        totalBytes: COUNT,
+        takesPublishes: { type: "boolean" },
+        heldBytes: { type: "object", additionalProperties: COUNT, description: "By the reason they stay." },
+        removedEarly: object({ node: COUNT, topic: COUNT }),
+      }),
+    },
+    ["disk"],
+  ),
   Node: object(
     {
       nodeId: TEXT,

@@ -292,7 +292,13 @@ export const schemas = {
     operationId: "readyz",
     tags: ["operations"],
     summary: "Serving",
-    response: { 200: json("Status", "The node serves."), ...problems("not_ready") },
+    response: {
+      200: json(
+        "Readiness",
+        "The node serves. `disk` is present when room is short, or a topic lost messages early.",
+      ),
+      ...problems("not_ready"),
+    },
   },
   node: {
     operationId: "node",

@@ -24,7 +24,10 @@ export type { ServeMqtt } from "./websocket.js";
 
 export interface HttpEdgeOptions
   extends TransportOptions,
-    Pick<HttpContext, "node" | "broker" | "gate" | "cluster" | "metrics" | "expose" | "logger" | "clock"> {
+    Pick<
+      HttpContext,
+      "node" | "diskNotice" | "broker" | "gate" | "cluster" | "metrics" | "expose" | "logger" | "clock"
+    > {
   readonly host: string;
   /** 0 picks a free one. */
   readonly port: number;

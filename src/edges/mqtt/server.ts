@@ -25,6 +25,8 @@ export type { MqttEdgeOptions } from "./context.js";
 const TCP_KEEP_ALIVE_MS = 60_000;
 
 export interface MqttEdge extends Edge {
+  /** Disconnects all clients, and refers them to another node. */
+  sendAway(reason: string): void;
   /**
    * Serves MQTT on a stream accepted elsewhere, such as a WebSocket; `address` is the client's. Above the connection limit the stream is
    * destroyed. The edge ends the stream, and the caller counts its socket.
@@ -160,6 +162,10 @@ class MqttServer implements MqttEdge, SessionListener {
     const client = this.#context.clients.get(id);
     client?.connection.refuse("kicked", "disconnected by an operator");
     return client !== undefined;
+  }
+
+  sendAway(reason: string): void {
+    for (const connection of [...this.#connections]) connection.refuse("not_ready", reason);
   }
 
   displaced({ session, epoch, reason }: Parameters<SessionListener["displaced"]>[0]): void {

@@ -24,6 +24,7 @@ describe("with a full disk", () => {
     { kind: "node-up", mqtt: "" },
     { kind: "node-down", node: "2", incarnation: 1 },
     { kind: "tick" },
+    { kind: "genesis", streamTag: "abcd" },
   ])("$kind is taken", (command) => {
     expect(needsRoom(command)).toBe(false);
   });
@@ -31,7 +32,6 @@ describe("with a full disk", () => {
   test.each<Command>([
     publishOf("t", "x"),
     { kind: "create-topic", topic: "t", retention: {}, ifMissing: true },
-    { kind: "genesis", streamTag: "abcd" },
     { kind: "subscribe", subscriptions: [], ...OF_SESSION },
     open("a"),
   ])("$kind is refused", (command) => {

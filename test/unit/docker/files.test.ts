@@ -135,7 +135,10 @@ describe("monitoring", () => {
       if (type === "histogram") known.add(`${name}_bucket`);
     }
     const add = (name: string): unknown => known.add(`jangada_${name}`);
-    registerGauges({ ...metrics, gauge: add, gauges: add }, {} as GaugeSources);
+    registerGauges(
+      { ...metrics, gauge: add, gauges: add, totals: (name) => add(`${name}_total`) },
+      {} as GaugeSources,
+    );
     TlsService.prototype.register({ ...metrics, gauge: add });
     return known;
   }

@@ -4,11 +4,13 @@ import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/commands/command.js";
 import { DiskWatch } from "../../../src/replica/disk-watch.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
-import type { DiskSpace } from "../../../src/store/file-system.js";
+import { type DiskSpace, diskSpace } from "../../../src/store/file-system.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 
 const MIB = 1024 * 1024;
+const nothing = async (): Promise<void> => undefined;
+const NO_RESERVE = { bytes: 0, open: nothing, fill: nothing, spend: nothing, stop: nothing };
 
 /** A watch over a disk of `totalMib`, and what it says after each look. */
 async function watched(totalMib: number): Promise<{
@@ -18,14 +20,19 @@ async function watched(totalMib: number): Promise<{
 }> {
   const clock = new ManualClock();
   let space: DiskSpace | null = { freeBytes: totalMib * MIB, totalBytes: totalMib * MIB };
-  const watch = new DiskWatch("anywhere", silentLogger, async () => space);
+  const watch = new DiskWatch({
+    path: "anywhere",
+    logger: silentLogger,
+    measure: async () => space,
+    reserve: NO_RESERVE,
+  });
   await watch.start(clock);
   expect(watch.full).toBe(false);
   return {
     async look(freeMib) {
       space = freeMib === null ? null : { freeBytes: freeMib * MIB, totalBytes: totalMib * MIB };
       clock.advance(500);
-      for (let i = 0; i < 4; i += 1) await Promise.resolve();
+      await new Promise(setImmediate);
       return watch.full;
     },
     refuses: (command) => watch.refuses(command),
@@ -51,21 +58,22 @@ describe("DiskWatch", () => {
     expect(await look(51)).toBe(false);
   });
 
-  it("takes what needs no room from the reserve, until a log segment is all that is left", async () => {
+  it("takes commands that need no room down to the last 16 MiB, and deletions to the end", async () => {
     const { look, refuses } = await watched(100_000);
-    const [small, large] = [{ kind: "delete-topic", topic: "t" } as const, publishOf("t", "x")];
+    const [small, large] = [{ kind: "tick" } as const, publishOf("t", "x")];
     expect([refuses(small), refuses(large)]).toEqual([false, false]);
     await look(190);
     expect([refuses(small), refuses(large)]).toEqual([false, true]);
-    await look(63);
+    await look(15);
+    expect(refuses({ kind: "delete-topic", topic: "t" })).toBe(false);
     expect([refuses(small), refuses(large)]).toEqual([true, true]);
-    await look(65);
+    await look(17);
     expect([refuses(small), refuses(large)]).toEqual([false, true]);
   });
 
-  it("says what is left while the disk is full", async () => {
+  it("says what is left while room is tight", async () => {
     const { look, leftBytes } = await watched(100_000);
-    await look(193);
+    await look(513);
     expect(leftBytes()).toBe(null);
     await look(150);
     expect(leftBytes()).toBe(150 * MIB);
@@ -79,9 +87,14 @@ describe("DiskWatch", () => {
 
   it("reads a real disk", async () => {
     const lines: string[] = [];
-    const watch = new DiskWatch(tmpdir(), { ...silentLogger, error: (_facts, text) => lines.push(text) });
+    const watch = new DiskWatch({
+      path: tmpdir(),
+      logger: { ...silentLogger, error: (_facts, text) => lines.push(text) },
+      measure: diskSpace,
+      reserve: NO_RESERVE,
+    });
     await watch.start(new ManualClock());
     expect(watch.full).toBe(lines.length === 1);
-    watch.stop();
+    await watch.stop();
   });
 });

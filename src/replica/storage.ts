@@ -1,0 +1,138 @@
+/** A node's files on one disk: creates the stores in sizes that suit it, and tells replication and the submitter of its room. */
+import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
+import { SegmentLog, type SegmentLogOptions } from "../../cluster/log/segment-log.js";
+import { COPIES, type Room, type Space } from "../../cluster/room.js";
+import { nodeDisk } from "../../common/node-disk.js";
+import type { DiskNotice } from "../broker.js";
+import type { Command } from "../commands/command.js";
+import { needsRoom } from "../commands/room.js";
+import type { ErrorCode } from "../errors.js";
+import { limits } from "../limits.js";
+import type { Logger } from "../runtime/logger.js";
+import { diskSpace } from "../store/file-system.js";
+import { SegmentStore } from "../store/segment-store.js";
+import type { DataDirectory } from "./data-directory.js";
+import { DiskWatch } from "./disk-watch.js";
+import type { Replica } from "./replica.js";
+import { coveredDisk, Reserve } from "./reserve.js";
+import type { RetentionReport } from "./retention-report.js";
+import { STATE_FILE } from "./state-file.js";
+
+type Size = "messageSegmentBytes" | "logSegmentBytes" | "snapshotLogBytes";
+
+export interface StorageParts {
+  readonly config: Readonly<Record<Size, number>> & Pick<SegmentLogOptions, "durability">;
+  readonly directory: DataDirectory;
+  readonly logger: Logger;
+}
+
+export interface Storage {
+  readonly disk: DiskWatch;
+  readonly store: SegmentStore;
+  readonly log: SegmentLog;
+  readonly snapshots: FileSnapshotStore;
+  readonly snapshotLogBytes: number;
+  readonly messageSegmentBytes: number;
+}
+
+/** Opens nothing yet. */
+export async function createStorage(
+  { config, directory, logger }: StorageParts,
+  group: number,
+): Promise<Storage> {
+  const path = directory.root;
+  for (const warning of directory.warnings) logger.warn({ path }, warning);
+  const reserve = new Reserve(path);
+  const watch = new DiskWatch({ path, logger, measure: diskSpace, reserve });
+  await watch.look();
+  const disk = coveredDisk(nodeDisk, reserve, (bytes) => watch.wrote(bytes));
+  const sized = (size: Size): number =>
+    config[size] === limits[size] ? Math.min(limits[size], watch.bounds[size]) : config[size];
+  return {
+    disk: watch,
+    store: new SegmentStore({ dir: directory.storeDir, segmentBytes: sized("messageSegmentBytes"), disk }),
+    log: new SegmentLog({
+      dir: directory.logDir,
+      group,
+      segmentBytes: sized("logSegmentBytes"),
+      durability: config.durability,
+      disk,
+      isTight: () => watch.leftBytes !== null,
+    }),
+    snapshots: new FileSnapshotStore({ dir: directory.snapshotDir, group, disk }),
+    messageSegmentBytes: sized("messageSegmentBytes"),
+    snapshotLogBytes: sized("snapshotLogBytes"),
+  };
+}
+
+export function spaceOf(
+  { disk, store, snapshots }: Storage,
+  replica: Replica,
+  {
+    logger,
+    lifecycle,
+  }: { readonly logger: Logger; readonly lifecycle: { pausedIs(isPaused: boolean): void } },
+): Space {
+  const stateBytes = (): number =>
+    snapshots.latest()?.files.find(({ name }) => name === STATE_FILE)?.bytes ?? 0;
+  return {
+    disk: () => ({ state: disk.full ? "full" : "ok", freeBytes: 0, totalBytes: 0, ...disk.space }),
+    bytesAbove: (floor) => disk.bytesAbove(floor) - store.unwrittenBytes,
+    tightLogBytes() {
+      if (disk.leftBytes === null) return null;
+      // A cut costs a snapshot, whose state file must fit and be worth writing.
+      const bytes = stateBytes();
+      return bytes > disk.leftBytes / 2
+        ? Number.POSITIVE_INFINITY
+        : Math.max(disk.bounds.tightLogBytes, bytes);
+    },
+    snapshotBytes: () => store.bytes() + store.unwrittenBytes + COPIES * stateBytes(),
+    sheddableBytes: () => store.bytes(),
+    shed() {
+      logger.warn({ bytes: store.bytes() }, "this member drops its messages to make room for the leader's");
+      return replica.shed();
+    },
+    isHollow: () => replica.isHollow,
+    onPaused(isPaused) {
+      const facts = { freeBytes: disk.space?.freeBytes };
+      if (isPaused)
+        logger.error({ code: "disk_full", ...facts }, "no room for the group's entries: this member pauses");
+      else logger.info(facts, "this member has caught up and serves again");
+      lifecycle.pausedIs(isPaused);
+    },
+  };
+}
+
+/** The code with which a command is refused for lack of room, or `null`. `pendingBytes` are submitted and not yet applied. */
+export function roomRefusal(
+  { disk, store }: Pick<Storage, "disk" | "store">,
+  room: Pick<Room, "isPaused" | "isGroupFull">,
+  command: Command,
+  pendingBytes: number,
+): ErrorCode | null {
+  if (room.isPaused || disk.refuses(command)) return "disk_full";
+  if (room.isGroupFull) return needsRoom(command) ? "disk_full" : null;
+  const mayNotFit = COPIES * pendingBytes + store.unwrittenBytes > disk.bytesAbove("pause");
+  return mayNotFit && needsRoom(command) ? "disk_full" : null;
+}
+
+/** `null` while there is room, and no topic has lost messages within its own retention. */
+export function diskNotice(
+  { disk, log }: Pick<Storage, "disk" | "log">,
+  { isPaused, isGroupFull }: Pick<Room, "isPaused" | "isGroupFull">,
+  { held, early }: RetentionReport,
+): DiskNotice | null {
+  const unlessFull = disk.leftBytes === null ? "ok" : "low";
+  const unlessPaused = disk.full ? "full" : unlessFull;
+  const state = isPaused ? "paused" : unlessPaused;
+  if (state === "ok" && !isGroupFull && early.topic.messages === 0) return null;
+  return {
+    state,
+    freeBytes: 0,
+    totalBytes: 0,
+    ...disk.space,
+    takesPublishes: !isPaused && !isGroupFull && !disk.full,
+    heldBytes: { ...held, log: log.bytes(), reserve: disk.reserveBytes },
+    removedEarly: { node: early.node.messages, topic: early.topic.messages },
+  };
+}

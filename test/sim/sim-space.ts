@@ -1,0 +1,74 @@
+/**
+ * The room on a node's disk, as replication is told of it. From time to time the disk fills up, so that the member pauses. Then
+ * room either returns, or suffices only for a snapshot in place of the member's own messages.
+ */
+import type { Floor, Space } from "../../cluster/room.js";
+import type { Chance } from "./chance.js";
+import type { Life } from "./life.js";
+import type { Setting } from "./setting.js";
+
+const PLENTY = 1 << 30;
+
+export class SimSpace {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #id: string;
+  readonly #restart: () => void;
+  #phase: "ample" | "full" | "cramped" = "ample";
+
+  constructor(setting: Setting, id: string, restart: () => void) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream(`room ${id}`);
+    this.#id = id;
+    this.#restart = restart;
+    this.#next();
+  }
+
+  /** Simulated clients cannot be sent away, so only a life that has not served yet sheds its messages. */
+  of(life: Life): Space {
+    const { world } = this.#setting;
+    const isFull = (): boolean => this.#phase !== "ample" && world.nowMs < this.#setting.profile.hostileMs;
+    const isCramped = (): boolean => this.#phase === "cramped";
+    const hasRoom = (floor: Floor): boolean =>
+      !isFull() || floor === "last" || (isCramped() && life.replica.isHollow);
+    let hasServed = false;
+    return {
+      disk: () => {
+        hasServed ||= life.isServing;
+        const isUsed = life.isServing || life.raft.isLeader;
+        world.check(
+          !(isUsed && life.replica.isHollow),
+          () => `node ${this.#id} leads or serves without its messages`,
+        );
+        return { state: isFull() ? "full" : "ok", freeBytes: 0, totalBytes: 0 };
+      },
+      bytesAbove: (floor) => (hasRoom(floor) ? PLENTY : -1),
+      tightLogBytes: () => (isFull() ? this.#setting.profile.snapshotLogBytes / 4 : null),
+      snapshotBytes: () => life.store.bytes(),
+      sheddableBytes: () => (isCramped() && !hasServed && !life.isServing ? PLENTY : 0),
+      shed: () => {
+        world.fault("member sheds its messages");
+        world.tell(`n${this.#id}`, "sheds its messages");
+        return life.replica.shed();
+      },
+      isHollow: () => life.replica.isHollow,
+      onPaused: (isPaused) => {
+        if (isPaused) world.fault("member pauses for lack of room");
+        world.tell(`n${this.#id}`, isPaused ? "pauses" : "has caught up");
+      },
+    };
+  }
+
+  #next(): void {
+    const { world, profile } = this.#setting;
+    const meanTicks = { ample: 100, full: 30, cramped: 60 }[this.#phase];
+    world.after(this.#chance.around(meanTicks * profile.tickMs), () => {
+      if (world.nowMs >= profile.hostileMs) return;
+      if (this.#phase === "ample") this.#phase = "full";
+      else this.#phase = this.#phase === "full" && this.#chance.of(0.7) ? "cramped" : "ample";
+      world.tell(`n${this.#id}`, `its disk is ${this.#phase}`);
+      if (this.#phase === "cramped") this.#restart();
+      this.#next();
+    });
+  }
+}

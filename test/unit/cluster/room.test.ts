@@ -1,0 +1,128 @@
+/** A member without room pauses while the others go on, and returns by itself. */
+import { afterEach, expect, it } from "vitest";
+import type { Floor, MemberDisk, Space } from "../../../cluster/room.js";
+import { type Member, MemoryGroup } from "../../support/memory-group.js";
+import { MemoryNetwork } from "../../support/memory-transport.js";
+
+const IDS = ["1", "2", "3"];
+const PLENTY = 1e9;
+const OWN_BYTES = 1e6;
+
+class TestSpace implements Space {
+  spareBytes = PLENTY;
+  heldBytes = 2 * OWN_BYTES;
+  logBytes: number | null = null;
+  hasShed = false;
+  installs = 0;
+  disk = (): MemberDisk => ({ state: this.spareBytes < 0 ? "full" : "ok", freeBytes: 1, totalBytes: 2 });
+  bytesAbove = (floor: Floor): number => (floor === "last" ? OWN_BYTES / 10 : 0) + this.spareBytes;
+  tightLogBytes = (): number | null => this.logBytes;
+  snapshotBytes = (): number => this.heldBytes;
+  sheddableBytes = (): number => (this.hasShed ? 0 : OWN_BYTES);
+  isHollow = (): boolean => this.hasShed && this.installs === 0;
+  onPaused = (): void => undefined;
+  shed = async (): Promise<void> => {
+    this.hasShed = true;
+    this.spareBytes += OWN_BYTES;
+  };
+}
+
+type Seat = Member & { readonly space: TestSpace };
+let seats: Seat[] = [];
+
+afterEach(async () => {
+  for (const { node } of seats) await node.stop();
+  expect(seats.flatMap(({ failures }) => failures)).toEqual([]);
+});
+
+async function three() {
+  const group = new MemoryGroup(new MemoryNetwork());
+  seats = IDS.map((id) => {
+    const space = new TestSpace();
+    const onInstalled = (): void => {
+      space.installs += 1;
+    };
+    return { ...group.member(id, IDS, { space, onInstalled }), space };
+  });
+  for (const seat of seats) await seat.start();
+  await group.until(() => seats.some(({ node }) => node.changes.isFounded), "founded");
+  const [leader, other, full] = seats.toSorted((a, b) => Number(b.node.isLeader) - Number(a.node.isLeader));
+  if (!leader || !other || !full) throw new Error("a member is missing");
+  const commit = async (): Promise<void> => {
+    const { applied } = leader.node.status();
+    leader.node.propose(new Uint8Array(100).fill(65));
+    await group.until(() => leader.node.status().applied > applied, "committed");
+  };
+  const pause = async (): Promise<void> => {
+    full.space.spareBytes = -1;
+    await commit();
+    await group.until(() => leader.node.room.disks().get(full.id)?.state === "paused", "paused");
+  };
+  const returns = async (): Promise<void> => {
+    await group.until(() => !full.node.room.isPaused, "returned");
+    expect(full.node.status().applied).toBe(leader.node.status().applied);
+  };
+  return { group, leader, other, full, commit, pause, returns };
+}
+
+it("takes no entries while the others commit, and catches up from the log when room returns", async () => {
+  const { group, leader, full, commit, pause, returns } = await three();
+  const last = full.log.lastIndex();
+  await pause();
+  await commit();
+  await group.pass(100);
+  expect([full.log.lastIndex(), full.space.hasShed, leader.node.room.isGroupFull]).toEqual([
+    last,
+    false,
+    false,
+  ]);
+  full.space.spareBytes = PLENTY;
+  await returns();
+  expect(full.space.installs).toBe(0);
+});
+
+it("sheds its data once the leader's fits in its place, and then returns only by a snapshot", async () => {
+  const { leader, full, pause, returns } = await three();
+  await pause();
+  leader.space.heldBytes = OWN_BYTES / 2;
+  await returns();
+  expect([full.space.hasShed, full.space.installs]).toEqual([true, 1]);
+});
+
+it("keeps its data while no majority is known to hold it", async () => {
+  const { group, leader, other, full, commit, pause } = await three();
+  await pause();
+  full.space.spareBytes = -OWN_BYTES / 5;
+  await commit();
+  other.space.spareBytes = -OWN_BYTES / 5;
+  leader.node.propose(new Uint8Array(5_000).fill(65));
+  await group.until(() => other.node.room.isPaused, "the other paused");
+  leader.space.heldBytes = OWN_BYTES / 2;
+  await group.pass(100);
+  expect([full.node.room.isPaused, full.space.hasShed, other.space.hasShed]).toEqual([true, false, false]);
+});
+
+it("uses its last room when the quorum needs it, while every member refuses publishes", async () => {
+  const { leader, other, commit, pause, returns } = await three();
+  await pause();
+  other.space.spareBytes = -1;
+  await returns();
+  await commit();
+  expect(leader.node.room.isGroupFull).toBe(true);
+});
+
+it("hands over the leadership", async () => {
+  const { group, leader, other, full } = await three();
+  leader.space.spareBytes = -1;
+  await group.until(() => other.node.isLeader || full.node.isLeader, "another leader");
+  expect(leader.node.isLeader).toBe(false);
+});
+
+it("cuts its log on a tight disk without a further entry", async () => {
+  const { group, full, commit } = await three();
+  await commit();
+  await group.pass(5);
+  expect(full.log.bytes()).toBeGreaterThan(100);
+  full.space.logBytes = 50;
+  await group.until(() => full.log.bytes() === 0, "the cut");
+});
