@@ -2,7 +2,7 @@ import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
 import { SlowestFirst } from "./test/support/slowest-first.js";
 
-/** Replaces modules by others (`vi.mock`): nobody else may see them. */
+/** Replaces modules by others (`vi.mock`): other files must not see them. */
 const MOCKS = ["test/unit/mqtt/delivery/exactly-once.test.ts"];
 /** Measures the memory of its own process. */
 const FUZZ = ["test/fuzz/**/*.test.ts"];
@@ -17,6 +17,7 @@ export default defineConfig({
   test: {
     // These tests dial only servers of their own, and each of the many processes that they start would spend 50 ms on reading authorities.
     env: { NODE_EXTRA_CA_CERTS: "" },
+    setupFiles: ["test/support/setup.ts"],
     testTimeout: 30_000,
     hookTimeout: 30_000,
     // Of a machine with two cores: many tests wait for timers.

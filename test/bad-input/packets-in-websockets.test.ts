@@ -1,9 +1,9 @@
 /** A WebSocket is no way round the rules of MQTT: what ends a connection over TCP ends it here too, for the same reason, and nobody else's. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { limits } from "../../src/limits.js";
-import { until } from "../mqtt/support/edge.js";
 import { bytes, connectPacket, publishPacket, RawClient } from "../mqtt/support/raw-client.js";
 import type { RawConnection } from "../support/raw-http.js";
+import { until } from "../support/until.js";
 import { clientFrame, Opcode } from "../support/websocket-frames.js";
 import { closeAll, closeCodeOn } from "../support/websocket-host.js";
 import {

@@ -5,8 +5,8 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { encodeFrame, encodeLinkFrame, FrameDecoder, WireKind } from "../../cluster/transport/frame-codec.js";
 import { DialerHandshake } from "../../cluster/transport/handshake.js";
 import { EnvelopeEncoder } from "../../src/commands/codec/encode.js";
-import { until } from "../support/tcp-nodes.js";
 import { startTestNode, type TestNode } from "../support/test-node.js";
+import { until } from "../support/until.js";
 
 const PEER = { singleNode: true, peerHost: "127.0.0.1", peerPort: 0 };
 

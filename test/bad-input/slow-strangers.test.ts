@@ -1,10 +1,10 @@
 /** Strangers that take their time, and say nothing with what they send: each is cut off when its time is over, and others are served. */
 import { afterEach, describe, expect, it } from "vitest";
 import { limits } from "../../src/limits.js";
-import { until } from "../mqtt/support/edge.js";
 import { type HttpHost, startHttpHost } from "../support/http-edge-host.js";
 import { ManualClock } from "../support/manual-clock.js";
 import { parsedResponse, RawConnection } from "../support/raw-http.js";
+import { until } from "../support/until.js";
 import { clientFrame, Opcode } from "../support/websocket-frames.js";
 import { closeAll, sendOpening } from "../support/websocket-host.js";
 import { binary, startWebSocketMqtt } from "../support/websocket-mqtt.js";

@@ -14,44 +14,12 @@ describe("asked wrongly", () => {
     ["serve: a bad value", ["serve", "--mqtt-port", "x"], {}, "flag --mqtt-port: must be a whole number"],
     ["serve: a bad variable", ["serve"], { JANGADA_NODE_ID: "0" }, "variable JANGADA_NODE_ID: must be"],
     ["serve: a missing file", ["serve", "--config", "/nonexistent.yaml"], {}, "there is no such file"],
-    ["pub: no topic", ["pub"], {}, "pub needs a TOPIC"],
-    ["pub: too many words", ["pub", "a", "b", "c"], {}, "quote what has spaces"],
-    ["pub: a bad QoS", ["pub", "a", "b", "--qos", "3"], {}, "flag --qos: must be a whole number from 0 to 2"],
-    ["pub: a bad URL", ["pub", "a", "b", "--url", "ftp://x"], {}, "flag --url: must be a URL"],
     [
       "pub: a bad URL variable",
       ["pub", "a", "b"],
       { JANGADA_URL: "x" },
       "variable JANGADA_URL: must be a URL",
     ],
-    ["pub: lines and a message", ["pub", "a", "b", "--ndjson"], {}, "flag --ndjson: reads standard input"],
-    [
-      "pub: lines by their type",
-      ["pub", "a", "b", "--content-type", "application/x-ndjson"],
-      {},
-      "not with --ndjson or --records",
-    ],
-    [
-      "pub: a key of two lines",
-      ["pub", "a", "b", "--key", "1\n2"],
-      {},
-      "flag --key: must be text without control characters",
-    ],
-    ["sub: no filter", ["sub"], {}, "sub needs a FILTER"],
-    ["sub: a bad format", ["sub", "a", "--format", "xml"], {}, "flag --format: must be one of payload, json"],
-    [
-      "sub: a letter of nothing",
-      ["sub", "a", "--format", "%t %z"],
-      {},
-      'flag --format: "%z" stands for nothing',
-    ],
-    ["sub: a beginning of another broker", ["sub", "a", "--from", "latest"], {}, "flag --from: earliest, or"],
-    ["sub: an unknown flag", ["sub", "a", "--fromm", "1"], {}, "did you mean --from?"],
-    ["topics: nothing", ["topics"], {}, "topics needs one of ls, create, show, delete"],
-    ["topics: a wrong word", ["topics", "crate", "a"], {}, "did you mean create?"],
-    ["topics: no name", ["topics", "show"], {}, "topics show needs NAME"],
-    ["topics: a name to list", ["topics", "ls", "a"], {}, "too many arguments: a"],
-    ["topics: a flag out of place", ["topics", "ls", "--retention-age", "1h"], {}, "only with topics create"],
   ])("%s", async (_what, args, env, expected) => {
     const { code, stdout, stderr } = await run(args, { env });
     expect(stderr).toContain(expected);
@@ -61,6 +29,23 @@ describe("asked wrongly", () => {
 });
 
 test.each([
+  ["pub", "pub needs a TOPIC"],
+  ["pub a b c", "quote what has spaces"],
+  ["pub a b --qos 3", "flag --qos: must be a whole number from 0 to 2"],
+  ["pub a b --url ftp://x", "flag --url: must be a URL"],
+  ["pub a b --ndjson", "flag --ndjson: reads standard input"],
+  ["pub a b --content-type application/x-ndjson", "not with --ndjson or --records"],
+  ["pub a b --key 1\n2", "flag --key: must be text without control characters"],
+  ["sub", "sub needs a FILTER"],
+  ["sub a --format xml", "flag --format: must be one of payload, json"],
+  ["sub a --format %t %z", 'flag --format: "%z" stands for nothing'],
+  ["sub a --from latest", "flag --from: earliest, or"],
+  ["sub a --fromm 1", "did you mean --from?"],
+  ["topics", "topics needs one of ls, create, show, delete"],
+  ["topics crate a", "did you mean create?"],
+  ["topics show", "topics show needs NAME"],
+  ["topics ls a", "too many arguments: a"],
+  ["topics ls --retention-age 1h", "only with topics create"],
   ["publish", "did you mean pub?"],
   ["subscribe", "did you mean sub?"],
   ["start", "did you mean serve?"],
@@ -84,9 +69,15 @@ test.each([
   ["sub -v", "--format '%t %p'"],
   ["completion bsh", "did you mean bash?"],
   ["doctor --url x --node-id 2", "not both"],
-])("jangada %s is answered with %s", async (line, expected) => {
+])("jangada %j is answered with %s", async (line, expected) => {
   const [word = "", ...rest] = line.split(" ");
-  await expect(async () => commandNamed(word).run(rest)).rejects.toThrow(expected);
+  const running = (async () => commandNamed(word).run(rest))();
+  await expect(running).rejects.toThrow(expected);
+  // The table above shows that the program turns such an error into exit code 2.
+  await expect(running).rejects.toMatchObject({
+    name: "ConfigError",
+    message: expect.not.stringContaining("\n"),
+  });
 });
 
 describe("help", () => {

@@ -1,13 +1,33 @@
 /** Workers that acknowledge by hand keep their first job open while 80,000 others pass, on a real node that is killed meanwhile. */
 import { connect, type Socket } from "node:net";
-import mqtt from "mqtt";
 import { generate, type IPublishPacket, type Packet, parser } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
 import { type Address, startServer } from "../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
+import { packet, RawClient, text } from "../mqtt/support/raw-client.js";
 
 const JOBS = 80_001;
-const PATIENCE = { timeout: 100_000, interval: 10 };
+const PATIENCE = { timeout: 100_000, interval: 50 };
+
+/** First bytes of the acknowledgements, which are written by hand: `generate` costs more than the node's work on them. */
+const [PUBACK, PUBREC, PUBREL, PUBCOMP] = [0x40, 0x50, 0x62, 0x70];
+const acknowledgement = (first: number, id: number): number[] => [first, 2, id >> 8, id & 255];
+
+/** Publishes the jobs as retained messages of QoS 2, a thousand at a time. */
+async function publishJobs({ port }: Address): Promise<void> {
+  const publisher = await RawClient.connected(port, "publisher");
+  for (let first = 0; first < JOBS; first += 1_000) {
+    const ids = Array.from({ length: Math.min(1_000, JOBS - first) }, (_, index) => index + 1);
+    const all = (kind: number): Buffer => Buffer.from(ids.flatMap((id) => acknowledgement(kind, id)));
+    const job = (id: number): Buffer =>
+      packet(0x35, text(`job/${first + id - 1}`), Buffer.from([id >> 8, id & 255, 0x78]));
+    publisher.send(Buffer.concat(ids.map(job)));
+    await publisher.expect(all(PUBREC));
+    publisher.send(all(PUBREL));
+    await publisher.expect(all(PUBCOMP));
+  }
+  publisher.drop();
+}
 
 class Worker {
   /** How often each job was begun. */
@@ -19,7 +39,7 @@ class Worker {
   readonly #level: 4 | 5;
   /** Identifiers of QoS 2 between PUBLISH and PUBREL; they outlive the connection. */
   readonly #held = new Map<number, string>();
-  #answers: Packet[] = [];
+  readonly #answers: number[] = [];
   #socket!: Socket;
 
   constructor(filter: string, qos: 1 | 2, level: 4 | 5) {
@@ -36,32 +56,30 @@ class Worker {
     this.#socket = connect({ ...address, noDelay: true }).on("error", () => undefined);
     this.#socket.on("data", (bytes) => {
       reader.parse(bytes);
-      this.#write();
+      this.#socket.write(Buffer.from(this.#answers.splice(0)));
     });
-    this.#answers = [
-      { cmd: "connect", clientId, protocolVersion, clean: false, properties: { sessionExpiryInterval: 600 } },
-    ];
-    this.#write();
+    this.#send({
+      cmd: "connect",
+      clientId,
+      protocolVersion,
+      clean: false,
+      properties: { sessionExpiryInterval: 600 },
+    });
   }
 
-  #write(): void {
-    const options = { protocolVersion: this.#level };
-    this.#socket.write(Buffer.concat(this.#answers.splice(0).map((packet) => generate(packet, options))));
+  #send(packet: Packet): void {
+    this.#socket.write(generate(packet, { protocolVersion: this.#level }));
   }
 
   #heard(packet: Packet): void {
     const { messageId = 1 } = packet;
     if (packet.cmd === "connack" && !packet.sessionPresent) {
-      this.#answers.push({
-        cmd: "subscribe",
-        messageId,
-        subscriptions: [{ topic: this.#filter, qos: this.qos }],
-      });
+      this.#send({ cmd: "subscribe", messageId, subscriptions: [{ topic: this.#filter, qos: this.qos }] });
     } else if (packet.cmd === "suback") this.isSubscribed = true;
     else if (packet.cmd === "publish") this.#work(packet, messageId);
     else if (packet.cmd === "pubrel") {
       this.#held.delete(messageId);
-      this.#answers.push({ cmd: "pubcomp", messageId });
+      this.#answers.push(...acknowledgement(PUBCOMP, messageId));
     }
   }
 
@@ -70,7 +88,8 @@ class Worker {
     if (held === undefined) this.jobs.set(topic, 1 + (this.jobs.get(topic) ?? 0));
     else if (held !== topic) this.mixedUp.push(`${topic} came under the identifier of ${held}`);
     if (this.qos === 2 || topic === "job/0") this.#held.set(messageId, topic);
-    if (topic !== "job/0") this.#answers.push({ cmd: this.qos === 1 ? "puback" : "pubrec", messageId });
+    if (topic !== "job/0")
+      this.#answers.push(...acknowledgement(this.qos === 1 ? PUBACK : PUBREC, messageId));
   }
 }
 
@@ -87,15 +106,7 @@ it("live, shared and retained: every job comes, at QoS 2 once", { timeout: 180_0
   for (const worker of early) worker.connect(server.mqtt);
   await expect.poll(() => early.every(({ isSubscribed }) => isSubscribed), PATIENCE).toBe(true);
 
-  const publisher = await mqtt.connectAsync(`mqtt://127.0.0.1:${server.mqtt.port}`);
-  for (let first = 0; first < JOBS; first += 1_000) {
-    const topics = Array.from(
-      { length: Math.min(1_000, JOBS - first) },
-      (_, index) => `job/${first + index}`,
-    );
-    await Promise.all(topics.map((topic) => publisher.publishAsync(topic, "x", { qos: 2, retain: true })));
-  }
-  await publisher.endAsync();
+  await publishJobs(server.mqtt);
   late.connect(server.mqtt);
   await expect.poll(() => late.jobs.size, PATIENCE).toBeGreaterThan(65_535);
 

@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { PeerMessage } from "../../cluster/base/types.js";
 import { laneOf, type PeerFrame, type RaftFrame, type Transport } from "../../cluster/transport/transport.js";
+import { until } from "../support/until.js";
 
 /** Two transports, "1" and "2", not started yet, and a way to part them. */
 export interface TransportPair {
@@ -56,14 +57,6 @@ function plain(frame: PeerFrame): unknown {
 
 function indexOf(frame: PeerFrame | undefined): number {
   return frame?.kind === "raft" ? frame.message.index : 0;
-}
-
-async function until(condition: () => boolean): Promise<void> {
-  const deadline = Date.now() + 20_000;
-  while (!condition()) {
-    if (Date.now() > deadline) throw new Error("what was awaited did not happen in 20 s");
-    await new Promise((resolve) => setImmediate(resolve));
-  }
 }
 
 export function describeTransport(name: string, connect: () => Promise<TransportPair>): void {

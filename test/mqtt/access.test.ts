@@ -2,9 +2,10 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
 import type { AccessChange } from "../../src/access/model.js";
 import { systemClock } from "../../src/runtime/clock.js";
+import { until } from "../support/until.js";
 import { change, grant, limit, revoke, user } from "../unit/access/changes.js";
 import { publishOf } from "../unit/commands/arbitrary-command.js";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
 import {
   connack,

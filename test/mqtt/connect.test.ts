@@ -1,6 +1,7 @@
 /** CONNECT and CONNACK (MQTT 3.1.1, 3.1 and 3.2), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import {
   bytes,
   connectPacket,

@@ -1,6 +1,7 @@
 /** One live connection a client id, and what else the group ends (MQTT 5.0, 3.1.4, 4.13): who is told what. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
 import { connack, connected, connectPacket, KEPT, subscribePacket } from "./support/v5.js";
 

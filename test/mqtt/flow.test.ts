@@ -2,7 +2,8 @@
 import { connect } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../src/limits.js";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
 
 let server: TestEdge;

@@ -3,7 +3,8 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../src/limits.js";
 import { FIRST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
 import { FakeBroker } from "../support/fake-broker.js";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { packet, RawClient, text, subscribePacket as v3Subscribe } from "./support/raw-client.js";
 import {
   connack,

@@ -1,6 +1,7 @@
 /** CONNECT waits for the group (MQTT 5.0, 3.1.4): what happens meanwhile, and when the group says no, or nothing. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
 import {
   type ConnectOptions,

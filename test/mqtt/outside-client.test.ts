@@ -1,7 +1,8 @@
 /** A client of others: MQTT.js, as applications use it. */
 import mqtt, { type MqttClient } from "mqtt";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 
 let server: TestEdge;
 let clients: MqttClient[];

@@ -4,7 +4,8 @@ import type { Command } from "../../src/commands/command.js";
 import { limits } from "../../src/limits.js";
 import type { CommandResult } from "../../src/state-machine/effects.js";
 import { FakeBroker } from "../support/fake-broker.js";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { publishPacket, RawClient } from "./support/raw-client.js";
 
 /** Answers commands when the test says so, with what it says. */

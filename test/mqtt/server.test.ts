@@ -4,7 +4,8 @@ import { expect, it } from "vitest";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
 import { FatalError } from "../../src/errors.js";
 import { limits } from "../../src/limits.js";
-import { startEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge } from "./support/edge.js";
 import { connectPacket, publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
 
 it("a port that is taken is named, with the flag that changes it", async () => {

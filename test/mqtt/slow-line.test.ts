@@ -1,6 +1,7 @@
 /** Clients whose line takes little at a time: answers come soon, and messages that they do not want any more stay away. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { HeldLine } from "./support/held-line.js";
 import { packet, publishPacket, RawClient, subscribePacket, text } from "./support/raw-client.js";
 

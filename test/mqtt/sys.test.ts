@@ -2,7 +2,7 @@
 import mqtt, { type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
 import { startTestNode, type TestNode } from "../support/test-node.js";
-import { until } from "./support/edge.js";
+import { until } from "../support/until.js";
 
 const SYS_INTERVAL_MS = 40;
 

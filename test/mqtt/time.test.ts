@@ -4,7 +4,8 @@ import { setImmediate } from "node:timers/promises";
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { limits } from "../../src/limits.js";
 import { ManualClock } from "../support/manual-clock.js";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { connectPacket, publishPacket, RawClient } from "./support/raw-client.js";
 
 const CONNECTIONS_MAX = 10;

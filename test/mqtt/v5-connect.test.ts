@@ -1,7 +1,8 @@
 /** CONNECT and CONNACK of MQTT 5.0 (3.1, 3.2), byte for byte, and how a connection ends (3.14, 4.13). */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { ManualClock } from "../support/manual-clock.js";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { bytes, RawClient } from "./support/raw-client.js";
 import { connack, connected, connectPacket, KEPT, publishPacket } from "./support/v5.js";
 

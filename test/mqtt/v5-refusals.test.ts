@@ -3,7 +3,8 @@
  * own tables are longer; here each kind of refusal goes through a running server.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import type { RawClient } from "./support/raw-client.js";
 import { connected, publish, publishPacket, subscribe } from "./support/v5.js";
 

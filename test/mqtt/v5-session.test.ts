@@ -1,6 +1,7 @@
 /** Sessions that outlive their connection (MQTT 5.0, 4.1, 4.4, 4.6), byte for byte. Over one broker: what nodes do among them is tested elsewhere. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
 import { connack, connected, connectPacket, KEPT, publish, publishPacket, subscribe } from "./support/v5.js";
 

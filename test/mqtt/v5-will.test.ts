@@ -1,6 +1,7 @@
 /** Wills of MQTT 5.0 (3.1.2.5, 3.1.3.2): with properties, with a delay, and with a goodbye. */
 import { afterEach, beforeEach, describe, it } from "vitest";
-import { startEdge, type TestEdge, until } from "./support/edge.js";
+import { until } from "../support/until.js";
+import { startEdge, type TestEdge } from "./support/edge.js";
 import { RawClient } from "./support/raw-client.js";
 import { connack, connected, connectPacket, publishPacket, subscribe } from "./support/v5.js";
 

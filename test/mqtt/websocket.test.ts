@@ -4,7 +4,7 @@ import mqtt, { type IDisconnectPacket, type IPublishPacket, type MqttClient } fr
 import { afterAll, afterEach, beforeAll, describe, expect, it, test } from "vitest";
 import { WebSocket } from "ws";
 import { startTestNode, type TestNode } from "../support/test-node.js";
-import { until } from "./support/edge.js";
+import { until } from "../support/until.js";
 import { bytes } from "./support/raw-client.js";
 
 let node: TestNode;

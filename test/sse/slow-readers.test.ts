@@ -83,8 +83,7 @@ describe("a reader that does not read", () => {
     const slow = await stalled("resume");
     for (let i = 0; i < 800; i += 1) await broker.perform(command("resume", i));
     slow.socket.resume();
-    await slow.untilLength(800 * BYTES);
-    const text = await slow.until((received) => received.includes("data: 799 "));
+    const text = await slow.untilWord("data: 799 ");
     const numbers = [...text.matchAll(/data: (\d+) x/g)].map(([, number]) => Number(number));
     expect(numbers).toEqual(Array.from({ length: 800 }, (_, i) => i));
     slow.close();
@@ -97,8 +96,7 @@ describe("a reader that does not read", () => {
     for (let call = 0; call < 2 * HEARTBEATS_PER_PERIOD; call += 1) sink.heartbeat();
     slow.clear();
     slow.socket.resume();
-    await slow.untilLength(500 * BYTES);
-    const text = await slow.until((received) => received.includes("data: 599 "));
+    const text = await slow.untilWord("data: 599 ");
     expect(text).not.toContain(":\n\n\r\n");
     slow.close();
   });
@@ -136,7 +134,7 @@ describe("a reader that does not read retained messages", () => {
     await retain("kept/78", "", 0);
     await retain("kept/79", "second 79 ", 100);
     raw.socket.resume();
-    const text = await raw.untilLast("second 79 ");
+    const text = await raw.untilWord("second 79 ");
     const seen = [...text.matchAll(/"payload":"(\w+ \d+) x/g)].map(([, words]) => words);
     const before = Array.from({ length: 68 }, (_, i) => `first ${i + 10}`);
     expect(seen).toEqual([...before, "second 79"]);

@@ -60,11 +60,16 @@ export class RawConnection {
     return this.text;
   }
 
-  /** Waits until the last two chunks hold a word; many megabytes before it are not looked through for each chunk, as `until` does. */
-  async untilLast(word: string): Promise<string> {
-    while (!Buffer.concat(this.#chunks.slice(-2)).includes(word)) {
-      if (this.#isClosed) throw new Error(`closed after ${this.#length} bytes, without ${word}`);
-      await this.#change();
+  /** Waits for a word. Unlike `until`, it looks through each chunk once, which matters for many megabytes. */
+  async untilWord(word: string): Promise<string> {
+    let tail = "";
+    for (let next = 0; !tail.includes(word); ) {
+      const chunk = this.#chunks[next];
+      if (chunk !== undefined) {
+        tail = tail.slice(-word.length) + chunk.toString("latin1");
+        next += 1;
+      } else if (this.#isClosed) throw new Error(`closed after ${this.#length} bytes, without ${word}`);
+      else await this.#change();
     }
     return this.text;
   }

@@ -5,16 +5,19 @@ import { BaseSequencer, type TestSpecification } from "vitest/node";
 const SLOWEST = [
   "sim/sim.",
   "sim/sim-of-many",
-  "cluster/faults",
   "cluster/open-job",
+  "access/matrix",
+  "cluster/",
   "docs/",
   "sim/",
-  "cli/serve",
+  "cli/",
   "disk-calls/",
   "crash",
 ];
 
-function rank({ moduleId }: TestSpecification): number {
+function rank({ moduleId, project }: TestSpecification): number {
+  // vitest ends a shared process when the next file needs its own, and the loaded and optimised code is lost.
+  if (project.config.isolate) return -1;
   const place = SLOWEST.findIndex((part) => moduleId.includes(`/test/${part}`));
   return place === -1 ? SLOWEST.length : place;
 }

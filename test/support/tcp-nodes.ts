@@ -68,15 +68,6 @@ export async function startPair(
   return { proxy, close };
 }
 
-/** Waits until it holds; at most 10 s. */
-export async function until(condition: () => boolean): Promise<void> {
-  const deadline = Date.now() + 25_000;
-  while (!condition()) {
-    if (Date.now() > deadline) throw new Error("what was awaited did not happen in 10 s");
-    await new Promise((resolve) => setTimeout(resolve, 2));
-  }
-}
-
 /** Some time in which nothing should happen. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));

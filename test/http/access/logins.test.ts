@@ -98,7 +98,7 @@ it("keeps the users of a proxy's connection apart", async () => {
       "Host: x",
       `Authorization: ${name && as(name).authorization}`,
     );
-    expect(await proxy.untilLast("}")).toContain(`HTTP/1.1 ${status}`);
+    expect(await proxy.untilWord("}")).toContain(`HTTP/1.1 ${status}`);
   }
 });
 

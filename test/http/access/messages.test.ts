@@ -16,12 +16,12 @@ const head = (length: number, { authorization } = ANN): string[] => [
 it("a publish is checked before its body is sent, and again when the body has come", async () => {
   const host = await closedHost([grant("ann", "write", "a")]);
   const [bob, ann] = [await RawConnection.open(host.port), await RawConnection.open(host.port)];
-  expect(await bob.sendHead(...head(1, as("bob")), "Expect: 100-continue").untilLast("}")).toMatch(
+  expect(await bob.sendHead(...head(1, as("bob")), "Expect: 100-continue").untilWord("}")).toMatch(
     /^HTTP\/1.1 403/,
   );
-  await ann.sendHead(...head(1), "Expect: 100-continue").untilLast("100 Continue");
+  await ann.sendHead(...head(1), "Expect: 100-continue").untilWord("100 Continue");
   host.change(revoke("ann", "write", "a"));
-  expect(await ann.send("x").untilLast("}")).toContain("not_authorized");
+  expect(await ann.send("x").untilWord("}")).toContain("not_authorized");
   expect(await host.outcome(`${PUBLISH}?ack=none`, ANN)).toBe("not_authorized");
   expect(host.broker.head).toBe(0);
 });
@@ -88,10 +88,10 @@ it("a stream is narrowed, widened by a grant, and ended only by the loss of a ri
 it("the connection of a revoked stream serves the next request", async () => {
   const host = await closedHost([grant("@everyone", "read", "a")]);
   const pooled = await RawConnection.open(host.port);
-  await pooled.sendHead("GET /stream?topic=a HTTP/1.1", "Host: x").untilLast("retry:");
+  await pooled.sendHead("GET /stream?topic=a HTTP/1.1", "Host: x").untilWord("retry:");
   host.change(revoke("@everyone", "read", "a"));
-  await pooled.untilLast("\r\n0\r\n\r\n");
-  expect(await pooled.sendHead("GET /healthz HTTP/1.1", "Host: x").untilLast("}")).toContain('"ok"');
+  await pooled.untilWord("\r\n0\r\n\r\n");
+  expect(await pooled.sendHead("GET /healthz HTTP/1.1", "Host: x").untilWord("}")).toContain('"ok"');
 });
 
 it("a stream ends when the cluster is closed, and when its token expires", async () => {

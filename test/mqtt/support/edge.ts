@@ -78,12 +78,3 @@ export async function startEdge(
   const port = Number(address.slice(address.lastIndexOf(":") + 1));
   return { port, broker, metrics, edge, close: () => edge.stop() };
 }
-
-/** Resolves once `condition` holds; rejects when it does not within 25 seconds: a busy machine is slow, and not wrong. */
-export async function until(condition: () => boolean): Promise<void> {
-  const deadline = Date.now() + 25_000;
-  while (!condition()) {
-    if (Date.now() > deadline) throw new Error(`never came true: ${condition.toString()}`);
-    await new Promise((resolve) => setImmediate(resolve));
-  }
-}

@@ -8,6 +8,8 @@ import type { Edit, Mutant } from "./mutant.js";
 /** The package of the engine: the only one that is ever changed. */
 const SCOPE = "@coaty";
 const PACKAGE = "consensus.raft";
+/** The folders of dist/ that the simulator imports from. */
+const SIMULATED = ["cluster", "common", "load", "src", "test"];
 
 /** Where the simulator of a changed program is, and how to be rid of it. */
 export interface ChangedProgram {
@@ -44,7 +46,11 @@ function apply(base: string, { file, find, replace }: Edit): void {
 export function changedProgram({ edits }: Mutant): ChangedProgram {
   const root = repositoryRoot();
   const base = temporaryDirectory("mutant");
-  cpSync(join(root, "dist"), join(base, "dist"), { recursive: true });
+  for (const folder of SIMULATED)
+    cpSync(join(root, "dist", folder), join(base, "dist", folder), {
+      recursive: true,
+      filter: (path) => !path.endsWith(".map"),
+    });
   cpSync(join(root, "package.json"), join(base, "package.json"));
   provideModules(
     root,

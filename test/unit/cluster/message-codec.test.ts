@@ -4,6 +4,7 @@ import { describe, expect, test } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { EntryKind, PEER_MESSAGE_KINDS, type PeerMessage } from "../../../cluster/base/types.js";
 import { decodeMessage, encodeMessage } from "../../../cluster/transport/message-codec.js";
+import { anyText } from "../../support/any-text.js";
 
 const integer = fc.maxSafeNat();
 const id = fc.stringMatching(/^[1-9][0-9]{0,5}$/);
@@ -43,7 +44,7 @@ const message: fc.Arbitrary<PeerMessage> = fc.record({
   snapshot: fc.option(fc.record({ index: integer, term: integer, confState }), { nil: null }),
   reject: fc.boolean(),
   rejectHint: integer,
-  context: fc.string({ unit: "binary", maxLength: 20 }),
+  context: anyText(20),
 });
 
 /** Entry data compared by content: views and copies are both fine. */

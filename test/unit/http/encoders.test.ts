@@ -6,6 +6,7 @@ import { envelopeJson } from "../../../src/edges/http/envelope.js";
 import { createStreamFormats } from "../../../src/edges/http/stream-formats.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
+import { anyText } from "../../support/any-text.js";
 
 const TOPIC = { id: 1, name: 'a/"b"' };
 const EVERYTHING = new FilterSet([{ filter: "#", qos: 0 }]);
@@ -62,7 +63,7 @@ describe("an envelope", () => {
 
   it("keeps every text exactly, on one line", () => {
     fc.assert(
-      fc.property(fc.string({ unit: "binary" }), (text) => {
+      fc.property(anyText(), (text) => {
         const json = envelopeJson(stored(1, text), "e1");
         expect(JSON.parse(json).payload).toBe(text);
         expect(json).not.toMatch(/[\r\n]/);
@@ -118,7 +119,7 @@ it("a writer takes anything, however it has to grow, and begins again", () => {
   const writer = new ByteWriter();
   const part = fc.oneof(
     fc.string({ unit: "binary-ascii", maxLength: 100 }).map((text) => ["ascii", text] as const),
-    fc.string({ unit: "binary", maxLength: 100 }).map((text) => ["utf8", text] as const),
+    anyText(100).map((text) => ["utf8", text] as const),
     fc.uint8Array({ maxLength: 100_000 }).map((bytes) => ["bytes", bytes] as const),
   );
   fc.assert(

@@ -12,6 +12,7 @@ import {
   writePayload,
   writeRecord,
 } from "../../../src/edges/http/stream-formats.js";
+import { anyText } from "../../support/any-text.js";
 
 function written(write: (writer: ByteWriter) => void): string {
   const writer = new ByteWriter();
@@ -79,7 +80,7 @@ describe("a payload as an event", () => {
 
   it("stands apart from its neighbours", () => {
     fc.assert(
-      fc.property(fc.array(fc.string({ unit: "binary" }), { maxLength: 8 }), (texts) => {
+      fc.property(fc.array(anyText(), { maxLength: 8 }), (texts) => {
         const stream = texts.map((text, at) => payloadEvent(Buffer.from(text), `${at}`)).join("");
         expect(parsed(stream).map(({ id }) => id)).toEqual(texts.map((_text, at) => `${at}`));
       }),

@@ -11,6 +11,7 @@ import {
 } from "../../../src/edges/message-properties.js";
 import { limits } from "../../../src/limits.js";
 import { isPrintable } from "../../../src/topic-names/topic-name.js";
+import { anyText } from "../../support/any-text.js";
 
 const request = (headers: Record<string, string>) => ({ headers }) as Pick<IncomingMessage, "headers">;
 const taken = (headers: Record<string, string>) => readMessageProperties(propertiesOf(request(headers)));
@@ -151,9 +152,7 @@ describe("a record", () => {
 
 describe("an answer's headers", () => {
   it("would publish the message with the same properties", () => {
-    const text = fc
-      .string({ unit: "binary", maxLength: 20 })
-      .filter((it) => it.isWellFormed() && isPrintable(it));
+    const text = anyText(20).filter((it) => it.isWellFormed() && isPrintable(it));
     fc.assert(
       fc.property(
         fc.array(fc.tuple(text, text), { minLength: 1, maxLength: 5 }),

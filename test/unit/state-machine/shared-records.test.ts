@@ -141,12 +141,9 @@ describe("what waits", () => {
             backlog.add(waiting(next));
             model.push(next);
           }
-          const out: number[] = [];
-          for (let i = 0; i < taken && model.length > 0; i += 1) {
-            expect(backlog.first?.position).toBe(model[0]);
-            out.push(backlog.shift()?.position ?? 0);
-            expect(out.at(-1)).toBe(model.shift());
-          }
+          const out = model.splice(0, taken);
+          const given = out.flatMap(() => [backlog.first?.position, backlog.shift()?.position]);
+          expect(given.join()).toBe(out.flatMap((position) => [position, position]).join());
           const returned = [...new Set(back)]
             .map((at) => out[at])
             .filter((position) => position !== undefined);

@@ -10,7 +10,8 @@ import {
 } from "../../../../cluster/transport/frame-codec.js";
 import { AcceptorHandshake } from "../../../../cluster/transport/handshake.js";
 import { acceptTls, bindingOf } from "../../../../cluster/transport/peer-tls.js";
-import { makePeer, pause, type TestPeer, until } from "../../../support/tcp-nodes.js";
+import { makePeer, pause, type TestPeer } from "../../../support/tcp-nodes.js";
+import { until } from "../../../support/until.js";
 
 let server: Server;
 let port: number;

@@ -3,7 +3,8 @@ import { afterEach, expect, test } from "vitest";
 import { PeerNames } from "../../../../cluster/transport/peer-names.js";
 import type { HostAddresses, Resolve } from "../../../../cluster/transport/peer-sockets.js";
 import type { PeerFrame } from "../../../../cluster/transport/transport.js";
-import { addressOf, makePeer, type TestPeer, until } from "../../../support/tcp-nodes.js";
+import { addressOf, makePeer, type TestPeer } from "../../../support/tcp-nodes.js";
+import { until } from "../../../support/until.js";
 
 /** The system looks up no more names than this at a time; the others wait. */
 const AT_A_TIME = 2;

@@ -11,7 +11,8 @@ import {
 } from "../../../../cluster/transport/frame-codec.js";
 import { DialerHandshake, type HandshakeSelf } from "../../../../cluster/transport/handshake.js";
 import { HANDSHAKES_MAX } from "../../../../cluster/transport/transport-options.js";
-import { addressOf, makePeer, startPair, type TestPeer, until } from "../../../support/tcp-nodes.js";
+import { addressOf, makePeer, startPair, type TestPeer } from "../../../support/tcp-nodes.js";
+import { until } from "../../../support/until.js";
 
 const SELF: HandshakeSelf = {
   id: "3",

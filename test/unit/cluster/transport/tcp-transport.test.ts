@@ -4,7 +4,8 @@ import { afterEach, describe, expect, test } from "vitest";
 import type { PeerFrame, RaftFrame } from "../../../../cluster/transport/transport.js";
 import type { Ticker } from "../../../../cluster/transport/transport-options.js";
 import { systemClock } from "../../../../src/runtime/clock.js";
-import { addressOf, makePeer, pause, startPair, type TestPeer, until } from "../../../support/tcp-nodes.js";
+import { addressOf, makePeer, pause, startPair, type TestPeer } from "../../../support/tcp-nodes.js";
+import { until } from "../../../support/until.js";
 
 const closers: (() => Promise<void>)[] = [];
 

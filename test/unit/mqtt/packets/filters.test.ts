@@ -91,7 +91,7 @@ describe("filters", () => {
   });
 
   it("more than any client may have are refused", () => {
-    const filters = Array.from({ length: limits.packetFiltersMax + 1 }, () => bytes("00 01 'a' 00"));
+    const filters = new Array<Buffer>(limits.packetFiltersMax + 1).fill(bytes("00 01 'a' 00"));
     const refusal = { code: "too_many_subscriptions", reason: 0x97 };
     expect(subscribe(4, Buffer.concat([bytes("00 01"), ...filters]))).toEqual(refusal);
     expect(subscribe(4, Buffer.concat([bytes("00 01"), ...filters.slice(1)]))).not.toHaveProperty("code");
