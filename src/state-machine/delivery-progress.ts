@@ -83,12 +83,13 @@ export class PassProgress extends DeliveryProgress implements RetainedPass {
     const isNotBelow = (other: number): boolean => other >= position;
     if (done[firstIndex(done, isNotBelow)] === position) return false;
     const index = firstIndex(gone, isNotBelow);
-    this.gone = Object.freeze([...gone.slice(0, index), position, ...gone.slice(index)]);
+    // Copied first: V8 slices a frozen array on a slow path.
+    this.gone = Object.freeze([...gone].toSpliced(index, 0, position));
     return true;
   }
 
   /** Drops the highest position from `gone`. */
   forgetGone(): void {
-    this.gone = this.gone.length <= 1 ? NONE : Object.freeze(this.gone.slice(0, -1));
+    this.gone = this.gone.length <= 1 ? NONE : Object.freeze([...this.gone].slice(0, -1));
   }
 }
