@@ -7,6 +7,7 @@ import { DialerHandshake } from "../../cluster/transport/handshake.js";
 import { EnvelopeEncoder } from "../../src/commands/codec/encode.js";
 import { startTestNode, type TestNode } from "../support/test-node.js";
 import { until } from "../support/until.js";
+import { publishOf } from "../unit/commands/arbitrary-command.js";
 
 const PEER = { singleNode: true, peerHost: "127.0.0.1", peerPort: 0 };
 
@@ -26,12 +27,7 @@ afterEach(async () => {
 function envelope(payload: string): Buffer {
   const encoder = new EnvelopeEncoder(0);
   encoder.begin("2", 1);
-  const message = {
-    ...{ payload: Buffer.from(payload), contentType: "", qos: 1 as const, retain: false },
-    ...{ expiresAtMs: 0, properties: new Uint8Array(0) },
-  };
-  const publish = { kind: "publish", topic: "a", messages: [message], autoCreate: true } as const;
-  encoder.add({ ...publish, idempotency: null, publisher: 0, receipt: null });
+  encoder.add(publishOf("a", payload));
   return Buffer.from(encoder.finish(1, Date.now()));
 }
 

@@ -3,8 +3,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { SegmentLog } from "../../cluster/log/segment-log.js";
+import { seededRandom } from "../../load/lib/support.js";
 import { emptyLogImage, MemoryLog } from "../support/memory-log.js";
-import { SimulatedDisk, seededRandom } from "../support/simulated-disk.js";
+import { SimulatedDisk } from "../support/simulated-disk.js";
 import { describeLogStore } from "./log-store.contract.js";
 
 describeLogStore("in memory", async () => {

@@ -4,9 +4,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, it } from "vitest";
 import { FileSnapshotStore } from "../../cluster/log/file-snapshot-store.js";
+import { seededRandom } from "../../load/lib/support.js";
 import { turnOfLoop } from "../support/memory-group.js";
 import { type MemorySnapshotImage, MemorySnapshotStore } from "../support/memory-snapshot-store.js";
-import { SimulatedDisk, seededRandom } from "../support/simulated-disk.js";
+import { SimulatedDisk } from "../support/simulated-disk.js";
 import { marker } from "./log-store.contract.js";
 import { describeSnapshotStore } from "./snapshot-store.contract.js";
 

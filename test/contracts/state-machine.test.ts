@@ -14,6 +14,7 @@ import type { StateStore } from "../../src/store/state-store.js";
 import { MemorySnapshotStore } from "../support/memory-snapshot-store.js";
 import { MemoryStateStore } from "../support/memory-state-store.js";
 import { MemoryMessageStore } from "../support/memory-store.js";
+import { publishOf } from "../unit/commands/arbitrary-command.js";
 import { describeStateMachine, type StateMachineUnderTest } from "./state-machine.contract.js";
 
 const cleanups: (() => Promise<unknown>)[] = [];
@@ -64,24 +65,7 @@ function replicas(
       sequence += 1;
       const encoder = new EnvelopeEncoder();
       encoder.begin("1", sequence);
-      const payload = Buffer.from(text);
-      const message = {
-        payload,
-        contentType: "",
-        qos: 1,
-        retain: false,
-        expiresAtMs: 0,
-        properties: new Uint8Array(0),
-      } as const;
-      encoder.add({
-        kind: "publish",
-        topic: "t",
-        messages: [message],
-        autoCreate: true,
-        idempotency: null,
-        publisher: 0,
-        receipt: null,
-      });
+      encoder.add(publishOf("t", text));
       return encoder.finish(1, sequence);
     },
     async texts(machine) {

@@ -1,9 +1,9 @@
 /** The group over HTTP: status, members, leadership; reads that wait for the group; positions; what a group without a leader answers. */
 import { afterEach, beforeEach, describe, expect, it, test } from "vitest";
-import type { OutgoingMessage } from "../../src/commands/command.js";
 import { expectProblem, jsonOf } from "../support/answers.js";
 import { type HttpHost, startHttpHost } from "../support/http-edge-host.js";
 import { StreamClient } from "../support/stream-client.js";
+import { publishOf } from "../unit/commands/arbitrary-command.js";
 
 let host: HttpHost;
 beforeEach(async () => {
@@ -22,23 +22,7 @@ const send = (method: string, path: string, body?: unknown): Promise<Response> =
 
 /** As if another node had taken it and this one had only now applied it. */
 async function publishBehind(topic: string): Promise<string> {
-  const message: OutgoingMessage = {
-    payload: Buffer.from("x"),
-    contentType: "",
-    qos: 1,
-    retain: true,
-    expiresAtMs: 0,
-    properties: new Uint8Array(0),
-  };
-  await host.broker.perform({
-    kind: "publish",
-    topic,
-    messages: [message],
-    autoCreate: true,
-    idempotency: null,
-    publisher: 0,
-    receipt: null,
-  });
+  await host.broker.perform(publishOf(topic, "x", {}, { retain: true }));
   return host.broker.eventId(host.broker.head);
 }
 

@@ -5,6 +5,7 @@ import { expectProblem, jsonOf } from "../support/answers.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-edge-host.js";
 import { parsedResponse, RawConnection } from "../support/raw-http.js";
 import { StreamClient } from "../support/stream-client.js";
+import { publishOf } from "../unit/commands/arbitrary-command.js";
 
 const hosts: HttpHost[] = [];
 async function host(...args: Parameters<typeof startHttpHost>): Promise<HttpHost> {
@@ -256,25 +257,7 @@ describe("starting and stopping", () => {
     const raw = await RawConnection.open(port);
     await raw.sendHead("GET /topics/a/stream HTTP/1.1", "Host: x").until((text) => text.includes("retry:"));
     raw.socket.pause();
-    const message = {
-      payload: Buffer.alloc(900_000),
-      contentType: "",
-      qos: 1,
-      retain: false,
-      expiresAtMs: 0,
-      properties: new Uint8Array(0),
-    } as const;
-    for (let i = 0; i < 12; i += 1) {
-      await broker.perform({
-        kind: "publish",
-        topic: "a",
-        messages: [message],
-        autoCreate: true,
-        idempotency: null,
-        publisher: 0,
-        receipt: null,
-      });
-    }
+    for (let i = 0; i < 12; i += 1) await broker.perform(publishOf("a", "\0".repeat(900_000)));
     await edge.stop();
     await expect.poll(() => edge.connectionsOpen).toBe(0);
     raw.close();

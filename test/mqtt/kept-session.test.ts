@@ -129,7 +129,7 @@ describe("its subscriptions", () => {
 
   it("past their ceiling (3.9.3: quota)", async () => {
     await server.close();
-    server = await startEdge({ broker: new FakeBroker(undefined, undefined, FIRST_BEHAVIOUR) });
+    server = await startEdge({ broker: new FakeBroker(undefined, FIRST_BEHAVIOUR) });
     client = await connected(server.port, "c", KEPT);
     const many = Array.from(
       { length: limits.subscriptionsPerConnectionMax },

@@ -1,6 +1,6 @@
 /**
  * Bytes that no client may send: the connection ends, the reason is counted, and everybody else is served as before. Each row names
- * the clause of MQTT 3.1.1 that it breaks.
+ * the clause of MQTT 3.1.1 that it breaks. The decoders' own tables are in test/unit/mqtt/packets.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../src/limits.js";
@@ -64,48 +64,8 @@ describe("as the first packet", () => {
       "malformed_packet",
     ],
     [
-      "will QoS without a will (MQTT-3.1.2-13)",
-      "10 0e 00 04 'MQTT' 04 0a 00 3c 00 02 'ab'",
-      "malformed_packet",
-    ],
-    [
-      "will QoS 3 (MQTT-3.1.2-14)",
-      "10 14 00 04 'MQTT' 04 1e 00 3c 00 02 'ab' 00 01 't' 00 01 'w'",
-      "malformed_packet",
-    ],
-    [
-      "will retain without a will (MQTT-3.1.2-15)",
-      "10 0e 00 04 'MQTT' 04 22 00 3c 00 02 'ab'",
-      "malformed_packet",
-    ],
-    [
-      "a password without a user name (MQTT-3.1.2-22)",
-      "10 11 00 04 'MQTT' 04 42 00 3c 00 02 'ab' 00 01 'p'",
-      "malformed_packet",
-    ],
-    [
-      "a user name that is promised and missing (MQTT-3.1.2-19)",
-      "10 0e 00 04 'MQTT' 04 82 00 3c 00 02 'ab'",
-      "malformed_packet",
-    ],
-    [
-      "a client id that is not UTF-8 (MQTT-1.5.3-1)",
-      "10 0e 00 04 'MQTT' 04 02 00 3c 00 02 c3 28",
-      "malformed_packet",
-    ],
-    [
       "a client id with an encoded surrogate (MQTT-1.5.3-1)",
       "10 0f 00 04 'MQTT' 04 02 00 3c 00 03 ed a0 80",
-      "malformed_packet",
-    ],
-    [
-      "a client id with NUL (MQTT-1.5.3-2)",
-      "10 0e 00 04 'MQTT' 04 02 00 3c 00 02 'a' 00",
-      "malformed_packet",
-    ],
-    [
-      "a user name that is not UTF-8 (MQTT-3.1.3-11)",
-      "10 11 00 04 'MQTT' 04 82 00 3c 00 02 'ab' 00 01 ff",
       "malformed_packet",
     ],
     [
@@ -125,7 +85,6 @@ describe("as the first packet", () => {
     ],
     ["a client id beyond the packet's end", "10 0e 00 04 'MQTT' 04 02 00 3c 00 09 'ab'", "malformed_packet"],
     ["bytes after the last field", "10 0f 00 04 'MQTT' 04 02 00 3c 00 02 'ab' 00", "malformed_packet"],
-    ["CONNECT that stops after its name", "10 06 00 04 'MQTT'", "malformed_packet"],
     ["CONNECT without a body", "10 00", "malformed_packet"],
     ["five bytes of remaining length (2.2.3)", "10 80 80 80 80 01", "malformed_packet"],
     ["a CONNECT above 64 KiB, refused by its header alone", "10 81 80 04", "packet_too_large"],
@@ -144,13 +103,8 @@ describe("from a connected client", () => {
     ["type 0, by its first byte alone (2.2.1)", "0a", "protocol_violation"],
     ["type 15 (2.2.1)", "f0 00", "malformed_packet"],
     ["CONNACK, which servers send (2.2.1)", "20 02 00 00", "protocol_violation"],
-    ["SUBACK, which servers send (2.2.1)", "90 03 00 01 00", "protocol_violation"],
-    ["UNSUBACK, which servers send (2.2.1)", "b0 02 00 01", "protocol_violation"],
-    ["PINGRESP, which servers send (2.2.1)", "d0 00", "protocol_violation"],
     ["PINGREQ with reserved flags (MQTT-2.2.2-2)", "c1 00", "malformed_packet"],
     ["PINGREQ with a body (3.12)", "c0 01 00", "malformed_packet"],
-    ["DISCONNECT with reserved flags (MQTT-3.14.1-1)", "e1 00", "malformed_packet"],
-    ["DISCONNECT with a body (3.14)", "e0 01 00", "malformed_packet"],
     ["PUBACK with reserved flags (MQTT-2.2.2-2)", "42 02 00 01", "malformed_packet"],
     ["PUBACK with packet id 0 (MQTT-2.3.1-1)", "40 02 00 00", "protocol_violation"],
     ["PUBACK that is too short (3.4)", "40 01 00", "malformed_packet"],
@@ -170,16 +124,10 @@ describe("from a connected client", () => {
       "malformed_packet",
     ],
     ["PUBLISH with a topic beyond its end", "30 03 00 05 'a'", "malformed_packet"],
-    ["PUBLISH without room for a topic length", "30 01 00", "malformed_packet"],
     ["PUBLISH without a body", "30 00", "malformed_packet"],
     ["PUBLISH at QoS 1 without room for a packet id", "32 04 00 01 'a' 00", "malformed_packet"],
-    ["SUBSCRIBE with flags 0 (MQTT-3.8.1-1)", "80 06 00 01 00 01 'a' 00", "malformed_packet"],
-    ["SUBSCRIBE with packet id 0 (MQTT-2.3.1-1)", "82 06 00 00 00 01 'a' 00", "malformed_packet"],
-    ["SUBSCRIBE without a filter (MQTT-3.8.3-3)", "82 02 00 01", "malformed_packet"],
     ["SUBSCRIBE without a packet id", "82 01 00", "malformed_packet"],
     ["SUBSCRIBE without a body", "82 00", "malformed_packet"],
-    ["SUBSCRIBE at QoS 3 (MQTT-3-8.3-4)", "82 06 00 01 00 01 'a' 03", "malformed_packet"],
-    ["SUBSCRIBE with reserved QoS bits (MQTT-3-8.3-4)", "82 06 00 01 00 01 'a' 04", "malformed_packet"],
     ["SUBSCRIBE whose last filter has no QoS", "82 05 00 01 00 01 'a'", "malformed_packet"],
     ["SUBSCRIBE whose filter goes beyond its end", "82 06 00 01 00 05 'a' 00", "malformed_packet"],
     [
@@ -193,9 +141,7 @@ describe("from a connected client", () => {
     ["SUBSCRIBE with an empty filter (MQTT-4.7.3-1)", "82 05 00 01 00 00 00", "malformed_packet"],
     ["SUBSCRIBE with a control character (1.5.3)", "82 07 00 01 00 02 'a' 07 00", "malformed_packet"],
     ["SUBSCRIBE with a filter with NUL (MQTT-1.5.3-2)", "82 07 00 01 00 02 'a' 00 00", "malformed_packet"],
-    ["UNSUBSCRIBE with flags 0 (MQTT-3.10.1-1)", "a0 05 00 01 00 01 'a'", "malformed_packet"],
     ["UNSUBSCRIBE with packet id 0 (MQTT-2.3.1-1)", "a2 05 00 00 00 01 'a'", "malformed_packet"],
-    ["UNSUBSCRIBE without a filter (MQTT-3.10.3-2)", "a2 02 00 01", "malformed_packet"],
     [
       "UNSUBSCRIBE with a filter that is not UTF-8 (MQTT-3.10.3-1)",
       "a2 06 00 01 00 02 c3 28",

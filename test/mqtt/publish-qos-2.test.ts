@@ -263,7 +263,7 @@ describe("5.0, a session that is kept, when the broker takes nothing", () => {
 
   it("one that a full session has no room for is refused, and the connection goes on: only its client can make room", async () => {
     await server.close();
-    server = await startEdge({ broker: new FakeBroker(undefined, undefined, FIRST_BEHAVIOUR) });
+    server = await startEdge({ broker: new FakeBroker(undefined, FIRST_BEHAVIOUR) });
     const lost = await connected(server.port, "publisher", KEPT);
     const full = Array.from({ length: limits.unreleasedMax }, (_, i) =>
       publishPacket("a", "x", { id: i + 1, qos: 2 }),

@@ -1,6 +1,7 @@
 /** SUBSCRIBE, UNSUBSCRIBE and what they bring (MQTT 3.1.1, 3.8 to 3.11 and 4.7), byte for byte. */
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { limits } from "../../src/limits.js";
+import { publishOf } from "../unit/commands/arbitrary-command.js";
 import { startEdge, type TestEdge } from "./support/edge.js";
 import { publishPacket, RawClient, subscribePacket } from "./support/raw-client.js";
 
@@ -153,15 +154,7 @@ describe("what is delivered", () => {
       properties: new Uint8Array(0),
     };
     const messages = [expired, fresh, expired];
-    await server.broker.perform({
-      kind: "publish",
-      topic: "a",
-      messages,
-      autoCreate: true,
-      idempotency: null,
-      publisher: 0,
-      receipt: null,
-    });
+    await server.broker.perform(publishOf("a", "", { messages }));
     await client.expect("30 06 00 01 'a' 'new'");
     await client.expectNothing();
     expect(server.metrics.of("messagesOut")).toBe(1);
@@ -254,27 +247,8 @@ describe("topics", () => {
   it("a topic that is deleted and made again in one breath loses nothing", async () => {
     await server.broker.perform({ kind: "create-topic", topic: "a", retention: {}, ifMissing: false });
     await subscribe(1, 0, "a");
-    const message = {
-      payload: Buffer.from("y"),
-      contentType: "",
-      qos: 0,
-      retain: false,
-      expiresAtMs: 0,
-      properties: new Uint8Array(0),
-    } as const;
     const removed = server.broker.perform({ kind: "delete-topic", topic: "a" });
-    server.broker.submit(
-      {
-        kind: "publish",
-        topic: "a",
-        messages: [message],
-        autoCreate: true,
-        idempotency: null,
-        publisher: 0,
-        receipt: null,
-      },
-      () => undefined,
-    );
+    server.broker.submit(publishOf("a", "y", {}, { qos: 0 }), () => undefined);
     await removed;
     await client.expect("30 04 00 01 'a' 'y'");
   });

@@ -57,19 +57,6 @@ it("a CONNECT that keeps coming over a slow line is let in, however slowly", asy
   line.destroy();
 });
 
-it("one that never ends is cut off", async () => {
-  const line = stranger();
-  line.push(Buffer.from("10ffff03", "hex"));
-  for (let ms = 0; ms < limits.connectMsMax; ms += 20_000) {
-    expect(server.metrics.of("refused connect_timeout")).toBe(0);
-    line.push(Buffer.of(0));
-    await setImmediate();
-    clock.advance(20_000);
-  }
-  expect(server.metrics.of("refused connect_timeout")).toBe(1);
-  line.destroy();
-});
-
 it("strangers who say nothing keep nobody out: while many wait each has five seconds", async () => {
   const full = CONNECTIONS_MAX + limits.handshakesMax;
   const lines = Array.from({ length: full }, stranger);

@@ -5,7 +5,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, test } from "vite
 import { WebSocket } from "ws";
 import { startTestNode, type TestNode } from "../support/test-node.js";
 import { until } from "../support/until.js";
-import { bytes } from "./support/raw-client.js";
+import { bytes, connectPacket } from "./support/raw-client.js";
 
 let node: TestNode;
 beforeAll(async () => {
@@ -28,11 +28,6 @@ async function open(port = node.httpPort): Promise<{ socket: WebSocket; messages
   return { socket, messages, all: () => Buffer.concat(messages).toString("hex") };
 }
 
-/** CONNECT of 3.1.1 with a clean session and no keep-alive. */
-function connectPacket(id: string): Buffer {
-  const rest = bytes(`00 04 'MQTT' 04 02 00 00 00 ${id.length.toString(16).padStart(2, "0")} '${id}'`);
-  return Buffer.concat([Buffer.from([0x10, rest.length]), rest]);
-}
 const CONNACK = "20020000";
 
 const disconnected = (client: MqttClient): Promise<IDisconnectPacket> =>

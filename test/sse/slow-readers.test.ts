@@ -1,11 +1,11 @@
 /** Readers that do not read: what waits for them is bounded, nobody else waits, and who reads on gets everything. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import type { PublishCommand } from "../../src/commands/command.js";
 import { HEARTBEATS_PER_PERIOD } from "../../src/edges/http/stream.js";
 import type { SubscribeRequest, SubscriberSink, Subscription } from "../../src/topics/subscriber.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-edge-host.js";
 import { RawConnection } from "../support/raw-http.js";
 import { StreamClient } from "../support/stream-client.js";
+import { publishOf } from "../unit/commands/arbitrary-command.js";
 
 /** Lets a test see the sinks of the edge. */
 class WatchedBroker extends HttpTestBroker {
@@ -26,27 +26,7 @@ afterAll(() => host.close());
 
 const BYTES = 16 * 1024;
 
-function command(topic: string, number: number): PublishCommand {
-  const payload = Buffer.alloc(BYTES, "x");
-  payload.write(`${number} `);
-  const message = {
-    payload,
-    contentType: "",
-    qos: 1,
-    retain: false,
-    expiresAtMs: 0,
-    properties: new Uint8Array(0),
-  } as const;
-  return {
-    kind: "publish",
-    topic,
-    messages: [message],
-    autoCreate: true,
-    idempotency: null,
-    publisher: 0,
-    receipt: null,
-  };
-}
+const command = (topic: string, number: number) => publishOf(topic, `${number} `.padEnd(BYTES, "x"));
 
 /** A stream whose socket is not read. */
 async function stalled(topic: string): Promise<RawConnection> {

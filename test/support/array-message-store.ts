@@ -35,6 +35,11 @@ export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecen
     this.trimmed.set(topicId, Math.max(through, this.trimmed.get(topicId) ?? 0));
   }
 
+  trimmedThrough(topics: TopicSelection, after: number): number {
+    const trims = [...this.trimmed].filter(([id, through]) => through > after && selects(topics, id));
+    return Math.max(0, ...trims.map(([, through]) => through));
+  }
+
   forget(topicId: number): void {
     this.#forgotten.add(topicId);
   }

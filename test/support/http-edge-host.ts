@@ -3,52 +3,20 @@
  * disk), for what a whole node cannot be told to do: refuse, hold commits, trim, be not ready.
  */
 
-import type { Readiness, TopicView } from "../../src/broker.js";
 import { createHttpEdge, type HttpEdge, type HttpEdgeOptions } from "../../src/edges/http/server.js";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
 import { Meters } from "../../src/overview/meters.js";
 import { Overview } from "../../src/overview/overview.js";
-import { EventIds } from "../../src/replica/event-id.js";
-import { type Clock, systemClock } from "../../src/runtime/clock.js";
+import { systemClock } from "../../src/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/runtime/logger.js";
 import { createMetrics } from "../../src/runtime/metrics.js";
 import { FakeBroker } from "./fake-broker.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { plainGate } from "./gate.js";
 
-/** The tests' broker with the event ids of a node, topic counts, and a readiness in the test's hand. */
+/** The tests' broker at today's date, which HTTP answers show. */
 export class HttpTestBroker extends FakeBroker {
-  ready: Readiness = { ready: true };
-  readonly #ids = new EventIds(0, { streamTag: "test", formerTags: [] });
-
-  constructor(clock: Clock = systemClock, metrics = createMetrics()) {
-    super(clock, metrics);
-    this.timeMs = Date.now();
-  }
-
-  override eventId(position: number): string {
-    return this.#ids.format(position);
-  }
-
-  override positionOf(eventId: string): number {
-    return this.#ids.parse(eventId, this.head);
-  }
-
-  override readiness(): Readiness {
-    return this.ready;
-  }
-
-  override topic(name: string): TopicView | undefined {
-    const topic = super.topic(name);
-    if (topic === undefined) return undefined;
-    const kept = this.store.messages.filter((message) => message.topic.id === topic.id);
-    const bytes = kept.reduce((sum, message) => sum + message.payload.length, 0);
-    return { ...topic, messages: kept.length, bytes };
-  }
-
-  override nowMs(): number {
-    return this.timeMs;
-  }
+  override timeMs = Date.now();
 }
 
 export interface HttpHost {

@@ -4,6 +4,7 @@
  */
 import { dirname } from "node:path";
 import type { Disk, DiskFile, DiskMode } from "../../common/disk.js";
+import { seededRandom } from "../../load/lib/support.js";
 
 /**
  * `EIO`, `ENOSPC`: the call fails. `torn`: a write reaches the disk in part and fails, other calls fail. `short`: a write takes half
@@ -66,17 +67,6 @@ function overwritten(content: Buffer, change: Change): Buffer<ArrayBuffer> {
   content.copy(grown);
   bytes.copy(grown, position);
   return grown;
-}
-
-/** A small seeded generator (mulberry32). */
-export function seededRandom(seed: number): () => number {
-  let state = seed >>> 0;
-  return () => {
-    state = (state + 0x6d2b79f5) >>> 0;
-    let mixed = Math.imul(state ^ (state >>> 15), state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
-  };
 }
 
 export class SimulatedDisk implements Disk {

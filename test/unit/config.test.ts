@@ -1,6 +1,8 @@
 /** The configuration: flag beats variable beats file; what is wrong is one line that says which, where and why. */
+
+import { readFileSync } from "node:fs";
 import { describe, expect, it, test } from "vitest";
-import { configurationPage, settingsHelp } from "../../src/config/help.js";
+import { settingRows, settingsHelp } from "../../src/config/help.js";
 import { isLoopback } from "../../src/config/hosts.js";
 import { nearestWord } from "../../src/config/nearest.js";
 import { SETTINGS, settingKeys, variableOf } from "../../src/config/settings.js";
@@ -327,7 +329,15 @@ describe("the nearest word", () => {
 
 describe("the table", () => {
   it("writes docs/configuration.md (vitest -u writes it anew)", async () => {
-    await expect(configurationPage()).toMatchFileSnapshot("../../docs/configuration.md");
+    const code = (text: string): string => text && `\`${text}\``;
+    const table = settingRows().map(({ flag, variable, fileKey, defaultText, expected, help }) => {
+      const cells = [...[flag, variable, fileKey, defaultText].map(code), expected, help];
+      return `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |\n`;
+    });
+    const page = readFileSync("docs/configuration.md", "utf8");
+    const rows = /(^\| `--.*\n)+/m;
+    expect(page).toMatch(rows);
+    await expect(page.replace(rows, () => table.join(""))).toMatchFileSnapshot("../../docs/configuration.md");
   });
 
   it("writes help with every flag", () => {

@@ -56,10 +56,6 @@ export class ByteWriter {
     this.#bytes.copy(target, at, 0, this.#length);
   }
 
-  toBuffer(): Buffer {
-    return Buffer.from(this.#bytes.subarray(0, this.#length));
-  }
-
   #ensure(more: number): void {
     const needed = this.#length + more;
     if (needed <= this.#bytes.length) return;

@@ -8,7 +8,8 @@ import { ClusterError } from "../../../cluster/base/errors.js";
 import { EMPTY_CONF_STATE, type Entry, EntryKind, type SnapshotMeta } from "../../../cluster/base/types.js";
 import { END_MARK_NAME } from "../../../cluster/log/end-mark.js";
 import { SegmentLog } from "../../../cluster/log/segment-log.js";
-import { SimulatedDisk, seededRandom } from "../../support/simulated-disk.js";
+import { seededRandom } from "../../../load/lib/support.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { damaged } from "../damage.js";
 import { must, type Target } from "../target.js";
 

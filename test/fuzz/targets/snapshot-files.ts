@@ -8,7 +8,8 @@ import { EMPTY_CONF_STATE, type SnapshotMeta } from "../../../cluster/base/types
 import { FileSnapshotStore } from "../../../cluster/log/file-snapshot-store.js";
 import { parseJson } from "../../../cluster/log/snapshot-meta.js";
 import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import { SimulatedDisk, seededRandom } from "../../support/simulated-disk.js";
+import { seededRandom } from "../../../load/lib/support.js";
+import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { damaged } from "../damage.js";
 import { must, type Target } from "../target.js";
 

@@ -12,7 +12,7 @@ import type {
   SubscriptionOptions,
   Will,
 } from "../../../src/commands/command.js";
-import { FatalError } from "../../../src/errors.js";
+import { fatalCodeOf } from "../../support/fatal-code.js";
 
 const safeNumber = fc.maxSafeNat();
 const payload = fc.uint8Array({ maxLength: 40 }).map((bytes) => Buffer.from(bytes));
@@ -180,13 +180,7 @@ export function envelopeOf(...commands: Command[]): Envelope {
 
 /** The code of the error that decoding gives, or "none". */
 export function codeOf(bytes: Uint8Array): string {
-  try {
-    decodeEnvelope(bytes);
-    return "none";
-  } catch (error) {
-    if (error instanceof FatalError) return error.code;
-    throw error;
-  }
+  return fatalCodeOf(() => decodeEnvelope(bytes));
 }
 
 /** The bytes of a whole envelope, from a fresh encoder unless one is given. */

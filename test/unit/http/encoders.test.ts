@@ -132,7 +132,9 @@ it("a writer takes anything, however it has to grow, and begins again", () => {
       const expected = Buffer.concat(
         parts.map(([, value]) => Buffer.from(value as Uint8Array | string as string)),
       );
-      expect(writer.toBuffer().equals(expected)).toBe(true);
+      const written = Buffer.alloc(writer.length);
+      writer.copyTo(written, 0);
+      expect(written).toEqual(expected);
     }),
     { numRuns: 50 },
   );

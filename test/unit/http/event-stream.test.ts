@@ -17,7 +17,9 @@ import { anyText } from "../../support/any-text.js";
 function written(write: (writer: ByteWriter) => void): string {
   const writer = new ByteWriter();
   write(writer);
-  return writer.toBuffer().toString("utf8");
+  const bytes = Buffer.alloc(writer.length);
+  writer.copyTo(bytes, 0);
+  return bytes.toString("utf8");
 }
 
 function parsed(text: string): EventSourceMessage[] {

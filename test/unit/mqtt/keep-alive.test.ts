@@ -49,11 +49,6 @@ it("is none while the server does not read", () => {
   expect(silences).toEqual([12_000]);
 });
 
-it("is never any at keep-alive 0", () => {
-  const { clock } = create(0);
-  expect(clock.nextTimerMs).toBeNull();
-});
-
 it("ends with the connection", () => {
   const { clock, keepAlive, silences } = create(2);
   keepAlive.stop();

@@ -1,12 +1,10 @@
-/** Publishes that wait for commit: acknowledged in order, bounded in number and bytes. */
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
 import type { AckType } from "../../../src/edges/mqtt/packets/acknowledgement.js";
 import { LEVEL_3_1_1, LEVEL_5, PacketType } from "../../../src/edges/mqtt/packets/protocol.js";
 import { Reason } from "../../../src/edges/mqtt/packets/reason-codes.js";
 import { type PublishAnswer, PublishWindow } from "../../../src/edges/mqtt/publish-window.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
+import { collect } from "../../support/garbage.js";
 
 const DONE: CommandResult = { kind: "done" };
 const FAILED: CommandResult = { kind: "failed", code: "disk_full" };
@@ -137,8 +135,6 @@ describe("of MQTT 5", () => {
 });
 
 it("holds no answer that was given, though a publish is always under way", async () => {
-  setFlagsFromString("--expose-gc");
-  const collect = runInNewContext("gc") as () => void;
   const given: WeakRef<PublishAnswer>[] = [];
   const { window } = create(10, 1_000, () => {
     const answer = { reason: Reason.QuotaExceeded, reasonString: "" };

@@ -4,6 +4,7 @@ import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
 import { Submitter } from "../../../src/replica/submitter.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ManualClock } from "../../support/manual-clock.js";
+import { publishOf } from "../commands/arbitrary-command.js";
 
 describe("A proposer whose proposals get lost", () => {
   let clock: ManualClock;
@@ -52,29 +53,10 @@ describe("A proposer whose proposals get lost", () => {
   }
 
   function submit(text: string): void {
-    const message = {
-      payload: Buffer.from(text),
-      contentType: "",
-      qos: 1,
-      retain: false,
-      expiresAtMs: 0,
-      properties: new Uint8Array(0),
-    } as const;
-    submitter.submit(
-      {
-        kind: "publish",
-        topic: "t",
-        autoCreate: true,
-        idempotency: null,
-        publisher: 0,
-        receipt: null,
-        messages: [message],
-      },
-      (result) => {
-        if (result.kind === "published") answers.push(`${text}@${result.firstOffset}`);
-        else if (result.kind === "failed") answers.push(`${text}:${result.code}`);
-      },
-    );
+    submitter.submit(publishOf("t", text), (result) => {
+      if (result.kind === "published") answers.push(`${text}@${result.firstOffset}`);
+      else if (result.kind === "failed") answers.push(`${text}:${result.code}`);
+    });
   }
 
   /** Commits some of what was sent, by place, and loses the rest. */

@@ -6,6 +6,7 @@ import type { ErrorCode } from "../../../src/errors.js";
 import { Submitter, type SubmitterOptions } from "../../../src/replica/submitter.js";
 import type { Clock } from "../../../src/runtime/clock.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { publishOf } from "../commands/arbitrary-command.js";
 
 /** Tasks wait until the script lets them run. */
 class ScriptedClock implements Clock {
@@ -29,20 +30,7 @@ class ScriptedClock implements Clock {
   }
 }
 
-function publish(text: string, topic = "t"): Command {
-  const payload = Buffer.from(text);
-  return {
-    kind: "publish",
-    topic,
-    autoCreate: true,
-    idempotency: null,
-    publisher: 0,
-    receipt: null,
-    messages: [
-      { payload, contentType: "", qos: 1, retain: false, expiresAtMs: 0, properties: new Uint8Array(0) },
-    ],
-  };
-}
+const publish = (text: string, topic = "t"): Command => publishOf(topic, text);
 
 describe("Submitter", () => {
   let clock: ScriptedClock;

@@ -1,20 +1,11 @@
 /** The rules that all nodes decide by: they change for all at one entry, and a node that does not know them stops. */
 import { expect, it } from "vitest";
-import { FatalError } from "../../../src/errors.js";
 import { limits } from "../../../src/limits.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { fatalCodeOf } from "../../support/fatal-code.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver } from "./driver.js";
-
-function codeOf(task: () => unknown): string {
-  try {
-    task();
-    return "none";
-  } catch (error) {
-    return error instanceof FatalError ? error.code : String(error);
-  }
-}
 
 it("a group begins with the first, adopts another for ever, and never goes back", () => {
   const driver = new Driver();
@@ -37,14 +28,16 @@ it("until then the state has the bytes of the first release", () => {
 it("a node that does not know the group's behaviour stops, by the log and by its store", () => {
   const driver = new Driver();
   const next = NEWEST_BEHAVIOUR + 1;
-  expect(codeOf(() => driver.apply({ kind: "adopt-behaviour", behaviour: next }))).toBe("command_version");
+  expect(fatalCodeOf(() => driver.apply({ kind: "adopt-behaviour", behaviour: next }))).toBe(
+    "command_version",
+  );
   driver.apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR });
   driver.checkpoint();
   const records = driver.records().map(({ key, value }) => {
     if (key !== "m") return { key, value };
     return { key, value: Buffer.concat([value.subarray(0, -1), Buffer.of(next)]) };
   });
-  expect(codeOf(() => Machine.load(records))).toBe("store_version");
+  expect(fatalCodeOf(() => Machine.load(records))).toBe("store_version");
 });
 
 it("since the second there is more room for retained messages", () => {

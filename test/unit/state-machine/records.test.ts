@@ -1,7 +1,6 @@
 /** The state as records: the bytes of version 1 stay as they are, each change is given once, and damage stops the node. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { FatalError } from "../../../src/errors.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import {
   RECORD_VERSION,
@@ -10,6 +9,7 @@ import {
   RECORD_VERSION_NAMED,
 } from "../../../src/state-machine/records.js";
 import { readGolden } from "../../golden/read-golden.js";
+import { fatalCodeOf } from "../../support/fatal-code.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { Driver, START_MS } from "./driver.js";
 import { firstGoldenDriver, goldenDriver, goneDriver, listedDriver, upkeptDriver } from "./golden-state.js";
@@ -27,13 +27,7 @@ const hex = (records: readonly StateRecord[]): string[] =>
 
 /** The code of the error that loading gives, or "none". */
 function codeOf(records: readonly StateRecord[]): string {
-  try {
-    Machine.load(records);
-    return "none";
-  } catch (error) {
-    if (error instanceof FatalError) return error.code;
-    throw error;
-  }
+  return fatalCodeOf(() => Machine.load(records));
 }
 
 describe("records of version 1", () => {

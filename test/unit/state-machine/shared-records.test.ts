@@ -1,12 +1,12 @@
 /** Shares as records: the bytes of version 2 stay as they are, damage stops the node; and the backlog, whose chunks are records of their own. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { FatalError } from "../../../src/errors.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import { RecordBatch } from "../../../src/state-machine/record-batch.js";
 import { SharedBacklog, type Waiting } from "../../../src/state-machine/shared-backlog.js";
 import { decodeWaiting } from "../../../src/state-machine/shared-records.js";
 import { readGolden } from "../../golden/read-golden.js";
+import { fatalCodeOf } from "../../support/fatal-code.js";
 import { ShareScript } from "./share-script.js";
 
 /** Two shares; members that hold something of every kind, and one that holds nothing; what waits, with and without a holder. */
@@ -36,13 +36,7 @@ const goldenRecords = (): StateRecord[] =>
 
 /** The code of the error that loading gives, or "none". */
 function codeOf(records: readonly StateRecord[]): string {
-  try {
-    Machine.load(records);
-    return "none";
-  } catch (error) {
-    if (error instanceof FatalError) return error.code;
-    throw error;
-  }
+  return fatalCodeOf(() => Machine.load(records));
 }
 
 const changed = (key: string, change: (value: Buffer) => Uint8Array): StateRecord[] =>

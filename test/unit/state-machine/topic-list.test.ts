@@ -1,10 +1,8 @@
-/** Topics in name order, page by page, while topics come and go. */
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { Command } from "../../../src/commands/command.js";
 import { type Topic, TopicList } from "../../../src/state-machine/topics.js";
+import { collect } from "../../support/garbage.js";
 import { Driver } from "./driver.js";
 
 const create = (topic: string): Command => ({
@@ -44,8 +42,6 @@ describe("listing topics", () => {
   });
 
   it("keeps nothing of topics that come and go while nobody asks for them", async () => {
-    setFlagsFromString("--expose-gc");
-    const collect = runInNewContext("gc") as () => void;
     const list = new TopicList();
     const pass = (id: number): WeakRef<Topic> => {
       const ref = { id, name: `t${id}` };

@@ -1,10 +1,8 @@
-/** The trie against a scan of all filters, and its memory. */
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { filterMatches } from "../../../src/topic-names/topic-name.js";
 import { TopicTrie } from "../../../src/topic-names/topic-trie.js";
+import { collect } from "../../support/garbage.js";
 import { seededRandom } from "../../support/seeded-random.js";
 
 // Few letters, so that filters and names meet; empty levels and `$` among them.
@@ -120,8 +118,6 @@ describe("a filter costs little more than its text", () => {
 });
 
 function heapBytes(): number {
-  setFlagsFromString("--expose-gc");
-  const collect = runInNewContext("gc") as () => void;
   collect();
   collect();
   return process.memoryUsage().heapUsed;

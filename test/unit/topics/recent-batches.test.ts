@@ -1,10 +1,8 @@
-/** What is kept in memory for those a little behind, and that it is bounded. */
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
 import { describe, expect, test } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import { KeptBatches, RecentBatches } from "../../../src/topics/recent-batches.js";
 import { DeliveryBatch } from "../../../src/topics/subscriber.js";
+import { collect } from "../../support/garbage.js";
 import { Bench, CountingEncoder, filterSet, RecordingSink } from "./fan-out-bench.js";
 
 const ALL = filterSet("#");
@@ -192,8 +190,6 @@ describe("bytes that are right only for a time", () => {
 });
 
 test("stalled subscribers hold nothing alive but what the recent batches may hold", async () => {
-  setFlagsFromString("--expose-gc");
-  const collect = runInNewContext("gc") as () => void;
   const bench = new Bench({ recentBatchBytesMax: 50_000 });
   const stalled = Array.from({ length: 20 }, () => {
     const sink = new RecordingSink();

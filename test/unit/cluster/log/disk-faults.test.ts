@@ -4,7 +4,8 @@
  */
 import { describe, expect, it } from "vitest";
 import { SegmentLog } from "../../../../cluster/log/segment-log.js";
-import { type FaultKind, SimulatedDisk, seededRandom } from "../../../support/simulated-disk.js";
+import { seededRandom } from "../../../../load/lib/support.js";
+import { type FaultKind, SimulatedDisk } from "../../../support/simulated-disk.js";
 import { comparable, contentsOf, NOTHING, type Outcome, runScript, script } from "./log-scenario.js";
 
 const SEGMENT_BYTES = 4096;

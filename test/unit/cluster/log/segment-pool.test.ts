@@ -1,7 +1,8 @@
 /** Spares for segments to come, on a disk without room for one: each try fills it to the brim, so there are few. */
 import { expect, it } from "vitest";
 import { SegmentPool } from "../../../../cluster/log/segment-pool.js";
-import { SimulatedDisk, seededRandom } from "../../../support/simulated-disk.js";
+import { seededRandom } from "../../../../load/lib/support.js";
+import { SimulatedDisk } from "../../../support/simulated-disk.js";
 
 /** Lets a spare be filled, or fail. */
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));

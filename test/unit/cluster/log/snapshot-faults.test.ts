@@ -3,9 +3,10 @@ import { crc32 } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { FileSnapshotStore } from "../../../../cluster/log/file-snapshot-store.js";
 import { encodeManifest } from "../../../../cluster/log/snapshot-manifest.js";
+import { seededRandom } from "../../../../load/lib/support.js";
 import { marker } from "../../../contracts/log-store.contract.js";
 import { contentOf } from "../../../contracts/snapshot-store.contract.js";
-import { type FaultKind, SimulatedDisk, seededRandom } from "../../../support/simulated-disk.js";
+import { type FaultKind, SimulatedDisk } from "../../../support/simulated-disk.js";
 
 const DIR = "/data/snapshots";
 

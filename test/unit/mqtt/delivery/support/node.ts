@@ -1,33 +1,10 @@
-/**
- * A node for tests of delivery: the production state machine and topic brokers over an array of messages, on a clock in hand. Instead of a log there
- * is a list of what was submitted: the test says when it is committed, and whether the node lives to see it.
- */
-import type {
-  AccessListener,
-  Broker,
-  NodeFigures,
-  NodeStatus,
-  Readiness,
-  TopicView,
-} from "../../../../../src/broker.js";
 import type { Command, OutgoingMessage } from "../../../../../src/commands/command.js";
 import type { ErrorCode } from "../../../../../src/errors.js";
-import { AccessEvents } from "../../../../../src/replica/edge-events.js";
-import { figuresOf } from "../../../../../src/replica/local-broker.js";
 import { NEWEST_BEHAVIOUR } from "../../../../../src/state-machine/behaviour.js";
-import type {
-  CommandResult,
-  Effect,
-  SharedItem,
-  StoredMessage,
-  TopicRef,
-} from "../../../../../src/state-machine/effects.js";
+import type { CommandResult, SharedItem } from "../../../../../src/state-machine/effects.js";
 import { Machine } from "../../../../../src/state-machine/machine.js";
-import type { Session } from "../../../../../src/state-machine/session-view.js";
-import type { ReadPage } from "../../../../../src/store/message-store.js";
-import type { FilterSet } from "../../../../../src/topics/filter-set.js";
-import { type FanoutLimits, TopicBrokers } from "../../../../../src/topics/registry.js";
-import type { SubscribeRequest, Subscription } from "../../../../../src/topics/subscriber.js";
+import type { FanoutLimits } from "../../../../../src/topics/registry.js";
+import { ArrayBroker, adoptBehaviour, type SessionEffect } from "../../../../support/array-broker.js";
 import { ArrayMessageStore } from "../../../../support/array-message-store.js";
 import { ManualClock } from "../../../../support/manual-clock.js";
 import { ROOMY } from "../../../topics/fan-out-bench.js";
@@ -44,9 +21,7 @@ export class Replicated {
   }
 
   adopt(behaviour: number): void {
-    const index = this.machine.appliedIndex + 1;
-    const commands = [{ kind: "adopt-behaviour" as const, behaviour }];
-    this.machine.apply({ origin: "leader", incarnation: index, sequence: 1, timeMs: 0, commands }, index);
+    adoptBehaviour(this.machine, behaviour);
   }
 }
 
@@ -55,10 +30,8 @@ interface Pending {
   readonly done: (result: CommandResult) => void;
 }
 
-export class TestNode implements Broker {
-  readonly #accessEvents = new AccessEvents();
+export class TestNode extends ArrayBroker {
   readonly state: Replicated;
-  readonly brokers: TopicBrokers;
   /** What was submitted and is not committed, oldest first. */
   pending: Pending[] = [];
   /** What every command is refused with. */
@@ -77,26 +50,10 @@ export class TestNode implements Broker {
   #isCommitAsked = false;
 
   constructor(state: Replicated, limits: Partial<FanoutLimits> = {}) {
+    super(state, { ...ROOMY, ...limits });
     this.state = state;
     state.lives += 1;
     this.#name = `n${state.lives}`;
-    const { machine, store, clock } = state;
-    this.brokers = new TopicBrokers({
-      store,
-      topics: {
-        byName: (name) => machine.topicByName(name),
-        byId: (id) => machine.topicById(id),
-        all: () => machine.allTopics(),
-        endedThrough: ({ filters }) => machine.pastThrough(filters.map(({ filter }) => filter)),
-      },
-      clock,
-      head: () => store.lastPosition,
-      metrics: { deliverySeconds: { observe: () => undefined } },
-      onError: (error) => {
-        throw error;
-      },
-      limits: { ...ROOMY, ...limits },
-    });
   }
 
   submit(command: Command, done: (result: CommandResult) => void): void {
@@ -162,110 +119,6 @@ export class TestNode implements Broker {
     return result.lastPosition;
   }
 
-  get saturated(): boolean {
-    return false;
-  }
-
-  onceDrained(): void {}
-
-  topic(): TopicView | undefined {
-    return undefined;
-  }
-
-  topics(): readonly TopicView[] {
-    return [];
-  }
-
-  retained(filters: FilterSet, expiredToo = false): readonly StoredMessage[] {
-    const atMs = expiredToo ? 0 : this.nowMs();
-    return this.state.machine.retainedMatching(
-      filters.filters.map(({ filter }) => filter),
-      atMs,
-    );
-  }
-
-  history(): Promise<ReadPage> {
-    throw new Error("not asked for here");
-  }
-
-  get head(): number {
-    return this.state.store.lastPosition;
-  }
-
-  eventId(position: number): string {
-    return String(position);
-  }
-
-  positionOf(eventId: string): number {
-    return Number(eventId);
-  }
-
-  subscribe(request: SubscribeRequest): Subscription {
-    return this.brokers.subscribe(request);
-  }
-
-  get access() {
-    return this.state.machine.access;
-  }
-
-  listenToAccess(listener: AccessListener): void {
-    this.#accessEvents.listen(listener);
-  }
-
-  get behaviour(): number {
-    return this.state.machine.behaviour;
-  }
-
-  session(number: number): Session | undefined {
-    return this.state.machine.session(number);
-  }
-
-  sessionOf(clientId: string): Session | undefined {
-    return this.state.machine.sessionOf(clientId);
-  }
-
-  sessions(after: number, limit: number): readonly Session[] {
-    return this.state.machine.sessions(after, limit);
-  }
-
-  listenToSessions(): void {}
-
-  messageAt(topicId: number, position: number): StoredMessage | null | Promise<StoredMessage | null> {
-    const query = { topics: { ids: [topicId] }, after: position - 1, through: position };
-    const page = this.state.store.readRecent({ ...query, messagesMax: 1, bytesMax: 1 });
-    if (page !== null) return page.messages[0] ?? null;
-    return this.state.store
-      .read({ ...query, messagesMax: 1, bytesMax: 1 })
-      .then(({ messages }) => messages[0] ?? null);
-  }
-
-  trimmedThrough(): number {
-    return Math.max(0, ...this.state.store.trimmed.values());
-  }
-
-  otherNode(): string | null {
-    return null;
-  }
-
-  readiness(): Readiness {
-    return { ready: true };
-  }
-
-  figures(): NodeFigures {
-    return figuresOf(this.state.machine, () => ({ messages: 0, bytes: 0 }));
-  }
-
-  status(): NodeStatus {
-    return {
-      nodeId: this.#name,
-      leaderId: this.#name,
-      term: 1,
-      commitIndex: 0,
-      appliedIndex: 0,
-      members: [],
-    };
-  }
-
   nowMs(): number {
     return this.state.clock.nowMs();
   }
@@ -290,24 +143,12 @@ export class TestNode implements Broker {
       this.onApplied(command, result, head);
       if (result.kind === "published") head = Math.max(head, result.lastPosition);
     }
-    this.#accessEvents.notice(this.access);
-    for (const effect of applied.effects) this.#perform(effect);
+    this.carryOut(applied.effects);
     return applied.results;
   }
 
-  #perform(effect: Effect): void {
-    if (effect.kind === "append") {
-      this.state.store.append(effect.messages);
-      this.brokers.publish(effect.messages);
-    } else if (effect.kind === "topic-created") this.brokers.topicCreated(effect.topic);
-    else if (effect.kind === "topic-deleted") this.#deleted(effect.topic);
-    else if (effect.kind === "topic-ended") this.brokers.topicEnded(effect.topic);
-    else if (effect.kind === "shared-assigned") this.members.get(effect.session)?.(effect.items);
+  protected tellSession(effect: SessionEffect): void {
+    if (effect.kind === "shared-assigned") this.members.get(effect.session)?.(effect.items);
     else this.onDisplaced(effect.session, effect.epoch);
-  }
-
-  #deleted(topic: TopicRef): void {
-    this.state.store.forget(topic.id);
-    this.brokers.topicDeleted(topic);
   }
 }

@@ -1,0 +1,96 @@
+/** The production broker, state machine and topic brokers over an array of messages. A subclass stands in for the log. */
+
+import type { Readiness } from "../../src/broker.js";
+import type { Command } from "../../src/commands/command.js";
+import { limits } from "../../src/limits.js";
+import { AccessEvents } from "../../src/replica/edge-events.js";
+import { EventIds } from "../../src/replica/event-id.js";
+import { LocalBroker } from "../../src/replica/local-broker.js";
+import type { Done } from "../../src/replica/submitter.js";
+import { topicsOf } from "../../src/replica/topic-directory.js";
+import type { Clock } from "../../src/runtime/clock.js";
+import type { Effect } from "../../src/state-machine/effects.js";
+import type { Machine } from "../../src/state-machine/machine.js";
+import { type FanoutLimits, TopicBrokers } from "../../src/topics/registry.js";
+import type { ArrayMessageStore } from "./array-message-store.js";
+
+interface Parts {
+  readonly machine: Machine;
+  readonly store: ArrayMessageStore;
+  readonly clock: Clock;
+}
+
+export type SessionEffect = Extract<Effect, { readonly session: number }>;
+
+export function adoptBehaviour(machine: Machine, behaviour: number): void {
+  const index = machine.appliedIndex + 1;
+  const commands = [{ kind: "adopt-behaviour" as const, behaviour }];
+  machine.apply({ origin: "leader", incarnation: index, sequence: 1, timeMs: 0, commands }, index);
+}
+
+export abstract class ArrayBroker extends LocalBroker {
+  readonly machine: Machine;
+  readonly store: ArrayMessageStore;
+  readonly brokers: TopicBrokers;
+  /** The answers of `otherNode` and `readiness`. */
+  elsewhere: string | null = null;
+  ready: Readiness = { ready: true };
+  readonly #accessEvents: AccessEvents;
+
+  constructor({ machine, store, clock }: Parts, fanout: FanoutLimits = limits) {
+    const accessEvents = new AccessEvents();
+    const ids = new EventIds(0, { streamTag: "test", formerTags: [] });
+    const brokers = new TopicBrokers({
+      store,
+      topics: topicsOf(() => machine),
+      clock,
+      head: () => store.lastPosition,
+      metrics: { deliverySeconds: { observe: () => undefined } },
+      onError: (error) => {
+        throw error;
+      },
+      limits: fanout,
+    });
+    super({
+      replica: { machine, accessEvents },
+      store,
+      brokers,
+      submitter: { submit: () => undefined, saturated: false, onceDrained: () => undefined },
+      sessions: { listen: () => undefined },
+      presence: { otherNode: () => this.elsewhere },
+      eventIds: () => ids,
+      readiness: () => this.ready,
+      status: () => ({ nodeId: "1", leaderId: "1", term: 1, commitIndex: 0, appliedIndex: 0, members: [] }),
+      nowMs: () => this.nowMs(),
+      historyBytesMax: 1_000_000,
+      topicsMax: Number.POSITIVE_INFINITY,
+    });
+    this.machine = machine;
+    this.store = store;
+    this.brokers = brokers;
+    this.#accessEvents = accessEvents;
+  }
+
+  abstract override submit(command: Command, done: Done): void;
+  abstract override nowMs(): number;
+  protected abstract tellSession(effect: SessionEffect): void;
+
+  /** Carries out the effects of an applied entry, as the replica does. */
+  protected carryOut(effects: readonly Effect[]): void {
+    this.#accessEvents.notice(this.access);
+    for (const effect of effects) {
+      if (effect.kind === "append") {
+        this.store.append(effect.messages);
+        this.brokers.publish(effect.messages);
+      } else if (effect.kind === "topic-created") {
+        this.brokers.topicCreated(effect.topic);
+      } else if (effect.kind === "topic-deleted") {
+        this.store.forget(effect.topic.id);
+        this.brokers.topicDeleted(effect.topic);
+      } else if (effect.kind === "topic-ended") {
+        this.store.forget(effect.topic.id);
+        this.brokers.topicEnded(effect.topic);
+      } else this.tellSession(effect);
+    }
+  }
+}

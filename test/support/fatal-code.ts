@@ -1,0 +1,12 @@
+/** The code of the `FatalError` that a task throws, or "none". */
+import { FatalError } from "../../src/errors.js";
+
+export function fatalCodeOf(task: () => unknown): string {
+  try {
+    task();
+    return "none";
+  } catch (error) {
+    if (error instanceof FatalError) return error.code;
+    throw error;
+  }
+}

@@ -1,0 +1,6 @@
+/** A full garbage collection, for tests of what stays in memory. */
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+
+setFlagsFromString("--expose-gc");
+export const collect = runInNewContext("gc") as () => void;
