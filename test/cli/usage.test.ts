@@ -38,7 +38,7 @@ test.each([
   ["pub a b --key 1\n2", "flag --key: must be text without control characters"],
   ["sub", "sub needs a FILTER"],
   ["sub a --format xml", "flag --format: must be one of payload, json"],
-  ["sub a --format %t %z", 'flag --format: "%z" stands for nothing'],
+  ["sub a --format %t,%z", 'flag --format: "%z" stands for nothing'],
   ["sub a --from latest", "flag --from: earliest, or"],
   ["sub a --fromm 1", "did you mean --from?"],
   ["topics", "topics needs one of ls, create, show, delete"],
