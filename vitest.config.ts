@@ -2,10 +2,15 @@ import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
 import { SlowestFirst } from "./test/support/slowest-first.js";
 
-/** Replaces modules by others (`vi.mock`): other files must not see them. */
-const MOCKS = ["test/unit/mqtt/delivery/exactly-once.test.ts"];
-/** Measures the memory of its own process. */
-const FUZZ = ["test/fuzz/**/*.test.ts"];
+/** Files that need a process of their own. */
+const APART = [
+  // Replaces modules (`vi.mock`).
+  "test/unit/mqtt/delivery/exactly-once.test.ts",
+  // Measure the memory of their process.
+  "test/fuzz/**/*.test.ts",
+  // Holds the syntax trees of all sources, which every later garbage collection would walk.
+  "test/tidy.test.ts",
+];
 /** They need more than Node, and have commands of their own. */
 const ELSEWHERE = ["test/browser/**", "test/deploy/**", "test/install/**"];
 
@@ -31,10 +36,10 @@ export default defineConfig({
           name: "together",
           isolate: false,
           include: ["test/**/*.test.ts"],
-          exclude: [...ELSEWHERE, ...MOCKS, ...FUZZ],
+          exclude: [...ELSEWHERE, ...APART],
         },
       },
-      { extends: true, test: { name: "apart", include: [...MOCKS, ...FUZZ] } },
+      { extends: true, test: { name: "apart", include: APART } },
     ],
   },
 });

@@ -1,43 +1,7 @@
 #!/usr/bin/env node
-/** The entry point: runs the command, and turns an error into one line and an exit code. */
-import { ConfigError } from "../errors.js";
-import { version } from "../runtime/version.js";
-import { ClientFailure } from "./base/failure.js";
-import { endOnBrokenOutput, endWith, note, noteFailure } from "./base/output.js";
-import { commandNamed, help, refuseLateCommand } from "./help.js";
-
-/** 0: success; 1: failure; 2: wrong usage. */
-async function main(argv: readonly string[]): Promise<number> {
-  const [word = "serve", ...rest] = argv;
-  if (word === "--help" || word === "-h") return help([]);
-  if (word === "--version" || word === "-v" || word === "version") {
-    process.stdout.write(`${version()}\n`);
-    return 0;
-  }
-  if (word === "help") return help(rest);
-  if (word.startsWith("-")) {
-    refuseLateCommand(argv);
-    return await main(["serve", ...argv]);
-  }
-  const command = commandNamed(word);
-  const asksForHelp = rest.slice(0, endOfFlags(rest)).some((flag) => flag === "--help" || flag === "-h");
-  return asksForHelp ? help([word]) : await command.run(rest);
-}
-
-function endOfFlags(argv: readonly string[]): number {
-  const end = argv.indexOf("--");
-  return end === -1 ? argv.length : end;
-}
-
-function failed(error: unknown): number {
-  if (error instanceof ConfigError) {
-    note(error.message);
-    return 2;
-  }
-  if (error instanceof ClientFailure) noteFailure(error);
-  else note(`internal: ${error instanceof Error ? error.message.replaceAll("\n", " ") : String(error)}`);
-  return 1;
-}
+/** The entry point. */
+import { endOnBrokenOutput, endWith } from "./base/output.js";
+import { runProgram } from "./program.js";
 
 endOnBrokenOutput();
-await endWith(await main(process.argv.slice(2)).catch(failed));
+await endWith(await runProgram(process.argv.slice(2)));

@@ -1,7 +1,8 @@
 /** `jangada cluster`: the status of a lone real node; everything else against a stand-in that shows the requests. */
 import { describe, expect, it, onTestFinished, test } from "vitest";
 import { startTestNode } from "../support/test-node.js";
-import { json, node, problem, run } from "./support.js";
+import { run } from "./in-process.js";
+import { json, node, problem } from "./support.js";
 
 const GROUP = {
   nodeId: "2",

@@ -1,27 +1,43 @@
 /** A command of the program within the test's own process, which saves a start for each. */
 import { vi } from "vitest";
 import { commandNamed } from "../../src/cli/help.js";
+import { runProgram } from "../../src/cli/program.js";
 import { splitLine } from "../../src/cli/shell-words.js";
+import type { Outcome, RunOptions } from "./support.js";
 
 export interface Said {
   readonly out: string;
   readonly notes: string;
 }
 
-/** Runs with only these `JANGADA_` variables, and rejects with the command's failure. One at a time. */
+/** Rejects with the command's failure. */
 export async function jangada(line: string, env: Record<string, string>): Promise<Said> {
   const [word = "", ...args] = splitLine(`${line} `).words;
+  const { stdout, stderr } = await captured(() => commandNamed(word).run(args), env);
+  return { out: stdout.toString(), notes: stderr };
+}
+
+/** Like `run` of support.ts, for commands that use neither standard input nor signals. */
+export function run(args: readonly string[], { env = {} }: Pick<RunOptions, "env"> = {}): Promise<Outcome> {
+  return captured(() => runProgram(args), env);
+}
+
+/** Runs with only these `JANGADA_` variables. One at a time. */
+async function captured(
+  command: () => number | Promise<number>,
+  env: Record<string, string>,
+): Promise<Outcome> {
   for (const name of Object.keys({ ...process.env, ...env }))
     if (name.startsWith("JANGADA_")) vi.stubEnv(name, env[name]);
   const spies = [process.stdout, process.stderr].map((stream) =>
     vi.spyOn(stream, "write").mockReturnValue(true),
   );
   try {
-    await commandNamed(word).run(args);
+    const code = await command();
     const [out = "", notes = ""] = spies.map(({ mock }) =>
       mock.calls.map(([text]) => Buffer.from(text)).join(""),
     );
-    return { out, notes };
+    return { code, signal: null, stdout: Buffer.from(out), stderr: notes };
   } finally {
     for (const spy of spies) spy.mockRestore();
     vi.unstubAllEnvs();

@@ -2,7 +2,8 @@
 import mqtt from "mqtt";
 import { describe, expect, it, test } from "vitest";
 import { startTestNode } from "../support/test-node.js";
-import { json, node, problem, run } from "./support.js";
+import { run } from "./in-process.js";
+import { json, node, problem } from "./support.js";
 
 const session = (clientId: string, more: object = {}): object => ({
   clientId,

@@ -1,6 +1,7 @@
 /** `jangada topics` against a stand-in: requests and output, page after page. */
 import { describe, expect, it, test } from "vitest";
-import { json, node, problem, run } from "./support.js";
+import { run } from "./in-process.js";
+import { json, node, problem } from "./support.js";
 
 const topic = (name: string, more: object = {}): object => ({
   name,

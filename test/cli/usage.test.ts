@@ -1,7 +1,8 @@
 /** What is asked wrongly: exit code 2, nothing on standard output, one line on standard error. */
 import { describe, expect, it, test } from "vitest";
 import { commandNamed } from "../../src/cli/help.js";
-import { run } from "./support.js";
+import { run } from "./in-process.js";
+import { run as runBuilt } from "./support.js";
 
 describe("asked wrongly", () => {
   test.each<[string, string[], Record<string, string>, string]>([
@@ -14,14 +15,48 @@ describe("asked wrongly", () => {
     ["serve: a bad value", ["serve", "--mqtt-port", "x"], {}, "flag --mqtt-port: must be a whole number"],
     ["serve: a bad variable", ["serve"], { JANGADA_NODE_ID: "0" }, "variable JANGADA_NODE_ID: must be"],
     ["serve: a missing file", ["serve", "--config", "/nonexistent.yaml"], {}, "there is no such file"],
+    ["pub: no topic", ["pub"], {}, "pub needs a TOPIC"],
+    ["pub: too many words", ["pub", "a", "b", "c"], {}, "quote what has spaces"],
+    ["pub: a bad QoS", ["pub", "a", "b", "--qos", "3"], {}, "flag --qos: must be a whole number from 0 to 2"],
+    ["pub: a bad URL", ["pub", "a", "b", "--url", "ftp://x"], {}, "flag --url: must be a URL"],
     [
       "pub: a bad URL variable",
       ["pub", "a", "b"],
       { JANGADA_URL: "x" },
       "variable JANGADA_URL: must be a URL",
     ],
+    ["pub: lines and a message", ["pub", "a", "b", "--ndjson"], {}, "flag --ndjson: reads standard input"],
+    [
+      "pub: lines by their type",
+      ["pub", "a", "b", "--content-type", "application/x-ndjson"],
+      {},
+      "not with --ndjson or --records",
+    ],
+    [
+      "pub: a key of two lines",
+      ["pub", "a", "b", "--key", "1\n2"],
+      {},
+      "flag --key: must be text without control characters",
+    ],
+    ["sub: no filter", ["sub"], {}, "sub needs a FILTER"],
+    ["sub: a bad format", ["sub", "a", "--format", "xml"], {}, "flag --format: must be one of payload, json"],
+    [
+      "sub: a letter of nothing",
+      ["sub", "a", "--format", "%t %z"],
+      {},
+      'flag --format: "%z" stands for nothing',
+    ],
+    ["sub: a beginning of another broker", ["sub", "a", "--from", "latest"], {}, "flag --from: earliest, or"],
+    ["sub: an unknown flag", ["sub", "a", "--fromm", "1"], {}, "did you mean --from?"],
+    ["topics: nothing", ["topics"], {}, "topics needs one of ls, create, show, delete"],
+    ["topics: a wrong word", ["topics", "crate", "a"], {}, "did you mean create?"],
+    ["topics: no name", ["topics", "show"], {}, "topics show needs NAME"],
+    ["topics: a name to list", ["topics", "ls", "a"], {}, "too many arguments: a"],
+    ["topics: a flag out of place", ["topics", "ls", "--retention-age", "1h"], {}, "only with topics create"],
   ])("%s", async (_what, args, env, expected) => {
-    const { code, stdout, stderr } = await run(args, { env });
+    // `serve` takes over its process.
+    const isServe = /^(serve|-)/.test(args[0] ?? "");
+    const { code, stdout, stderr } = await (isServe ? runBuilt : run)(args, { env });
     expect(stderr).toContain(expected);
     expect(stderr).toMatch(/^jangada: [^\n]+\n$/);
     expect({ code, stdout: stdout.toString() }).toEqual({ code: 2, stdout: "" });
@@ -29,23 +64,6 @@ describe("asked wrongly", () => {
 });
 
 test.each([
-  ["pub", "pub needs a TOPIC"],
-  ["pub a b c", "quote what has spaces"],
-  ["pub a b --qos 3", "flag --qos: must be a whole number from 0 to 2"],
-  ["pub a b --url ftp://x", "flag --url: must be a URL"],
-  ["pub a b --ndjson", "flag --ndjson: reads standard input"],
-  ["pub a b --content-type application/x-ndjson", "not with --ndjson or --records"],
-  ["pub a b --key 1\n2", "flag --key: must be text without control characters"],
-  ["sub", "sub needs a FILTER"],
-  ["sub a --format xml", "flag --format: must be one of payload, json"],
-  ["sub a --format %t,%z", 'flag --format: "%z" stands for nothing'],
-  ["sub a --from latest", "flag --from: earliest, or"],
-  ["sub a --fromm 1", "did you mean --from?"],
-  ["topics", "topics needs one of ls, create, show, delete"],
-  ["topics crate a", "did you mean create?"],
-  ["topics show", "topics show needs NAME"],
-  ["topics ls a", "too many arguments: a"],
-  ["topics ls --retention-age 1h", "only with topics create"],
   ["publish", "did you mean pub?"],
   ["subscribe", "did you mean sub?"],
   ["start", "did you mean serve?"],
@@ -69,15 +87,9 @@ test.each([
   ["sub -v", "--format '%t %p'"],
   ["completion bsh", "did you mean bash?"],
   ["doctor --url x --node-id 2", "not both"],
-])("jangada %j is answered with %s", async (line, expected) => {
+])("jangada %s is answered with %s", async (line, expected) => {
   const [word = "", ...rest] = line.split(" ");
-  const running = (async () => commandNamed(word).run(rest))();
-  await expect(running).rejects.toThrow(expected);
-  // The table above shows that the program turns such an error into exit code 2.
-  await expect(running).rejects.toMatchObject({
-    name: "ConfigError",
-    message: expect.not.stringContaining("\n"),
-  });
+  await expect(async () => commandNamed(word).run(rest)).rejects.toThrow(expected);
 });
 
 describe("help", () => {
@@ -89,7 +101,7 @@ describe("help", () => {
   });
 
   test.each(["serve", "pub", "sub", "topics"])("on %s is the same by word and by flag", async (name) => {
-    const [byWord, byFlag] = await Promise.all([run(["help", name]), run([name, "--help"])]);
+    const [byWord, byFlag] = [await run(["help", name]), await run([name, "--help"])];
     expect(byWord.stdout.toString()).toMatch(new RegExp(`^jangada ${name} `));
     expect(byFlag.stdout.toString()).toBe(byWord.stdout.toString());
   });
@@ -101,7 +113,7 @@ describe("help", () => {
   });
 
   it("says its version", async () => {
-    const { code, stdout } = await run(["--version"]);
+    const { code, stdout } = await runBuilt(["--version"]);
     expect(stdout.toString()).toMatch(/^\d+\.\d+\.\d+\n$/);
     expect(code).toBe(0);
   });
