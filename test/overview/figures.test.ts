@@ -30,7 +30,7 @@ function publish(broker: FakeBroker, topic: string, count = 1): void {
 
 function stage(isWide = false) {
   const clock = new ManualClock();
-  const broker = new FakeBroker(undefined);
+  const broker = new FakeBroker();
   const name = { id: "c", edge: "sse", user: "", address: "" } as const;
   let backlog: Backlog;
   const meters = new Meters(clock);
