@@ -68,7 +68,7 @@ function Preview({ prefix, onDeleted, close }: DeleteProps & { readonly close: (
         <code>
           <Prose text={prefix} />
         </code>{" "}
-        is deleted for good. Now that is{" "}
+        will be deleted for good:{" "}
         <strong>
           {counted(topics, "topic")} with {counted(messages, "message")}
         </strong>{" "}

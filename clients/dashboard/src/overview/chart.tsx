@@ -25,7 +25,7 @@ const HEIGHT = 140;
 /** The least width of the time axis. */
 const SECONDS_MIN = 60;
 /** Pixels: the height of one line of text, and the least distance between labels. */
-const TIME_AXIS = { size: 30, space: 80 } as const;
+const TIME_AXIS = { size: 30, space: 65 } as const;
 const COLOURS = ["--line-1", "--line-2", "--line-3"] as const;
 
 export function Chart({ kind, points, now }: ChartProps): VNode {
