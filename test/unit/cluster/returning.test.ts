@@ -93,6 +93,7 @@ test("large entries are not read faster than the member acknowledges them", asyn
   group.network.cut(away.id, leader.id);
   await group.pass(20);
   expect(load.mock.calls.length).toBeLessThan(2);
+  expect(away.machine.applied.length).toBeLessThan(5);
   group.network.heal();
   await group.until(() => away.machine.applied.length === MISSED, "it has caught up");
 });
