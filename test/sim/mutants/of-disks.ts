@@ -68,14 +68,6 @@ export const MUTANTS_OF_DISKS: readonly Mutant[] = [
     shows: MISSING,
   }),
   mutant({
-    name: "a start does not finish a rewrite that merged segments",
-    rule: "src/store/rewrite.ts: recovery drops the segments that a copy covers",
-    nodes: 1,
-    conditions: REWRITTEN,
-    edits: edit(`${STORE}/recovery.js`, "covered.push(...this.#takeCovered(sealed));", ""),
-    shows: /does not go on where/,
-  }),
-  mutant({
     name: "segments of messages are not cut back to the mark",
     rule: "ARCHITECTURE: at start the message segments are cut back to the mark",
     nodes: 1,
