@@ -62,7 +62,8 @@ describe("a rewrite", () => {
   it("keeps within its room, and reports the rest as dead", async () => {
     const { store } = await mixed(20);
     store.forget(FLOOD);
-    const written = await rewriteAll(store, undefined, { roomBytes: 1_000 });
+    const atCheckpoint: RewritePolicy["atCheckpoint"] = async (work) => work(await store.sync());
+    const { writtenBytes: written } = await store.rewrite({ roomBytes: 1_000, bytesMax: 0, atCheckpoint });
     expect(written).toBeGreaterThan(0);
     expect(written).toBeLessThanOrEqual(1_000);
     expect(store.held.dead).toBeGreaterThan(20_000);
@@ -80,22 +81,23 @@ describe("a rewrite", () => {
     expect(store.wantsRound).toBe(true);
   });
 
-  it("is not seen by readers that begin at any moment of it", async () => {
-    const { store, stream } = await mixed(6);
+  it("is not seen by a reader that opens a segment between the renames of its two files", async () => {
+    // More segments than the store keeps open.
+    const { disk, store, stream } = await mixed(70, 2_600);
     store.forget(FLOOD);
-    let isDone = false;
-    const work: Promise<unknown>[] = [
-      rewriteAll(store).finally(() => {
-        isDone = true;
-      }),
-    ];
-    // The simulated disk answers in microtasks.
-    while (!isDone && work.length < 2_000) {
-      work.push(expectWhole(store, stream));
-      await null;
-    }
-    await Promise.all(work);
-    expect(work.length).toBeGreaterThan(50);
+    const reads: Promise<unknown>[] = [];
+    const rename = disk.rename.bind(disk);
+    disk.rename = async (from, to) => {
+      await rename(from, to);
+      if (!to.endsWith(".seg") || reads.length > 0) return;
+      // Reading the later segments closes the earlier ones.
+      reads.push(readAll(store, { after: 45 }));
+      await new Promise(setImmediate);
+      reads.push(expectWhole(store, stream));
+      await new Promise(setImmediate);
+    };
+    await rewriteAll(store);
+    expect(await Promise.all(reads)).toHaveLength(2);
   });
 
   it("ends without a trace when the store is opened anew before its checkpoint", async () => {
