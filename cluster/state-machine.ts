@@ -40,7 +40,7 @@ export interface StateMachine {
    */
   canRead(data: Uint8Array): boolean;
 
-  /** Makes the applied state durable and holds it still for a snapshot. One pin at a time. */
+  /** Makes the applied state durable and holds it still for a snapshot. Replication holds one pin at a time. */
   pin(): Promise<PinnedState>;
 
   /**

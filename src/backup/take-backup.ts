@@ -16,20 +16,24 @@ import {
 
 /** The backup holds all that is applied at the call, and nothing that is applied after the first `send`. */
 export async function takeBackup(
-  replica: Pick<Replica, "machine" | "pin">,
+  replica: Pick<Replica, "isHollow" | "machine" | "pin">,
   facts: Pick<BackupHeader, "nodeId" | "eventId">,
   send: WriteBytes,
 ): Promise<void> {
   const { machine } = replica;
   const takenAt = new Date(systemClock.nowMs()).toISOString();
-  // Installing a peer's snapshot puts other files under the pinned names.
+  // Installing a peer's snapshot puts other files under the pinned names, and a full member may shed them first.
   const assertSameFiles = (): void => {
-    if (replica.machine !== machine)
-      throw new JangadaError("not_ready", "this node fell behind and took over a snapshot; ask another one");
+    if (replica.machine !== machine || replica.isHollow)
+      throw new JangadaError(
+        "not_ready",
+        "this node fell behind and is replacing its messages; ask another one",
+      );
   };
   const writer = new BackupWriter(send);
   const pinned = await replica.pin();
   try {
+    assertSameFiles();
     await writer.begin({
       version: BACKUP_VERSION,
       index: pinned.index,

@@ -150,6 +150,8 @@ export class Replica implements StateMachine {
         index: this.#durableIndex,
         async write(sink) {
           await writeStateFile(view, sink);
+          // A backup may take minutes, and LMDB reuses no page while a view is open.
+          view.release();
           for (const { name, path, bytes } of files) {
             const from = await sink.link(name, path, bytes);
             // Checked after the snapshot's checksum was computed, so that no damage can slip in between.

@@ -131,12 +131,19 @@ it("a backup that fails leaves the earlier one, and no file of its own", async (
   expect(readFileSync(`${out}/b`)).toEqual(earlier);
 });
 
-it("a backup gets no end if the node installs a snapshot meanwhile", async () => {
+it.each([
+  ["installs a snapshot", { machine: new Machine() }],
+  ["sheds its messages", { isHollow: true }],
+])("a backup fails if the node %s meanwhile", async (_, change) => {
   const release = vi.fn();
   const write = async (): Promise<void> => {
-    replica.machine = new Machine();
+    Object.assign(replica, change);
   };
-  const replica = { machine: new Machine(), pin: async () => ({ index: 1, write, release }) };
+  const replica = {
+    isHollow: false,
+    machine: new Machine(),
+    pin: async () => ({ index: 1, write, release }),
+  };
   const taking = takeBackup(replica, { nodeId: "1", eventId: "0-0-abcd" }, async () => undefined);
   await expect(taking).rejects.toMatchObject({ code: "not_ready" });
   expect(release).toHaveBeenCalledOnce();

@@ -93,6 +93,6 @@ const schema = {
       description: "It holds every write acknowledged before the request. A failure breaks the connection.",
       content: { [TYPE]: { schema: { type: "string", format: "binary" } } },
     },
-    ...problems("forbidden", "no_leader", "overloaded"),
+    ...problems("forbidden", "no_leader", "not_ready", "overloaded"),
   },
 } as const satisfies RouteSchema;
