@@ -56,14 +56,19 @@ describe("numbers in queries", () => {
     expect(numbers.map(([method, path, name]) => `${method} ${path}?${name}`).sort()).toEqual([
       "GET /access/users?limit",
       "GET /clients?limit",
+      "GET /overview?since",
       "GET /sessions?limit",
       "GET /topic/messages?limit",
       "GET /topics/a/messages?limit",
       "GET /topics?limit",
       "POST /topic/messages?expires",
       "POST /topic/messages?qos",
+      "POST /topic/records?expires",
+      "POST /topic/records?qos",
       "POST /topics/a/messages?expires",
       "POST /topics/a/messages?qos",
+      "POST /topics/a/records?expires",
+      "POST /topics/a/records?qos",
     ]);
   });
 
@@ -71,6 +76,8 @@ describe("numbers in queries", () => {
     "%s is none, on every route",
     async (_shown, value) => {
       for (const [method, path, name] of numbers) {
+        // A time in milliseconds needs more than 32 bits.
+        if (name === "since" && value === "4294967296") continue;
         const url = `${host.url}${path}?${name}=${encodeURIComponent(value)}`;
         const body = method === "POST" ? { body: "x" } : {};
         await expectProblem(await fetch(url, { method, ...body }), 400, "invalid_request");

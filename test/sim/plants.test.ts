@@ -12,6 +12,7 @@ const FIRST_SEEDS: ReadonlyMap<string, number> = new Map([
   ["term and vote are not written", 4],
   ["elections do not look at logs", 7],
   ["a node that lost its disk is let in", 13],
+  ["a leader reads without asking", 22],
 ]);
 /** Hunted by `npm run sim:mutants` alone. */
 const ELUSIVE: ReadonlySet<string> = new Set([
