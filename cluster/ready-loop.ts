@@ -105,7 +105,22 @@ export class ReadyLoop {
   /** Runs rounds until the committed entry `index` is applied, or an entry removes this node. */
   async replay(index: LogIndex): Promise<void> {
     const { core } = this.#options;
-    while (!this.#isStopping && core.applied < index) await this.#round(core.ready());
+    while (!this.#isStopping && core.applied < index)
+      await this.#round(await this.#makeRoomFor(core.ready()));
+  }
+
+  /** Cuts the log of a tight disk before the first entry that the state machine has to store again. Returns the work left. */
+  async #makeRoomFor(ready: CoreReady): Promise<CoreReady> {
+    const { keeper } = this.#options;
+    const at = ready.committed.findIndex(({ index }) => index === this.#appliedBefore + 1);
+    if (at < 0 || !keeper.isUrgent) return ready;
+    this.#apply(ready.committed.slice(0, at));
+    if (this.#isStopping) return { ...ready, committed: [] };
+    await keeper.compactWhenDue();
+    keeper.takeWhenDue();
+    await keeper.idle();
+    await keeper.compactWhenDue();
+    return { ...ready, committed: ready.committed.slice(at) };
   }
 
   /** Runs until `stop`; rejects with the first error. */

@@ -140,7 +140,7 @@ export class SnapshotKeeper {
 
   /** Whether a cut is due that must not wait for the next round: a node with a full disk may have none. */
   get hasUrgentCut(): boolean {
-    if (!this.#hasCutAhead() || !this.#isUrgent()) return false;
+    if (!this.#hasCutAhead() || !this.isUrgent) return false;
     const { index, isPartial } = this.#cutIndex();
     return !isPartial && index >= this.#options.log.firstIndex();
   }
@@ -173,7 +173,8 @@ export class SnapshotKeeper {
     return (this.#cuts.at(-1)?.index ?? 0) >= this.#options.log.firstIndex();
   }
 
-  #isUrgent(): boolean {
+  /** The log is too long for a tight disk, or hides a snapshot that a member has asked for. */
+  get isUrgent(): boolean {
     const { log } = this.#options;
     return (
       this.#askedIndex >= log.firstIndex() ||
@@ -184,7 +185,7 @@ export class SnapshotKeeper {
   /** A cut waits for half of `snapshotLogBytes` after its snapshot, so that slightly lagging members catch up from the log. */
   #cutIndex(): { readonly index: LogIndex; readonly isPartial: boolean } {
     const { log, snapshotLogBytes, neededFrom, isAlone } = this.#options;
-    const tailBytes = isAlone() || this.#isUrgent() ? 0 : snapshotLogBytes / 2;
+    const tailBytes = isAlone() || this.isUrgent ? 0 : snapshotLogBytes / 2;
     const due = this.#cuts.findLast((cut) => this.#appendedBytes - cut.atBytes >= tailBytes);
     if (due === undefined) return { index: 0, isPartial: false };
     const needed = neededFrom();

@@ -19,7 +19,7 @@ import {
   newIdentity,
   parseIdentity,
 } from "./node-identity.js";
-import { removeSparesIfRunOut, spendReserveIfRunOut } from "./reserve.js";
+import { removeLeftoversIfRunOut, spendReserveIfRunOut } from "./reserve.js";
 
 /** The one Raft group of today; directories, frames and event ids carry its number. */
 export const GROUP = 0;
@@ -100,7 +100,7 @@ export async function openDataDirectory(
   let identity: Identity;
   let warnings: readonly string[];
   try {
-    await removeSparesIfRunOut(join(groupDir, "log"));
+    await removeLeftoversIfRunOut(root, join(groupDir, "log"));
     warnings = await fileSystemWarnings(root).catch((error: NodeJS.ErrnoException) => {
       throw error instanceof FatalError ? error : unwritable(root, error);
     });

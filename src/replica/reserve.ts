@@ -115,8 +115,9 @@ export async function spendReserveIfRunOut(root: string): Promise<void> {
   if (await hasRunOut(root)) await new Reserve(root).spend();
 }
 
-/** The log's spare files are the only room in a directory without a reserve. Needs the lock. */
-export async function removeSparesIfRunOut(logDir: string): Promise<void> {
+/** Room for a start without a reserve: the log's spare files, and the last start's secret. Needs the lock. */
+export async function removeLeftoversIfRunOut(root: string, logDir: string): Promise<void> {
   if (!(await hasRunOut(logDir))) return;
+  await rm(join(root, "admin.json"), { force: true });
   for (const name of (await readdir(logDir)).filter(isSpareName)) await rm(join(logDir, name));
 }

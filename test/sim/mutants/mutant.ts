@@ -40,6 +40,12 @@ export const FORGETFUL_DISKS = publishersAlone({
 });
 /** And each entry travels in a message of its own, among the same nodes: one may have an older entry of a leader's, and not the next. */
 export const ENTRY_BY_ENTRY = publishersAlone({ messageBytesMax: 1, membershipChance: 0 });
+/** And members pause for lack of room, while the log reaches back far enough to bring them back. */
+export const FULL_DISKS = publishersAlone({
+  hasFullDisks: true,
+  membershipChance: 0,
+  snapshotLogBytes: 1 << 30,
+});
 /** And topics are emptied and end while they are used. */
 export const EMPTIED = publishersAlone({ retentionAgeMs: 50, topicEmptyMs: 20 });
 /** Readers too, on small files in which topics of different retention meet, so that segments are rewritten all the time. */

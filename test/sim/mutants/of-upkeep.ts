@@ -1,9 +1,21 @@
 /** What a leader does for all: the next behaviour, the end of topics. Each rule broken by itself. */
-import { EMPTIED, edit, type Mutant, mutant } from "./mutant.js";
+import { EMPTIED, edit, FULL_DISKS, type Mutant, mutant } from "./mutant.js";
 
 const MACHINE = "dist/src/state-machine";
 
 export const MUTANTS_OF_UPKEEP: readonly Mutant[] = [
+  mutant({
+    name: "room: a member that has shed its messages returns by the log",
+    rule: "cluster/room.ts: a hollow member appends nothing",
+    nodes: 3,
+    conditions: FULL_DISKS,
+    edits: edit(
+      "dist/cluster/room.js",
+      "if (this.#dropsAppends) {",
+      "if (this.#dropsAppends && !this.#options.space.isHollow()) {",
+    ),
+    shows: /without its messages|has lost/,
+  }),
   mutant({
     name: "upkeep: a behaviour is adopted though a member does not know it",
     rule: "ARCHITECTURE: what all nodes decide alike changes for all at one entry",
