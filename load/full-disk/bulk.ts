@@ -33,19 +33,20 @@ function payloadOf(serial: number): string {
 export class Bulk {
   /** The serials of the acknowledged messages, by topic. */
   readonly #kept = new Map<string, number[]>(TOPICS.map((topic) => [topic, []]));
+  /** Serials whose outcome a busy cluster did not know. */
+  readonly #unknown = new Set<number>();
   #serial = 0;
   acknowledgedBytes = 0;
   refusals = 0;
 
-  /** False for `disk_full`; any other failure rejects. */
+  /** False for `disk_full` and for a cluster that is busy; any other failure rejects. */
   async publish(node: ClusterNode, topic: string): Promise<boolean> {
     this.#serial += 1;
     const serial = this.#serial;
     const { status, text } = await ask(node, "POST", `/topics/${topic}/messages`, payloadOf(serial));
-    if (status === 507) {
-      this.refusals += 1;
-      return false;
-    }
+    if (status === 507) this.refusals += 1;
+    if (status === 504) this.#unknown.add(serial);
+    if ([503, 504, 507].includes(status)) return false;
     if (status >= 300) throw new Error(`a publish at node ${node.id}: ${status} ${text}`);
     this.#kept.get(topic)?.push(serial);
     this.acknowledgedBytes += PAYLOAD_BYTES;
@@ -82,8 +83,9 @@ export class Bulk {
     try {
       for (const [topic, serials] of this.#kept) {
         const same: boolean[] = [];
-        const compare = ({ payload }: { readonly payload?: string }): void =>
-          void same.push(payload === payloadOf(serials[same.length] ?? 0));
+        const compare = ({ payload = "" }: { readonly payload?: string }): void => {
+          if (!this.#unknown.has(Number.parseInt(payload, 10))) same.push(payload === payloadOf(serials[same.length] ?? 0));
+        };
         await readHistory(connection, topic, compare, { after: null, pageLimit: 20 });
         if (same.length !== serials.length || same.includes(false))
           throw new Error(

@@ -135,7 +135,7 @@ export async function runCase(
   log: Log,
 ): Promise<ScenarioReport> {
   const terrain = new SmallDiskTerrain(directory, (id) => (id <= given.small ? diskMib : 10 * diskMib), []);
-  const conditions = { terrain, rounds: 1, random: Math.random, log, holdMs: 0, aftermathMs: 0, pauseMs: 50 };
+  const conditions = { terrain, rounds: 1, random: Math.random, log, holdMs: 0, aftermathMs: 0, pauseMs: 200 };
   const program = findProgram("prometheus");
   if (program === null) log("  alerts are not checked: prometheus is not installed");
   const play = async (course: Course): Promise<string> => {
@@ -153,7 +153,7 @@ export async function runCase(
   try {
     return await runCourse(conditions, play, {
       size: given.nodes,
-      withSessions: given.small < given.nodes / 2,
+      withSessions: given.byRetention === true,
     });
   } finally {
     await terrain.close();
