@@ -84,7 +84,8 @@ export class Bulk {
       for (const [topic, serials] of this.#kept) {
         const same: boolean[] = [];
         const compare = ({ payload = "" }: { readonly payload?: string }): void => {
-          if (!this.#unknown.has(Number.parseInt(payload, 10))) same.push(payload === payloadOf(serials[same.length] ?? 0));
+          if (!this.#unknown.has(Number.parseInt(payload, 10)))
+            same.push(payload === payloadOf(serials[same.length] ?? 0));
         };
         await readHistory(connection, topic, compare, { after: null, pageLimit: 20 });
         if (same.length !== serials.length || same.includes(false))

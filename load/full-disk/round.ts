@@ -135,7 +135,15 @@ export async function runCase(
   log: Log,
 ): Promise<ScenarioReport> {
   const terrain = new SmallDiskTerrain(directory, (id) => (id <= given.small ? diskMib : 10 * diskMib), []);
-  const conditions = { terrain, rounds: 1, random: Math.random, log, holdMs: 0, aftermathMs: 0, pauseMs: 200 };
+  const conditions = {
+    terrain,
+    rounds: 1,
+    random: Math.random,
+    log,
+    holdMs: 0,
+    aftermathMs: 0,
+    pauseMs: 200,
+  };
   const program = findProgram("prometheus");
   if (program === null) log("  alerts are not checked: prometheus is not installed");
   const play = async (course: Course): Promise<string> => {

@@ -181,6 +181,7 @@ export class Life {
     await this.#housekeeping.start();
     this.#upkeep.start();
     await this.#mqtt.start();
+    while (this.raft.room.isPaused) await this.clock.sleep(this.#host.setting.profile.tickMs);
     this.isServing = true;
   }
 
