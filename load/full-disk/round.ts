@@ -57,6 +57,8 @@ class Round {
     if (filler === "down") await cluster.node(1).kill();
     if (filler !== undefined) await terrain.fill(1);
     if (filler === "down") await cluster.node(1).start();
+    // The reserve and the log may give back enough for more publishes.
+    if (filler !== undefined) await this.#bulk.fill(this.#doors, diskBytes);
     const { acknowledgedBytes, refusals } = this.#bulk;
     if (this.#pauses && refusals > 0) throw new Error(`members with room refused ${refusals} publishes`);
     await this.#isFull(`full, with ${Math.round(acknowledgedBytes / MIB)} MiB acknowledged`);
