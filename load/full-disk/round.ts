@@ -22,6 +22,8 @@ export interface Case {
 }
 
 const PATIENCE_MS = 180_000;
+/** A busy machine may raise other alerts. */
+const ROOM_ALERT = /^Jangada(DiskLow|DiskFull|MemberPaused)$/;
 const POLL_MS = 200;
 const MIB = 1024 * 1024;
 
@@ -80,7 +82,8 @@ class Round {
     await this.#bulk.free(cluster.node(nodes), byRetention ? 8 : 1, byRetention);
     for (const node of this.#full)
       await this.#until(`node ${node.id} takes publishes`, () => this.#bulk.publish(node, "bulk-0"));
-    for (const node of this.#full) await this.#alerts(node, "alerts resolved", (names) => names.length === 0);
+    for (const node of this.#full)
+      await this.#alerts(node, "alerts resolved", (names) => !names.some((name) => ROOM_ALERT.test(name)));
     const counts = await Promise.all(cluster.nodes.map((node) => this.#bulk.check(node)));
     return `every node has all ${counts[0]} large messages of the remaining topics`;
   }

@@ -39,11 +39,13 @@ interface Played {
 /** A group control over a node that is played. */
 function control({ barrier, matches, view, change }: Played = {}): GroupControl {
   const asked = change ?? (async () => undefined);
-  const raft: Pick<RaftNode, "status" | "peers" | "barrier" | "matches"> &
-    Record<"changes" | "catchUps", unknown> = {
+  const raft: Pick<RaftNode, "status" | "peers" | "barrier" | "matches"> & {
+    room: { isPaused: boolean };
+  } & Record<"changes" | "catchUps", unknown> = {
     catchUps: { of: () => undefined },
     status: () => ({ ...VIEW, ...view }),
     peers: () => [{ id: "2", addresses: ["h2:1"], isAlive: true }],
+    room: { isPaused: false },
     barrier: barrier ?? (async () => undefined),
     matches: matches ?? (async () => new Map()),
     changes: { add: asked, promote: asked, remove: asked, transfer: () => asked().then(() => "2") },
