@@ -44,7 +44,7 @@ groups:
           or (
             sum by (job, instance) (increase(jangada_refused_total{code="disk_full"}[5m])) > 0
             or sum by (job, instance) (increase(jangada_messages_dropped_total{reason="disk_full"}[5m])) > 0
-          ) unless on (job, instance) jangada_disk_full
+          ) unless on (job, instance) last_over_time(jangada_disk_full[5m])
         labels: { severity: page }
         annotations:
           summary: "{{ $labels.instance }} refuses writes: its disk is full"
