@@ -150,7 +150,7 @@ export interface PageWaiter {
   readFailed(reader: PageReader, error: unknown): void;
 }
 
-/** Reads pages for one broker. Subscribers at the same cursor share a read, and the page is kept for later ones. */
+/** Reads pages for one broker. Subscribers at the same cursor share a read, and the page is kept for later ones, unless the broker has only one. */
 export class PageReader {
   readonly #catchUp: CatchUp;
   readonly #filters: FilterSet;
@@ -202,6 +202,10 @@ export class PageReader {
     if (!this.#catchUp.canRead) return "full";
     void this.#readLate(query, waiter);
     return "reading";
+  }
+
+  dropKept(): void {
+    this.#kept.removeAllOf(this.#catchUp.budget);
   }
 
   /** `null` while the topic names are still being sorted. */

@@ -41,6 +41,11 @@ const MATCHES_KEPT_MAX = 1_024;
 /** Digits of a 28-bit subscription identifier (MQTT 5.0, 3.8.2.1.2) in base 36. */
 const ID_DIGITS = 6;
 
+/** By QoS: the matches without options, which most sets share. */
+const PLAIN_MATCHES = ([0, 1, 2] as const).map(
+  (qos): Match => ({ qos, retainAsPublished: false, subscriptionIds: [] }),
+);
+
 export class FilterSet {
   /** As subscribed: sorted by filter, no filter twice. */
   readonly asked: readonly Filter[];
@@ -155,5 +160,6 @@ function joined(filters: readonly Filter[]): Match {
     const id = filter.subscriptionId ?? 0;
     if (id !== 0 && !subscriptionIds.includes(id)) subscriptionIds.push(id);
   }
-  return { qos, retainAsPublished, subscriptionIds };
+  const plain = retainAsPublished || subscriptionIds.length > 0 ? undefined : PLAIN_MATCHES[qos];
+  return plain ?? { qos, retainAsPublished, subscriptionIds };
 }

@@ -48,6 +48,10 @@ export class KeptBatches {
     kept.budget.remove(kept);
   }
 
+  removeAllOf(budget: RecentBatches): void {
+    for (const kept of this.#ranges.filter((it) => it.budget === budget)) this.remove(kept);
+  }
+
   /** Drops all batches and accepts no more. */
   close(): void {
     this.#isClosed = true;

@@ -42,7 +42,10 @@ export class TopicBroker {
 
   goesLive(subscription: LiveSubscription): void {
     this.live.add(subscription);
-    if (this.live.size === this.members.size) this.pages = null;
+    if (this.live.size < this.members.size) return;
+    // The filters of a lone subscriber are mostly its own, so no other will come for its pages.
+    if (this.members.size === 1) this.pages?.dropKept();
+    this.pages = null;
   }
 
   get flushedThrough(): number {

@@ -1,5 +1,5 @@
 /** How subscribers that are behind come to the present, told one case at a time; no-gap-no-repeat.test.ts tries all of it at once. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
 
 describe("catching up", () => {
@@ -15,6 +15,18 @@ describe("catching up", () => {
     bench.publish(["a"]);
     await bench.settle();
     expect(sink.log).toEqual([[3, 4], [5], [6]]);
+  });
+
+  test("pages stay in memory only for a broker with several subscribers", async () => {
+    const bench = new Bench();
+    bench.publish(["a", "a"]);
+    const read = vi.spyOn(bench.store, "readRecent");
+    for (const reads of [1, 2, 2]) {
+      const { sink } = subscribe(bench, "a", 0);
+      await bench.settle();
+      expect(sink.log).toEqual([[1, 2]]);
+      expect(read).toHaveBeenCalledTimes(reads);
+    }
   });
 
   test("what is published while a late read is under way comes after it, once", async () => {
