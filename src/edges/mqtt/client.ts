@@ -13,13 +13,13 @@ import { type Authentication, handleAuth } from "./authentication.js";
 import { type Connection, Hold, type PacketHandler } from "./connection.js";
 import type { EdgeContext } from "./context.js";
 import { Delivery } from "./delivery/delivery.js";
-import { KeepAlive } from "./keep-alive.js";
+import { KeepAlive, type Watched } from "./keep-alive.js";
 import type { ClientAccess } from "./login.js";
 import { Pacer } from "./pacer.js";
 import { decodeAck } from "./packets/acknowledgement.js";
-import type { ConnectPacket } from "./packets/connect.js";
+import type { ConnectFields } from "./packets/connect.js";
 import { decodeDisconnect } from "./packets/disconnect.js";
-import { headerCheck } from "./packets/fixed-header.js";
+import { bodyBytesKept, checkLength } from "./packets/fixed-header.js";
 import { PacketType, PINGRESP, type ProtocolLevel, packetType } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
 import { PacketRefused, type Refusal, type RefusalCode } from "./packets/refusal.js";
@@ -27,9 +27,6 @@ import { Publisher } from "./publisher.js";
 import { refusalDisconnect } from "./refusal-notices.js";
 import { handleSubscribe, handleUnsubscribe } from "./subscribe.js";
 import { nameOf, Subscriptions } from "./subscriptions.js";
-
-/** The will is stored in the session, and the password is not kept. */
-export type ConnectFields = Omit<ConnectPacket, "will" | "password">;
 
 export interface ClientOptions {
   readonly connection: Connection;
@@ -67,7 +64,7 @@ const SERVER_HOLDS =
   Hold.Resting |
   Hold.Rate;
 
-export class Client implements PacketHandler, ConnectedClient {
+export class Client implements PacketHandler, ConnectedClient, Watched {
   readonly id: string;
   readonly context: EdgeContext;
   readonly connection: Connection;
@@ -76,14 +73,13 @@ export class Client implements PacketHandler, ConnectedClient {
   /** Commands carry the epoch, so that the state machine can ignore a replaced connection. */
   readonly session: SessionPart;
   readonly access: ClientAccess;
-  readonly header: PacketHandler["header"];
-  readonly publisher: Publisher;
   readonly subscriptions: Subscriptions = new Subscriptions(this);
-  readonly delivery: Delivery;
   /** Set during a re-authentication (MQTT 5.0, 4.12.1). */
   reauthentication: Authentication | null = null;
   meter: Meter | null = null;
-  readonly #keepAlive: KeepAlive;
+  #publisher: Publisher | null = null;
+  #delivery: Delivery | null = null;
+  readonly #keepAlive: KeepAlive | null;
   readonly #connectedAtMs: number;
   /** Made for the first publish of a user with rate limits. */
   #pacer: Pacer | null = null;
@@ -105,16 +101,21 @@ export class Client implements PacketHandler, ConnectedClient {
     const { number, epoch, isKept } = session;
     this.session = { number, epoch, isKept };
     this.#connectedAtMs = context.clock.nowMs();
-    this.header = headerCheck(connect.level, context.payloadBytesMax);
-    this.publisher = new Publisher(this);
-    this.delivery = this.#createDelivery();
-    this.#keepAlive = new KeepAlive({
-      clock: context.clock,
-      keepAliveSeconds,
-      // A client whose DISCONNECT waits in the pacer sends no more pings.
-      isHeld: () => connection.isHeldBy(SERVER_HOLDS) || this.hasUnhandled,
-      onSilent: () => connection.refuse("keep_alive_timeout", "no packet within 1.5 times the keep-alive"),
-    });
+    this.#keepAlive = keepAliveSeconds === 0 ? null : new KeepAlive(context.clock, keepAliveSeconds, this);
+  }
+
+  /** Made on first use, like the delivery: many clients only subscribe, or only publish. */
+  get publisher(): Publisher {
+    this.#publisher ??= new Publisher(this);
+    return this.#publisher;
+  }
+
+  get delivery(): Delivery {
+    if (this.#delivery === null) {
+      this.#delivery = this.#createDelivery();
+      if (this.#isEnded) this.#delivery.close();
+    }
+    return this.#delivery;
   }
 
   get edge(): "mqtt" {
@@ -134,7 +135,11 @@ export class Client implements PacketHandler, ConnectedClient {
   }
 
   get isIdle(): boolean {
-    return this.publisher.isIdle && this.subscriptions.isIdle;
+    return this.#publisher?.isIdle !== false && this.subscriptions.isIdle;
+  }
+
+  get isWatchingSys(): boolean {
+    return this.#delivery !== null && this.context.sysBoard.isWatching(this.#delivery);
   }
 
   view(): ClientView {
@@ -145,16 +150,21 @@ export class Client implements PacketHandler, ConnectedClient {
       address: this.connection.address,
       connectedAtMs: this.#connectedAtMs,
       subscriptions: this.subscriptions.all().map(nameOf).sort(),
-      behind: this.delivery.isBehind,
+      behind: this.#delivery?.isBehind ?? false,
     };
   }
 
   backlog(): Backlog | null {
-    return this.delivery.backlog();
+    return this.#delivery?.backlog() ?? null;
   }
 
   sent(messages: number, bytes: number): void {
     this.context.meters?.of(this).sent(messages, bytes);
+  }
+
+  header(first: number, remainingLength: number, lengthBytes: number): number {
+    checkLength(this.level, remainingLength, lengthBytes);
+    return bodyBytesKept(this.level, first, remainingLength, this.context.payloadBytesMax);
   }
 
   frame(first: number, bytes: Buffer, start: number, end: number, skipped: number): void {
@@ -222,17 +232,26 @@ export class Client implements PacketHandler, ConnectedClient {
   }
 
   afterRead(): void {
-    this.#keepAlive.heard();
+    this.#keepAlive?.heard();
     this.subscriptions.applyChanges();
     this.#pump();
   }
 
   progressed(): void {
-    this.#keepAlive.heard();
+    this.#keepAlive?.heard();
+  }
+
+  isHeld(): boolean {
+    // A client whose DISCONNECT waits in the pacer sends no more pings.
+    return this.connection.isHeldBy(SERVER_HOLDS) || this.hasUnhandled;
+  }
+
+  onSilent(): void {
+    this.connection.refuse("keep_alive_timeout", "no packet within 1.5 times the keep-alive");
   }
 
   flush(): void {
-    this.publisher.acknowledge();
+    this.#publisher?.acknowledge();
     if (this.#isEnded) return;
     this.#pump();
     if (this.connection.isHeldBy(Hold.Publishes) && this.publisher.hasRoom) this.release(Hold.Publishes);
@@ -240,7 +259,7 @@ export class Client implements PacketHandler, ConnectedClient {
   }
 
   drained(): void {
-    this.delivery.pump();
+    this.#delivery?.pump();
   }
 
   /** Drops a packet above the client's Maximum Packet Size (MQTT-3.1.2-24, 3.1.2-25). */
@@ -256,7 +275,7 @@ export class Client implements PacketHandler, ConnectedClient {
 
   /** Releases a hold and restarts the keep-alive: the client's packets were not read meanwhile. */
   release(hold: Hold): void {
-    this.#keepAlive.heard();
+    this.#keepAlive?.heard();
     this.connection.release(hold);
   }
 
@@ -300,13 +319,13 @@ export class Client implements PacketHandler, ConnectedClient {
   ended(): void {
     this.flush();
     this.#isEnded = true;
-    this.#keepAlive.stop();
+    this.#keepAlive?.stop();
     this.#pacer?.stop();
     this.access.end();
-    const { sentThrough } = this.delivery.close();
+    const sentThrough = this.#delivery?.close().sentThrough ?? 0;
     this.context.clients.remove(this);
     this.context.meters?.clients.delete(this);
-    this.context.sysBoard.leave(this.delivery);
+    if (this.#delivery !== null) this.context.sysBoard.leave(this.#delivery);
     if (this.#isDisplaced) return;
     const { number: session, epoch } = this.session;
     this.context.closer.close({
@@ -322,7 +341,7 @@ export class Client implements PacketHandler, ConnectedClient {
   #pump(): void {
     if (!this.#isPumpAsked) return;
     this.#isPumpAsked = false;
-    this.delivery.pump();
+    this.#delivery?.pump();
   }
 
   #createDelivery(): Delivery {

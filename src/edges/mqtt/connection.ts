@@ -71,9 +71,9 @@ export interface ConnectionOptions {
   /** The client's `host:port`. */
   readonly address: string;
   readonly channel: Channel;
-  readonly createHandler: (connection: Connection) => PacketHandler;
+  readonly createHandler: (connection: Connection, stream: Duplex) => PacketHandler;
   /** Called once, when the stream has closed and all its packets are handled. */
-  readonly onGone: () => void;
+  readonly onGone: (connection: Connection) => void;
 }
 
 export class Connection {
@@ -82,7 +82,7 @@ export class Connection {
   readonly channel: Channel;
   readonly #stream: Duplex;
   readonly #framer: Framer;
-  readonly #onGone: () => void;
+  readonly #onGone: (connection: Connection) => void;
   #handler: PacketHandler;
   #isOpen = true;
   #isClosing = false;
@@ -103,7 +103,7 @@ export class Connection {
     this.channel = channel;
     this.#stream = stream;
     this.#onGone = onGone;
-    this.#handler = createHandler(this);
+    this.#handler = createHandler(this, stream);
     this.#framer = new Framer(this.#handler);
     stream.on("data", (chunk: Buffer) => this.#read(chunk));
     stream.on("drain", () => this.#drained());
@@ -262,7 +262,7 @@ export class Connection {
   #leave(): void {
     if (this.#isGone || !this.#isClosing || !this.#stream.closed) return;
     this.#isGone = true;
-    this.#onGone();
+    this.#onGone(this);
   }
 
   closeWhenRead(): void {

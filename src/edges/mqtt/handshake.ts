@@ -16,7 +16,7 @@ import { lostMessages } from "./delivery/lost.js";
 import { admit, type ClientAccess, logIn } from "./login.js";
 import { decodeAuth } from "./packets/auth.js";
 import { type Connack, encodeConnack, unsupportedVersionConnack } from "./packets/connack.js";
-import { type ConnectPacket, decodeConnect, readLevel } from "./packets/connect.js";
+import { type ConnectPacket, decodeConnect, lastingFields, readLevel } from "./packets/connect.js";
 import { checkHeader, checkLength, PACKET_BYTES_MAX } from "./packets/fixed-header.js";
 import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
@@ -216,7 +216,7 @@ interface Accepted {
 /** Sends CONNACK and starts the delivery. Must run before the entry after the one that opened the session is applied. */
 function accept(accepted: Accepted): void {
   const { connection, connect, clientId: id, session, access } = accepted;
-  const { will: _will, password: _password, ...known } = connect;
+  const known = lastingFields(connect);
   const { context } = connection;
   const keepAliveSeconds = grantedKeepAlive(connect.keepAliveSeconds, context.keepAliveSecondsMax);
   const connack = encodeConnack(connect.level, connackOf(accepted, keepAliveSeconds), connect.packetBytesMax);
@@ -231,7 +231,8 @@ function accept(accepted: Accepted): void {
   }
   connection.reply(connack);
   client.subscriptions.count();
-  client.delivery.resume(session);
+  if (session.isKept || session.subscriptions.length + session.shared.length > 0)
+    client.delivery.resume(session);
   if (session.subscriptions.some(isSysFilter)) client.subscriptions.watchSys([]);
   connection.release(Hold.Opening);
   connection.idle();
@@ -252,7 +253,6 @@ function connackOf(
   const { context } = connection;
   const lost = opened.present ? lostMessages(context.broker, session) : 0;
   return {
-    ...answer,
     expirySeconds: ifChanged(connect.expirySeconds, expirySeconds),
     receiveMax: limits.receiveMax,
     packetBytesMax: PACKET_BYTES_MAX,
@@ -263,6 +263,7 @@ function connackOf(
     authMethod: connect.authMethod ?? undefined,
     authData: authData ?? undefined,
     userProperties: lost === 0 ? undefined : [[LOST_PROPERTY, String(lost)]],
+    ...answer,
   };
 }
 

@@ -7,31 +7,31 @@ import type { Cancel, Clock } from "../../runtime/clock.js";
 /** How much longer than its own keep-alive a client may be silent. */
 const GRACE = 1.5;
 
-export interface KeepAliveOptions {
-  readonly clock: Clock;
-  /** As in CONNECT; 0 switches it off. */
-  readonly keepAliveSeconds: number;
+export interface Watched {
   /** True while the server does not read the connection; that time does not count as silence. */
-  readonly isHeld: () => boolean;
-  readonly onSilent: () => void;
+  isHeld(): boolean;
+  onSilent(): void;
 }
 
 export class KeepAlive {
-  readonly #options: KeepAliveOptions;
+  readonly #clock: Clock;
+  readonly #client: Watched;
   readonly #allowedMs: number;
   #heardMs: number;
   #cancel: Cancel | null = null;
 
-  constructor(options: KeepAliveOptions) {
-    this.#options = options;
-    this.#allowedMs = options.keepAliveSeconds * 1000 * GRACE;
-    this.#heardMs = options.clock.monotonicMs();
-    if (this.#allowedMs > 0) this.#arm(this.#allowedMs);
+  /** `keepAliveSeconds` must be above 0. */
+  constructor(clock: Clock, keepAliveSeconds: number, client: Watched) {
+    this.#clock = clock;
+    this.#client = client;
+    this.#allowedMs = keepAliveSeconds * 1000 * GRACE;
+    this.#heardMs = clock.monotonicMs();
+    this.#arm(this.#allowedMs);
   }
 
   /** A packet came, or the server reads again. */
   heard(): void {
-    if (this.#allowedMs > 0) this.#heardMs = this.#options.clock.monotonicMs();
+    this.#heardMs = this.#clock.monotonicMs();
   }
 
   stop(): void {
@@ -40,13 +40,13 @@ export class KeepAlive {
   }
 
   #arm(delayMs: number): void {
-    this.#cancel = this.#options.clock.after(delayMs, () => this.#check());
+    this.#cancel = this.#clock.after(delayMs, () => this.#check());
   }
 
   #check(): void {
-    if (this.#options.isHeld()) this.heard();
-    const restMs = this.#heardMs + this.#allowedMs - this.#options.clock.monotonicMs();
+    if (this.#client.isHeld()) this.heard();
+    const restMs = this.#heardMs + this.#allowedMs - this.#clock.monotonicMs();
     if (restMs > 0) this.#arm(Math.ceil(restMs));
-    else this.#options.onSilent();
+    else this.#client.onSilent();
   }
 }

@@ -57,8 +57,8 @@ const ANSWERED = 2;
 /** Not answered. */
 const REFUSED = 3;
 
-/** The ring is allocated at the first publish, since most clients only subscribe. */
-const FIRST_SLOTS = 32;
+/** Typed arrays of up to 64 bytes need no allocation outside the heap. */
+const FIRST_SLOTS = 8;
 
 export class PublishWindow {
   readonly #options: PublishWindowOptions;

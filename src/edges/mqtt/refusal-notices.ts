@@ -3,10 +3,10 @@
  * line a minute for each client and cause.
  */
 
-import type { Client, ConnectFields } from "./client.js";
+import type { Client } from "./client.js";
 import type { Connection } from "./connection.js";
 import { encodeConnack } from "./packets/connack.js";
-import type { ConnectPacket } from "./packets/connect.js";
+import type { ConnectFields, ConnectPacket } from "./packets/connect.js";
 import { encodeDisconnect } from "./packets/disconnect.js";
 import { LEVEL_5, type ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";

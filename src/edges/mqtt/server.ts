@@ -191,15 +191,19 @@ class MqttServer implements MqttEdge, SessionListener {
   #connect(stream: Duplex, address: string, channel: Channel): void {
     const context = this.#context;
     context.metrics.connections.inc();
-    const createHandler = (connection: Connection): Handshake =>
-      new Handshake(connection, stream, this.#pending);
-    const onGone = (): void => {
-      this.#connections.delete(connection);
-      if (this.#connections.size === 0) this.#onAllClosed?.();
-    };
-    const connection = new Connection({ context, stream, address, channel, createHandler, onGone });
-    this.#connections.add(connection);
+    const createHandler = this.#createHandshake;
+    this.#connections.add(
+      new Connection({ context, stream, address, channel, createHandler, onGone: this.#forget }),
+    );
   }
+
+  readonly #createHandshake = (connection: Connection, stream: Duplex): Handshake =>
+    new Handshake(connection, stream, this.#pending);
+
+  readonly #forget = (connection: Connection): void => {
+    this.#connections.delete(connection);
+    if (this.#connections.size === 0) this.#onAllClosed?.();
+  };
 
   #allClosed(): Promise<void> {
     return new Promise((resolve) => {

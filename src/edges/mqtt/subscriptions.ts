@@ -132,8 +132,7 @@ export class Subscriptions {
 
   /** To be called after filters were removed or narrowed. */
   refreshSys(): void {
-    const { context, delivery } = this.#client;
-    if (context.sysBoard.isWatching(delivery)) this.watchSys([]);
+    if (this.#client.isWatchingSys) this.watchSys([]);
   }
 
   #replicated(): readonly SubscriptionOptions[] {

@@ -12,9 +12,7 @@ function create(keepAliveSeconds: number): {
   const clock = new ManualClock();
   const silences: number[] = [];
   const held = { is: false };
-  const keepAlive = new KeepAlive({
-    clock,
-    keepAliveSeconds,
+  const keepAlive = new KeepAlive(clock, keepAliveSeconds, {
     isHeld: () => held.is,
     onSilent: () => silences.push(clock.monotonicMs()),
   });

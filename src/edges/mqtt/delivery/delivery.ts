@@ -29,7 +29,7 @@ import { SharedSource } from "./shared-source.js";
 const NEVER = Number.POSITIVE_INFINITY;
 const NONE = -1;
 
-/** Made when the session is open; sends nothing before `resume`. */
+/** A session that is not kept and has no replicated subscription needs no `resume`, and no delivery before it subscribes. */
 export class Delivery implements Pump, LiveOwner {
   /** Takes the client's acknowledgements. `pump` is to be called when their chunk is read. */
   readonly exchanges: Exchanges;
@@ -42,7 +42,7 @@ export class Delivery implements Pump, LiveOwner {
   #shared: SharedSource | null = null;
   /** The subscriptions that the sources use. Compared by identity: the state replaces the array at each change. */
   #subscriptions: Session["subscriptions"] | null = null;
-  #isRunning = false;
+  #isRunning = true;
   #isPumpAsked = false;
   /** Another source can go on when the live cursor has come to this position. */
   #awaitedCursor: number | null = null;
@@ -69,7 +69,6 @@ export class Delivery implements Pump, LiveOwner {
 
   /** Once, when CONNACK was written: goes on from the replicated state of the session. */
   resume(session: Session): void {
-    this.#isRunning = true;
     this.#subscriptions = session.subscriptions;
     if (session.isKept) {
       this.exchanges.reporter.track(this.#live.resume(session));

@@ -4,6 +4,7 @@
  */
 import { limits } from "../../../limits.js";
 import type { Cancel, Clock } from "../../../runtime/clock.js";
+import type { Pump } from "./context.js";
 import type { ExchangeTable } from "./exchange-table.js";
 
 /** A message whose acknowledgement measures the line's speed. There is one at a time, to save clock reads. */
@@ -28,7 +29,7 @@ const GROWTH_MAX = 8;
 export class LineWindow {
   readonly #clock: Clock;
   readonly #exchanges: ExchangeTable;
-  readonly #onWider: () => void;
+  readonly #delivery: Pump;
   #bytesMax = limits.lineBytesStart;
   #probe: Probe | null = null;
   /** The first of a run of slow measurements. */
@@ -41,11 +42,11 @@ export class LineWindow {
   #hasMoved = false;
   #cancelSilence: Cancel | null = null;
 
-  /** `onWider` is called when more may be sent although nothing was acknowledged. */
-  constructor(clock: Clock, exchanges: ExchangeTable, onWider: () => void) {
+  /** `delivery` is pumped when more may be sent although nothing was acknowledged. */
+  constructor(clock: Clock, exchanges: ExchangeTable, delivery: Pump) {
     this.#clock = clock;
     this.#exchanges = exchanges;
-    this.#onWider = onWider;
+    this.#delivery = delivery;
   }
 
   /** The last message may exceed the window, so that a large one is never stuck. */
@@ -108,7 +109,7 @@ export class LineWindow {
       this.#cancelSilence = null;
       if (!this.#hasMoved) this.#bytesMax = 2 * Math.max(this.#bytesMax, this.#exchanges.unackedBytes);
       this.#hasMoved = false;
-      if (this.isOpen) this.#onWider();
+      if (this.isOpen) this.#delivery.pump();
       else this.#awaitSilence();
     });
   }

@@ -167,6 +167,8 @@ export class LiveSource implements SubscriberSink {
     this.#stoppedAt = Math.max(state.through, this.#gaveUpThrough);
     this.#noteChanges(subscriptions);
     const way = this.#wayFrom(state.through);
+    // Without a change on the way, the topic broker can have the same object.
+    if (way.after >= this.#changedAt) this.#filters = way.filters;
     if (way.filters.asked.length > 0) this.#subscribe(way);
     return this.#progress;
   }
@@ -249,8 +251,8 @@ export class LiveSource implements SubscriberSink {
     this.#unblock();
   }
 
-  #subscribe(request: Omit<SubscribeRequest, "sink">): void {
-    this.#running = this.#options.context.broker.subscribe({ ...request, sink: this });
+  #subscribe({ after, filters, changes = [] }: Omit<SubscribeRequest, "sink">): void {
+    this.#running = this.#options.context.broker.subscribe({ after, filters, changes, sink: this });
   }
 
   #stop(): void {

@@ -175,7 +175,7 @@ export class Outbox {
   }
 
   #ensureLine(): LineWindow {
-    this.#line ??= new LineWindow(this.#options.context.clock, this.table, () => this.#delivery.pump());
+    this.#line ??= new LineWindow(this.#options.context.clock, this.table, this.#delivery);
     return this.#line;
   }
 

@@ -40,7 +40,7 @@ export class RetainedSource {
   /** Stands for the client in retained messages that it published. */
   readonly #clientNumber: number;
   /** Oldest first. */
-  readonly #passes: Pass[] = [];
+  #passes: Pass[] = [];
   #newestSource = 0;
   /** The source continues in a later turn. */
   #isScheduled = false;
@@ -134,7 +134,8 @@ export class RetainedSource {
 
   #finish(pass: Pass): void {
     pass.cursor = pass.asOf;
-    this.#passes.shift();
+    // Unlike `shift`, this frees the spare capacity.
+    this.#passes = this.#passes.slice(1);
     if (pass.progress !== null) this.#sender.exchanges.reporter.later();
   }
 

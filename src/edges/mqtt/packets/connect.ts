@@ -44,6 +44,23 @@ export interface ConnectPacket {
   readonly will: Will | null;
 }
 
+export type ConnectFields = Readonly<ReturnType<typeof lastingFields>>;
+
+/** The fields that matter after CONNACK. The will is stored in the session, and credentials are not kept. */
+export function lastingFields(connect: ConnectPacket) {
+  return {
+    level: connect.level,
+    isBridge: connect.isBridge,
+    expirySeconds: connect.expirySeconds,
+    receiveMax: connect.receiveMax,
+    packetBytesMax: connect.packetBytesMax,
+    topicAliasMax: connect.topicAliasMax,
+    wantsProblemInformation: connect.wantsProblemInformation,
+    authMethod: connect.authMethod,
+    userName: connect.userName,
+  };
+}
+
 /** Connect flags (3.1.2.3). */
 const RESERVED_FLAG = 0x01;
 const CLEAN_START_FLAG = 0x02;

@@ -1,7 +1,6 @@
 /** Checks fixed headers (MQTT 5.0, 2.1): the types, flags and lengths that a client may send. The framer buffers no body before this check. */
 import { limits } from "../../../limits.js";
 import { malformed, protocolError } from "./field-reader.js";
-import type { FrameHandler } from "./framer.js";
 import { LEVEL_3_1_1, LEVEL_5, PacketType, type ProtocolLevel, packetType, qosBits } from "./protocol.js";
 import { Reason } from "./reason-codes.js";
 import { PacketRefused } from "./refusal.js";
@@ -56,15 +55,17 @@ const BITS_PER_BYTE = 7;
  */
 export const PACKET_BYTES_MAX = 0xfff_ffff;
 
-/** The header check of a connected client. Of an oversized PUBLISH it keeps only enough to refuse the message. */
-export function headerCheck(level: ProtocolLevel, payloadBytesMax: number): FrameHandler["header"] {
-  const bytesMax = publishBytesMax(level, payloadBytesMax);
-  return (first, remainingLength, lengthBytes) => {
-    checkLength(level, remainingLength, lengthBytes);
-    checkHeader(level, first, remainingLength, payloadBytesMax);
-    const isOversized = remainingLength > bytesMax && packetType(first) === PacketType.Publish;
-    return isOversized ? limits.refusedPublishBytesMax : remainingLength;
-  };
+/** Checks a connected client's header, and returns how much of the body to keep: of an oversized PUBLISH only enough to refuse the message. */
+export function bodyBytesKept(
+  level: ProtocolLevel,
+  first: number,
+  remainingLength: number,
+  payloadBytesMax: number,
+): number {
+  checkHeader(level, first, remainingLength, payloadBytesMax);
+  const isOversized =
+    packetType(first) === PacketType.Publish && remainingLength > publishBytesMax(level, payloadBytesMax);
+  return isOversized ? limits.refusedPublishBytesMax : remainingLength;
 }
 
 /**
