@@ -96,6 +96,10 @@ export class Membership {
     const { voters, votersOutgoing } = this.current;
     return voters.length === 1 && voters[0] === id && votersOutgoing.length === 0;
   }
+
+  isOnlyMember(id: NodeId): boolean {
+    return this.isOnlyVoter(id) && this.current.learners.length === 0;
+  }
 }
 
 /**

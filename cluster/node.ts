@@ -20,12 +20,11 @@ import { Room } from "./room.js";
 import { neededFrom, SnapshotKeeper } from "./snapshot-keeper.js";
 import { SnapshotReceiver } from "./snapshot-receiver.js";
 import { SnapshotSender } from "./snapshot-sender.js";
+import { startTicks } from "./ticks.js";
 import type { PeerIdentity } from "./transport/handshake.js";
 import type { PeerFrame, PeerView } from "./transport/transport.js";
 import { WallClocks } from "./wall-clocks.js";
 
-/** Ticks between two runs of the periodic membership and snapshot checks. */
-const CHORE_TICKS = 4;
 /** Call numbers start at a random value below this. */
 const FIRST_CALL_MAX = 2 ** 40;
 
@@ -52,8 +51,7 @@ export class RaftNode {
   #running: Promise<void> = Promise.resolve();
   #isStopping = false;
   #hasFailed = false;
-  #stopTicks: () => void = () => undefined;
-  #ticks = 0;
+  #ticks: ReturnType<typeof startTicks> | null = null;
   #leaderId: NodeId | "" = "";
 
   constructor(options: RaftNodeOptions) {
@@ -119,7 +117,7 @@ export class RaftNode {
    * be committed is applied. Rejects with `log_corrupt`, `log_version`, `snapshot_corrupt`, `disk_failed`.
    */
   async start({ peer, founding, contacts }: Origin): Promise<void> {
-    const { id, tag, limits, ticker } = this.#options;
+    const { id, tag } = this.#options;
     this.#acquaintances.expect(contacts);
     this.#acquaintances.meet({ id, tag, clusterId: "", address: peer });
     const { hardState, from, offer } = await restart(this.#options, founding, this.#membership);
@@ -140,7 +138,11 @@ export class RaftNode {
     core.open();
     this.#dialPeers();
     if (this.#membership.isOnlyVoter(id)) core.campaign();
-    this.#stopTicks = ticker.every(limits.tickMs, () => this.#tick());
+    this.#ticks = startTicks(this.#options, {
+      tick: (ticks) => this.#tick(ticks),
+      chore: () => this.#chore(),
+      leadsAlone: () => core.isLeader && this.#membership.isOnlyMember(id),
+    });
     this.#running = this.#loop.run().catch((error: unknown) => this.#fail(error));
   }
 
@@ -197,7 +199,7 @@ export class RaftNode {
   async stop(): Promise<void> {
     this.#isStopping = true;
     this.#core.stop();
-    this.#stopTicks();
+    this.#ticks?.stop();
     const received = this.#receiver.stop();
     this.calls.stop();
     this.#sender.stop();
@@ -253,7 +255,7 @@ export class RaftNode {
           isAlive: (member) => this.#isAlive(member) && this.room.keepsLogFor(member),
           ofTransfers: this.#sender.neededFrom(),
         }),
-      isAlone: () => this.#membership.isOnlyVoter(id) && this.#membership.current.learners.length === 0,
+      isAlone: () => this.#membership.isOnlyMember(id),
       isReceiving: () => this.#receiver.isReceiving || this.#loop?.isInstalling === true,
       onTaken: (meta) => {
         this.#core.offerSnapshot(meta);
@@ -333,6 +335,7 @@ export class RaftNode {
   }
 
   #membershipChanged(index: LogIndex, change: MembershipChange | null): void {
+    this.#ticks?.wake();
     if (change === null) this.room.installed();
     if (change === null) this.#options.onInstalled?.(index);
     else this.#changes.applied(index, change);
@@ -361,12 +364,14 @@ export class RaftNode {
     return id === this.#options.id || this.peers().some((peer) => peer.id === id && peer.isAlive);
   }
 
-  #tick(): void {
+  #tick(ticks: number): void {
     this.#core.tick();
     this.room.tick();
-    this.#keeper?.takeWhenDue();
-    this.#ticks += 1;
-    if (this.#ticks % CHORE_TICKS !== 0 || this.#isStopping) return;
+    this.#keeper?.takeWhenDue(ticks);
+  }
+
+  #chore(): void {
+    if (this.#isStopping) return;
     this.#changes.chore();
     const { progress, commit, isTransferring } = this.#core.status();
     if (this.#core.mustHandOver && !isTransferring) void this.handOver();
@@ -384,7 +389,7 @@ export class RaftNode {
   #fail(error: unknown): void {
     this.#isStopping = true;
     this.#core.stop();
-    this.#stopTicks();
+    this.#ticks?.stop();
     this.#loop?.stop();
     if (this.#hasFailed) return;
     this.#hasFailed = true;

@@ -115,18 +115,18 @@ export class SnapshotKeeper {
   }
 
   /** Begins a snapshot if one is due and none is under way. Called after each round, and at each tick: a node that takes no writes has no rounds. */
-  takeWhenDue(): void {
+  takeWhenDue(rounds = 1): void {
     const { log, snapshots, snapshotLogBytes } = this.#options;
     if (this.#isRunning || this.#isStopping || this.#options.isReceiving()) return;
-    this.#rounds += 1;
+    this.#rounds += rounds;
     const tightBytes = this.#tightLogBytes();
     const lookRounds = tightBytes === null ? LOOK_ROUNDS : TIGHT_LOOK_ROUNDS;
-    if (this.#rounds % lookRounds === 0) this.#isOutgrown = this.#hasOutgrown();
+    if (this.#rounds % lookRounds < rounds) this.#isOutgrown = this.#hasOutgrown();
     const isBehind = (snapshots.latest()?.meta.index ?? 0) < this.#wantedIndex;
     const isTooLong = tightBytes !== null && log.bytes() > tightBytes && !this.#hasCutAhead();
     const isWanted = this.#isRenewing || this.#isOutgrown || this.#isAsked || isBehind || isTooLong;
     if (!isWanted && log.bytes() < this.#takeAtBytes) return;
-    this.#restRounds -= 1;
+    this.#restRounds -= rounds;
     if (this.#restRounds >= 0) return;
     this.#isRunning = true;
     this.#restRounds = 0;

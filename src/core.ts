@@ -105,6 +105,8 @@ export async function startCore(parts: CoreParts): Promise<Core> {
     onApplied: (applied) => {
       submitter.applied(applied);
       timekeeper.applied();
+      presence.applied();
+      housekeeping.applied();
     },
     onRestored: (before) => {
       const { incarnation, sequence } = replica.machine.lastProposalOf(config.nodeId);
@@ -126,6 +128,7 @@ export async function startCore(parts: CoreParts): Promise<Core> {
   });
   const raft: RaftNode = createRaft(parts, { storage, replica, transport: peers.transport }, (leaderId) => {
     lifecycle.leaderIs(leaderId);
+    upkeep.catchUp.wake();
     metrics.leaderChanges.inc();
     logger.info({ leaderId, term: raft.status().term }, leaderId === "" ? "no leader" : "leader");
     if (leaderId !== "") submitter.proposeAgain();

@@ -40,6 +40,7 @@ export interface PeerListenerOptions {
   readonly timings: TransportTimings;
   /** `from` is the authenticated sender. */
   readonly onFrame: (from: NodeId, frame: PeerFrame) => void;
+  readonly onAccepted: () => void;
   readonly onHeard: (from: NodeId) => void;
   readonly onMet: (peer: PeerIdentity) => void;
   readonly onWarning: (facts: Readonly<Record<string, unknown>>, text: string) => void;
@@ -86,6 +87,10 @@ export class PeerListener {
     }
   }
 
+  get hasConnections(): boolean {
+    return this.#unauthenticated.size + this.#peers.size > 0;
+  }
+
   /** Looks at deadlines; called every `tickMs`. */
   tick(): void {
     for (const accepted of [...this.#unauthenticated, ...this.#peers.values()]) accepted.tick();
@@ -107,6 +112,7 @@ export class PeerListener {
       onClose: () => this.#gone(accepted),
     });
     this.#unauthenticated.add(accepted);
+    this.#options.onAccepted();
   }
 
   #proven(accepted: AcceptedConnection, key: string): void {

@@ -5,6 +5,7 @@
  * No promise is made beyond the port's: frames of a lane arrive in order or not at all, and only from the authenticated peer.
  */
 import { assertInvariant } from "../../common/errors.js";
+import { RestingTimer } from "../../common/resting-timer.js";
 import type { NodeId } from "../base/types.js";
 import { WarningGate } from "../base/warning-gate.js";
 import { encodeFrame } from "./frame-codec.js";
@@ -44,7 +45,7 @@ export class TcpTransport implements Transport {
   #address: string | null = null;
   #isRunning = false;
   #isStopped = false;
-  #cancelTicks: () => void = () => undefined;
+  #timer: RestingTimer | null = null;
   #tickedMs = 0;
   /** Total time that this node's event loop stalled; it does not count as silence of the peers. */
   #stalledMs = 0;
@@ -64,6 +65,7 @@ export class TcpTransport implements Transport {
       onFrame: (from, frame) => {
         if (this.#isRunning) this.#receiver(from, frame);
       },
+      onAccepted: () => this.#wake(),
       onHeard: (from) => this.#heardMs.set(from, this.#nowMs()),
       onMet: options.onMet,
       onWarning: (facts, text) => this.#warnings.warn(facts, text),
@@ -131,14 +133,19 @@ export class TcpTransport implements Transport {
     this.#isRunning = true;
     const { ticker } = this.#options;
     this.#tickedMs = ticker.monotonicMs();
-    this.#cancelTicks = ticker.every(this.#timings.tickMs, () => this.#tick());
+    this.#timer = new RestingTimer({
+      clock: ticker,
+      periodMs: this.#timings.tickMs,
+      task: () => this.#tick(),
+      restMs: () => (this.#peers.size > 0 || this.#listener.hasConnections ? 0 : Number.POSITIVE_INFINITY),
+    });
     for (const [id, peer] of this.#peers) this.#dial(id, peer);
   }
 
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#isRunning = false;
-    this.#cancelTicks();
+    this.#timer?.stop();
     for (const id of this.#peers.keys()) this.#hangUp(id);
     await Promise.all([this.#listener.close(), ...this.#closing]);
   }
@@ -157,6 +164,7 @@ export class TcpTransport implements Transport {
   }
 
   #dial(id: NodeId, peer: Peer): void {
+    this.#wake();
     const { admit, onMet, ticker, random, onWarning } = this.#options;
     // One gate per peer, so that warnings about one peer do not suppress those about another.
     const warnings = new WarningGate(ticker, onWarning);
@@ -218,6 +226,11 @@ export class TcpTransport implements Transport {
 
   #nowMs(): number {
     return this.#options.ticker.monotonicMs() - this.#stalledMs;
+  }
+
+  #wake(): void {
+    // A rest is not a stall.
+    if (this.#timer?.wake()) this.#tickedMs = this.#options.ticker.monotonicMs();
   }
 
   #tick(): void {

@@ -32,4 +32,6 @@ export const connectLimits = {
   tlsSessionMs: 24 * 3_600_000,
   /** The interval at which the certificate's files are checked for changes. */
   certificateLookMs: 500,
+  /** The same, while the file system reports no change. */
+  certificateRestMs: 10_000,
 };

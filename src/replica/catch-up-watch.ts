@@ -1,11 +1,14 @@
 /** Follows this node's own catching up, for its log and GET /readyz. Only the leader knows how much is left, so it is asked. */
 import type { CatchUp } from "../../cluster/catch-ups.js";
 import type { RaftNode } from "../../cluster/node.js";
+import { RestingTimer } from "../../common/resting-timer.js";
 import { approximateBytes } from "../config/units.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
 
 const ASK_MS = 500;
+/** A node that has been up to date for this long asks only once in this time. */
+const REST_MS = 5_000;
 /** One answer in this many is logged. */
 const ANSWERS_PER_LINE = 10;
 
@@ -23,7 +26,9 @@ export class CatchUpWatch {
   #current: CatchUp | undefined;
   /** Answers since this node fell behind. */
   #answers = 0;
-  stop: () => void = () => undefined;
+  /** Consecutive answers of this leader that showed the node up to date. */
+  #calmAnswers = 0;
+  #timer: RestingTimer | null = null;
 
   constructor(raft: Pick<RaftNode, "matches">, nodeId: string, logger: Pick<Logger, "info">) {
     this.#raft = raft;
@@ -31,8 +36,19 @@ export class CatchUpWatch {
     this.#logger = logger;
   }
 
-  start(clock: Pick<Clock, "every">): void {
-    this.stop = clock.every(ASK_MS, () => void this.#ask());
+  start(clock: Clock): void {
+    const restMs = (): number => (this.#calmAnswers * ASK_MS >= REST_MS ? REST_MS : 0);
+    this.#timer = new RestingTimer({ clock, periodMs: ASK_MS, task: () => void this.#ask(), restMs });
+  }
+
+  stop(): void {
+    this.#timer?.stop();
+  }
+
+  /** Called when the node may have fallen behind. */
+  wake(): void {
+    this.#calmAnswers = 0;
+    this.#timer?.wake();
   }
 
   /** The sentence, followed by the progress if there is any. */
@@ -44,6 +60,8 @@ export class CatchUpWatch {
     const reports = await this.#raft.matches().catch(() => undefined);
     const own = reports?.get(this.#nodeId);
     this.#current = own?.catchUp;
+    if (own?.alive === true && this.#current === undefined) this.#calmAnswers += 1;
+    else this.wake();
     if (this.#current !== undefined) {
       if (this.#answers % ANSWERS_PER_LINE === 0)
         this.#logger.info({ ...this.#current }, this.addTo("catching up"));

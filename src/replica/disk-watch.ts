@@ -3,10 +3,11 @@
  * wait. Commands that free space are still accepted. Also fills and spends the reserve.
  */
 import type { Floor } from "../../cluster/room.js";
+import { RestingTimer } from "../../common/resting-timer.js";
 import type { Command } from "../commands/command.js";
 import { freesRoom, needsRoom } from "../commands/room.js";
 import { type DiskBounds, diskBounds } from "../limits.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
+import type { Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
 import type { DiskSpace } from "../store/file-system.js";
 import type { Reserve } from "./reserve.js";
@@ -19,6 +20,9 @@ export interface DiskWatchOptions {
 }
 
 const PERIOD_MS = 500;
+/** A node that writes nothing measures again before another program could fill the disk at this rate, about 2 GiB a second. */
+const FOREIGN_BYTES_PER_MS = 2 * 1024 ** 2;
+const REST_MS_MAX = 5_000;
 /** The disk is also measured whenever the node has written this fraction of the free space. */
 const WRITTEN_SHARE = 1 / 32;
 /** With this much free, the reserve waits for a minute, so that a short-lived node does not pay for it. */
@@ -35,7 +39,7 @@ export class DiskWatch {
   #writtenBytes = 0;
   #looking: Promise<void> | null = null;
   #periods = 0;
-  #cancel: Cancel | null = null;
+  #timer: RestingTimer | null = null;
 
   constructor(options: DiskWatchOptions) {
     this.#options = options;
@@ -81,23 +85,24 @@ export class DiskWatch {
   /** Counts a write of this node: publishers can fill a small disk between two periodic measurements. */
   wrote(bytes: number): void {
     this.#writtenBytes += bytes;
-    if (this.#writtenBytes > this.freeBytes * WRITTEN_SHARE) void this.look();
+    if (this.#timer?.wake() || this.#writtenBytes > this.freeBytes * WRITTEN_SHARE) void this.look();
   }
 
-  /** Looks once, then every half second. */
+  /** Looks once, then periodically. */
   async start(clock: Clock): Promise<void> {
     await this.#options.reserve.open();
     await this.look();
-    this.#cancel = clock.every(PERIOD_MS, () => {
-      this.#periods += 1;
+    const task = (periods: number): void => {
+      this.#periods += periods;
       void this.look().then(() => this.#fillReserve());
-    });
+    };
+    this.#timer = new RestingTimer({ clock, periodMs: PERIOD_MS, task, restMs: () => this.#restMs() });
     await this.#fillReserve();
   }
 
   async stop(): Promise<void> {
-    this.#cancel?.();
-    this.#cancel = null;
+    this.#timer?.stop();
+    this.#timer = null;
     await this.#options.reserve.stop();
   }
 
@@ -106,6 +111,10 @@ export class DiskWatch {
       this.#looking = null;
     });
     return this.#looking;
+  }
+
+  #restMs(): number {
+    return this.#writtenBytes > 0 ? 0 : Math.min(REST_MS_MAX, this.freeBytes / FOREIGN_BYTES_PER_MS);
   }
 
   async #look(): Promise<void> {
@@ -121,6 +130,7 @@ export class DiskWatch {
     this.#space = space;
     this.#bounds = diskBounds(space.totalBytes);
     this.#judge(space.freeBytes);
+    if (this.#isTight) this.#timer?.wake();
   }
 
   #judge(freeBytes: number): void {
@@ -138,7 +148,7 @@ export class DiskWatch {
   async #fillReserve(): Promise<void> {
     const { reserve } = this.#options;
     const { reserveBytes } = this.#bounds;
-    if (this.#cancel === null || this.#space === null || this.#full || reserve.bytes >= reserveBytes) return;
+    if (this.#timer === null || this.#space === null || this.#full || reserve.bytes >= reserveBytes) return;
     if (this.freeBytes > AMPLE_BYTES && this.#periods < AMPLE_PERIODS) return;
     // The reserve itself must not make the disk full.
     await reserve.fill(Math.min(reserveBytes, reserve.bytes + this.bytesAbove("resume")));

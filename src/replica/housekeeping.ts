@@ -1,5 +1,6 @@
 /** A replica's periodic work: checkpoints, and retention with its rewrites. Rounds of the same kind never overlap. */
 import { asError } from "../../common/errors.js";
+import { RestingTimer } from "../../common/resting-timer.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import { SPARSE_FILES_SINCE } from "../state-machine/behaviour.js";
 import type { HoldAbove, MessageStore, RewriteOutcome } from "../store/message-store.js";
@@ -37,6 +38,8 @@ export interface HousekeepingOptions {
 
 /** A round of retention is followed by a rest this many times as long, because it may scan very many sessions. */
 const REST_FACTOR = 10;
+/** After this many checkpoint periods without an envelope, the timer runs once in as many: a disk may still fill. */
+const IDLE_PERIODS = 4;
 
 export class Housekeeping {
   readonly #options: HousekeepingOptions;
@@ -44,7 +47,9 @@ export class Housekeeping {
   readonly #removals = new EarlyRemovals();
   /** The end of the queued rounds of retention. */
   #rounds: Promise<unknown> = Promise.resolve();
-  #cancels: Cancel[] = [];
+  #timer: RestingTimer | null = null;
+  #cancelRounds: Cancel = () => undefined;
+  #idlePeriods = 0;
   #running: Promise<void> = Promise.resolve();
 
   constructor(options: HousekeepingOptions) {
@@ -55,18 +60,32 @@ export class Housekeeping {
   async start(): Promise<void> {
     const { clock, store, checkpointPeriodMs, retentionPeriodMs } = this.#options;
     await this.#inTurn(() => this.#retain());
-    this.#cancels = [
-      this.#every(clock, checkpointPeriodMs, () => this.#options.replica.checkpoint()),
-      this.#every(clock, retentionPeriodMs, () => this.#roundUnlessTooSoon()),
-      this.#every(clock, checkpointPeriodMs, async () => {
-        if (store.wantsRound || this.#options.isEager?.()) await this.#roundUnlessTooSoon();
-      }),
-    ];
+    const isUrgent = (): boolean => store.wantsRound || this.#options.isEager?.() === true;
+    const checkpoint = this.#oneAtATime(() => this.#options.replica.checkpoint());
+    const round = this.#oneAtATime(() => this.#roundUnlessTooSoon());
+    this.#cancelRounds = clock.every(retentionPeriodMs, round);
+    this.#timer = new RestingTimer({
+      clock,
+      periodMs: checkpointPeriodMs,
+      task: () => {
+        this.#idlePeriods += 1;
+        checkpoint();
+        if (isUrgent()) round();
+      },
+      restMs: () => (this.#idlePeriods < IDLE_PERIODS || isUrgent() ? 0 : IDLE_PERIODS * checkpointPeriodMs),
+    });
+  }
+
+  /** Called after each envelope, which the next checkpoint has to store. */
+  applied(): void {
+    this.#idlePeriods = 0;
+    this.#timer?.wake();
   }
 
   /** Cancels the timers and waits for running rounds. */
   async stop(): Promise<void> {
-    for (const cancel of this.#cancels) cancel();
+    this.#timer?.stop();
+    this.#cancelRounds();
     await this.#running;
     await this.#rounds;
   }
@@ -94,9 +113,9 @@ export class Housekeeping {
     return result;
   }
 
-  #every(clock: Clock, periodMs: number, round: () => Promise<void>): Cancel {
+  #oneAtATime(round: () => Promise<void>): () => void {
     let busy = false;
-    return clock.every(periodMs, () => {
+    return () => {
       if (busy) return;
       busy = true;
       const done = round()
@@ -105,7 +124,7 @@ export class Housekeeping {
           busy = false;
         });
       this.#running = Promise.all([this.#running, done]).then(() => undefined);
-    });
+    };
   }
 
   #roundUnlessTooSoon(): Promise<void> {

@@ -2,9 +2,11 @@
  * Records in the log which nodes are up. Each node announces its own start. The leader declares silent nodes down, and
  * submits a tick when a will or a session expiry is due.
  */
+
+import { RestingTimer } from "../../common/resting-timer.js";
 import type { Command } from "../commands/command.js";
 import type { ErrorCode } from "../errors.js";
-import type { Cancel, Clock } from "../runtime/clock.js";
+import type { Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
 import type { Done } from "./submitter.js";
 
@@ -32,6 +34,8 @@ export interface PresenceOptions {
 }
 
 const PERIOD_MS = 250;
+/** The log's time can step ahead of a timer, for example when the machine was suspended. */
+const REST_MS_MAX = 5_000;
 /** How long a refused announcement waits before it is tried again. */
 const RETRY_MS = 250;
 
@@ -42,7 +46,7 @@ export class Presence {
   /** Nodes with a pending `node-down` command. */
   readonly #ending = new Set<string>();
   #isTicking = false;
-  #cancel: Cancel = () => undefined;
+  #timer: RestingTimer | null = null;
   #isStopped = false;
 
   constructor(options: PresenceOptions) {
@@ -74,12 +78,22 @@ export class Presence {
   }
 
   start(): void {
-    this.#cancel = this.#options.clock.every(PERIOD_MS, () => this.#look());
+    this.#timer = new RestingTimer({
+      clock: this.#options.clock,
+      periodMs: PERIOD_MS,
+      task: () => this.#look(),
+      restMs: () => this.#restMs(),
+    });
+  }
+
+  /** Called after each envelope, which may bring a node or an earlier due time. */
+  applied(): void {
+    this.#timer?.wake();
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancel();
+    this.#timer?.stop();
   }
 
   /** The MQTT address of another live node, for redirecting clients; `null` if none is known. */
@@ -87,6 +101,14 @@ export class Presence {
     const { nodeId, nodesUp, isAlive } = this.#options;
     for (const { node, mqtt } of nodesUp()) if (node !== nodeId && mqtt !== "" && isAlive(node)) return mqtt;
     return null;
+  }
+
+  /** A leader without other nodes waits for the next due time. */
+  #restMs(): number {
+    const { nodeId, nodesUp, nextDueMs, isLeader, clock } = this.#options;
+    if (!isLeader() || [...nodesUp()].some(({ node }) => node !== nodeId)) return 0;
+    const dueMs = nextDueMs();
+    return dueMs === 0 ? REST_MS_MAX : Math.min(REST_MS_MAX, dueMs - clock.nowMs());
   }
 
   #look(): void {

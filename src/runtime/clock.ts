@@ -39,7 +39,7 @@ export function systemUptimeMs(): number {
 }
 
 /** The longest period that a timer can have. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
+export const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** Keeps the process alive until cancelled. A process that waits only for timers of `Clock` would exit silently. */
 export function keepAlive(): Cancel {

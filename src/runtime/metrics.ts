@@ -2,7 +2,10 @@
  * Port and prom-client implementation of the numbers in GET /metrics. A name is `jangada_` + subject + unit, with `_total` for counters. Hot
  * paths hold a bound child, so that counting is one addition.
  */
+import { createHistogram, performance } from "node:perf_hooks";
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
+import { systemClock, TIMER_MS_MAX } from "./clock.js";
+import { watchLoopDelay } from "./loop-delay.js";
 
 /** One bound counter. */
 export interface Count {
@@ -72,9 +75,40 @@ let ofProcess: Registry | undefined;
 function processMetrics(): Registry {
   if (ofProcess === undefined) {
     ofProcess = new Registry();
-    collectDefaultMetrics({ register: ofProcess });
+    collectDefaultMetrics({ register: ofProcess, eventLoopMonitoringPrecision: TIMER_MS_MAX });
+    replaceLoopDelay(ofProcess);
   }
   return ofProcess;
+}
+
+/** prom-client's own gauges of the delay would wake the process a hundred times a second. Each scrape begins a new sample. */
+function replaceLoopDelay(registry: Registry): void {
+  const nanoseconds = createHistogram();
+  watchLoopDelay(
+    systemClock,
+    () => performance.eventLoopUtilization().active,
+    (delayMs) => nanoseconds.record(Math.round(delayMs * 1e6)),
+  );
+  const figures = {
+    min: () => nanoseconds.min,
+    max: () => nanoseconds.max,
+    mean: () => nanoseconds.mean,
+    stddev: () => nanoseconds.stddev,
+    p50: () => nanoseconds.percentile(50),
+    p90: () => nanoseconds.percentile(90),
+    p99: () => nanoseconds.percentile(99),
+  };
+  const collect = (): void => {
+    if (nanoseconds.count === 0) return;
+    for (const { gauge, read } of gauges) gauge.set(read() / 1e9);
+    nanoseconds.reset();
+  };
+  const gauges = Object.entries(figures).map(([figure, read]) => {
+    const name = `nodejs_eventloop_lag_${figure}_seconds`;
+    const help = `The event loop's delay since the last scrape: ${figure}`;
+    registry.removeSingleMetric(name);
+    return { gauge: new Gauge({ name, help, registers: [registry], collect }), read };
+  });
 }
 
 /** Real metrics in a registry of their own (several nodes may live in one process, in tests). */

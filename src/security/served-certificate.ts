@@ -1,6 +1,9 @@
 /** The node's certificate and client authorities, taken anew when their files change. */
+import { type FSWatcher, watch } from "node:fs";
+import { dirname } from "node:path";
 import type { SecureContextOptions } from "node:tls";
 import { asError } from "../../common/errors.js";
+import { RestingTimer } from "../../common/resting-timer.js";
 import { limits } from "../limits.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
@@ -109,7 +112,8 @@ export async function loadCertificate(options: ServedCertificateOptions): Promis
       warn(pair);
       // One look at a time: a folder that hangs must not fill the thread pool that writes the log.
       let isLooking = false;
-      return clock.every(limits.certificateLookMs, () => {
+      const paths = [tlsCert, tlsKey, tlsClientCa].filter((path) => path !== null);
+      return lookAfterChanges(clock, paths, () => {
         if (isLooking) return;
         isLooking = true;
         void look(onChange).finally(() => {
@@ -117,6 +121,40 @@ export async function loadCertificate(options: ServedCertificateOptions): Promis
         });
       });
     },
+  };
+}
+
+/** Calls `look` several times after each event of the files or their folders, and seldom otherwise. Without events it never rests. */
+function lookAfterChanges(clock: Clock, paths: readonly string[], look: () => void): Cancel {
+  let looks = 0;
+  let hasEvents = true;
+  const timer = new RestingTimer({
+    clock,
+    periodMs: limits.certificateLookMs,
+    task: () => {
+      looks += 1;
+      look();
+    },
+    restMs: () => (hasEvents && looks > LOOKS_BEFORE_LOG ? limits.certificateRestMs : 0),
+  });
+  const changed = (): void => {
+    looks = 0;
+    timer.wake();
+  };
+  const failed = (): void => {
+    hasEvents = false;
+    timer.wake();
+  };
+  const watchers: FSWatcher[] = [];
+  try {
+    for (const path of new Set([...paths, ...paths.map(dirname)]))
+      watchers.push(watch(path, { persistent: false }, changed).on("error", failed));
+  } catch {
+    failed();
+  }
+  return () => {
+    timer.stop();
+    for (const watcher of watchers) watcher.close();
   };
 }
 

@@ -93,6 +93,8 @@ export class Life {
         const heard = this.#proposals.applied(applied);
         if (heard !== null) this.#submitter.applied(heard);
         this.#timekeeper.applied();
+        this.#presence.applied();
+        this.#housekeeping.applied();
       },
       onRestored: (before) => {
         const { incarnation, sequence } = this.replica.machine.lastProposalOf(host.id);

@@ -11,7 +11,13 @@ export interface Row {
 }
 
 /** Pure and of no area: anybody may know them. */
-const COMMON = ["common/errors.ts", "common/search.ts", "src/errors.ts", "src/limits.ts"];
+const COMMON = [
+  "common/errors.ts",
+  "common/resting-timer.ts",
+  "common/search.ts",
+  "src/errors.ts",
+  "src/limits.ts",
+];
 
 /** Ports of time, chance, counting and logging, with their real versions beside them. */
 const RUNTIME = "src/runtime/";
@@ -70,7 +76,18 @@ export const IMPORT_TABLE: readonly Row[] = [
   { files: "src/errors.ts", may: ["common/errors.ts"] },
   { files: "src/limits.ts", may: ["src/errors.ts", "src/limits/"] },
   { files: "src/limits/", may: [] },
-  { files: "src/runtime/", may: ["node:crypto", "node:fs", "node:os", "npm:pino", "npm:prom-client"] },
+  {
+    files: "src/runtime/",
+    may: [
+      "node:crypto",
+      "node:fs",
+      "node:os",
+      "node:perf_hooks",
+      "common/resting-timer.ts",
+      "npm:pino",
+      "npm:prom-client",
+    ],
+  },
   { files: "src/runtime/version.ts", may: ["src/runtime/package-root.ts", "node:fs", "node:path"] },
   // Where the program's manifest is.
   { files: "src/runtime/package-root.ts", may: ["node:fs", "node:path", "node:url"] },

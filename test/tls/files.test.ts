@@ -87,7 +87,10 @@ test("follows swapped links and files written in turn, keeps a valid certificate
       if (!JSON.stringify(lines).includes(text)) clock.advance(limits.certificateLookMs);
       expect(JSON.stringify(lines)).toContain(text);
     });
+  clock.advance(2_000);
+  expect(clock.nextTimerMs).toBe(limits.certificateRestMs);
   mount("b", await certify("CN=second"));
+  await eventually(() => expect(clock.nextTimerMs).toBe(limits.certificateLookMs));
   await logs("second");
   const third = await certify("CN=third");
   writeFileSync(tlsKey, third.key);

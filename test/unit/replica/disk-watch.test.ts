@@ -1,6 +1,6 @@
 /** Writes are refused before the disk is full, and taken again when there is clearly room. */
 import { tmpdir } from "node:os";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import type { Command } from "../../../src/commands/command.js";
 import { DiskWatch } from "../../../src/replica/disk-watch.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
@@ -83,6 +83,18 @@ describe("DiskWatch", () => {
     const { look } = await watched(100_000);
     expect(await look(1)).toBe(true);
     expect(await look(null)).toBe(true);
+  });
+
+  it("measures a roomy disk seldom at rest, and at once with the next write", async () => {
+    const clock = new ManualClock();
+    const measure = vi.fn(async () => ({ freeBytes: 50_000 * MIB, totalBytes: 100_000 * MIB }));
+    const watch = new DiskWatch({ path: "anywhere", logger: silentLogger, measure, reserve: NO_RESERVE });
+    await watch.start(clock);
+    clock.advance(500);
+    await new Promise(setImmediate);
+    expect([measure.mock.calls.length, clock.nextTimerMs]).toEqual([2, 5_000]);
+    watch.wrote(1);
+    expect([measure.mock.calls.length, clock.nextTimerMs]).toEqual([3, 500]);
   });
 
   it("reads a real disk", async () => {

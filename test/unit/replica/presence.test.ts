@@ -52,6 +52,18 @@ describe("presence", () => {
   };
   const kinds = (): string[] => submitted.map(({ kind }) => kind);
 
+  it("of a lone leader sleeps until the due time that an envelope brings", () => {
+    up = [nodeUp("1")];
+    presence.start();
+    clock.advance(250);
+    dueMs = clock.nowMs() + 2_000;
+    presence.applied();
+    clock.advance(250);
+    expect([kinds(), clock.nextTimerMs]).toEqual([[], 1_750]);
+    clock.advance(1_750);
+    expect(kinds()).toEqual(["tick"]);
+  });
+
   describe("of nodes that vanish", () => {
     beforeEach(() => presence.start());
 
