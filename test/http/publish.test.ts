@@ -377,3 +377,16 @@ it("a client that goes away in the middle of a body leaves nothing behind", asyn
   }
   expect(host.broker.commands.length).toBe(before);
 });
+
+it("checks method, origin and content type anew for a URL that has published before", async () => {
+  expect((await publish("again", "x")).status).toBe(201);
+  expect((await fetch(`${host.url}/topics/again/messages`, { method: "PUT", body: "x" })).status).toBe(405);
+  expect((await publish("again", "x", { origin: "https://other.example" })).status).toBe(403);
+  for (let attempt = 0; attempt < 2; attempt += 1) {
+    expect(
+      (await publish("again", "x", { "content-type": "a".repeat(limits.contentTypeBytesMax + 1) })).status,
+    ).toBe(400);
+    expect((await fetch(`${host.url}/topics/again/records`, { method: "POST", body: "x" })).status).toBe(400);
+  }
+  expect(storedOf("again")).toHaveLength(1);
+});

@@ -225,8 +225,7 @@ function answerUnrouted(
   return reply.headers(context.cors.preflightHeaders(request.headers, methods)).code(204).send();
 }
 
-function addPublishRoute(app: FastifyInstance, context: HttpContext): void {
-  const publish = new PublishRoute(context);
+function addPublishRoute(app: FastifyInstance, publish: PublishRoute): void {
   const config = { requires: "write", guardsItself: true } as const;
   for (const [part, schema] of Object.entries({
     messages: schemas.publish,
@@ -256,7 +255,8 @@ export async function buildApp(context: HttpContext, streams: EventStreams): Pro
   await describeRoutes(app);
   const routes = addRequestHandling(app, context);
   guardRoutes(app, context);
-  addPublishRoute(app, context);
+  const publish = new PublishRoute(context);
+  addPublishRoute(app, publish);
   addStreamRoutes(app, context, streams);
   addTopicRoutes(app, context);
   addDeleteTopicsRoute(app, context);
@@ -273,8 +273,10 @@ export async function buildApp(context: HttpContext, streams: EventStreams): Pro
   addPageRoutes(app);
   await app.ready();
   return (request, response) => {
-    const problem = originProblem(context, request) ?? addressProblem(routes, request);
-    if (problem === null) app.routing(request, response);
-    else refuseUnread(context, request, response, problem);
+    const isKnown = publish.isKnown(request);
+    const problem = originProblem(context, request) ?? (isKnown ? null : addressProblem(routes, request));
+    if (problem !== null) refuseUnread(context, request, response, problem);
+    else if (isKnown) publish.handle(request, response);
+    else app.routing(request, response);
   };
 }

@@ -139,7 +139,11 @@ export class BodyReader {
       this.#readOn(request, EMPTY, bytesMax, whole, refused);
       return;
     }
-    request.once("data", (first: Buffer) => {
+    // Cheaper than `once`, which wraps the listener and removes it.
+    let isFirst = true;
+    request.on("data", (first: Buffer) => {
+      if (!isFirst) return;
+      isFirst = false;
       if (first.length === length) whole(first);
       else this.#readOn(request, first, bytesMax, whole, refused);
     });

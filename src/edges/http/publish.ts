@@ -1,6 +1,6 @@
 /**
  * POST /topics/:topic/messages, from Node's request to Node's response: the body is the payload as it came, the answer is one
- * hand-built string, and nothing in between is parsed, validated by schema or copied. fastify only finds the route.
+ * hand-built string, and nothing in between is parsed, validated by schema or copied. fastify only routes a new URL.
  * POST /topics/:topic/records is a batch whose lines are parsed (records.ts).
  */
 
@@ -77,6 +77,10 @@ export function publishTargetOf(url: string): PublishTarget {
 export class PublishTargets {
   readonly #known = new Map<string, PublishTarget>();
 
+  has(url: string): boolean {
+    return this.#known.has(url);
+  }
+
   /** The target of a request. Throws `invalid_topic` or `invalid_request`. */
   of(url: string): PublishTarget {
     const known = this.#known.get(url);
@@ -122,9 +126,9 @@ function decodedHeader(value: string): string {
   return isUtf8(bytes) ? bytes.toString() : value;
 }
 
-function checkedContentType(request: IncomingMessage): string {
+function checkedContentType(header: string): string {
   // A tab is as good as a space in HTTP (RFC 9110, 5.6.3), and a control character in MQTT.
-  const contentType = decodedHeader(request.headers["content-type"] ?? "").replaceAll("\t", " ");
+  const contentType = decodedHeader(header).replaceAll("\t", " ");
   if (Buffer.byteLength(contentType) > limits.contentTypeBytesMax) {
     throw new JangadaError(
       "invalid_request",
@@ -192,10 +196,16 @@ export class PublishRoute {
   readonly #context: HttpContext;
   readonly #targets = new PublishTargets();
   readonly #guard: PublishGuard;
+  #lastType = { header: "", checked: "" };
 
   constructor(context: HttpContext) {
     this.#context = context;
     this.#guard = new PublishGuard(context);
+  }
+
+  /** Whether the router has led this very URL to POST /topics/:topic/messages before, and so need not be asked again. */
+  isKnown({ method, url = "" }: IncomingMessage): boolean {
+    return method === "POST" && this.#targets.has(url);
   }
 
   /** Serves one request to the end. Never throws. */
@@ -245,8 +255,9 @@ export class PublishRoute {
   }
 
   #headOf(request: IncomingMessage, hasRecords: boolean): Head {
-    const target = this.#targets.of(request.url ?? "");
-    const contentType = hasRecords ? RECORDS_TYPE : checkedContentType(request);
+    const { url = "" } = request;
+    const target = hasRecords ? publishTargetOf(url) : this.#targets.of(url);
+    const contentType = hasRecords ? RECORDS_TYPE : this.#contentTypeOf(request);
     const key = checkedKey(request);
     const properties = propertiesOf(request);
     return {
@@ -256,6 +267,12 @@ export class PublishRoute {
       properties,
       isBatch: hasRecords || (contentType !== "" && NDJSON.test(contentType)),
     };
+  }
+
+  #contentTypeOf({ headers }: IncomingMessage): string {
+    const header = headers["content-type"] ?? "";
+    if (header !== this.#lastType.header) this.#lastType = { header, checked: checkedContentType(header) };
+    return this.#lastType.checked;
   }
 
   #publish(exchange: Exchange, login: Login, body: Buffer): void {
