@@ -104,9 +104,7 @@ export async function startCore(parts: CoreParts): Promise<Core> {
     },
     onApplied: (applied) => {
       submitter.applied(applied);
-      timekeeper.applied();
-      presence.applied();
-      housekeeping.applied();
+      for (const task of [timekeeper, presence, housekeeping]) task.applied();
     },
     onRestored: (before) => {
       const { incarnation, sequence } = replica.machine.lastProposalOf(config.nodeId);

@@ -130,7 +130,7 @@ export class DiskWatch {
     this.#space = space;
     this.#bounds = diskBounds(space.totalBytes);
     this.#judge(space.freeBytes);
-    if (this.#isTight) this.#timer?.wake();
+    if (space.freeBytes < AMPLE_BYTES) this.#timer?.wake();
   }
 
   #judge(freeBytes: number): void {

@@ -1,6 +1,6 @@
 /** The node's certificate and client authorities, taken anew when their files change. */
 import { type FSWatcher, watch } from "node:fs";
-import { dirname } from "node:path";
+import { basename, dirname, resolve } from "node:path";
 import type { SecureContextOptions } from "node:tls";
 import { asError } from "../../common/errors.js";
 import { RestingTimer } from "../../common/resting-timer.js";
@@ -146,9 +146,20 @@ function lookAfterChanges(clock: Clock, paths: readonly string[], look: () => vo
     timer.wake();
   };
   const watchers: FSWatcher[] = [];
+  const follow = (path: string, onlyName?: string): void => {
+    const watcher = watch(path, { persistent: false }, (_event, name) => {
+      if (onlyName === undefined || name === onlyName) changed();
+    });
+    watchers.push(watcher.on("error", failed));
+  };
   try {
-    for (const path of new Set([...paths, ...paths.map(dirname)]))
-      watchers.push(watch(path, { persistent: false }, changed).on("error", failed));
+    for (const path of paths) {
+      follow(path);
+      follow(dirname(path));
+      // Any folder above may be a link that is swapped.
+      for (let at = resolve(dirname(path)); at !== dirname(at); at = dirname(at))
+        follow(dirname(at), basename(at));
+    }
   } catch {
     failed();
   }
