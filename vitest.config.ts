@@ -6,6 +6,8 @@ import { SlowestFirst } from "./test/support/slowest-first.js";
 const APART = [
   // Replaces modules (`vi.mock`).
   "test/unit/mqtt/delivery/exactly-once.test.ts",
+  // Replaces the clock under the metrics, which a process sets up only once.
+  "test/unit/rest.test.ts",
   // Measure the memory of their process.
   "test/fuzz/**/*.test.ts",
   // Holds the syntax trees of all sources, which every later garbage collection would walk.
