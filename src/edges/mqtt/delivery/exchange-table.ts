@@ -1,6 +1,6 @@
 /**
- * The open QoS 1 and 2 exchanges of a client, by packet identifier (MQTT-2.2.1-4). The low bits of the identifier select a slot in one
- * buffer, so a message allocates nothing. Collisions are rare, because open identifiers are close together; they go into the map `#aside`.
+ * The open QoS 1 and 2 exchanges of a client, by packet identifier (MQTT-2.2.1-4). The low bits of the identifier select a slot in typed
+ * arrays, so a message allocates nothing. Collisions are rare, because open identifiers are close together; they go into the map `#aside`.
  */
 import type { OpenExchange } from "../../../commands/command.js";
 import { LIVE } from "./progress.js";
@@ -31,21 +31,22 @@ const SLOTS_MIN = 16;
 /** An exchange in `#aside` has the slot number `ASIDE + id`. */
 const ASIDE = 0x1_0000;
 
-/** Byte offsets of a slot's fields. `BYTES` is the size of the PUBLISH until it is acknowledged; id 0 marks a free slot. */
-const POSITION = 0;
-const BYTES = 8;
-const ID = 12;
-const STAGE = 14;
-const SLOT_BYTES = 16;
-
-/** Shared by all tables that need none of their own. */
-const NO_SLOTS = new DataView(new ArrayBuffer(0));
+/** Shared by all tables that have had no exchange yet. */
+const NO_IDS = new Uint16Array(0);
+const NO_POSITIONS = new Float64Array(0);
+const NO_STAGES = new Uint8Array(0);
+const NO_BYTES = new Uint32Array(0);
 const NONE_ASIDE = new Map<number, { position: number; stage: Stage; bytes: number }>();
 const NO_DETAILS = new Map<number, OpenExchange>();
 
 export class ExchangeTable {
   readonly #windowMax: number;
-  #slots = NO_SLOTS;
+  /** Parallel arrays; id 0 marks a free slot. */
+  #ids = NO_IDS;
+  #positions = NO_POSITIONS;
+  #stages = NO_STAGES;
+  /** The size of each PUBLISH, until it is acknowledged. */
+  #bytes = NO_BYTES;
   #mask = -1;
   #aside = NONE_ASIDE;
   /** By id, as they were opened; live messages that went as shared bytes have none. */
@@ -86,9 +87,9 @@ export class ExchangeTable {
 
   /** Like `open`, without details: for a live message whose PUBLISH is sent now. */
   openLive(id: number, position: number, stage: Stage, bytes: number): boolean {
-    if (this.#size > this.#mask) this.#resize(Math.max(SLOTS_MIN, 2 * (this.#mask + 1)));
+    if (this.#size > this.#mask) this.#resize(Math.max(SLOTS_MIN, 2 * this.#ids.length));
     const slot = id & this.#mask;
-    const taken = this.#idAt(slot);
+    const taken = this.#ids[slot];
     if (taken === id || (this.#aside.size > 0 && this.#aside.has(id))) return false;
     if (taken === 0) this.#put(slot, id, position, stage, bytes);
     else this.#putAside(id, position, stage, bytes);
@@ -103,7 +104,7 @@ export class ExchangeTable {
   find(id: number): number {
     if (id === 0 || this.#size === 0) return -1;
     const slot = id & this.#mask;
-    if (this.#idAt(slot) === id) return slot;
+    if (this.#ids[slot] === id) return slot;
     return this.#aside.size > 0 && this.#aside.has(id) ? ASIDE + id : -1;
   }
 
@@ -113,7 +114,7 @@ export class ExchangeTable {
     this.advance(slot, this.#details.get(id)?.qos ?? Stage.AwaitsPuback);
     this.#unackedBytes += bytes;
     const aside = slot < ASIDE ? undefined : this.#aside.get(id);
-    if (aside === undefined) this.#slots.setUint32(slot * SLOT_BYTES + BYTES, bytes);
+    if (aside === undefined) this.#bytes[slot] = bytes;
     else aside.bytes = bytes;
   }
 
@@ -127,23 +128,17 @@ export class ExchangeTable {
       if (others === undefined) bySource.set(exchange.source, [exchange]);
       else others.push(exchange);
     };
-    for (let slot = 0; slot <= this.#mask; slot += 1) if (this.#idAt(slot) !== 0) add(slot);
+    for (let slot = 0; slot <= this.#mask; slot += 1) if (this.#ids[slot] !== 0) add(slot);
     for (const id of this.#aside.keys()) add(ASIDE + id);
     return bySource;
   }
 
   stageAt(slot: number): Stage {
-    return (
-      slot < ASIDE ? this.#slots.getUint8(slot * SLOT_BYTES + STAGE) : this.#aside.get(slot - ASIDE)?.stage
-    ) as Stage;
+    return (slot < ASIDE ? this.#stages[slot] : this.#aside.get(slot - ASIDE)?.stage) as Stage;
   }
 
   positionAt(slot: number): number {
-    return (
-      (slot < ASIDE
-        ? this.#slots.getFloat64(slot * SLOT_BYTES + POSITION)
-        : this.#aside.get(slot - ASIDE)?.position) ?? 0
-    );
+    return (slot < ASIDE ? this.#positions[slot] : this.#aside.get(slot - ASIDE)?.position) ?? 0;
   }
 
   sourceAt(slot: number): number {
@@ -155,7 +150,7 @@ export class ExchangeTable {
     this.#heard(slot);
     this.#inWindow += Number(isInWindow(stage)) - Number(isInWindow(this.stageAt(slot)));
     if (slot < ASIDE) {
-      this.#slots.setUint8(slot * SLOT_BYTES + STAGE, stage);
+      this.#stages[slot] = stage;
       return;
     }
     const aside = this.#aside.get(slot - ASIDE);
@@ -167,7 +162,7 @@ export class ExchangeTable {
     if (isInWindow(this.stageAt(slot))) this.#inWindow -= 1;
     this.#heard(slot);
     if (this.#details.size > 0) this.#details.delete(this.#idAt(slot));
-    if (slot < ASIDE) this.#slots.setUint16(slot * SLOT_BYTES + ID, 0);
+    if (slot < ASIDE) this.#ids[slot] = 0;
     else this.#aside.delete(slot - ASIDE);
     this.#size -= 1;
     if (this.#size === 0) this.#emptied();
@@ -177,8 +172,8 @@ export class ExchangeTable {
   #heard(slot: number): void {
     const aside = slot < ASIDE ? undefined : this.#aside.get(slot - ASIDE);
     if (aside === undefined) {
-      this.#unackedBytes -= this.#slots.getUint32(slot * SLOT_BYTES + BYTES);
-      this.#slots.setUint32(slot * SLOT_BYTES + BYTES, 0);
+      this.#unackedBytes -= this.#bytes[slot] ?? 0;
+      this.#bytes[slot] = 0;
     } else {
       this.#unackedBytes -= aside.bytes;
       aside.bytes = 0;
@@ -186,7 +181,7 @@ export class ExchangeTable {
   }
 
   #idAt(slot: number): number {
-    return slot < ASIDE ? this.#slots.getUint16(slot * SLOT_BYTES + ID) : slot - ASIDE;
+    return slot < ASIDE ? (this.#ids[slot] ?? 0) : slot - ASIDE;
   }
 
   #putAside(id: number, position: number, stage: Stage, bytes: number): void {
@@ -212,36 +207,35 @@ export class ExchangeTable {
   }
 
   #put(slot: number, id: number, position: number, stage: number, bytes: number): void {
-    const slots = this.#slots;
-    const at = slot * SLOT_BYTES;
-    slots.setUint16(at + ID, id);
-    slots.setFloat64(at + POSITION, position);
-    slots.setUint8(at + STAGE, stage);
-    slots.setUint32(at + BYTES, bytes);
+    this.#ids[slot] = id;
+    this.#positions[slot] = position;
+    this.#stages[slot] = stage;
+    this.#bytes[slot] = bytes;
   }
 
-  /** Shrinks the buffer step by step after a burst. */
+  /** Shrinks the arrays step by step after a burst. */
   #emptied(): void {
-    const slots = this.#mask + 1;
-    if (slots > SLOTS_MIN && 8 * this.#sizePeak < slots) this.#resize(slots / 2);
+    if (this.#ids.length > SLOTS_MIN && 8 * this.#sizePeak < this.#ids.length) {
+      this.#resize(this.#ids.length / 2);
+    }
     this.#sizePeak = 0;
     this.#aside = NONE_ASIDE;
     this.#details = NO_DETAILS;
   }
 
   #resize(slots: number): void {
-    const old = this.#slots;
-    this.#slots = new DataView(new ArrayBuffer(slots * SLOT_BYTES));
+    const [ids, positions, stages, bytes] = [this.#ids, this.#positions, this.#stages, this.#bytes];
+    this.#ids = new Uint16Array(slots);
+    this.#positions = new Float64Array(slots);
+    this.#stages = new Uint8Array(slots);
+    this.#bytes = new Uint32Array(slots);
     this.#mask = slots - 1;
-    for (let at = 0; at < old.byteLength; at += SLOT_BYTES) {
-      const id = old.getUint16(at + ID);
-      if (id === 0) continue;
-      const position = old.getFloat64(at + POSITION);
-      this.#put(id & this.#mask, id, position, old.getUint8(at + STAGE), old.getUint32(at + BYTES));
+    for (const [slot, id] of ids.entries()) {
+      if (id !== 0) this.#put(id & this.#mask, id, positions[slot] ?? 0, stages[slot] ?? 0, bytes[slot] ?? 0);
     }
     for (const [id, { position, stage, bytes: own }] of this.#aside) {
       const slot = id & this.#mask;
-      if (this.#idAt(slot) !== 0) continue;
+      if (this.#ids[slot] !== 0) continue;
       this.#put(slot, id, position, stage, own);
       this.#aside.delete(id);
     }
