@@ -24,7 +24,7 @@ export const deliveryLimits = {
   copiesMax: 64,
   /** QoS 0 messages of shares that wait for one member. More are dropped, since a member cannot slow the publishers. */
   sharedWaitingMax: 4_096,
-  /** How often acknowledgements are committed, and how often the cursors of idle sessions are. */
+  /** How often acknowledgements are committed, and the pause between two rounds over the cursors of idle sessions. */
   progressPeriodMs: 50,
   cursorPeriodMs: 10_000,
   /** Topic aliases that the server defines for one client. */

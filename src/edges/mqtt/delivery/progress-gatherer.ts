@@ -31,9 +31,9 @@ const UNDER_WAY_MAX = 4;
 const ENTRIES_MAX = 1_024;
 const POSITIONS_MAX = 16_384;
 
-/** Idle sessions report a few at a time: 20,000 at once block the node for 50 ms, and again at the checkpoint. */
-const SWEEP_STEP = 64;
-const SWEEP_STEP_MS = 5;
+/** Idle sessions report a few at a time, 20,000 in a minute: each is a record that the next checkpoint writes without a pause. */
+const SWEEP_STEP = 16;
+const SWEEP_STEP_MS = 50;
 
 export class ProgressGatherer {
   readonly #options: ProgressGathererOptions;
@@ -57,7 +57,7 @@ export class ProgressGatherer {
   /** Includes the reporter in the periodic sweep. */
   join(reporter: ProgressReporter): void {
     this.#members.add(reporter);
-    this.#cancelSweep ??= this.#options.clock.every(limits.cursorPeriodMs, () => this.#sweep());
+    this.#cancelSweep ??= this.#options.clock.after(limits.cursorPeriodMs, () => this.#sweep());
   }
 
   /** Submits the last progress of a closed connection at once. The reporter is not called again. */
@@ -100,7 +100,11 @@ export class ProgressGatherer {
       if (this.#members.has(reporter)) this.#waiting.add(reporter);
     }
     this.#askSoon();
-    if (rest.length > 0) this.#options.clock.after(SWEEP_STEP_MS, () => this.#sweep(rest));
+    const { clock } = this.#options;
+    this.#cancelSweep =
+      rest.length > 0
+        ? clock.after(SWEEP_STEP_MS, () => this.#sweep(rest))
+        : clock.after(limits.cursorPeriodMs, () => this.#sweep());
   }
 
   #flush(): void {
