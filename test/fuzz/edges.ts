@@ -28,7 +28,6 @@ const QUICK_CLOCK: Clock = {
   after: (delayMs, task) => (delayMs <= SHORT_MS ? systemClock.soon(task) : systemClock.after(delayMs, task)),
 };
 
-
 /** The server's end of a connection. Has what servers ask of a socket. */
 export class FuzzSocket extends Duplex {
   readonly remoteAddress = "127.0.0.1";
