@@ -113,6 +113,11 @@ export function createHousekeeping(
           "topics with their own retention exceed --retention-bytes, and the largest lost messages: raise it, or shorten their retention",
         );
     },
+    onDamaged: ({ message }) =>
+      logger.error(
+        { code: "store_corrupt", reason: message },
+        "a damaged file of messages cannot be rewritten",
+      ),
     onFailed: lifecycle.fail,
   });
 }

@@ -28,6 +28,8 @@ export interface HousekeepingOptions {
   readonly retention: { readonly ageMs: number; readonly bytes: number; readonly heldBytes: number };
   readonly onSessionLoss: (loss: SessionLoss) => void;
   readonly onEarlyLoss?: (loss: EarlyLoss) => void;
+  /** See `RewritePolicy.onDamaged`. */
+  readonly onDamaged?: (error: Error) => void;
   /** The bytes that a periodic round may write; no limit by default. */
   readonly roomBytes?: () => number;
   /** Whether a full disk calls for frequent rounds that take small gains too. */
@@ -140,8 +142,13 @@ export class Housekeeping {
   }
 
   #rewrite(roomBytes: number, bytesMax: number): Promise<RewriteOutcome> {
-    const { store, replica } = this.#options;
-    return store.rewrite({ roomBytes, bytesMax, atCheckpoint: (work) => replica.atCheckpoint(work) });
+    const { store, replica, onDamaged } = this.#options;
+    return store.rewrite({
+      roomBytes,
+      bytesMax,
+      atCheckpoint: (work) => replica.atCheckpoint(work),
+      onDamaged: (error) => onDamaged?.(error),
+    });
   }
 
   async #retain(): Promise<void> {

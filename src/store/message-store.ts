@@ -100,6 +100,8 @@ export interface RewritePolicy {
   readonly bytesMax: number;
   /** Commits a mark from a new `sync`, then runs `work` with it. Neither `hold` nor `open` may be called during `work`. */
   readonly atCheckpoint: <T>(work: (mark: StoreMark) => Promise<T>) => Promise<T>;
+  /** A damaged segment stays as it is. Called once for each since the store was opened. */
+  readonly onDamaged?: (error: Error) => void;
 }
 
 export interface RewriteOutcome {

@@ -59,12 +59,18 @@ export function chooseRuns(usages: ReadonlyMap<SealedSegment, Usage>, limits: Ru
     runs.push(run);
   }
   return runs
-    .filter(({ isDue }) => isDue)
+    .filter((run) => run.isDue && isSound(run))
     .sort((a, b) => a.liveBytes / a.totalBytes - b.liveBytes / b.totalBytes);
+}
+
+export function isSound({ segments }: Run): boolean {
+  return !segments.some(({ isDamaged }) => isDamaged);
 }
 
 function mayJoin(older: Run, newer: Run, { bytesMax, spanMax }: RunLimits): boolean {
   return (
+    isSound(older) &&
+    isSound(newer) &&
     (older.isDue || older.liveBytes <= newer.liveBytes * MERGE_RATIO) &&
     older.liveBytes + newer.liveBytes <= bytesMax &&
     older.segments.length + newer.segments.length <= RUN_SEGMENTS_MAX &&

@@ -4,10 +4,10 @@
  * drops the segments that the copy covers.
  */
 import { unlessMissing } from "../../common/disk.js";
-import { isDiskFull } from "../../common/errors.js";
+import { asError, isDiskFull } from "../../common/errors.js";
 import type { RewriteOutcome, RewritePolicy } from "./message-store.js";
 import type { Segments } from "./retention.js";
-import { chooseRuns, isWasteful, type Run } from "./rewrite-choice.js";
+import { chooseRuns, isSound, isWasteful, type Run } from "./rewrite-choice.js";
 import { diskBytes, type SealedSegment, storeClosed } from "./segment-catalog.js";
 import { copyRun } from "./segment-copy.js";
 import { liveBytes, type Usage } from "./segment-usage.js";
@@ -35,7 +35,7 @@ export interface RewriteParts extends Segments {
 export class RewriteRound implements RewriteOutcome {
   freedBytes = 0;
   writtenBytes = 0;
-  /** A hold or the bound on a round left work undone. */
+  /** A hold, damage or the bound on a round left work undone. */
   isUnfinished = false;
   readonly #parts: RewriteParts;
   readonly #policy: RewritePolicy;
@@ -97,7 +97,11 @@ export class RewriteRound implements RewriteOutcome {
       .beside(() => copyRun(this.#parts, run, number))
       .catch((error: unknown) => {
         if (isDiskFull(error) || this.isOvertaken) return null;
-        throw error;
+        if (isSound(run)) throw error;
+        // A node that stopped here would stop again after each start.
+        this.#policy.onDamaged?.(asError(error));
+        this.isUnfinished = true;
+        return null;
       });
     if (copy !== null && (await this.#swap(run, copy))) {
       this.writtenBytes += diskBytes(copy);

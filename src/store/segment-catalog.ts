@@ -22,6 +22,8 @@ export interface SealedSegment {
   readonly marks: TopicMarks;
   /** A topic last seen with visible messages here. Retention checks it first, to keep the segment without opening it. */
   witness: { readonly topicId: number; readonly lastPosition: number } | null;
+  /** A rewrite met damage here, and is not tried again. */
+  isDamaged?: true;
 }
 
 /** The segment that is being written. `bytes` and `lastPosition` cover the groups that are written and indexed. */

@@ -3,6 +3,7 @@
  * positions of the dead groups after it, so the copy is an ordinary segment whose groups follow each other without a hole.
  */
 import { type DiskFile, writeFully } from "../../common/disk.js";
+import { systemCode } from "../../common/errors.js";
 import {
   type BlockEntry,
   decodeBlockEntry,
@@ -46,7 +47,12 @@ export async function copyRun(
   const { index, bytes } = await writing("seg", async (file) => {
     const copy = new Copy(file, number, basePosition);
     for (const segment of run.segments)
-      await catalog.use(segment, (from) => copyLive(from, segment, table, copy));
+      await catalog
+        .use(segment, (from) => copyLive(from, segment, table, copy))
+        .catch((error: unknown) => {
+          if (systemCode(error) === "store_corrupt") segment.isDamaged = true;
+          throw error;
+        });
     copy.endGroup(lastPosition);
     await copy.flush(0);
     return copy;

@@ -43,6 +43,25 @@ const protecting =
   (id) => ({ ...FOREVER, isProtected: ids.includes(id) });
 
 describe("a rewrite", () => {
+  it("reports a damaged segment once, leaves it as it is and frees the others", async () => {
+    const { disk, store } = await mixed(20);
+    const path =
+      disk
+        .paths()
+        .filter((name) => name.endsWith(".seg"))
+        .sort()[2] ?? "";
+    disk.file(path).bytes.fill(0, 500, 501);
+    const before = Buffer.from(disk.file(path).bytes);
+    const reports: string[] = [];
+    store.forget(FLOOD);
+    while (store.wantsRound)
+      await rewriteAll(store, undefined, { onDamaged: ({ message }) => reports.push(message) });
+    expect(reports).toEqual([expect.stringContaining(path)]);
+    expect(Buffer.from(disk.file(path).bytes)).toEqual(before);
+    expect(bytesOn(disk)).toBeLessThan(before.length + 5_000);
+    expect((await opened(disk.copy(), await store.sync())).stats(AUDIT).messages).toBe(20);
+  });
+
   it.each([
     ["sealed segments", 8_000],
     ["the active segment", 100_000],
