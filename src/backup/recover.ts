@@ -23,6 +23,7 @@ import { limits } from "../limits.js";
 import { GROUP, NAMES } from "../replica/data-directory.js";
 import { type Identity, parseIdentity } from "../replica/node-identity.js";
 import type { Replica } from "../replica/replica.js";
+import { Reserve } from "../replica/reserve.js";
 import { beginNewCluster, type Contents, contentsOf, withReplica, writeMark } from "./offline-replica.js";
 
 const PAGE_BYTES = 8 * 1024 * 1024;
@@ -54,6 +55,8 @@ export async function recoverDirectory(
     group: GROUP,
     segmentBytes: limits.logSegmentBytes,
     durability: "fsync",
+    // Two appends need no spare files, which could fill a small disk.
+    isTight: () => true,
   });
   const lock = await lockDirectory(root);
   try {
@@ -63,6 +66,8 @@ export async function recoverDirectory(
         `node ${identity.nodeId} is the only member of its cluster and needs no recovery: start it`,
       );
     if (!(await confirm(survivor))) return;
+    // The log's messages may need its room, and the next start writes it again.
+    await new Reserve(root).spend();
     await writeMark(mark);
     await withReplica(groupDir, (replica) => takeOver(log, replica, survivor, identity));
     await dropSnapshots(groupDir);

@@ -1,5 +1,5 @@
 /** `jangada recover` on a learner that has an entry of whose commit it never heard. */
-import { cpSync, existsSync } from "node:fs";
+import { cpSync, existsSync, writeFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import { SegmentLog } from "../../cluster/log/segment-log.js";
 import { nodeDisk } from "../../common/node-disk.js";
@@ -50,11 +50,14 @@ function survivor(): string {
 it("changes nothing until it is confirmed, then keeps the whole log", async () => {
   const data = survivor();
   const recover = (more = "") => said(`recover --data-dir ${data} ${more}`);
+  writeFileSync(`${data}/reserve`, "room");
   const report = await recover("--dry-run --yes");
   expect(report).toMatch(/last event id: 2-0-.*may be missing.*shut out for good: node 1 at/s);
   await expect(recover()).rejects.toThrow("not confirmed");
   expect(await recover("--dry-run")).toBe(report);
+  expect(existsSync(`${data}/reserve`)).toBe(true);
   expect(await recover("--yes")).toContain("--node-id from 3 on");
+  expect(existsSync(`${data}/reserve`)).toBe(false);
   await expect(recover("--yes")).rejects.toThrow("needs no recovery");
   expect(await history((await nodeIn(data, flags)).url)).toEqual(expected);
   await expect(recover("--yes")).rejects.toMatchObject({ code: "directory_locked" });
