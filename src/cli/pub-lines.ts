@@ -39,6 +39,9 @@ const SIGNALLED = 128;
 /** A second signal ends the process at once. */
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
 
+const NOT_RETAINED =
+  'records were published without their retain flag: for the retained message, publish the last one with "retain":true again with --retain';
+
 /** Every line is a payload. */
 export const PAYLOADS: LineKind = {
   flag: "ndjson",
@@ -76,6 +79,7 @@ export interface LinesRequest {
   readonly isAgain: boolean;
   /** Whole answers are printed. */
   readonly json?: boolean;
+  readonly retain?: boolean;
 }
 
 /**
@@ -86,7 +90,7 @@ export interface LinesRequest {
 export async function publishLines(
   publisher: Publisher,
   kind: LineKind,
-  { file, skip = 0, key, isAgain, json = false }: LinesRequest,
+  { file, skip = 0, key, isAgain, json = false, retain = false }: LinesRequest,
 ): Promise<void> {
   const input = inputOf(file);
   const plain = plainLines(input);
@@ -108,6 +112,7 @@ export async function publishLines(
   };
   for (const signal of SIGNALS) process.once(signal, stop);
   let underWay = 0;
+  let wasRetained = false;
   async function* counted(): AsyncGenerator<LineBatch> {
     for await (const batch of batches) {
       // A refusal of records is narrowed down to one.
@@ -124,6 +129,7 @@ export async function publishLines(
         note(`line ${done.lines} is left out, HTTP cannot publish it: ${step.unfit}`);
         continue;
       }
+      wasRetained ||= step.wasRetained === true;
       done.published += step.lines;
       const output = step.answers.map((answer) => (json ? JSON.stringify(answer) : kind.output(answer)));
       await progress.printAbove(`${output.join("\n")}\n`);
@@ -140,6 +146,7 @@ export async function publishLines(
     progress.end();
     for (const signal of SIGNALS) process.off(signal, stop);
   }
+  if (wasRetained && !retain) note(NOT_RETAINED);
   const leftOut = done.lines - skip - done.published;
   if (leftOut > 0) throw new ClientFailure("input_failed", `${leftOut} of the lines could not be published`);
 }

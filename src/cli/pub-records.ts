@@ -68,8 +68,9 @@ export class RecordRequests {
       return post;
     }
     const answers = await this.#postMost(post);
-    this.#waiting.splice(0, answers.length);
-    return { lines: answers.length, answers };
+    const sent = this.#waiting.splice(0, answers.length);
+    const wasRetained = sent.some((line) => "body" in line.post && line.post.wasRetained);
+    return { lines: answers.length, answers, wasRetained };
   }
 
   /** An answer for each published record. */

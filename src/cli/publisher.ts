@@ -7,8 +7,10 @@ import type { Post, Unpublishable } from "./records.js";
 import { type Fields, fieldsOf, headersOf, jsonOf, requestOnce } from "./remote/http.js";
 import { Retries } from "./remote/retry.js";
 
-/** Lines that were published, or one that was left out. */
-export type Step = { readonly lines: number; readonly answers: readonly Fields[] } | Unpublishable;
+/** Lines that were published, or one that was left out. `wasRetained`: that of any `Post` among them. */
+export type Step =
+  | { readonly lines: number; readonly answers: readonly Fields[]; readonly wasRetained?: boolean }
+  | Unpublishable;
 
 export class Publisher {
   readonly #target: (part: string) => URL;

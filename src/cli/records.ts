@@ -42,6 +42,8 @@ export function payloadOf({ payload, payloadBase64 }: Fields): Buffer | null {
 export interface Post {
   readonly body: Uint8Array;
   readonly headers: Readonly<Record<string, string>>;
+  /** The record has the retain flag. The request does not, since an old value must not replace a live one unasked. */
+  readonly wasRetained?: boolean;
 }
 
 /** A record that HTTP cannot publish, though MQTT could, and why. */
@@ -65,8 +67,9 @@ export function postOf(line: Uint8Array): Post | Unpublishable {
   const body = payloadOf(record);
   if (body === null) throw notOne("it has no payload");
   const { contentType, userProperties, responseTopic, correlationData } = record;
+  const wasRetained = record["retain"] === true;
   if ((contentType ?? userProperties ?? responseTopic ?? correlationData) === undefined)
-    return { body, headers: {} };
+    return { body, headers: {}, wasRetained };
   if (typeof contentType === "string" && NDJSON.test(contentType))
     return { unfit: `its type is ${oneLine(contentType)}, which nodes take for many messages` };
   const pairs = Array.isArray(userProperties) ? userProperties.map(textsOf) : [];
@@ -82,7 +85,7 @@ export function postOf(line: Uint8Array): Post | Unpublishable {
   const headerBytes = headers.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
   if (pairs.length > limits.userPropertiesMax || headerBytes > HEADER_BYTES_MAX)
     return { unfit: "its properties are more than headers take" };
-  return { body, headers: Object.fromEntries(headers) };
+  return { body, headers: Object.fromEntries(headers), wasRetained };
 }
 
 function recordIn(line: string): Fields {

@@ -71,6 +71,16 @@ describe("export", () => {
 });
 
 describe("--records", () => {
+  it.each([
+    [[], 1],
+    [["--retain"], 0],
+  ])("with %j, says %i times that the records' retain flags are not applied", async (flags, times) => {
+    const { url } = await node((_request, response) => json(response, 201, { ids: ["1", "2"] }));
+    const input = '{"payload":"a","retain":true}\n'.repeat(2);
+    const { code, stderr } = await run(["pub", "t", "--records", ...flags, "--url", url], { input });
+    expect([code, stderr.split("without their retain flag").length - 1]).toEqual([0, times]);
+  });
+
   it("publishes each by itself at an older node, with keys that are the same every time", async () => {
     const { url, seen } = await node((_request, response, number) =>
       number === 1
