@@ -8,15 +8,17 @@ import { nodeCeiling, stateCeilings } from "./overview/ceilings.js";
 import { registerLagGauge } from "./overview/lag-gauge.js";
 import { Meters, STEP_MS } from "./overview/meters.js";
 import { Overview } from "./overview/overview.js";
-import { ceilingProblems, certificateProblem, removalProblems } from "./overview/problems.js";
+import { ceilingProblems, certificateProblem, removalProblems, userProblems } from "./overview/problems.js";
 import { type Problem, shapes } from "./overview/report.js";
 import { type Cancel, systemClock as clock } from "./runtime/clock.js";
 import { expiresSoon } from "./security/served-certificate.js";
+import type { Usage } from "./security/usage.js";
 
 interface Front {
   /** The MQTT edge, then the HTTP edge; filled after the start. */
   readonly edges: readonly (Edge & { readonly connectionsOpen?: number })[];
   readonly sockets: SocketBudget;
+  readonly usage: Usage;
   readonly tls: TlsService | null;
 }
 
@@ -85,6 +87,7 @@ function* ownProblems({ config }: CoreParts, core: Core, front: Front, lost: num
     nodeCeiling("commands waiting for commit", core.submitter.pendingCommands, limits.submitCommandsMax),
     nodeCeiling("bytes held for sessions", held.sessions, config.sessionBacklogBytes),
   ]);
+  yield* userProblems(nodeId, front.usage.all());
   const pair = front.tls?.certificate.pair();
   if (pair && expiresSoon(pair, clock.nowMs()))
     yield certificateProblem(nodeId, pair.expiresAtMs - clock.nowMs());

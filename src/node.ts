@@ -121,8 +121,10 @@ async function startInDirectory(
   const edges: Edge[] = [];
   const clients = (): readonly ConnectedClient[] => edges.flatMap((edge) => edge.clients());
   const kick = (id: string): boolean => edges.some((edge) => edge.kick(id));
-  const { stop: stopMonitoring, ...monitoring } = startMonitoring(parts, core, { edges, sockets, tls });
-  const shared = { ...edgeOptions(parts, core, logins), ...monitoring, sockets, clusterSecret };
+  const options = edgeOptions(parts, core, logins);
+  const front = { edges, sockets, tls, usage: options.gate.usage };
+  const { stop: stopMonitoring, ...monitoring } = startMonitoring(parts, core, front);
+  const shared = { ...options, ...monitoring, sockets, clusterSecret };
   const mqtt = createMqttEdge({
     ...config,
     ...shared,

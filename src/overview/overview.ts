@@ -11,6 +11,7 @@ import {
   memberProblems,
   returnProblems,
   slowProblems,
+  USER_LIMIT,
 } from "./problems.js";
 import { type ClientRow, clientKey, type NodeReport, type OverviewReport, type Problem } from "./report.js";
 
@@ -45,7 +46,11 @@ export class Overview {
     return this.#history.step();
   }
 
-  async report(sinceMs: number, mayRead: (topic: string) => boolean): Promise<OverviewReport> {
+  async report(
+    sinceMs: number,
+    mayRead: (topic: string) => boolean,
+    isAdmin: boolean,
+  ): Promise<OverviewReport> {
     const { clock, disks, reportAt } = this.#sources;
     const status = this.#sources.status();
     const answers = await Promise.all(status.members.map(({ id }) => reportAt(id)));
@@ -67,6 +72,7 @@ export class Overview {
       nodeId: status.nodeId,
       at: clock.nowMs(),
       problems: [...distinct.values()]
+        .filter(({ kind }) => isAdmin || kind !== USER_LIMIT)
         .map((it) => ({ ...it, topics: it.topics.filter(mayRead) }))
         .sort((one, other) => Number(other.severity === "critical") - Number(one.severity === "critical")),
       now: await this.#history.now(),

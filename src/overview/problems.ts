@@ -1,5 +1,6 @@
 /** The rules by which figures become problems, each with its cause and remedy. Pure. */
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../clients/format.js";
+import { ANONYMOUS } from "../access/model.js";
 import type { NodeStatus } from "../broker.js";
 import { limits } from "../limits.js";
 import type { EarlyTopic } from "../replica/retention-report.js";
@@ -12,6 +13,13 @@ const FLOOD = { messagesIn: 500, bytesIn: 5 * 1024 * 1024, times: 10 };
 /** A reader is slow when it lags by so many messages, and by more than it takes in so many seconds. */
 const SLOW = { messages: 1_000, seconds: 2 };
 const HOUR_MS = 3_600_000;
+/** The kind of problem that only administrators see, as only they may read limits. */
+export const USER_LIMIT = "user_limit";
+/** A smaller limit, such as one connection for a device, is meant to be used up. */
+const USER_LIMIT_MIN = 10;
+const USERS_NAMED_MAX = 5;
+const COUNTED = ["connections", "subscriptions"] as const;
+type Counted = (typeof COUNTED)[number];
 
 export interface Ceiling {
   readonly subject: string;
@@ -104,6 +112,34 @@ export function* ceilingProblems(node: string, ceilings: Iterable<Ceiling>): Ite
     const place = isReplicated ? "The cluster" : `Node ${node}`;
     const cause = `${place} has ${whole(used)} of at most ${whole(max)} ${subject} (${percent(used / max)}).`;
     yield problem("ceiling", used >= max, { node: isReplicated ? null : node, subject, cause, remedy });
+  }
+}
+
+/** A user's use of one node. A limit of 0 is none. */
+export interface UserUse extends Record<Counted, number> {
+  readonly user: string;
+  readonly limits: Readonly<Record<Counted, number>>;
+  readonly waitMs: number;
+}
+
+/** Names only a few users, because a fleet has one for each device. */
+export function* userProblems(node: string, users: Iterable<UserUse>): Iterable<Problem> {
+  let named = 0;
+  for (const use of users) {
+    const { limits: max, waitMs } = use;
+    const near = COUNTED.filter((kind) => max[kind] >= USER_LIMIT_MIN && use[kind] > HIGH * max[kind]);
+    const facts = near.map((kind) => `has ${whole(use[kind])} of at most ${whole(max[kind])} ${kind}`);
+    if (waitMs > 0) facts.push("is slowed to the allowed rate");
+    if (facts.length === 0) continue;
+    const subject = use.user || ANONYMOUS;
+    yield problem(USER_LIMIT, false, {
+      node,
+      subject,
+      cause: `User ${subject} on node ${node} ${facts.join(" and ")}.`,
+      remedy: "Check the user's programs, or raise the limit with `jangada user limit`.",
+    });
+    named += 1;
+    if (named === USERS_NAMED_MAX) return;
   }
 }
 

@@ -24,7 +24,7 @@ const problem = z.object({
   kind: z.string(),
   severity: z.enum(["critical", "warning"]),
   node: z.string().nullable().describe("Null for the whole cluster."),
-  subject: z.string().describe("The client, share or ceiling; may be empty."),
+  subject: z.string().describe("The client, share, user or ceiling; may be empty."),
   cause: z.string(),
   remedy: z.string(),
   topics: z.array(z.string()).describe("Affected topics that the user may read."),

@@ -10,6 +10,7 @@ import { startTestNode, type TestNode } from "../support/test-node.js";
 
 let first: TestNode;
 let second: TestNode;
+let watcher: Account;
 let account: Account | undefined;
 
 beforeAll(async () => {
@@ -103,8 +104,8 @@ it("warns of a ceiling, which deleting by prefix relieves", async () => {
 it("names only the topics that the user may read", async () => {
   const root = await Administrator.first({ host: "127.0.0.1", port: first.httpPort });
   account = root.account;
-  const watcher = await root.addUser("watcher");
-  for (const filter of ["$SYS/#", "quiet/a"]) await root.grant("watcher", ["read"], filter);
+  watcher = await root.addUser("watcher");
+  for (const filter of ["$SYS/#", "quiet/a", "own/#"]) await root.grant("watcher", ["read"], filter);
   await soon(async () => {
     await Promise.all([publish("secret", 9), publish("quiet/a", 1)]);
     expect((await overview()).topics.map(({ name }) => name)).toContain("secret");
@@ -112,4 +113,19 @@ it("names only the topics that the user may read", async () => {
   });
   const page = await get("/topics?sort=bytes&limit=1", watcher);
   expect(page).toMatchObject({ topics: [{ name: "quiet/a" }], next: null });
+});
+
+it("tells only administrators of a user near a limit", async () => {
+  const headers = { "content-type": "application/json", ...login() };
+  const body = JSON.stringify({ connections: 1, subscriptions: 10 });
+  await fetch(`${second.url}/access/limits?to=watcher`, { method: "PATCH", headers, body });
+  const filters = Array.from({ length: 9 }, (_, at) => `topic=own/${at}`).join("&");
+  const stream = await fetch(`${second.url}/stream?${filters}`, { headers: login(watcher) });
+  onTestFinished(() => stream.body?.cancel());
+  expect(stream.status).toBe(200);
+  const found = async (as = account) =>
+    (await overview(as)).problems.filter(({ kind }) => kind === "user_limit");
+  const cause = "User watcher on node 2 has 9 of at most 10 subscriptions.";
+  await soon(async () => expect(await found()).toMatchObject([{ node: "2", cause }]));
+  expect(await found(watcher)).toEqual([]);
 });

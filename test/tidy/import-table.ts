@@ -198,6 +198,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       ...COMMON,
       RUNTIME,
       "clients/format.ts",
+      "src/access/model.ts",
       "src/broker.ts",
       "src/replica/retention-report.ts",
       "src/state-machine/",

@@ -11,7 +11,7 @@ export function addOverviewRoute(app: FastifyInstance, context: HttpContext): vo
   app.get("/overview", requires("monitor", schema), async ({ raw }) => {
     const since = new Query(raw.url ?? "").integer("since", 0, Number.MAX_SAFE_INTEGER) ?? 0;
     const rights = await rightsOf(context, raw);
-    return context.overview.report(since, (topic) => rights().mayRead(topic));
+    return context.overview.report(since, (topic) => rights().mayRead(topic), rights().isAdmin);
   });
 }
 
