@@ -300,6 +300,8 @@ export class Replica implements StateMachine {
 
 /** A new snapshot must free this fraction of the old one, or snapshots would be taken too often. */
 const SHARE_MIN = 1 / 4;
+/** Above this fraction the new snapshot is cheap, so a sixteenth of a segment is gain enough. */
+const SHARE_MOST = 3 / 4;
 
 /**
  * Whether a snapshot is worth replacing to free space: its hard links keep segments on disk that retention has removed.
@@ -320,5 +322,6 @@ export function isOutgrown(
   }
   // The log and the checkpoints need the other half.
   if (leftBytes !== null) return freedBytes > stateBytes && stateBytes < leftBytes / 2;
+  if (freedBytes > Math.max(segmentBytes / 16, bytes * SHARE_MOST)) return true;
   return freedBytes > Math.max(segmentBytes, bytes * SHARE_MIN);
 }

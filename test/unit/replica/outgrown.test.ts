@@ -34,6 +34,16 @@ describe("a snapshot is worth replacing", () => {
     expect(isOutgrown(files(40), without(40, 11), null)).toBe(true);
   });
 
+  it("when less than a segment is gone, but that is most of it", () => {
+    const of = (state: number, gone: number) => [
+      { name: STATE_FILE, bytes: state * MIB },
+      { name: "gone", bytes: gone * MIB },
+    ];
+    expect(isOutgrown(of(1, 30), new Set(), null)).toBe(true);
+    expect(isOutgrown(of(20, 30), new Set(), null)).toBe(false);
+    expect(isOutgrown(of(0, 3), new Set(), null)).toBe(false);
+  });
+
   it("with a full disk already when that frees more than is written, and there is room to write it", () => {
     expect(isOutgrown(files(40), without(40, 0), 100 * MIB)).toBe(false);
     expect(isOutgrown(files(40), without(40, 1), 100 * MIB)).toBe(true);
