@@ -126,7 +126,7 @@ class Printer {
         if (this.#left >= 0) await print(this.#lineOf(event.data));
         return this.#left > 0 ? "go on" : "end";
       case "gap":
-        note(`gap: messages were trimmed before they could be shown: ${oneLine(event.data)}`);
+        note(`gap: ${gapCause(event.data)}: ${oneLine(event.data)}`);
         return "go on";
       case "deleted":
         note("the topic was deleted");
@@ -135,4 +135,12 @@ class Printer {
         return "go on";
     }
   }
+}
+
+/** Only a restore or a recovery makes a stream resume before the reader's position. */
+function gapCause(data: string): string {
+  const position = (field: string): number => Number(new RegExp(`"${field}":"(\\d+)`).exec(data)?.[1]);
+  return position("resumedAt") < position("after")
+    ? "the cluster was restored or recovered to an earlier state, and has lost later messages"
+    : "messages were trimmed before they could be shown";
 }

@@ -4,13 +4,14 @@ import { connect, connectAsync } from "mqtt";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { stablePort } from "../../load/lib/support.js";
 import { takeBackup } from "../../src/backup/take-backup.js";
+import { retentionAdvice } from "../../src/cli/backup/offline.js";
 import { defaultConfig } from "../../src/config.js";
 import { startNode } from "../../src/node.js";
 import { openDataDirectory } from "../../src/replica/data-directory.js";
 import { silentLogger } from "../../src/runtime/logger.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { emptyFolder } from "../cli/pseudo-terminal.js";
-import { node as standIn } from "../cli/support.js";
+import { run, node as standIn } from "../cli/support.js";
 import { readGolden } from "../golden/read-golden.js";
 import { history, nodeIn, publish, SMALL, said } from "./support.js";
 
@@ -51,10 +52,17 @@ it("keeps ids, keys and shares, and tells a reader that was ahead, though the ol
     }
     expect(/event: gap\n.*\ndata: (.*)/.exec(text)?.[1]).toBe(id === lost ? JSON.stringify(gap) : undefined);
   }
+  const { stderr } = await run(["sub", "t", "--from", lost, "--count", "1", "--url", url]);
+  expect(stderr).toContain("gap: the cluster was restored or recovered");
   const got: string[] = [];
   const back = connect(`mqtt://${node.mqtt}`, kept).on("message", (_, payload) => got.push(String(payload)));
   await expect.poll(() => got, PATIENT).toEqual(["first", "will"]);
   await back.endAsync();
+});
+
+it("names a retention that keeps the backup's messages", () => {
+  expect(retentionAdvice(-5)).toMatch(/ 0h old.*older than 24h.*--retention-age 2d /s);
+  expect(retentionAdvice(100 * 3_600_000)).toMatch(/100h old.*ALL messages.*--retention-age 6d /s);
 });
 
 it("restores the golden file with its user, after a damaged copy, and never over data", async () => {

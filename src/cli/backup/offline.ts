@@ -4,12 +4,28 @@ import { BackupReader } from "../../backup/backup-file.js";
 import type { Contents } from "../../backup/offline-replica.js";
 import { recoverDirectory, type Survivor } from "../../backup/recover.js";
 import { restoreInto } from "../../backup/restore.js";
+import { limits } from "../../limits.js";
+import { systemClock } from "../../runtime/clock.js";
 import { ClientFailure } from "../base/failure.js";
 import { deferOutputErrors, print } from "../base/output.js";
 import { described, inputOf } from "./files.js";
 
+const HOUR_MS = 3_600_000;
+
 function contentsLine({ topics, sessions, eventId }: Contents): string {
   return `topics: ${topics}, sessions: ${sessions}, last event id: ${eventId}`;
+}
+
+/** The suggested age covers the backup's own and the default. */
+export function retentionAdvice(ageMs: number): string {
+  const hours = Math.max(0, Math.floor(ageMs / HOUR_MS));
+  const usual = limits.retentionAgeMs / HOUR_MS;
+  const days = Math.ceil((hours + 1 + usual) / 24);
+  const lost = hours >= usual ? "ALL messages" : `messages older than ${usual}h`;
+  return (
+    `The backup's last entry is ${hours}h old. By default the first start removes ${lost} of topics without an age of their own.\n` +
+    `To keep them, start a node on this directory with --retention-age ${days}d or more, and the old --retention-bytes.\n`
+  );
 }
 
 export async function runRestore(root: string, file: string): Promise<void> {
@@ -18,7 +34,7 @@ export async function runRestore(root: string, file: string): Promise<void> {
   const contents = await restoreInto(root, reader, header);
   await print(
     `restored ${described(reader, header)}, into ${root}\n${contentsLine(contents)}\n` +
-      "Start a node on this directory, with retention settings that keep the backup's messages.\n" +
+      retentionAdvice(systemClock.nowMs() - contents.timeMs) +
       "With --initial-cluster, first restore the same file for every node of the list.\n",
   );
 }
