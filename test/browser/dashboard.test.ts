@@ -158,7 +158,7 @@ it("shows problems, trends and a member's progress as text, and works below a pr
   await page.setViewportSize(PHONE);
   await page.goto(`${home()}broker/`);
   await page.getByRole("cell", { name: "900 grows by 40 a second" }).waitFor();
-  expect(await page.locator(".problems li p").allTextContents()).toEqual([problem.cause, "Run <i>."]);
+  expect(await page.locator(".problems li p").allTextContents()).toEqual([problem.cause, "Run <i>"]);
   expect(
     await page.evaluate('[...document.querySelectorAll(".elsewhere a")].map((a) => a.pathname)'),
   ).toEqual(["/broker/docs", "/broker/chat"]);

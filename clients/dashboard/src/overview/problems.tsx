@@ -29,9 +29,12 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
   );
 }
 
-/** Text in backticks is a command or a flag. */
+/** Text in backticks is a command or a flag. A final full stop after one is left out, as it could get a line of its own. */
 function Sentence({ text }: { readonly text: string }): VNode {
-  const parts = text.split(/`([^`]*)`/).map((part, at) => <Prose key={at} text={part} />);
+  const parts = text
+    .replace(/`\.$/, "`")
+    .split(/`([^`]*)`/)
+    .map((part, at) => <Prose key={at} text={part} />);
   return <>{parts.map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))}</>;
 }
 
