@@ -114,13 +114,11 @@ async function startInDirectory(
   const listener = createListener(parts, sockets, httpMetrics, tls);
   const rules = (): Core["broker"]["access"] => core.broker.access;
   const logins = createAuthenticator({ rules, clock: systemClock, logger, localSecret: local.secret });
-  const clusterSecret =
-    config.clusterSecretFile === null ? null : readClusterSecret(config.clusterSecretFile).bytes;
+  const clusterSecret = clusterSecretOf(config);
   const core = await listenThenStartCore(listener, parts, local);
   let mqttAddress = "";
   const edges: Edge[] = [];
   const clients = (): readonly ConnectedClient[] => edges.flatMap((edge) => edge.clients());
-  const kick = (id: string): boolean => edges.some((edge) => edge.kick(id));
   const options = edgeOptions(parts, core, logins);
   const front = { edges, sockets, tls, usage: options.gate.usage };
   const { stop: stopMonitoring, ...monitoring } = startMonitoring(parts, core, front);
@@ -146,7 +144,7 @@ async function startInDirectory(
       expose: metrics.expose,
       node: () => factsOf(config, core, mqttAddress, secure()),
       clients,
-      kick,
+      kick: (id) => edges.some((edge) => edge.kick(id)),
       backup: (eventId, send) => takeBackup(core.replica, { nodeId: config.nodeId, eventId }, send),
       serveMqtt: (stream, address, channel) => mqtt.attach(stream, address, channel),
     },
@@ -168,6 +166,10 @@ async function startInDirectory(
     await stop();
     throw error;
   }
+}
+
+function clusterSecretOf({ clusterSecretFile }: ServeConfig): Uint8Array | null {
+  return clusterSecretFile === null ? null : readClusterSecret(clusterSecretFile).bytes;
 }
 
 /** A paused member gets no messages, and its subscribers would not notice. */

@@ -26,6 +26,7 @@ import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./record
 import { applyClose, applyDisplace, applyOpen } from "./session-commands.js";
 import { runDue } from "./session-lifecycle.js";
 import type { Session } from "./session-view.js";
+import type { ShareView } from "./shared-groups.js";
 import { type MachineOptions, State } from "./state.js";
 import { applySubscribe, applyUnsubscribe } from "./subscription-commands.js";
 import { applyCreate, applyDelete, applyEndTopics, applyUpdate, mayEnd } from "./topic-commands.js";
@@ -36,8 +37,6 @@ export type { StateChange } from "./record-batch.js";
 export type { StateRecord } from "./records.js";
 export type { MachineOptions } from "./state.js";
 export type { Topic } from "./topics.js";
-
-import type { ShareView } from "./shared-groups.js";
 
 /** Records are hashed in portions of about this many bytes, so that a large state is never encoded at once. */
 const HASH_CHUNK_BYTES = 1024 * 1024;

@@ -51,7 +51,9 @@ it("takes few requests, and keeps order, types, properties and --retain", async 
   const records = [rich, { payload: "" }, ...numbered(766)];
   const { answers, requests } = await publish("many", records);
   expect(requests).toBe(2);
-  expect(await stored("many")).toEqual(records.map((record, nth) => ({ ...record, ...answers[nth] })));
+  expect(await stored("many")).toEqual(
+    records.map((record, nth) => ({ ...record, ...answers[nth], retain: true })),
+  );
   expect(await (await fetch(`${node.url}/topics/many/retained`)).json()).toMatchObject({ payload: "765" });
   await publish("one", [rich]);
   expect(await stored("one")).toMatchObject([rich]);
