@@ -7,6 +7,7 @@ import { WarningGate } from "./base/warning-gate.js";
 import { Behaviours } from "./behaviours.js";
 import { Calls } from "./calls.js";
 import { CatchUps } from "./catch-ups.js";
+import { CommitNotices } from "./commit-notices.js";
 import { ForwardedProposals } from "./forwarded-proposals.js";
 import { MemberChanges } from "./member-changes.js";
 import { type MemberReport, MemberReports } from "./member-reports.js";
@@ -43,6 +44,7 @@ export class RaftNode {
   readonly #reads: Reads;
   readonly #changes: MemberChanges;
   readonly #proposals: ForwardedProposals;
+  readonly #notices: CommitNotices;
   readonly #reports: MemberReports;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
@@ -79,6 +81,7 @@ export class RaftNode {
     });
     this.clocks = new WallClocks(id, this.calls, ticker, () => this.#membership.current.voters);
     this.behaviours = new Behaviours(id, this.calls, options.behaviour, this.#membership);
+    this.#notices = new CommitNotices((message) => this.#send(message), after);
     this.#proposals = new ForwardedProposals({
       core: this.#core,
       canRead: (payload) => options.machine.canRead(payload),
@@ -278,7 +281,7 @@ export class RaftNode {
       membership: this.#membership,
       keeper,
       ...begun,
-      send: (message) => this.#send(message),
+      send: (message) => this.#notices.send(message),
       gather: () => {
         this.#proposals.flush();
         this.#tellLeader();
@@ -313,6 +316,7 @@ export class RaftNode {
         if (this.room.admits(frame.message)) this.#step(frame.message);
         return;
       case "proposal":
+        this.#notices.proposed(from);
         if (this.room.admitsProposal(frame.payload)) this.#proposals.received(from, frame.payload);
         this.#loop?.kick();
         return;

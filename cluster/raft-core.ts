@@ -212,7 +212,13 @@ export class RaftCore {
 
   /** Takes any message of a peer but a snapshot offer, which the Ready loop passes to `step`. */
   receive(message: PeerMessage): void {
-    this.#input(() => this.step(message));
+    this.#input(({ raft }) => {
+      const { committed } = raft.raftLog;
+      this.step(message);
+      // The answer to a commit notice only repeats an earlier one. If that was lost, the leader asks again after a heartbeat.
+      const isNotice = message.kind === pb.MessageType.MsgApp && message.entries.length === 0;
+      if (isNotice && raft.raftLog.committed > committed) raft.msgs.pop();
+    });
   }
 
   /** Asks for a linearizable read; a later Ready answers under `context`, which is unique and not "" (engine rule 5). */
