@@ -23,7 +23,10 @@ export class CommitNotices {
   readonly #after: (delayMs: number, task: () => void) => () => void;
   readonly #members = new Map<NodeId, Member>();
 
-  constructor(send: (message: PeerMessage) => void, after: (delayMs: number, task: () => void) => () => void) {
+  constructor(
+    send: (message: PeerMessage) => void,
+    after: (delayMs: number, task: () => void) => () => void,
+  ) {
     this.#send = send;
     this.#after = after;
   }

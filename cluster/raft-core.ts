@@ -3,7 +3,7 @@
  * these rules to its embedder; comments cite them as "engine rule N".
  *
  * 1. Handle one Ready at a time: persist its snapshot, entries and hard state atomically, send, apply (the snapshot first), then
- *    `advance` (ready-loop.ts).
+ *    `advance`. Committed commands that an earlier round persisted may be applied during the write (ready-loop.ts).
  * 2. While a Ready is pending, ticks, proposals and messages are safe, except a snapshot offer: hold that until after `advance`.
  * 3. A removed leader would go on leading: transfer the leadership first (member-changes.ts), and stop a removed node (node.ts).
  *    A leader that inherits its own removal commits nothing, and hands over (own-removal.ts).

@@ -178,10 +178,9 @@ export class ReadyLoop {
   }
 
   #sleep(): Promise<void> {
-    const { core } = this.#options;
     return new Promise<void>((resolve) => {
       // An input that came before `#wake` is set would not wake the loop.
-      if (core.hasReady() || this.#offers.length > 0 || this.#isStopping) resolve();
+      if (this.#offers.length > 0 || this.#isStopping) resolve();
       else this.#wake = resolve;
     });
   }
@@ -192,21 +191,36 @@ export class ReadyLoop {
     crashPoint("round-begun");
     const late = this.#sendEarly(ready);
     crashPoint("sent-early");
-    await this.#persist(ready);
+    const appliesEarly = this.#mayApplyEarly(ready);
+    await (appliesEarly ? this.#persistWhileApplying(ready) : this.#persist(ready));
     crashPoint("persisted");
     for (const message of late) send(message);
     crashPoint("sent");
     if (ready.snapshot !== null) await this.#install(ready.snapshot.index);
-    this.#apply(ready.committed);
+    if (!appliesEarly) this.#apply(ready.committed);
     crashPoint("applied");
     core.advance();
     for (const { context, index } of ready.reads) onRead(context, index);
   }
 
+  /** Whether the committed entries are on this disk already, and depend on nothing that this round writes (engine rule 1). */
+  #mayApplyEarly({ entries, committed, snapshot, hardState }: CoreReady): boolean {
+    const firstNew = entries[0]?.index;
+    if (firstNew === undefined || committed.length === 0 || snapshot !== null) return false;
+    if (this.#mustPersist(hardState ?? this.#hardState)) return false;
+    return committed.every(({ index, kind }) => index < firstNew && kind === EntryKind.Command);
+  }
+
+  /** The apply waits one microtask, in which the log hands its write to the disk. */
+  #persistWhileApplying(ready: CoreReady): Promise<unknown> {
+    return Promise.all([this.#persist(ready), Promise.resolve().then(() => this.#apply(ready.committed))]);
+  }
+
   /** Sends the messages that need not wait for this node's disk (engine rule 6). Returns the rest, in order. */
   #sendEarly(ready: CoreReady): readonly PeerMessage[] {
     const { send, log } = this.#options;
-    if (this.#mustPersist(ready.hardState ?? this.#hardState)) return ready.messages;
+    if (ready.messages.length === 0 || this.#mustPersist(ready.hardState ?? this.#hardState))
+      return ready.messages;
     const durable = log.lastIndex();
     const late: PeerMessage[] = [];
     const lateFor = new Set<NodeId>();
@@ -241,12 +255,10 @@ export class ReadyLoop {
     if (ready.entries.length === 0 && ready.snapshot === null && !mustPersist) return;
     const { monotonicMs, onAppended, log, keeper } = this.#options;
     const begunMs = monotonicMs();
-    await log.append({
-      entries: ready.entries,
-      hardState: this.#hardState,
-      // The engine's copy of the metadata lacks the roster.
-      ...(ready.snapshot === null ? {} : { snapshot: this.#received(ready.snapshot.index).meta }),
-    });
+    const batch = { entries: ready.entries, hardState: this.#hardState };
+    // The engine's copy of the metadata lacks the roster.
+    const snapshot = ready.snapshot && this.#received(ready.snapshot.index).meta;
+    await log.append(snapshot === null ? batch : { ...batch, snapshot });
     let bytes = 0;
     for (const { data } of ready.entries) bytes += data.byteLength;
     this.#noteAppended(ready.entries);

@@ -177,12 +177,8 @@ export class SegmentLog implements LogStore {
   append(batch: LogAppend): Promise<void> {
     return this.#exclusive(async () => {
       checkAppend(this.#state, batch);
-      const { entries, hardState, snapshot } = batch;
-      await this.#write({
-        entries,
-        ...(hardState === undefined ? {} : { hardState }),
-        ...(snapshot === undefined ? {} : { marker: snapshot, installs: true }),
-      });
+      const { snapshot } = batch;
+      await this.#write(snapshot === undefined ? batch : { ...batch, marker: snapshot, installs: true });
       // Entries of an abandoned history may have indexes above the snapshot's: all older segments go.
       if (snapshot !== undefined) void this.#drop(this.#segments.length - 1).catch(() => undefined);
       this.#prepareAhead();

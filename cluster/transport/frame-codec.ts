@@ -218,12 +218,14 @@ export class FrameDecoder {
 
   push(chunk: Uint8Array): void {
     if (this.#at < this.#chunk.byteLength) throw new RangeError("the chunk before was not taken to its end");
-    this.#chunk = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength);
+    this.#chunk = Buffer.isBuffer(chunk)
+      ? chunk
+      : Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength);
     this.#at = 0;
   }
 
   next(): WireFrame | null {
-    if (!this.#readHeader()) return null;
+    if (this.#at === this.#chunk.byteLength || !this.#readHeader()) return null;
     const body = this.#readBody(this.#header.readUInt32LE(0));
     if (body === null) return null;
     this.#headerBytes = 0;

@@ -47,18 +47,18 @@ function encode(
   reservedBytes: number,
   byReferenceBytes: number,
 ): [Buffer, ...Uint8Array[]] {
-  const texts = [message.to, message.from, message.context].map((text) => Buffer.from(text, "utf8"));
+  const texts = [message.to, message.from, message.context];
   const snapshot = message.snapshot === null ? null : Buffer.from(JSON.stringify(message.snapshot), "utf8");
   let size = reservedBytes + FIXED_BYTES + 4 + (snapshot === null ? 0 : 4 + snapshot.byteLength);
-  for (const text of texts) size += 2 + text.byteLength;
+  for (const text of texts) size += 2 + Buffer.byteLength(text);
   for (const { data } of message.entries) {
     size += ENTRY_HEADER_BYTES + (data.byteLength < byReferenceBytes ? data.byteLength : 0);
   }
   const bytes = Buffer.allocUnsafe(size);
   let at = writeHead(bytes, reservedBytes, message);
   for (const text of texts) {
-    at = bytes.writeUInt16LE(text.byteLength, at);
-    at += text.copy(bytes, at);
+    const length = text === "" ? 0 : bytes.write(text, at + 2);
+    at = bytes.writeUInt16LE(length, at) + length;
   }
   if (snapshot !== null) {
     at = bytes.writeUInt32LE(snapshot.byteLength, at);
@@ -102,6 +102,7 @@ function writeEntries(
       cutAt = at;
     }
   }
+  if (cutAt === 0) return [bytes];
   if (cutAt < at) parts.push(bytes.subarray(cutAt, at));
   const [, ...rest] = parts;
   return [bytes.subarray(0, parts[0]?.byteLength ?? 0), ...rest];
@@ -117,18 +118,14 @@ export function decodeMessage(bytes: Uint8Array): PeerMessage {
   if (!PEER_MESSAGE_KINDS.has(kind)) throw malformed(`a message of kind ${kind}`);
   const flags = reader.u8();
   if (flags > (FLAG_REJECT | FLAG_SNAPSHOT)) throw malformed(`flags ${flags}`);
-  const [term, logTerm, index, commit, rejectHint] = [
-    reader.integer(),
-    reader.integer(),
-    reader.integer(),
-    reader.integer(),
-    reader.integer(),
-  ];
-  const [to, from, context] = [
-    reader.text(reader.u16()),
-    reader.text(reader.u16()),
-    reader.text(reader.u16()),
-  ];
+  const term = reader.integer();
+  const logTerm = reader.integer();
+  const index = reader.integer();
+  const commit = reader.integer();
+  const rejectHint = reader.integer();
+  const to = reader.text(reader.u16());
+  const from = reader.text(reader.u16());
+  const context = reader.text(reader.u16());
   const snapshot = flags & FLAG_SNAPSHOT ? decodeSnapshot(reader.text(reader.u32())) : null;
   const entries = reader.entries();
   reader.end();
@@ -155,7 +152,9 @@ class Reader {
   #at = 0;
 
   constructor(bytes: Uint8Array) {
-    this.#bytes = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    this.#bytes = Buffer.isBuffer(bytes)
+      ? bytes
+      : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   }
 
   u8(): number {

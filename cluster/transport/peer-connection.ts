@@ -53,6 +53,7 @@ export class PeerConnection {
 
   /** Writes the buffers at one go; false when the next should wait for `onDrain`. */
   write(...buffers: readonly Uint8Array[]): boolean {
+    if (buffers.length === 1 && buffers[0] !== undefined) return this.#socket.write(buffers[0]);
     let isFree = true;
     this.#socket.cork();
     for (const buffer of buffers) isFree = this.#socket.write(buffer);

@@ -285,7 +285,8 @@ export class PeerLink {
   #flushSoon(): void {
     if (this.#flushIsDue || !this.#isUp || this.#awaitsDrain) return;
     this.#flushIsDue = true;
-    queueMicrotask(() => {
+    // Cheaper than `queueMicrotask`, which makes an AsyncResource for each call.
+    void Promise.resolve().then(() => {
       this.#flushIsDue = false;
       this.#flush();
     });

@@ -30,6 +30,7 @@ import { HANDSHAKES_MAX, type TransportTimings } from "./transport-options.js";
 const PONG = encodeLinkFrame(WireKind.Pong, new Uint8Array(0));
 
 export interface PeerListenerOptions {
+  readonly id: NodeId;
   readonly host: string;
   readonly port: number;
   /** This node as it is now. */
@@ -238,7 +239,7 @@ class AcceptedConnection {
     if (frame === null) throw malformedFrame(`kind ${wire.kind} after the handshake`);
     if (frame.kind === "raft") {
       const { message } = frame;
-      if (message.from !== from || message.to !== this.#options.self().id) {
+      if (message.from !== from || message.to !== this.#options.id) {
         throw malformedFrame(`a message from ${message.from} to ${message.to} on the link of ${from}`);
       }
     }

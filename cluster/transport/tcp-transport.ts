@@ -56,6 +56,7 @@ export class TcpTransport implements Transport {
     this.#warnings = new WarningGate(options.ticker, options.onWarning);
     this.#names = new PeerNames(options.resolve ?? resolveName);
     this.#listener = new PeerListener({
+      id: options.id,
       host: options.host,
       port: options.port,
       timings: this.#timings,

@@ -79,7 +79,7 @@ export class Submitter {
   #pendingBytes = 0;
   #pendingCommands = 0;
   #cancelFlush: Cancel | null = null;
-  /** Runs while anything is closed or in flight. */
+  /** Ends at its first run with nothing pending, so that batches in a row share one timer. */
   #cancelWatch: Cancel | null = null;
   #resendMs = RESEND_MS;
   /** When a batch in flight was last applied or proposed again. */
@@ -183,8 +183,7 @@ export class Submitter {
   abandon(code: ErrorCode): void {
     this.#cancelFlush?.();
     this.#cancelFlush = null;
-    this.#cancelWatch?.();
-    this.#cancelWatch = null;
+    this.#stopWatch();
     const batches = [...this.#inFlight, ...this.#closed];
     this.#inFlight = [];
     this.#closed = [];
@@ -229,6 +228,7 @@ export class Submitter {
       }
       this.#closed.shift();
       batch.proposedMs = this.#options.clock.monotonicMs();
+      if (this.#inFlight.length === 0) this.#movedMs = batch.proposedMs;
       this.#inFlight.push(batch);
     }
   }
@@ -275,7 +275,9 @@ export class Submitter {
   #goOn(): void {
     this.#tellDrained();
     if (this.#waiting.length > 0 || this.#closed.length > 0) this.#flush();
-    if (this.#inFlight.length > 0 || this.#closed.length > 0) return;
+  }
+
+  #stopWatch(): void {
     this.#cancelWatch?.();
     this.#cancelWatch = null;
   }
@@ -284,8 +286,8 @@ export class Submitter {
   #watch(): void {
     if (this.#cancelWatch !== null) return;
     const { clock, limits } = this.#options;
-    this.#movedMs = clock.monotonicMs();
     this.#cancelWatch = clock.every(RESEND_MS / 2, () => {
+      if (this.#pendingCommands === 0) this.#stopWatch();
       const nowMs = clock.monotonicMs();
       // The open batch is closed so that its callers, too, can be answered below.
       if (this.#waiting.length > 0 && nowMs - this.#begunMs > limits.submitPatienceMs) this.#close();

@@ -74,10 +74,17 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
       ),
       ...edit(
         LOOP,
-        "await this.#persist(ready);",
-        "this.#apply(ready.committed); ready = { ...ready, committed: [] }; await this.#persist(ready);",
+        "await (appliesEarly",
+        "this.#apply(ready.committed); ready = { ...ready, committed: [] }; await (appliesEarly",
       ),
     ],
+    shows: PARTED,
+  }),
+  mutant({
+    name: "an entry is applied during its own append",
+    rule: "engine rule 1: only entries of earlier rounds are applied during the write",
+    nodes: 1,
+    edits: edit(LOOP, "index < firstNew && ", ""),
     shows: PARTED,
   }),
   mutant({

@@ -1,6 +1,6 @@
 /** Proposals and other inputs, over the real engine. */
 import { beforeEach, expect, test, vi } from "vitest";
-import { EMPTY_CONF_STATE, type PeerMessage } from "../../../cluster/base/types.js";
+import { EMPTY_CONF_STATE, EntryKind, type PeerMessage } from "../../../cluster/base/types.js";
 import { RaftCore } from "../../../cluster/raft-core.js";
 import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
 
@@ -75,4 +75,20 @@ test("a panic of the engine goes to the node, not to the caller", async () => {
   core.open();
   core.receive({ ...HEARTBEAT, commit: 99 });
   expect(onBroken.mock.calls).toMatchObject([[{ code: "invariant" }]]);
+});
+
+test("a follower answers entries and a repeated commit notice, but not the first notice", async () => {
+  const core = await loadedCore(["1", "2", "3"]);
+  core.open();
+  const entries = [{ term: 2, index: 2, kind: EntryKind.Command, data: payload }];
+  const notice = { ...HEARTBEAT, kind: 3, logTerm: 2, index: 2, commit: 2 };
+  core.receive({ ...HEARTBEAT, kind: 3, logTerm: 1, index: 1, entries });
+  core.receive(notice);
+  core.receive(notice);
+  core.receive({ ...notice, index: 3, commit: 3 });
+  const accepted = { index: 2, reject: false };
+  expect(core.ready()).toMatchObject({
+    committed: entries,
+    messages: [accepted, accepted, { index: 3, reject: true }],
+  });
 });

@@ -1,0 +1,73 @@
+/** When an append without entries leaves at once, waits or is dropped. */
+import { beforeEach, expect, test } from "vitest";
+import { EntryKind, type PeerMessage } from "../../../cluster/base/types.js";
+import { CommitNotices } from "../../../cluster/commit-notices.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+const NOTICE: PeerMessage = {
+  ...{ kind: 3, to: "2", from: "1", term: 2, logTerm: 2, index: 5, entries: [], commit: 5 },
+  ...{ snapshot: null, reject: false, rejectHint: 0, context: "" },
+};
+const APPEND = {
+  ...NOTICE,
+  entries: [{ term: 2, index: 6, kind: EntryKind.Command, data: Buffer.from("a") }],
+};
+
+let clock: ManualClock;
+let notices: CommitNotices;
+let sent: PeerMessage[];
+
+beforeEach(() => {
+  clock = new ManualClock();
+  notices = new CommitNotices(
+    (message) => sent.push(message),
+    (ms, task) => clock.after(ms, task),
+  );
+  publish(200, 0.5);
+  sent = [];
+});
+
+/** Returns the number of notices that did not leave at once. */
+function publish(count: number, gapMs: number): number {
+  let waited = 0;
+  sent = [];
+  for (let i = 0; i < count; i += 1) {
+    notices.send(NOTICE);
+    if (sent.at(-1) !== NOTICE) waited += 1;
+    clock.advance(gapMs);
+    notices.send(APPEND);
+  }
+  return waited;
+}
+
+test("under steady publishing only appends with entries leave", () => {
+  publish(100, 0.5);
+  clock.advance(10);
+  expect(sent).toEqual(Array(100).fill(APPEND));
+});
+
+test("the last notice leaves after a millisecond, whatever else is sent", () => {
+  const others = [
+    { ...NOTICE, kind: 8 },
+    { ...APPEND, to: "3" },
+  ];
+  for (const message of [NOTICE, ...others]) notices.send(message);
+  clock.advance(1);
+  expect(sent).toEqual([...others, NOTICE]);
+});
+
+test("a second notice does not prolong the wait", () => {
+  const later = { ...NOTICE, index: 6, commit: 6 };
+  for (const message of [NOTICE, later]) notices.send(message);
+  expect(sent).toEqual([later]);
+});
+
+test("under sparse publishing all notices leave, and under 1% wait", () => {
+  expect(publish(5_000, 2)).toBeLessThan(50);
+  expect(sent).toHaveLength(10_000);
+});
+
+test("a member that proposed is told at once", () => {
+  notices.proposed("2");
+  expect(publish(3, 0.5)).toBe(0);
+});
