@@ -191,29 +191,31 @@ export class ReadyLoop {
     crashPoint("round-begun");
     const late = this.#sendEarly(ready);
     crashPoint("sent-early");
-    const appliesEarly = this.#mayApplyEarly(ready);
-    await (appliesEarly ? this.#persistWhileApplying(ready) : this.#persist(ready));
+    const early = this.#applicableEarly(ready);
+    await (early > 0 ? this.#persistWhileApplying(ready, early) : this.#persist(ready));
     crashPoint("persisted");
     for (const message of late) send(message);
     crashPoint("sent");
     if (ready.snapshot !== null) await this.#install(ready.snapshot.index);
-    if (!appliesEarly) this.#apply(ready.committed);
+    this.#apply(ready.committed.slice(early));
     crashPoint("applied");
     core.advance();
     for (const { context, index } of ready.reads) onRead(context, index);
   }
 
-  /** Whether the committed entries are on this disk already, and depend on nothing that this round writes (engine rule 1). */
-  #mayApplyEarly({ entries, committed, snapshot, hardState }: CoreReady): boolean {
+  /** How many committed entries are on this disk already, and depend on nothing that this round writes (engine rule 1). */
+  #applicableEarly({ entries, committed, snapshot, hardState }: CoreReady): number {
     const firstNew = entries[0]?.index;
-    if (firstNew === undefined || committed.length === 0 || snapshot !== null) return false;
-    if (this.#mustPersist(hardState ?? this.#hardState)) return false;
-    return committed.every(({ index, kind }) => index < firstNew && kind === EntryKind.Command);
+    if (firstNew === undefined || committed.length === 0 || snapshot !== null) return 0;
+    if (this.#mustPersist(hardState ?? this.#hardState)) return 0;
+    const end = committed.findIndex(({ index, kind }) => index >= firstNew || kind !== EntryKind.Command);
+    return end < 0 ? committed.length : end;
   }
 
   /** The apply waits one microtask, in which the log hands its write to the disk. */
-  #persistWhileApplying(ready: CoreReady): Promise<unknown> {
-    return Promise.all([this.#persist(ready), Promise.resolve().then(() => this.#apply(ready.committed))]);
+  #persistWhileApplying(ready: CoreReady, count: number): Promise<unknown> {
+    const apply = (): void => this.#apply(ready.committed.slice(0, count));
+    return Promise.all([this.#persist(ready), Promise.resolve().then(apply)]);
   }
 
   /** Sends the messages that need not wait for this node's disk (engine rule 6). Returns the rest, in order. */

@@ -74,8 +74,8 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
       ),
       ...edit(
         LOOP,
-        "await (appliesEarly",
-        "this.#apply(ready.committed); ready = { ...ready, committed: [] }; await (appliesEarly",
+        "await (early > 0",
+        "this.#apply(ready.committed); ready = { ...ready, committed: [] }; await (early > 0",
       ),
     ],
     shows: PARTED,
@@ -84,7 +84,7 @@ export const MUTANTS_OF_CONSENSUS: readonly Mutant[] = [
     name: "an entry is applied during its own append",
     rule: "engine rule 1: only entries of earlier rounds are applied during the write",
     nodes: 1,
-    edits: edit(LOOP, "index < firstNew && ", ""),
+    edits: edit(LOOP, "index >= firstNew || ", ""),
     shows: PARTED,
   }),
   mutant({

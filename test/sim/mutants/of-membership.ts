@@ -23,7 +23,7 @@ export const MUTANTS_OF_MEMBERSHIP: readonly Mutant[] = [
     name: "nobody waits for the append",
     rule: "engine rule 1: persist, then send, apply, advance",
     nodes: 3,
-    edits: edit(LOOP, "await (appliesEarly", "void (appliesEarly"),
+    edits: edit(LOOP, "await (early > 0", "void (early > 0"),
     shows: PARTED,
   }),
   mutant({
@@ -31,7 +31,7 @@ export const MUTANTS_OF_MEMBERSHIP: readonly Mutant[] = [
     rule: "engine rule 1: advance comes last",
     nodes: 3,
     edits: [
-      ...edit(LOOP, "await (appliesEarly", "core.advance(); await (appliesEarly"),
+      ...edit(LOOP, "await (early > 0", "core.advance(); await (early > 0"),
       ...edit(LOOP, 'crashPoint("applied");\n        core.advance();', 'crashPoint("applied");'),
     ],
     shows: PARTED,

@@ -1,5 +1,5 @@
 /** Groups that change while they work: they grow, every member is replaced, the leadership moves, links fail one way. */
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { ClusterError } from "../../../cluster/base/errors.js";
 import { command, leads, type Member, MemoryGroup, peerOf, tagOf } from "../../support/memory-group.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";
@@ -54,6 +54,27 @@ async function write(members: readonly Member[], text: string): Promise<void> {
 const failuresOf = (members: readonly Member[]): unknown[] => members.flatMap(({ failures }) => failures);
 
 describe("a group of three", () => {
+  test("applies a committed entry while the next one is still being written", async () => {
+    const members = await three();
+    await write(members, "first");
+    const slow = members.find((member) => !leads(member))!;
+    const others = members.filter((member) => member !== slow);
+    const append = slow.log.append.bind(slow.log);
+    const writes: (() => void)[] = [];
+    const held = vi.spyOn(slow.log, "append").mockImplementation(async (batch) => {
+      await new Promise<void>((resolve) => writes.push(resolve));
+      await append(batch);
+    });
+    await write(others, "a");
+    await write(others, "b");
+    writes[0]?.();
+    await group.until(() => writes.length === 2, "the second write begins");
+    const applied = [...slow.machine.applied];
+    held.mockRestore();
+    writes[1]?.();
+    expect(applied).toEqual(["first", "a"]);
+  });
+
   test("writes down who its members are before it is founded", async () => {
     const members = await three();
     await group.until(
