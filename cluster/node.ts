@@ -76,7 +76,10 @@ export class RaftNode {
       propose: (change) => this.#core.proposeChange(change),
       transferLeader: (to) => this.#core.transferLeader(to),
       met: (member) => this.#acquaintances.get(member),
-      onMoved: (member, address) => this.#moved(member, address),
+      onMoved: (member, address) => {
+        this.#acquaintances.expect(new Map([[member, address]]));
+        this.#dialPeers();
+      },
       mayVote: (member) => this.behaviours.isKnownTo(member, options.groupBehaviour()),
     });
     this.clocks = new WallClocks(id, this.calls, ticker, () => this.#membership.current.voters);
@@ -107,7 +110,10 @@ export class RaftNode {
     });
     this.room = this.#createRoom();
     transport.onFrame((from, frame) => this.#receive(from, frame));
-    transport.onUnreachable((member) => this.#unreachable(member));
+    transport.onUnreachable((member) => {
+      this.#core.reportUnreachable(member);
+      this.#sender.unreachable(member);
+    });
   }
 
   /** Listens for peers and dials them. Comes before `start` when the system chooses the port. */
@@ -325,11 +331,6 @@ export class RaftNode {
     }
   }
 
-  #unreachable(member: NodeId): void {
-    this.#core.reportUnreachable(member);
-    this.#sender.unreachable(member);
-  }
-
   /** The offer of a snapshot waits until its bytes are here; everything else is stepped as it comes. */
   #step(message: PeerMessage): void {
     const { snapshot } = message;
@@ -353,11 +354,6 @@ export class RaftNode {
   /** A removed node that restarts finds the removal in its own log. */
   #assertBelongs(): void {
     if (this.#membership.roster.removed.includes(this.#options.id)) throw removedError(this.#options.id);
-  }
-
-  #moved(member: NodeId, address: string): void {
-    this.#acquaintances.expect(new Map([[member, address]]));
-    this.#dialPeers();
   }
 
   #dialPeers(): void {
