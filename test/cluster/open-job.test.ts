@@ -107,6 +107,8 @@ it("live, shared and retained: every job comes, at QoS 2 once", { timeout: 180_0
   await expect.poll(() => early.every(({ isSubscribed }) => isSubscribed), PATIENCE).toBe(true);
 
   await publishJobs(server.mqtt);
+  // After the restart the share reads the rest of its backlog from the disk, a message at a time.
+  await expect.poll(() => early.every(({ jobs }) => jobs.size > 65_535), PATIENCE).toBe(true);
   late.connect(server.mqtt);
   await expect.poll(() => late.jobs.size, PATIENCE).toBeGreaterThan(65_535);
 
