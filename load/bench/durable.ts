@@ -42,8 +42,13 @@ function publishing(settings: Settings, payloadBytes: number, window: number): M
   };
 }
 
-const warmingUp = (settings: Settings): Measure<Store> =>
-  publishing({ ...settings, seconds: 1 }, PAYLOAD_BYTES, 1000);
+/** Large windows make few commits, and V8 compiles a commit's code only after some thousands. */
+const warmingUp =
+  (settings: Settings): Measure<Store> =>
+  async (store, group) => {
+    await publishing({ ...settings, seconds: 0.5 }, PAYLOAD_BYTES, 1000)(store, group);
+    return publishing({ ...settings, seconds: 2.5 * settings.seconds }, PAYLOAD_BYTES, 1)(store, group);
+  };
 
 /** The file is written beforehand, so that a write changes no metadata. */
 function writeBare(group: Group, seconds: number): Sample {

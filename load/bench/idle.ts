@@ -8,8 +8,8 @@ import { contest, MARGIN_MS, type Measure, type Part, withLoader } from "./round
 import { startThree } from "./stores/jangada.js";
 import { at } from "./stores/store.js";
 
-/** V8 shrinks its heap about eight seconds after the start. */
-const START_UP_MS = 12_000;
+/** V8 shrinks its heap during the first half minute. */
+const START_UP_MS = 35_000;
 const REST_SECONDS_MIN = 5;
 /** Time for the garbage collector and the kernel. */
 const SETTLE_MS = 3_000;

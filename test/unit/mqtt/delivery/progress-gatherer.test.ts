@@ -1,5 +1,5 @@
 /** When what clients acknowledged is proposed, and with whom. */
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Command, SessionProgress } from "../../../../src/commands/command.js";
 import {
   ProgressGatherer,
@@ -96,6 +96,17 @@ describe("when", () => {
     expect(sessions()).toEqual([[1]]);
     gatherer.leave(stays);
     expect(clock.nextTimerMs).toBeNull();
+  });
+
+  test("many members are asked at a steady pace, each once in a round", () => {
+    for (let session = 1; session <= 4_000; session += 1) gatherer.join(new Reporter(session, 0));
+    const asked = vi.spyOn(Reporter.prototype, "takeProgress");
+    onTestFinished(() => asked.mockRestore());
+    clock.advance(limits.cursorPeriodMs + limits.checkpointPeriodMs);
+    expect(asked.mock.calls.length).toBeLessThan(200);
+    clock.advance(15_000);
+    expect(asked.mock.calls).toHaveLength(4_000);
+    expect(new Set(asked.mock.contexts).size).toBe(4_000);
   });
 
   test("nothing to tell makes no command", () => {
