@@ -14,8 +14,6 @@ const MEGABYTE = "x".repeat(1_000_000);
 const MONTH_MS = 30 * 24 * 3_600_000;
 const PATIENCE_MS = 90_000;
 const POLL_MS = 200;
-/** A snapshot is not replaced to free less than a segment. */
-const LINKED_BYTES_MAX = 64 * 2 ** 20;
 /** The active segment is not sealed to free less than 4 MiB. */
 const LEFT_BYTES_MAX = 5_000_000;
 
@@ -101,7 +99,7 @@ async function main(): Promise<number> {
   );
   await ask(server, "DELETE", "/topics/flood");
   checks.push(await shrinks(messages, LEFT_BYTES_MAX, "flood deleted"));
-  checks.push(await shrinks(dataDir, LEFT_BYTES_MAX + LINKED_BYTES_MAX, "with snapshots"));
+  checks.push(await shrinks(dataDir, LEFT_BYTES_MAX, "with snapshots"));
   await restart();
   checks.push(await isWhole(server, ids));
   await server.child.stop("SIGTERM");
