@@ -10,6 +10,10 @@ const APART = [
   "test/unit/rest.test.ts",
   // Measure the memory of their process.
   "test/fuzz/**/*.test.ts",
+  "test/unit/topic-names/topic-trie.test.ts",
+  // Count the sockets of their process.
+  "test/unit/cluster/transport/tcp-transport.test.ts",
+  "test/unit/core.test.ts",
   // Holds the syntax trees of all sources, which every later garbage collection would walk.
   "test/tidy.test.ts",
 ];

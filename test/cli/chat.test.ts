@@ -1,8 +1,12 @@
 /** `jangada chat` at a real node: what was said before, what is said, who comes and goes; how one leaves; and what it refuses. */
 import { describe, expect, it, onTestFinished } from "vitest";
+import { freePort } from "../../load/lib/support.js";
 import { TcpProxy } from "../support/tcp-proxy.js";
 import { startTestNode, type TestNode } from "../support/test-node.js";
 import { node, outcomeOf, run, saying, start } from "./support.js";
+
+const closedPort = await freePort();
+const [DOWN, ALSO_DOWN] = [closedPort, await freePort()].map((port) => `mqtt://127.0.0.1:${port}`);
 
 async function startedNode(): Promise<TestNode> {
   const started = await startTestNode();
@@ -95,7 +99,7 @@ it("whose presence runs out is not here any more", async () => {
 
 it("any node will do: one that is down is passed over", async () => {
   const node = await startedNode();
-  const ana = enter(node, "ana", { mqtt: `mqtt://127.0.0.1:1,mqtt://127.0.0.1:${node.mqttPort}` });
+  const ana = enter(node, "ana", { mqtt: `${DOWN},mqtt://127.0.0.1:${node.mqttPort}` });
   ana.stdin.end("/who\n");
   const { code, stdout } = await outcomeOf(ana);
   expect([code, stdout.toString()]).toEqual([0, "here: ana\n"]);
@@ -133,11 +137,11 @@ it.each([
   [["chat", "a", "--mqtt", "http://x"], 2, '"http://x" is no mqtt://host:port'],
   [["chat", "a", "--mqtt", "mqtt://x:99999"], 2, '"mqtt://x:99999" is no mqtt://host:port'],
   [
-    ["chat", "a", "--mqtt", "mqtt://127.0.0.1:1,mqtt://127.0.0.1:2"],
+    ["chat", "a", "--mqtt", `${DOWN},${ALSO_DOWN}`],
     1,
-    "unreachable: no node answers at mqtt://127.0.0.1:1, mqtt://127.0.0.1:2 (connect ECONNREFUSED",
+    `unreachable: no node answers at ${DOWN}, ${ALSO_DOWN} (connect ECONNREFUSED`,
   ],
-  [["chat", "a", "--mqtt", "mqtt://[::1]:1"], 1, "(connect E"],
+  [["chat", "a", "--mqtt", `mqtt://[::1]:${closedPort}`], 1, "(connect E"],
 ])("%j ends with %i", async (args, code, said) => {
   const outcome = await run(args);
   expect(outcome.stderr).toContain(said);

@@ -1,8 +1,10 @@
 /** Two nodes over real sockets: links that break, peers that are not who they should be. What all transports do is in the contract. */
-import { createServer } from "node:net";
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import type { PeerFrame, RaftFrame } from "../../../../cluster/transport/transport.js";
 import type { Ticker } from "../../../../cluster/transport/transport-options.js";
+import { freePort } from "../../../../load/lib/support.js";
 import { systemClock } from "../../../../src/runtime/clock.js";
 import { addressOf, makePeer, pause, startPair, type TestPeer } from "../../../support/tcp-nodes.js";
 import { until } from "../../../support/until.js";
@@ -220,16 +222,19 @@ describe("a stop", () => {
     const { ticker, pending } = countingTicker();
     const [one, two] = [makePeer("1", { ticker }), makePeer("2", { ticker })];
     const { close } = await startPair(one, two);
+    const silent = createServer((socket) => socket.on("error", () => undefined).resume());
+    await once(silent.listen(0, "127.0.0.1"), "listening");
     one.transport.setPeers(
       new Map([
         ["2", [addressOf(two)]],
-        ["3", ["127.0.0.1:1"]],
-        ["4", ["192.0.2.1:9"]],
+        ["3", [`127.0.0.1:${await freePort()}`]],
+        ["4", [`127.0.0.1:${(silent.address() as AddressInfo).port}`]],
       ]),
     );
     for (let call = 0; call < 20; call += 1) one.transport.send("2", bulk(call, 1024 * 1024));
     await pause(20);
     await close();
+    silent.close();
     expect(pending()).toBe(0);
     await until(() => sockets().length === 0);
     const told = one.unreachable.length;
