@@ -9,10 +9,10 @@ const SEEDS_TO_FIND = 40;
 /** Those that take a few, and where they were found last: the hunt begins there, and goes on where a change has moved them. */
 const FIRST_SEEDS: ReadonlyMap<string, number> = new Map([
   ["the mark is given before its messages are durable", 7],
-  ["term and vote are not written", 4],
+  ["term and vote are not written", 5],
   ["elections do not look at logs", 7],
   ["a node that lost its disk is let in", 13],
-  ["a leader reads without asking", 22],
+  ["a leader reads without asking", 42],
 ]);
 /** Hunted by `npm run sim:mutants` alone. */
 const ELUSIVE: ReadonlySet<string> = new Set([

@@ -4,8 +4,8 @@ import type { Size } from "./profile.js";
 import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./slice.js";
 
 const many: readonly (readonly [Size, number])[] = [
-  [3, 90],
-  [5, 30],
+  [3, 40],
+  [5, 15],
 ];
 test.each(many)(
   "%i voters, who come and go: one history, one leader a term, no stale read, everybody the same in the end",

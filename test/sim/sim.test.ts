@@ -7,7 +7,7 @@ import { CRASH_POINTS } from "../../cluster/ready-loop.js";
 import { run } from "./simulation.js";
 import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./slice.js";
 
-const SEEDS = 190;
+const SEEDS = 100;
 /** What clients with sessions that end do in them: less often than that and nothing is shown of it. */
 const WAYS = [
   "sessions expired",

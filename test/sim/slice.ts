@@ -6,7 +6,7 @@ import { type RunResult, run } from "./simulation.js";
 /** A machine that has other things to do takes longer. */
 export const SLICE_TIMEOUT_MS = 600_000;
 
-/** A third of what a short life is given: three hundred of them are run with every change. */
+/** A third of what a short life is given: they are run with every change. */
 const HOSTILE_MS_MIN = 250;
 const HOSTILE_MS_MAX = 750;
 
