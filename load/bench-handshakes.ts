@@ -1,7 +1,7 @@
 /**
  * `npm run bench:handshakes -- [--only silent,no-connect,full,resumed,plain] [--silent 1000] [--devices 5000] [--burst 50] [--calm SECONDS]`:
  * the latency of a connected client while a crowd arrives at the leader of three nodes. Exits with 1 after an election or a wrong outcome
- * for the crowd; the latency is only reported.
+ * for the crowd; the latency is only reported. With `--control` the client uses a second cluster, as in `bench:return`.
  */
 import { randomBytes } from "node:crypto";
 import { writeFileSync } from "node:fs";
@@ -131,7 +131,7 @@ function tableOf(samples: readonly Sample[], calmMs: number): Table {
 }
 
 async function main(): Promise<number> {
-  const given = new Options(OPTIONS);
+  const given = new Options(OPTIONS, ["control"]);
   const only = given.words("only", PHASES);
   const sizes = {
     silent: given.number("silent", 1_000),
@@ -142,19 +142,23 @@ async function main(): Promise<number> {
   setDeadline((PHASES.length + 2) * (PHASE_MS_MAX + calmMs), "bench:handshakes");
   const certificate = await makeCertificate();
   const cluster = await startCluster(certificate);
+  const control = given.has("control") ? await startCluster(certificate) : null;
   const probe = await Loader.start("../bench-return/neighbour");
   const crowd = await Loader.startInBackground("crowd");
   try {
     const leader = await cluster.leader();
     const mqtts = trusting(leader.mqtts, certificate);
-    await probe.ask("start", { ...mqtts, periodMs: PROBE_PERIOD_MS });
+    const probed = (await control?.leader()) ?? leader;
+    await probe.ask("start", { ...trusting(probed.mqtts, certificate), periodMs: PROBE_PERIOD_MS });
     const phases = phasesOf(only, { crowd, mqtt: leader.mqtt, mqtts, ...sizes });
     const samples = await measure(cluster, probe, crowd, phases, calmMs);
     const table = tableOf(samples, calmMs);
     console.log(`\n${renderText(table)}`);
+    if (control !== null)
+      console.log("Control: the client used a second cluster, which the crowd did not touch.");
     return samples.every(({ ok, elections }) => ok && elections === 0) ? 0 : 1;
   } finally {
-    await Promise.all([crowd.stop(), probe.stop(), cluster.close()]);
+    await Promise.all([crowd.stop(), probe.stop(), cluster.close(), control?.close()]);
   }
 }
 

@@ -1,7 +1,7 @@
 /**
- * `npm run bench:return -- [--sizes 1000,5000,20000] [--messages 10] [--old dist/jangada.js of another build] [--profile]`: kept sessions with
- * `dev/ID/#` that were away while messages came for each, and are all back at once. How long until every device has its messages, and what a
- * client that stayed connected notices of it.
+ * `npm run bench:return -- [--sizes 1000,5000,20000] [--messages 10] [--old BUILT_CHECKOUT] [--profile] [--control]`: kept sessions with
+ * `dev/ID/#` return at once to the messages that came for each. Measures the time until all are served, and the latency of a connected client.
+ * With `--control` that client uses a second node, so its latency shows the part that comes from sharing a machine.
  */
 import { mkdirSync } from "node:fs";
 import type { FleetArgs, PublishArgs, ReturnArgs, ReturnReport } from "./bench-return/devices.js";
@@ -10,7 +10,7 @@ import { Loader } from "./lib/loader.js";
 import { cpuSeconds } from "./lib/machine.js";
 import { Options } from "./lib/options.js";
 import { builtFile } from "./lib/paths.js";
-import { startServer } from "./lib/server.js";
+import { type Server, startServer } from "./lib/server.js";
 import { delay, removeDirectory, runMain, setDeadline, temporaryDirectory } from "./lib/support.js";
 import { formatMs, formatNumber, renderText, type Table } from "./lib/table.js";
 import { describeProfiles } from "./profile.js";
@@ -35,7 +35,15 @@ interface Sample {
   readonly busy: NeighbourReport;
 }
 
-async function measure(build: Build, count: number, messages: number, profileDir?: string): Promise<Sample> {
+interface Trial {
+  readonly count: number;
+  readonly messages: number;
+  readonly profileDir: string | undefined;
+  /** The connected client's node, if that is not the one that the devices return to. */
+  readonly control: Server | null;
+}
+
+async function measure(build: Build, { count, messages, profileDir, control }: Trial): Promise<Sample> {
   const dataDir = temporaryDirectory("return");
   const nodeArgs = profileDir === undefined ? [] : ["--cpu-prof", `--cpu-prof-dir=${profileDir}`];
   const server = await startServer({
@@ -43,14 +51,14 @@ async function measure(build: Build, count: number, messages: number, profileDir
     program: build.program,
     nodeArgs,
   });
-  const devices = await Loader.start("../bench-return/devices");
+  const devices = await Loader.startInBackground("../bench-return/devices");
   const neighbour = await Loader.start("../bench-return/neighbour");
   try {
     const fleet: FleetArgs = { ...server.mqtt, count };
     const told: PublishArgs = { ...fleet, messages };
     await devices.ask("make", fleet, TIMEOUT_MS);
     await devices.ask("publish", told, TIMEOUT_MS);
-    await neighbour.ask("start", server.mqtt);
+    await neighbour.ask("start", (control ?? server).mqtt);
     await delay(CALM_MS);
     await neighbour.ask("report");
     await delay(CALM_MS);
@@ -82,6 +90,7 @@ function rowOf(name: string, count: number, sample: Sample): string[] {
     formatMs((sample.cpuSeconds * 1000) / count),
     cell(calm.acknowledged),
     cell(busy.acknowledged),
+    `${(busy.acknowledged.p99Ms / calm.acknowledged.p99Ms).toFixed(1)}x`,
     cell(calm.delivered),
     cell(busy.delivered),
     `${formatNumber(returned.repeated)} / ${formatNumber(returned.retries)}`,
@@ -89,20 +98,21 @@ function rowOf(name: string, count: number, sample: Sample): string[] {
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["sizes", "messages", "old"], ["profile"]);
+  const given = new Options(["sizes", "messages", "old"], ["profile", "control"]);
   const sizes = given.numbers("sizes", [1_000, 5_000, 20_000]);
   const messages = given.number("messages", 10);
   const present: Build = { name: "", program: builtFile("jangada.js") };
   const program = given.oldProgram();
   const old: Build | null = program === undefined ? null : { name: "old build", program };
   setDeadline(sizes.length * (old === null ? 1 : 2) * TIMEOUT_MS, "bench:return");
+  const control = given.has("control") ? await startServer({ dataDir: temporaryDirectory("control") }) : null;
   const rows: string[][] = [];
   for (const count of sizes) {
     const samples: Sample[] = [];
     for (const build of old === null ? [present] : [present, old]) {
       const profileDir = given.has("profile") ? temporaryDirectory("profile") : undefined;
       if (profileDir !== undefined) mkdirSync(profileDir, { recursive: true });
-      const sample = await measure(build, count, messages, profileDir);
+      const sample = await measure(build, { count, messages, profileDir, control });
       const row = rowOf(build.name, count, sample);
       console.log(`  ${row.join(", ")}`);
       if (profileDir !== undefined) console.log(describeProfiles(profileDir, row[0] ?? ""));
@@ -115,6 +125,7 @@ async function main(): Promise<number> {
         `  ${formatNumber(count)} devices: ${formatNumber(theirs / ours)} times as fast as the old build`,
       );
   }
+  await control?.child.stop("SIGKILL");
   const table: Table = {
     title: `Devices that come back to ${messages} messages each`,
     columns: [
@@ -125,13 +136,17 @@ async function main(): Promise<number> {
       "a device",
       "PUBACK before",
       "meanwhile",
+      "p99 ratio",
       "live message before",
       "meanwhile",
       "repeated / retries",
     ],
     rows,
     notes: [
-      "Times of a client that stayed connected: median / 99th percentile. Servers and clients share all cores.",
+      "Times of a client that stayed connected: median / 99th percentile. Servers and clients share all cores; the devices have the lowest priority.",
+      ...(control === null
+        ? []
+        : ["Control: the client used a second node, which the devices did not touch."]),
     ],
   };
   console.log(`\n${renderText(table)}`);
