@@ -9,7 +9,7 @@ import { disconnectPacket, publishPacket } from "./lib/mqtt-packets.js";
 import { connectMqtt } from "./lib/mqtt-socket.js";
 import { Options } from "./lib/options.js";
 import { type Server, startServer } from "./lib/server.js";
-import { delay, runMain, setDeadline, stablePort, temporaryDirectory, waitUntil } from "./lib/support.js";
+import { delay, freePort, runMain, setDeadline, temporaryDirectory, waitUntil } from "./lib/support.js";
 import { formatMs } from "./lib/table.js";
 
 const PAYLOAD = Buffer.from("21.5");
@@ -24,7 +24,7 @@ function connect({ mqtt }: Server, clientId: string, isClean = true) {
 }
 
 async function flood(old: string | undefined): Promise<boolean> {
-  const ports = [await stablePort(), await stablePort(), await stablePort()];
+  const ports = [await freePort(), await freePort(), await freePort()];
   const founders = ports.map((port, at) => `${at + 1}=127.0.0.1:${port}`).join();
   const start = (id: number, program?: string): Promise<Server> => {
     const flags = ["--node-id", `${id}`, "--peer-port", `${ports[id - 1]}`, "--initial-cluster", founders];

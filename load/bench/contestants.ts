@@ -6,7 +6,7 @@ import { Child, type SpawnOptions } from "../lib/children.js";
 import { output, residentMib } from "../lib/machine.js";
 import { builtFile, findProgram } from "../lib/paths.js";
 import { type Address, parseAddress, type Server, type ServerOptions, startServer } from "../lib/server.js";
-import { accepts, removeDirectory, stablePort, temporaryDirectory, waitUntil } from "../lib/support.js";
+import { accepts, freePort, removeDirectory, temporaryDirectory, waitUntil } from "../lib/support.js";
 import { type Certificate, tlsFlags, trusting } from "../lib/tls.js";
 import { describeProfiles } from "../profile.js";
 import { OLD, OURS } from "./report.js";
@@ -110,8 +110,9 @@ export class Group {
   }
 }
 
-export function freePorts(count: number): Promise<number[]> {
-  return Promise.all(Array.from({ length: count }, stablePort));
+export async function freePorts(count: number): Promise<number[]> {
+  const first = await freePort(count);
+  return Array.from({ length: count }, (_, index) => first + index);
 }
 
 export type Installed = Pick<Contestant<unknown>, "version" | "missing">;
@@ -212,7 +213,7 @@ export function mosquitto({ pinned = true, certificate }: Setup = {}): Contestan
     name: certificate === undefined ? "mosquitto" : "mosquitto, TLS",
     ...installed("mosquitto", (path) => output(path, ["-h"])),
     async start(group) {
-      const [file, port] = [join(group.directory(0), "mosquitto.conf"), await stablePort()];
+      const [file, port] = [join(group.directory(0), "mosquitto.conf"), await freePort()];
       writeFileSync(file, mosquittoConfig(port, certificate));
       await group.listen(port, "mosquitto", ["-c", file], { cpu: pinned ? SERVER_CPU : undefined });
       return { mqtt: { host: HOST, port, caFile: certificate?.caFile } };
@@ -227,7 +228,7 @@ export function mochi(): Contestant<Broker> {
     name: "mochi",
     ...installed("mochi", (path) => output("go", ["version", "-m", path]).split("\tmod\t")[1] ?? ""),
     async start(group) {
-      const port = await stablePort();
+      const port = await freePort();
       const flags = ["-tcp", `${HOST}:${port}`, "-ws", `${HOST}:0`, "-info", `${HOST}:0`];
       await group.listen(port, "mochi", flags, { cpu: SERVER_CPU });
       return { mqtt: { host: HOST, port } };

@@ -1,6 +1,6 @@
 /** The live app of load/demo three ways, under the same load. */
 import { parseAddress } from "../lib/server.js";
-import { stablePort } from "../lib/support.js";
+import { freePort } from "../lib/support.js";
 import { formatNumber } from "../lib/table.js";
 import { builds, type Contestant, type Group, HOST, installed, SERVER_CPU } from "./contestants.js";
 import { type Site, streaming } from "./http.js";
@@ -13,7 +13,7 @@ async function startApp(group: Group, file: string, env: Record<string, string> 
 }
 
 async function startWithRedis(group: Group): Promise<Site> {
-  const port = await stablePort();
+  const port = await freePort();
   const flags = ["--port", String(port), "--bind", HOST, "--save", "", "--appendonly", "no"];
   await group.listen(port, "redis-server", flags, { cpu: SERVER_CPU });
   return startApp(group, "with-redis.js", { REDIS_URL: `redis://${HOST}:${port}` });

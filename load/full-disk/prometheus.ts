@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Child } from "../lib/children.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
 import { repositoryRoot } from "../lib/paths.js";
-import { stablePort } from "../lib/support.js";
+import { freePort } from "../lib/support.js";
 
 interface Alerts {
   readonly data: {
@@ -24,7 +24,7 @@ export async function startPrometheus(
   nodes: readonly ClusterNode[],
 ): Promise<Prometheus> {
   const instanceOf = ({ http }: ClusterNode): string => `${http.host}:${http.port}`;
-  const [file, address] = [join(directory, "prometheus.yml"), `127.0.0.1:${await stablePort()}`];
+  const [file, address] = [join(directory, "prometheus.yml"), `127.0.0.1:${await freePort()}`];
   writeFileSync(
     file,
     `global: { scrape_interval: 1s, evaluation_interval: 1s }

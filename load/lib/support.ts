@@ -1,6 +1,8 @@
 /** Small things that every load program needs: temporary directories, waiting, a free port, a deadline, a seeded random. */
+
+import { randomInt } from "node:crypto";
 import { mkdtempSync, rmSync, statfsSync } from "node:fs";
-import { connect, createServer } from "node:net";
+import { connect, createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -61,36 +63,42 @@ export async function waitUntil(
   return true;
 }
 
-/** A port of 127.0.0.1 that is free now, for programs that cannot pick one themselves. Rejects when a named one is taken. */
-export function freePort(wanted = 0): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const probe = createServer();
-    probe.once("error", reject);
-    probe.listen(wanted, "127.0.0.1", () => {
-      const address = probe.address();
-      const port = address !== null && typeof address === "object" ? address.port : 0;
-      probe.close(() => resolve(port));
-    });
+/** Below the ports that systems give to outgoing connections (32768 and up on Linux, 49152 elsewhere). */
+const PORTS = { first: 12_000, blocks: 200, perBlock: 100, tries: 1_000 } as const;
+/** The rest of this process's block. A listener on the first port of a block keeps the other processes out of it. */
+let ownPorts: number[] = [];
+
+/** `null` when the port is taken. */
+function listenOn(port: number): Promise<Server | null> {
+  return new Promise((resolve) => {
+    const server = createServer().once("error", () => resolve(null));
+    server.listen(port, "127.0.0.1", () => resolve(server));
   });
 }
 
-/** Ports below those that systems give to outgoing connections (32768 and up on Linux, 49152 elsewhere). */
-const STABLE_PORTS = { first: 12_000, count: 20_000 } as const;
-const STABLE_PORT_TRIES = 50;
-const handedOut = new Set<number>();
+async function isFree(port: number): Promise<boolean> {
+  const probe = await listenOn(port);
+  if (probe !== null) await new Promise((closed) => probe.close(closed));
+  return probe !== null;
+}
+
+async function claimBlock(): Promise<void> {
+  const first = PORTS.first + PORTS.perBlock * randomInt(PORTS.blocks);
+  const claim = await listenOn(first);
+  if (claim === null) return;
+  claim.unref();
+  ownPorts = Array.from({ length: PORTS.perBlock - 1 }, (_, index) => first + 1 + index);
+}
 
 /**
- * A free port that is still free when its program comes back after a crash: no outgoing connection can get it in between,
- * and the program never gets it twice.
+ * The first of `count` successive free ports of 127.0.0.1. They stay free while their program starts or is down: neither an outgoing
+ * connection nor another caller, in any process, gets them.
  */
-export async function stablePort(): Promise<number> {
-  for (let tries = 0; tries < STABLE_PORT_TRIES; tries++) {
-    const port = STABLE_PORTS.first + Math.floor(Math.random() * STABLE_PORTS.count);
-    if (handedOut.has(port)) continue;
-    const isFree = await freePort(port).catch(() => null);
-    if (isFree === null || handedOut.has(port)) continue;
-    handedOut.add(port);
-    return port;
+export async function freePort(count = 1): Promise<number> {
+  for (let tries = 0; tries < PORTS.tries; tries += 1) {
+    const ports = ownPorts.splice(0, count);
+    if (ports.length < count) await claimBlock();
+    else if ((await Promise.all(ports.map(isFree))).every(Boolean)) return Math.min(...ports);
   }
   throw new Error("found no free port");
 }

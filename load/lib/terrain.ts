@@ -1,7 +1,7 @@
 /** Where a cluster's nodes live and how the links between them are cut: loopback, namespaces, proxies, file systems of their own. */
 import { join } from "node:path";
 import type { Address } from "./server.js";
-import { stablePort } from "./support.js";
+import { freePort } from "./support.js";
 
 /** The directions in which a node loses its peers: both, inbound or outbound. */
 export type Cut = "both" | "hearing" | "speaking";
@@ -46,7 +46,7 @@ export class LoopbackTerrain implements Terrain {
   }
 
   async place(id: number): Promise<Place> {
-    const address = async (): Promise<Address> => ({ host: LOOPBACK, port: await stablePort() });
+    const address = async (): Promise<Address> => ({ host: LOOPBACK, port: await freePort() });
     const peer = await address();
     return {
       http: await address(),

@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import type { Address } from "../lib/server.js";
-import { stablePort } from "../lib/support.js";
+import { freePort } from "../lib/support.js";
 
 const TLS_HANDSHAKE_RECORD = 0x1603;
 
@@ -30,7 +30,7 @@ export class Wiretap {
       near.pipe(far).pipe(near);
     });
     this.#servers.push(server);
-    const address = { host: target.host, port: await stablePort() };
+    const address = { host: target.host, port: await freePort() };
     await once(server.listen(address), "listening");
     return address;
   }

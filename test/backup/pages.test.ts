@@ -3,7 +3,7 @@ import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
 import { quoted } from "../../clients/format.js";
-import { stablePort } from "../../load/lib/support.js";
+import { freePort } from "../../load/lib/support.js";
 import { loadConfig, type ServeConfig } from "../../src/config.js";
 import { emptyFolder } from "../cli/pseudo-terminal.js";
 import { PROGRAM } from "../cli/support.js";
@@ -68,7 +68,7 @@ it("one node is restored as one and as three, of which one recovers and grows", 
   timeout: 120_000,
 }, async () => {
   const operator = new Operator();
-  for (const port of PORTS) operator.ports.set(port, String(await stablePort()));
+  for (const port of PORTS) operator.ports.set(port, String(await freePort()));
   await operator.type("npx jangada serve --data-dir data/first");
   const { url } = (await operator.follow())[0]!;
   const messages = [`${await publish(url, "saved")} saved`];

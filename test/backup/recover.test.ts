@@ -3,7 +3,7 @@ import { cpSync, existsSync, writeFileSync } from "node:fs";
 import { afterAll, afterEach, beforeAll, expect, it, vi } from "vitest";
 import { SegmentLog } from "../../cluster/log/segment-log.js";
 import { nodeDisk } from "../../common/node-disk.js";
-import { removeDirectory, stablePort, temporaryDirectory } from "../../load/lib/support.js";
+import { freePort, removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import type { ServeConfig } from "../../src/config.js";
 import { emptyFolder } from "../cli/pseudo-terminal.js";
 import { startTestNode } from "../support/test-node.js";
@@ -15,9 +15,9 @@ let flags: Partial<ServeConfig>;
 let expected: string[];
 
 beforeAll(async () => {
-  const leader = await startTestNode({ ...SMALL, dataDir: `${dir}/1`, peerPort: await stablePort() });
+  const leader = await startTestNode({ ...SMALL, dataDir: `${dir}/1`, peerPort: await freePort() });
   const id = await publish(leader.url, "first");
-  flags = { nodeId: "2", joinUrl: leader.url, isLearner: true, peerPort: await stablePort() };
+  flags = { nodeId: "2", joinUrl: leader.url, isLearner: true, peerPort: await freePort() };
   await (await startTestNode({ ...SMALL, ...flags, dataDir: `${dir}/2` })).stop();
   await leader.stop();
   const log = new SegmentLog({

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { connect, connectAsync } from "mqtt";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { stablePort } from "../../load/lib/support.js";
+import { freePort } from "../../load/lib/support.js";
 import { takeBackup } from "../../src/backup/take-backup.js";
 import { retentionAdvice } from "../../src/cli/backup/offline.js";
 import { defaultConfig } from "../../src/config.js";
@@ -92,7 +92,7 @@ it("founders with a backup and without refuse each other, and neither serves", a
   writeFileSync(`${dir}/b`, GOLDEN);
   await said(`restore ${dir}/b --data-dir ${dir}/1`);
   const initialCluster = [];
-  for (const id of ["1", "2"]) initialCluster.push({ id, peer: `127.0.0.1:${await stablePort()}` });
+  for (const id of ["1", "2"]) initialCluster.push({ id, peer: `127.0.0.1:${await freePort()}` });
   const config = { ...BASE, initialCluster };
   const warn = vi.fn();
   const stopAsked = vi.waitFor(

@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { quoted } from "../../clients/format.js";
 import { Child } from "../../load/lib/children.js";
-import { removeDirectory, stablePort, temporaryDirectory } from "../../load/lib/support.js";
+import { freePort, removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import { PROGRAM } from "../cli/support.js";
 import { commandsOf } from "../docs/doc-commands.js";
 import { readText } from "../tidy/source.js";
@@ -25,7 +25,7 @@ let origin = "";
 
 beforeAll(async () => {
   for (const port of [7001, 7002, 7003, 8443, 8444, 8445, 8883, 8884, 8885]) {
-    const free = String(await stablePort());
+    const free = String(await freePort());
     manual = manual.replace(new RegExp(`(?<=[ :])${port}\\b`, "g"), free);
     if (port === 8443) env["JANGADA_HTTPS_PORT"] = free;
     if (port === 8883) env["JANGADA_MQTTS_PORT"] = free;

@@ -1,6 +1,6 @@
 /** A node that ran alone, and a second one that joins it: what the first has, the second gives too. */
 import { afterEach, expect, it } from "vitest";
-import { stablePort } from "../../load/lib/support.js";
+import { freePort } from "../../load/lib/support.js";
 import { startTestNode, type TestNode } from "../support/test-node.js";
 
 const nodes: TestNode[] = [];
@@ -15,9 +15,9 @@ it("keeps all that it has", async () => {
   const { id } = (await answer.json()) as { id: string };
   await alone.stop();
 
-  const first = await startTestNode({ dataDir: alone.dataDir, peerPort: await stablePort() });
+  const first = await startTestNode({ dataDir: alone.dataDir, peerPort: await freePort() });
   nodes.push(first);
-  const second = await startTestNode({ nodeId: "2", joinUrl: first.url, peerPort: await stablePort() });
+  const second = await startTestNode({ nodeId: "2", joinUrl: first.url, peerPort: await freePort() });
   nodes.push(second);
   const history = await fetch(`${second.url}/topics/a/messages`);
   expect(await history.json()).toMatchObject({ messages: [{ id, payload: "before" }], next: null });

@@ -1,6 +1,6 @@
 /** Whole nodes that come back at other addresses, several at once: what their logs say of each other is of no use then. */
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { stablePort } from "../../load/lib/support.js";
+import { freePort } from "../../load/lib/support.js";
 import { startTestNode, type TestNode } from "../support/test-node.js";
 
 const IDS = ["1", "2", "3"];
@@ -15,7 +15,7 @@ let addresses: Addresses = new Map();
 
 async function moved(ids: readonly string[]): Promise<Addresses> {
   const after = new Map(addresses);
-  for (const id of ids) after.set(id, `127.0.0.1:${await stablePort()}`);
+  for (const id of ids) after.set(id, `127.0.0.1:${await freePort()}`);
   return after;
 }
 

@@ -3,7 +3,7 @@
  * with a real cut, nothing is lost on a connection that outlives it: what was held comes late.
  */
 import { connect, createServer, type Server, type Socket } from "node:net";
-import { stablePort } from "../../load/lib/support.js";
+import { freePort } from "../../load/lib/support.js";
 import { type Cut, LoopbackTerrain, type Place } from "../../load/lib/terrain.js";
 
 /** A dialer's first frame says who it is. */
@@ -57,7 +57,7 @@ export class ProxyTerrain extends LoopbackTerrain {
 
   override async place(id: number): Promise<Place> {
     const place = await super.place(id);
-    const advertised = { host: place.peer.host, port: await stablePort() };
+    const advertised = { host: place.peer.host, port: await freePort() };
     const listener = createServer((dialer) => this.#join(dialer, id, place.peer.port));
     this.#listeners.push(listener);
     await new Promise<void>((resolve, reject) => {

@@ -155,15 +155,6 @@ export class Terminal {
   }
 }
 
-const STRETCH = { first: 12_000, count: 18_000, tries: 50 } as const;
-
-/** The first of some successive free ports, below those that the system gives away. */
-async function freeStretch(): Promise<number> {
-  for (let attempt = 0; attempt < STRETCH.tries; attempt += 1) {
-    const first = STRETCH.first + Math.floor(Math.random() * STRETCH.count);
-    const ports = Array.from({ length: PORTS_EACH }, (_, place) => first + place);
-    const free = await Promise.all(ports.map((port) => freePort(port).catch(() => null)));
-    if (!free.includes(null)) return first;
-  }
-  throw new Error("found no free ports");
+function freeStretch(): Promise<number> {
+  return freePort(PORTS_EACH);
 }

@@ -9,13 +9,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, type TestContext } fro
 import { parse } from "yaml";
 import { Child } from "../../load/lib/children.js";
 import { findProgram } from "../../load/lib/paths.js";
-import {
-  accepts,
-  removeDirectory,
-  stablePort,
-  temporaryDirectory,
-  waitUntil,
-} from "../../load/lib/support.js";
+import { accepts, freePort, removeDirectory, temporaryDirectory, waitUntil } from "../../load/lib/support.js";
 import { chooseTls } from "../../src/cli/tls/client-tls.js";
 import { loadConfig } from "../../src/config.js";
 import { readLocalSecret } from "../../src/security/local-secret.js";
@@ -99,7 +93,7 @@ async function haproxy(
   context: TestContext,
 ): Promise<{ https: number; mqtts: number; child: Child }> {
   const program = findProgram("haproxy") ?? context.skip("haproxy is not installed here");
-  const [https, mqtts] = [await stablePort(), await stablePort()];
+  const [https, mqtts] = [await freePort(), await freePort()];
   writeFileSync(
     at("haproxy.cfg"),
     text.replace("bind :8443", `bind 127.0.0.1:${https}`).replace("bind :8883", `bind 127.0.0.1:${mqtts}`),

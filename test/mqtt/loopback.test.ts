@@ -3,7 +3,7 @@ import { createServer, type Server } from "node:net";
 import { networkInterfaces } from "node:os";
 import mqtt from "mqtt";
 import { beforeEach, describe, expect, it } from "vitest";
-import { accepts, stablePort } from "../../load/lib/support.js";
+import { accepts, freePort } from "../../load/lib/support.js";
 import { type Logger, silentLogger } from "../../src/runtime/logger.js";
 import { startHttpHost } from "../support/http-edge-host.js";
 import { startTestNode } from "../support/test-node.js";
@@ -74,7 +74,7 @@ describe("on a machine with IPv6", () => {
   it.each(["MQTT", "HTTP"] as const)(
     "%s: where another program has the port at ::1, the node says so and serves",
     async (name) => {
-      const port = await stablePort();
+      const port = await freePort();
       const other = await occupy("::1", port);
       const warnings: object[] = [];
       const edge = await EDGES[name]("127.0.0.1", port, {

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
 import { type Account, Administrator, basic } from "../../load/lib/accounts.js";
 import { publishPacket } from "../../load/lib/mqtt-packets.js";
 import { connectMqtt } from "../../load/lib/mqtt-socket.js";
-import { stablePort } from "../../load/lib/support.js";
+import { freePort } from "../../load/lib/support.js";
 import { shapes } from "../../src/overview/report.js";
 import { run } from "../cli/support.js";
 import { startTestNode, type TestNode } from "../support/test-node.js";
@@ -14,8 +14,8 @@ let watcher: Account;
 let account: Account | undefined;
 
 beforeAll(async () => {
-  first = await startTestNode({ peerPort: await stablePort(), topicsMax: 30 });
-  second = await startTestNode({ nodeId: "2", joinUrl: first.url, peerPort: await stablePort() });
+  first = await startTestNode({ peerPort: await freePort(), topicsMax: 30 });
+  second = await startTestNode({ nodeId: "2", joinUrl: first.url, peerPort: await freePort() });
 });
 
 afterAll(() => Promise.all([first.close(), second.close()]));

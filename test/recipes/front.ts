@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { Child } from "../../load/lib/children.js";
 import { findProgram } from "../../load/lib/paths.js";
-import { accepts, stablePort, waitUntil } from "../../load/lib/support.js";
+import { accepts, freePort, waitUntil } from "../../load/lib/support.js";
 import { readText } from "../tidy/source.js";
 import type { ProxyKind } from "./proxies.js";
 import { type Ports, placed } from "./recipe-text.js";
@@ -45,7 +45,7 @@ export class Front {
   static async start(proxy: ProxyKind, { nodes, directory, edit }: FrontOptions): Promise<Front> {
     const found = findProgram(proxy.program);
     if (found === null) throw new NotInstalled(proxy);
-    const ports = { front: await stablePort(), mqtt: await stablePort(), nodes };
+    const ports = { front: await freePort(), mqtt: await freePort(), nodes };
     mkdirSync(directory, { recursive: true });
     for (const file of proxy.files) {
       const original = readText(`docs/recipes/${file}`);

@@ -8,7 +8,7 @@ import mqtt, { type MqttClient } from "mqtt";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import type { Child } from "../../load/lib/children.js";
 import { type Server, spawnServer, startServer } from "../../load/lib/server.js";
-import { accepts, stablePort, waitUntil } from "../../load/lib/support.js";
+import { accepts, freePort, waitUntil } from "../../load/lib/support.js";
 import { certify } from "./certificate.js";
 import { Front } from "./front.js";
 import { NGINX_FOR_MQTT, PROXY_NAMES, type ProxyName } from "./proxies.js";
@@ -26,7 +26,7 @@ let waiting: Child;
 let nginxForMqtt: Front | Error;
 
 async function startWaiting(http: number): Promise<void> {
-  const peers = [await stablePort(), await stablePort(), await stablePort()];
+  const peers = [await freePort(), await freePort(), await freePort()];
   const founders = peers.map((port, index) => `${index + 1}=127.0.0.1:${port}`).join(",");
   const flags = ["--initial-cluster", founders, "--peer-host", "127.0.0.1", "--peer-port", `${peers[0]}`];
   waiting = await spawnServer({ dataDir: join(stage.directory, "waiting"), httpPort: http, flags });
@@ -41,10 +41,10 @@ function hurried(recipe: string, name: ProxyName): string {
 
 beforeAll(async () => {
   ready = await startServer({ dataDir: join(stage.directory, "ready") });
-  const [here, http] = [{ http: ready.http.port, mqtt: ready.mqtt.port }, await stablePort()];
+  const [here, http] = [{ http: ready.http.port, mqtt: ready.mqtt.port }, await freePort()];
   await startWaiting(http);
-  const away = { http: await stablePort(), mqtt: await stablePort() };
-  const three = [away, { http, mqtt: await stablePort() }, here];
+  const away = { http: await freePort(), mqtt: await freePort() };
+  const three = [away, { http, mqtt: await freePort() }, here];
   await stage.build("three", three);
   await stage.build("one", [here]);
   await stage.build("hurried", [here], hurried);
