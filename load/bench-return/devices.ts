@@ -194,15 +194,15 @@ class Return {
     });
   }
 
-  /** A device has all that it waited for: it stays, unless others wait for a place. */
+  /** A device has all that it waited for: it stays, unless another needs its place. */
   #has(socket: Socket): void {
-    const { count } = this.#args;
+    const { count, openMax } = this.#args;
     const seconds = (performance.now() - this.#startedAt) / 1000;
     this.#served += 1;
     if (this.#served === Math.ceil(count / 2)) this.#halfSeconds = seconds;
     const [halfSeconds, repeated, retries] = [this.#halfSeconds, this.#repeated, this.#retries];
     if (this.#served === count) this.#finish({ seconds, halfSeconds, repeated, retries });
-    else if (this.#begun < count) socket.end(disconnectPacket);
+    else if (this.#served <= count - openMax) socket.end(disconnectPacket);
   }
 }
 

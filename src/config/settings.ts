@@ -232,6 +232,12 @@ const behaviour = {
     defaultValue: limits.subscriptionsMax,
     help: "topic filters that one MQTT client may subscribe to",
   },
+  admissionsPerSecond: {
+    name: "admission-rate",
+    kind: count(1, 1_000_000),
+    defaultValue: limits.admissionsPerSecond,
+    help: "plain MQTT connections let in each second while messages flow; more lets a crowd in sooner and delays connected clients",
+  },
   mqttAdvertise: {
     name: "mqtt-advertise",
     kind: optional(peerAddress()),

@@ -18,6 +18,10 @@ export const connectLimits = {
   handshakesMax: 1_024,
   /** MQTT: how long a closed connection may take to read its last bytes. */
   closeLingerMs: 1_000,
+  /** MQTT: plain connections let in while messages flow (`--admission-rate`). `connectionsMax` of them are in within a minute. */
+  admissionsPerSecond: 400,
+  /** MQTT: a connection that ends within this time does not count against that pace. */
+  briefConnectionMs: 10_000,
   /** For a PROXY header and a TLS handshake together, without the wait in the node's own queue. */
   tlsHandshakeMs: 5_000,
   /** When more connections than this are silent after their handshake, they have `tlsHandshakeMs` for their first byte. */

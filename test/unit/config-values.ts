@@ -28,6 +28,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   payloadBytesMax: ["64KiB", 65_536],
   connectionsMax: ["10", 10],
   subscriptionsMax: ["500", 500],
+  admissionsPerSecond: ["2000", 2_000],
   mqttAdvertise: ["broker.example:1883", "broker.example:1883"],
   sessionExpirySecondsMax: ["7d", 604_800],
   keepAliveSecondsMax: ["60", 60],

@@ -18,6 +18,8 @@ export interface Destination {
   /** The answer to plain text on the TLS port. */
   readonly plainAnswer: Uint8Array | string;
   accept(socket: Socket): void;
+  /** Takes a paused socket. */
+  acceptPlain(socket: Socket): void;
   report(failure: Failure, address: string | undefined, cause?: string): void;
 }
 
@@ -47,6 +49,7 @@ export class Arrival implements HandshakeListener {
     this.#cancel = this.#deadline(limits.tlsHandshakeMs);
     to.arriving.add(socket);
     socket.on("data", this.#read).on("end", this.#left).on("error", this.#left).on("close", this.#closed);
+    socket.resume();
   }
 
   secured(socket: Socket): void {
@@ -58,7 +61,7 @@ export class Arrival implements HandshakeListener {
       );
       socket.destroy();
     });
-    this.#handOver(socket);
+    this.#handOver(socket, this.#to.accept);
   }
 
   failed(code: string): void {
@@ -143,11 +146,10 @@ export class Arrival implements HandshakeListener {
 
   #passPlain(): void {
     this.#stopReading();
-    this.#handOver(this.#socket);
-    this.#socket.resume();
+    this.#handOver(this.#socket, this.#to.acceptPlain);
   }
 
-  #handOver(socket: Socket): void {
+  #handOver(socket: Socket, accept: (socket: Socket) => void): void {
     if (this.#socket.destroyed) return;
     this.#step = "over";
     this.#closed();
@@ -157,7 +159,7 @@ export class Arrival implements HandshakeListener {
       const { address, port } = this.#source;
       Object.defineProperties(socket, { remoteAddress: { value: address }, remotePort: { value: port } });
     }
-    this.#to.accept(socket);
+    accept(socket);
   }
 
   #report(failure: Failure, cause?: string): void {

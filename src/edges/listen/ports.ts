@@ -11,6 +11,7 @@ import { listenOnSecondLoopback } from "../../runtime/loopback.js";
 import type { EdgeMetrics } from "../../runtime/metrics.js";
 import { SparingLog } from "../../runtime/sparing-log.js";
 import type { SocketBudget } from "../socket-budget.js";
+import type { Admission } from "./admission.js";
 import { Arrival, type Destination } from "./arrival.js";
 import { FAILURES, type Failure, misdirectionOf } from "./failures.js";
 import type { TlsService } from "./tls-service.js";
@@ -31,6 +32,8 @@ export interface PortsOptions extends TransportOptions, Pick<Destination, "accep
   /** For both ports together. */
   readonly socketsMax: number;
   readonly tcp?: ServerOpts;
+  /** Paces the plain port. The TLS port is paced by its handshakes. */
+  readonly admission?: Admission;
 }
 
 export interface Bound {
@@ -58,6 +61,7 @@ export class Ports {
     this.#destination = {
       ...options,
       arriving: new Set(),
+      acceptPlain: (socket) => this.#acceptPlain(socket),
       report: (failure, address, cause) => {
         if (this.#closed !== null) return;
         options.metrics.refused(failure);
@@ -87,6 +91,7 @@ export class Ports {
   /** Stops listening and drops the connections that have not reached the edge. Resolves when the edge has closed the others. */
   close(): Promise<unknown> {
     this.#closed ??= Promise.all(this.#servers.map((server) => new Promise((done) => server.close(done))));
+    this.#options.admission?.stop();
     for (const socket of this.#destination.arriving) socket.destroy();
     return this.#closed;
   }
@@ -103,11 +108,11 @@ export class Ports {
   }
 
   async #listen(host: string, port: number, tls: TlsService | null): Promise<Bound> {
-    const { logger, tcp } = this.#options;
+    const { logger, tcp, admission } = this.#options;
     const name = this.#options.name + (tls === null ? "" : "S");
     // Half open: a client that has sent its last byte still gets its answers.
-    const create = (): Server =>
-      createServer({ allowHalfOpen: true, noDelay: true, ...tcp }, (socket) => this.#accept(socket, tls));
+    const options = { allowHalfOpen: true, noDelay: true, pauseOnConnect: admission !== undefined, ...tcp };
+    const create = (): Server => createServer(options, (socket) => this.#accept(socket, tls));
     const [first, second] = [create(), create()];
     this.#servers.push(first, second);
     const backlog = limits.acceptBacklog;
@@ -122,7 +127,7 @@ export class Ports {
   }
 
   #accept(socket: Socket, tls: TlsService | null): void {
-    const { metrics, sockets, socketsMax, accept } = this.#options;
+    const { metrics, sockets, socketsMax } = this.#options;
     if (this.#open >= socketsMax || !sockets.take()) {
       metrics.refused("too_many_connections");
       socket.destroy();
@@ -131,8 +136,23 @@ export class Ports {
     this.#open += 1;
     socket.on("close", this.#release);
     const isFromProxy = this.#isProxy?.(socket.remoteAddress ?? "") ?? false;
-    if (tls === null && !isFromProxy) accept(socket);
+    if (tls === null && !isFromProxy) this.#acceptPlain(socket);
     else new Arrival(socket, this.#destination, tls, isFromProxy);
+  }
+
+  /** The socket is not read while it waits, so its first packet stays with the operating system. */
+  #acceptPlain(socket: Socket): void {
+    const { admission, accept } = this.#options;
+    const { arriving } = this.#destination;
+    const enter = (): void => {
+      arriving.delete(socket.off("error", ignore));
+      if (socket.destroyed) return;
+      accept(socket);
+      socket.resume();
+    };
+    arriving.add(socket.on("error", ignore));
+    if (admission === undefined) enter();
+    else admission.add(enter);
   }
 
   readonly #release = (): void => {
@@ -140,6 +160,8 @@ export class Ports {
     this.#options.sockets.release();
   };
 }
+
+const ignore = (): void => undefined;
 
 function listenError(cause: NodeJS.ErrnoException, name: string, host: string, port: number): FatalError {
   const flag = `--${name.toLowerCase()}-port`;

@@ -80,6 +80,8 @@ export class Connection {
   readonly context: EdgeContext;
   readonly address: string;
   readonly channel: Channel;
+  /** On the monotonic clock. */
+  readonly openedAtMs: number;
   readonly #stream: Duplex;
   readonly #framer: Framer;
   readonly #onGone: (connection: Connection) => void;
@@ -101,6 +103,7 @@ export class Connection {
     this.context = context;
     this.address = address;
     this.channel = channel;
+    this.openedAtMs = context.clock.monotonicMs();
     this.#stream = stream;
     this.#onGone = onGone;
     this.#handler = createHandler(this, stream);
@@ -108,7 +111,7 @@ export class Connection {
     stream.on("data", (chunk: Buffer) => this.#read(chunk));
     stream.on("drain", () => this.#drained());
     // A reset is an ordinary end; "close" follows.
-    const end = (): void => this.#endInput();
+    const end = (): void => context.departures.run(() => this.#endInput());
     stream.on("error", end).on("end", end).on("close", end);
   }
 

@@ -13,6 +13,7 @@ import type { SocketBudget } from "../socket-budget.js";
 import type { Client } from "./client.js";
 import type { Flusher } from "./connection.js";
 import type { DeliveryContext } from "./delivery/context.js";
+import type { TurnBudget } from "./delivery/turn-budget.js";
 import type { TopicCache } from "./packets/topic-cache.js";
 import type { LostOpens, SessionCloser } from "./session-closer.js";
 import type { SysBoard } from "./sys/sys-board.js";
@@ -42,6 +43,8 @@ export interface MqttEdgeOptions extends TransportOptions {
   readonly keepAliveSecondsMax: number;
   /** Topic filters of one client; `limits.subscriptionsMax` when it is left out. */
   readonly subscriptionsMax?: number;
+  /** `limits.admissionsPerSecond` when it is left out. */
+  readonly admissionsPerSecond?: number;
   /** Packet identifiers of deliveries; all 65,535 when it is left out. */
   readonly packetIds?: number;
   /** Topic filters that are refused, as they are written. */
@@ -55,6 +58,8 @@ export interface EdgeContext extends MqttEdgeOptions {
   readonly clients: ClientRegistry;
   readonly topics: TopicCache;
   readonly flusher: Flusher;
+  /** Spreads the ends of connections over turns: thousands in one would keep a leader from its heartbeats. */
+  readonly departures: TurnBudget;
   readonly delivery: DeliveryContext;
   readonly closer: SessionCloser;
   readonly lostOpens: LostOpens;

@@ -6,6 +6,7 @@ import { joinPeer } from "../../config/peer-address.js";
 import { limits } from "../../limits.js";
 import { SparingLog } from "../../runtime/sparing-log.js";
 import type { ConnectedClient, Edge } from "../edge.js";
+import { Admission } from "../listen/admission.js";
 import { type Channel, channelOf, PLAIN } from "../listen/channel.js";
 import { Ports } from "../listen/ports.js";
 import { PendingConnects } from "./connect-deadline.js";
@@ -44,6 +45,7 @@ export function createMqttEdge(options: MqttEdgeOptions): MqttEdge {
 class MqttServer implements MqttEdge, SessionListener {
   readonly #context: EdgeContext;
   readonly #ports: Ports;
+  readonly #admission: Admission;
   readonly #connections = new Set<Connection>();
   readonly #pending: PendingConnects;
   #isAccepting = false;
@@ -79,6 +81,7 @@ class MqttServer implements MqttEdge, SessionListener {
       clients,
       topics: new TopicCache(),
       flusher: new Flusher(),
+      departures: new TurnBudget(clock),
       delivery: createDeliveryContext({
         broker,
         metrics,
@@ -92,6 +95,7 @@ class MqttServer implements MqttEdge, SessionListener {
       lostOpens: new LostOpens({ broker, clock, clients, closer }),
     };
     this.#pending = new PendingConnects(clock);
+    this.#admission = new Admission(clock, () => broker.head, options.admissionsPerSecond);
     broker.listenToSessions(this);
     options.gate.onChange((isTouched) => {
       for (const client of clients.all()) {
@@ -101,6 +105,7 @@ class MqttServer implements MqttEdge, SessionListener {
     this.#ports = new Ports({
       ...this.#context,
       name: "MQTT",
+      admission: this.#admission,
       socketsMax: options.connectionsMax + limits.handshakesMax,
       tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },
       // No code of CONNACK says that TLS is needed, and each of them would mislead.
@@ -202,6 +207,7 @@ class MqttServer implements MqttEdge, SessionListener {
 
   readonly #forget = (connection: Connection): void => {
     this.#connections.delete(connection);
+    this.#admission.left(this.#context.clock.monotonicMs() - connection.openedAtMs);
     if (this.#connections.size === 0) this.#onAllClosed?.();
   };
 
