@@ -140,8 +140,8 @@ it("shows problems, trends and a member's progress as text, and works below a pr
   const problem = {
     kind: "member_returning",
     severity: "warning",
-    cause: `${LONG} is late.`,
-    remedy: "Run `<i>`.",
+    cause: `${LONG} and ${"0f".repeat(30)} are late.`,
+    remedy: "Run `<i> with a long flag: --publishes-per-second`.",
     topics,
   };
   const catchUp = { by: "log", bytesLeft: 1_024, bytesTotal: 4_096, secondsLeft: 90 };
@@ -158,7 +158,13 @@ it("shows problems, trends and a member's progress as text, and works below a pr
   await page.setViewportSize(PHONE);
   await page.goto(`${home()}broker/`);
   await page.getByRole("cell", { name: "900 grows by 40 a second" }).waitFor();
-  expect(await page.locator(".problems li p").allTextContents()).toEqual([problem.cause, "Run <i>"]);
+  expect(await page.locator(".problems li p").allTextContents()).toEqual([
+    problem.cause,
+    "Run <i> with a long flag: --publishes-per-second",
+  ]);
+  const heights =
+    '[...document.querySelectorAll(".problems .unbroken")].map((word) => word.offsetHeight < 35)';
+  expect(await page.evaluate(heights)).toEqual([true, true]);
   expect(
     await page.evaluate('[...document.querySelectorAll(".elsewhere a")].map((a) => a.pathname)'),
   ).toEqual(["/broker/docs", "/broker/chat"]);

@@ -34,8 +34,24 @@ function Sentence({ text }: { readonly text: string }): VNode {
   const parts = text
     .replace(/`\.$/, "`")
     .split(/`([^`]*)`/)
-    .map((part, at) => <Prose key={at} text={part} />);
+    .map((part, at) => <Words key={at} text={part} />);
   return <>{parts.map((part, at) => (at % 2 === 0 ? part : <code key={at}>{part}</code>))}</>;
+}
+
+/** A flag, or a name that has no separator within a phone's line. */
+const UNBROKEN = /(?<!\S)(--[a-z-]+|(?=\S*[\p{L}\p{N}]{28})\S+)/u;
+
+/** Keeps a flag on one line, and shortens a name that would break inside a word. */
+function Words({ text }: { readonly text: string }): VNode {
+  const parts = text.split(UNBROKEN).map((part, at) => {
+    if (at % 2 === 0) return <Prose key={at} text={part} />;
+    return (
+      <span key={at} class="unbroken">
+        {part.startsWith("--") ? part : <Name text={part} />}
+      </span>
+    );
+  });
+  return <>{parts}</>;
 }
 
 function Item({ severity, cause, remedy, topics }: Problem): VNode {
