@@ -24,7 +24,7 @@ export function retentionAdvice(ageMs: number): string {
   const lost = hours >= usual ? "ALL messages" : `messages older than ${usual}h`;
   return (
     `The backup's last entry is ${hours}h old. By default the first start removes ${lost} of topics without an age of their own.\n` +
-    `To keep them, start a node on this directory with --retention-age ${days}d or more, and the old --retention-bytes.\n`
+    `Only if you need those, start a node on this directory with --retention-age ${days}d or more, and the old --retention-bytes.\n`
   );
 }
 
@@ -64,11 +64,11 @@ function report(survivor: Survivor): string {
   return [
     `node ${nodeId}: its log ends at term ${term}, entry ${index}`,
     contentsLine(survivor),
-    `may be missing: all that the others acknowledged after that entry, which is of ${new Date(timeMs).toISOString()}`,
+    `may be missing: writes that the others acknowledged after ${new Date(timeMs).toISOString()}, the time of that entry`,
     `entries that are kept although they may not have been acknowledged: ${unconfirmed}`,
     `members to be shut out for good: ${others.join(", ") || "none"}`,
     "",
-    "Stop those members first. Of several survivors recover only one: the highest term, then the highest entry.",
+    "Those members must stay stopped. Of several survivors recover only one: the highest term, then the highest entry.",
     "",
   ].join("\n");
 }
