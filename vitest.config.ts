@@ -1,5 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { defineConfig } from "vitest/config";
+import { builtModules } from "./test/support/built-modules.js";
 import { SlowestFirst } from "./test/support/slowest-first.js";
 
 /** Files that need a process of their own. */
@@ -38,6 +39,7 @@ export default defineConfig({
       // One process runs many files: starting one for each takes as long as a quarter of the tests.
       {
         extends: true,
+        plugins: [builtModules],
         test: {
           name: "together",
           isolate: false,
