@@ -8,8 +8,10 @@ import { createServer, type Server } from "node:http";
 import { createRequire } from "node:module";
 import { type BrowserContext, chromium, type Page } from "playwright-core";
 import { onTestFinished } from "vitest";
+import { findProgram } from "../../load/lib/paths.js";
 
-const EXECUTABLE = process.env["CHROMIUM"] ?? "/usr/bin/chromium";
+/** The headless shell, which Playwright itself prefers, takes half the processor time of the whole browser. */
+const EXECUTABLE = process.env["CHROMIUM"] ?? findProgram("chromium-headless-shell") ?? "/usr/bin/chromium";
 const LAUNCH_ARGS = [
   "--headless",
   "--no-sandbox",
