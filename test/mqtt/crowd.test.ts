@@ -1,4 +1,6 @@
 /** Many clients that come or go at once, under a clock that the test moves. */
+import { once } from "node:events";
+import { connect } from "node:net";
 import { PassThrough } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
@@ -84,6 +86,34 @@ it("a client waits unread for its turn, gets the turn of one that leaves, and is
   await waiting[2]?.expectClosed();
   await closed;
   expect(server.metrics.of("connections")).toBe(4);
+});
+
+it("a balancer's check that leaves while it waits never reaches the edge", async () => {
+  const clock = new ManualClock();
+  const sockets = new SocketBudget(10);
+  const server = await startEdge({
+    clock,
+    sockets,
+    admissionsPerSecond: 1,
+    proxyProtocolFrom: ["127.0.0.1"],
+  });
+  const publisher = await RawClient.connected(server.port, "publisher");
+  publisher.send(publishPacket("a", "x", 1));
+  await publisher.expect("40 02 00 01");
+  const first = await RawClient.connected(server.port, "first");
+  const check = connect(server.port, "127.0.0.1").end("PROXY UNKNOWN\r\n").resume();
+  await once(check, "finish");
+  await until(() => sockets.open === 3);
+  // Two round trips, in which the node reads the header and the end.
+  for (const client of [publisher, first]) {
+    client.send("c0 00");
+    await client.expect("d0 00");
+  }
+  clock.advance(1_000);
+  await once(check, "close");
+  expect(server.metrics.of("connections")).toBe(2);
+  await Promise.all([publisher.leave(), first.leave()]);
+  await server.close();
 });
 
 it("connections that end at once are closed over several turns, so that heartbeats go on", async () => {

@@ -146,6 +146,8 @@ export class Ports {
     const { arriving } = this.#destination;
     const enter = (): void => {
       arriving.delete(socket.off("error", ignore));
+      // A balancer's check may have left after its PROXY header.
+      if (socket.readableEnded) socket.destroy();
       if (socket.destroyed) return;
       accept(socket);
       socket.resume();
