@@ -57,7 +57,7 @@ async function runOwn(name: PartName, settings: Settings): Promise<Outcome> {
 
 function measure(name: Name, settings: Settings): Promise<Outcome> {
   if (name === "return")
-    return runProgram(name, "--sizes", settings.given.numbers("sizes", [1000, 5000]).join());
+    return runProgram(name, "--sizes", settings.given.numbers("sizes", [1000, 5000, 20_000]).join());
   if (name === "handshakes") return runProgram(name, "--calm", String(Math.max(settings.seconds, 3)));
   return name === "catch-up" ? runProgram(name) : runOwn(name, settings);
 }
