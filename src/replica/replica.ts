@@ -143,8 +143,8 @@ export class Replica implements StateMachine {
     return this.#inTurn(async () => {
       await this.#checkpoint();
       const { stateStore, messageStore } = this.#options;
-      const view = stateStore.view();
       const letGo = messageStore.hold();
+      const view = stateStore.view();
       const files = messageStore.files(this.#mark);
       return {
         index: this.#durableIndex,

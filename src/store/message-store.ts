@@ -180,7 +180,7 @@ export interface MessageStore {
     readonly bytes: number;
   }): Promise<void>;
 
-  /** Defers the removal and the rewriting of files while a snapshot links them. Returns the function that ends the hold. */
+  /** Defers the removal and the rewriting of files while a snapshot links them. Returns the function that ends the hold. Throws once a write has failed. */
   hold(): () => void;
 
   /**

@@ -247,6 +247,9 @@ export class SegmentStore implements MessageStore {
   }
 
   hold(): () => void {
+    // A rewrite that failed between its renames leaves files that differ from the catalog.
+    const failure = this.#opened?.writer.failure;
+    if (failure) throw failure;
     this.#holds += 1;
     let isHeld = true;
     return () => {

@@ -157,6 +157,11 @@ export class SegmentWriter {
     return done;
   }
 
+  /** The error that ended all writing. */
+  get failure(): FatalError | null {
+    return this.#failure;
+  }
+
   get isClosed(): boolean {
     return this.#isClosed;
   }

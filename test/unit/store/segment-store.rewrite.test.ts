@@ -119,6 +119,20 @@ describe("a rewrite", () => {
     expect(await Promise.all(reads)).toHaveLength(2);
   });
 
+  it("that fails between its renames leaves no files for a snapshot to hold", async () => {
+    const { disk, store } = await mixed(20);
+    store.forget(FLOOD);
+    const rename = disk.rename.bind(disk);
+    let isHalfDone = false;
+    disk.rename = async (from, to) => {
+      if (isHalfDone) throw Object.assign(new Error("EIO"), { code: "EIO" });
+      await rename(from, to);
+      isHalfDone = to.endsWith(".seg");
+    };
+    await expect(rewriteAll(store)).rejects.toMatchObject({ code: "disk_failed" });
+    expect(() => store.hold()).toThrow("the disk failed");
+  });
+
   it("ends without a trace when the store is opened anew before its checkpoint", async () => {
     const { disk, store, stream } = await mixed(20);
     store.forget(FLOOD);
