@@ -28,6 +28,8 @@ const WRITTEN_SHARE = 1 / 32;
 /** With this much free, the reserve waits for a minute, so that a short-lived node does not pay for it. */
 const AMPLE_BYTES = 2 * 1024 ** 3;
 const AMPLE_PERIODS = 120;
+/** It then grows by this much in each period: written at once, it would delay the log's syncs. */
+const AMPLE_STEP_BYTES = 1024 ** 2;
 
 export class DiskWatch {
   readonly #options: DiskWatchOptions;
@@ -149,9 +151,11 @@ export class DiskWatch {
     const { reserve } = this.#options;
     const { reserveBytes } = this.#bounds;
     if (this.#timer === null || this.#space === null || this.#full || reserve.bytes >= reserveBytes) return;
-    if (this.freeBytes > AMPLE_BYTES && this.#periods < AMPLE_PERIODS) return;
+    const dueBytes =
+      this.freeBytes > AMPLE_BYTES ? (this.#periods - AMPLE_PERIODS) * AMPLE_STEP_BYTES : reserveBytes;
+    if (dueBytes <= reserve.bytes) return;
     // The reserve itself must not make the disk full.
-    await reserve.fill(Math.min(reserveBytes, reserve.bytes + this.bytesAbove("resume")));
+    await reserve.fill(Math.min(reserveBytes, dueBytes, reserve.bytes + this.bytesAbove("resume")));
     await this.look();
   }
 }

@@ -1,7 +1,8 @@
 /** A file that holds room back from other programs. The node removes it when the disk runs out, to go on and to shrink. */
-import { randomBytes } from "node:crypto";
+import { randomFill } from "node:crypto";
 import { open, readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
+import { promisify } from "node:util";
 import { isSpareName } from "../../cluster/log/segment-pool.js";
 import type { Disk, DiskFile } from "../../common/disk.js";
 import { isDiskFull } from "../../common/errors.js";
@@ -9,6 +10,7 @@ import { diskBounds } from "../limits.js";
 import { diskSpace } from "../store/file-system.js";
 
 const CHUNK_BYTES = 1024 * 1024;
+const scramble = promisify(randomFill);
 
 export class Reserve {
   readonly #path: string;
@@ -74,9 +76,11 @@ export class Reserve {
   /** Random bytes, because a file system that compresses gives zeros no room. */
   async #grow(): Promise<void> {
     const file = await open(this.#path, "a", 0o600);
+    const buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
     try {
       while (this.#bytes < this.#wantedBytes) {
-        const chunk = randomBytes(Math.min(CHUNK_BYTES, this.#wantedBytes - this.#bytes));
+        const chunk = buffer.subarray(0, this.#wantedBytes - this.#bytes);
+        await scramble(chunk);
         const { bytesWritten } = await file.write(chunk);
         this.#bytes += bytesWritten;
         await file.datasync();

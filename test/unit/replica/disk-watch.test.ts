@@ -97,6 +97,28 @@ describe("DiskWatch", () => {
     expect([measure.mock.calls.length, clock.nextTimerMs]).toEqual([3, 500]);
   });
 
+  it.each([
+    [50_000, 60, 0],
+    [50_000, 65, 10],
+    [50_000, 90, 48],
+    [2_000, 0, 48],
+  ])("with %i MiB free, after %i s the reserve has %i MiB", async (freeMib, seconds, reserveMib) => {
+    const clock = new ManualClock();
+    const measure = async () => ({ freeBytes: freeMib * MIB, totalBytes: 100_000 * MIB });
+    const fill = async (bytes: number) => {
+      reserve.bytes = bytes;
+    };
+    const reserve = { ...NO_RESERVE, fill };
+    const watch = new DiskWatch({ path: "anywhere", logger: silentLogger, measure, reserve });
+    await watch.start(clock);
+    for (let period = 0; period < 2 * seconds; period += 1) {
+      watch.wrote(1);
+      clock.advance(500);
+      await new Promise(setImmediate);
+    }
+    expect(watch.reserveBytes).toBe(reserveMib * MIB);
+  });
+
   it("reads a real disk", async () => {
     const lines: string[] = [];
     const watch = new DiskWatch({
