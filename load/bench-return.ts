@@ -1,5 +1,5 @@
 /**
- * `npm run bench:return -- [--sizes 1000,5000,20000] [--messages 10] [--old BUILT_CHECKOUT] [--profile] [--control]`: kept sessions with
+ * `npm run bench:return -- [--sizes 1000,5000,20000] [--messages 10] [--rounds 3] [--old BUILT_CHECKOUT] [--profile] [--control]`: kept sessions with
  * `dev/ID/#` return at once to the messages that came for each. Measures the time until all are served, and the latency of a connected client.
  * With `--control` that client uses a second node, so its latency shows the part that comes from sharing a machine.
  */
@@ -11,6 +11,7 @@ import { cpuSeconds } from "./lib/machine.js";
 import { Options } from "./lib/options.js";
 import { builtFile } from "./lib/paths.js";
 import { type Server, startServer } from "./lib/server.js";
+import { middleRound } from "./lib/statistics.js";
 import { delay, removeDirectory, runMain, setDeadline, temporaryDirectory } from "./lib/support.js";
 import { formatMs, formatNumber, renderText, type Table } from "./lib/table.js";
 import { describeProfiles } from "./profile.js";
@@ -80,7 +81,10 @@ async function measure(build: Build, { count, messages, profileDir, control }: T
 
 const cell = ({ p50Ms, p99Ms }: Percentiles): string => `${formatMs(p50Ms)} / ${formatMs(p99Ms)}`;
 
-function rowOf(name: string, count: number, sample: Sample): string[] {
+const ratioOf = ({ calm, busy }: Sample): number => busy.acknowledged.p99Ms / calm.acknowledged.p99Ms;
+
+function rowOf(name: string, count: number, samples: readonly Sample[]): string[] {
+  const { round: sample, ratio, ratios } = middleRound(samples, ratioOf);
   const { returned, calm, busy } = sample;
   return [
     `${formatNumber(count)} devices${name === "" ? "" : `, ${name}`}`,
@@ -90,7 +94,8 @@ function rowOf(name: string, count: number, sample: Sample): string[] {
     formatMs((sample.cpuSeconds * 1000) / count),
     cell(calm.acknowledged),
     cell(busy.acknowledged),
-    `${(busy.acknowledged.p99Ms / calm.acknowledged.p99Ms).toFixed(1)}x`,
+    `${ratio.toFixed(1)}x`,
+    ratios,
     cell(calm.delivered),
     cell(busy.delivered),
     `${formatNumber(returned.repeated)} / ${formatNumber(returned.retries)}`,
@@ -98,32 +103,30 @@ function rowOf(name: string, count: number, sample: Sample): string[] {
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["sizes", "messages", "old"], ["profile", "control"]);
+  const given = new Options(["sizes", "messages", "rounds", "old"], ["profile", "control"]);
   const sizes = given.numbers("sizes", [1_000, 5_000, 20_000]);
   const messages = given.number("messages", 10);
+  const rounds = given.number("rounds", 3);
   const present: Build = { name: "", program: builtFile("jangada.js") };
   const program = given.oldProgram();
   const old: Build | null = program === undefined ? null : { name: "old build", program };
-  setDeadline(sizes.length * (old === null ? 1 : 2) * TIMEOUT_MS, "bench:return");
+  setDeadline(rounds * sizes.length * (old === null ? 1 : 2) * TIMEOUT_MS, "bench:return");
   const control = given.has("control") ? await startServer({ dataDir: temporaryDirectory("control") }) : null;
   const rows: string[][] = [];
   for (const count of sizes) {
-    const samples: Sample[] = [];
     for (const build of old === null ? [present] : [present, old]) {
-      const profileDir = given.has("profile") ? temporaryDirectory("profile") : undefined;
-      if (profileDir !== undefined) mkdirSync(profileDir, { recursive: true });
-      const sample = await measure(build, { count, messages, profileDir, control });
-      const row = rowOf(build.name, count, sample);
-      console.log(`  ${row.join(", ")}`);
-      if (profileDir !== undefined) console.log(describeProfiles(profileDir, row[0] ?? ""));
-      rows.push(row);
-      samples.push(sample);
+      const samples: Sample[] = [];
+      while (samples.length < rounds) {
+        const profileDir = given.has("profile") ? temporaryDirectory("profile") : undefined;
+        if (profileDir !== undefined) mkdirSync(profileDir, { recursive: true });
+        const sample = await measure(build, { count, messages, profileDir, control });
+        const row = rowOf(build.name, count, [sample]);
+        console.log(`  ${row.join(", ")}`);
+        if (profileDir !== undefined) console.log(describeProfiles(profileDir, row[0] ?? ""));
+        samples.push(sample);
+      }
+      rows.push(rowOf(build.name, count, samples));
     }
-    const [ours, theirs] = samples.map(({ returned }) => returned.seconds);
-    if (ours !== undefined && theirs !== undefined)
-      console.log(
-        `  ${formatNumber(count)} devices: ${formatNumber(theirs / ours)} times as fast as the old build`,
-      );
   }
   await control?.child.stop("SIGKILL");
   const table: Table = {
@@ -137,13 +140,14 @@ async function main(): Promise<number> {
       "PUBACK before",
       "meanwhile",
       "p99 ratio",
+      "each round",
       "live message before",
       "meanwhile",
       "repeated / retries",
     ],
     rows,
     notes: [
-      "Times of a client that stayed connected: median / 99th percentile. Servers and clients share all cores; the devices have the lowest priority.",
+      "Times of a client that stayed connected: median / 99th percentile. Servers and clients share all cores; the devices have the lowest priority. A row is the round with the middle ratio; each round has a new node.",
       ...(control === null
         ? []
         : ["Control: the client used a second node, which the devices did not touch."]),

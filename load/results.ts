@@ -42,7 +42,7 @@ async function runProgram(name: string, ...args: string[]): Promise<Outcome> {
   const printed = lastTableIn(lines);
   const table = printed ?? { title: name, columns: ["no figures"], rows: [] };
   const isProved = code === 0 && printed !== undefined;
-  const notes = [...(table.notes ?? []), `One run, without a peer. Proof: ${isProved ? "ok" : "FAILED"}.`];
+  const notes = [...(table.notes ?? []), `Without a peer. Proof: ${isProved ? "ok" : "FAILED"}.`];
   return { rows: [], table: { ...table, notes }, isProved };
 }
 
@@ -56,9 +56,11 @@ async function runOwn(name: PartName, settings: Settings): Promise<Outcome> {
 }
 
 function measure(name: Name, settings: Settings): Promise<Outcome> {
-  if (name === "return")
-    return runProgram(name, "--sizes", settings.given.numbers("sizes", [1000, 5000, 20_000]).join());
-  if (name === "handshakes") return runProgram(name, "--calm", String(Math.max(settings.seconds, 3)));
+  const { given } = settings;
+  const rounds = ["--rounds", String(settings.rounds)];
+  const sizes = given.has("sizes") ? ["--sizes", given.numbers("sizes", []).join()] : [];
+  if (name === "return") return runProgram(name, ...rounds, ...sizes);
+  if (name === "handshakes") return runProgram(name, ...rounds);
   return name === "catch-up" ? runProgram(name) : runOwn(name, settings);
 }
 

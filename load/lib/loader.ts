@@ -4,7 +4,7 @@
  */
 import { createInterface } from "node:readline";
 import { Child } from "./children.js";
-import { builtFile } from "./paths.js";
+import { builtFile, findProgram } from "./paths.js";
 
 interface Answer {
   readonly id: number;
@@ -35,7 +35,10 @@ export class Loader {
   /** Starts a loader with all its threads at the lowest priority, for a load that stands for other machines. */
   static async startInBackground(name: string): Promise<Loader> {
     const file = builtFile("load", "loaders", `${name}.js`);
-    return new Loader(await Child.start("nice", ["-n", "19", process.execPath, file]));
+    // Linux takes a core with a niced thread for busy, and wakes the servers' threads on the other one.
+    const [command, ...args] =
+      findProgram("chrt") === null ? (["nice", "-n", "19"] as const) : (["chrt", "--idle", "0"] as const);
+    return new Loader(await Child.start(command, [...args, process.execPath, file]));
   }
 
   /** Runs a command there; `Result` is the type that the loader documents for it. Rejects with the loader's own error. */

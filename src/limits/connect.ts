@@ -20,10 +20,14 @@ export const connectLimits = {
   closeLingerMs: 1_000,
   /** MQTT: plain connections let in while messages flow (`--admission-rate`). `connectionsMax` of them are in within a minute. */
   admissionsPerSecond: 400,
+  /** MQTT: the TLS port's part of that pace. An encrypted connection takes several times the processor time and memory of a plain one. */
+  tlsAdmissionShare: 1 / 4,
   /** MQTT: a connection that ends within this time does not count against that pace. */
   briefConnectionMs: 10_000,
   /** For a PROXY header and a TLS handshake together, without the wait in the node's own queue. */
   tlsHandshakeMs: 5_000,
+  /** A ClientHello that has waited longer goes after the newer ones. Clients allow 10 to 30 s for a connection. */
+  tlsFreshMs: 3_000,
   /** When more connections than this are silent after their handshake, they have `tlsHandshakeMs` for their first byte. */
   tlsSilentMax: 32,
   /** The largest plain TLS record with its header (RFC 8446, 5.1). */

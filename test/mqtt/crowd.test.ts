@@ -3,43 +3,111 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { PassThrough } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
+import { cachedDataVersionTag } from "node:v8";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { Admission } from "../../src/edges/listen/admission.js";
+import { createAdmissions } from "../../src/edges/listen/admission.js";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
 import { limits } from "../../src/limits.js";
+import { silentLogger } from "../../src/runtime/logger.js";
+import { SparingLog } from "../../src/runtime/sparing-log.js";
 import { ManualClock } from "../support/manual-clock.js";
 import { until } from "../support/until.js";
 import { startEdge } from "./support/edge.js";
 import { connectPacket, publishPacket, RawClient } from "./support/raw-client.js";
 
-function crowdOf(count: number) {
+function crowdOf(count: number, port: "plain" | "tls" = "plain") {
   const clock = new ManualClock();
   let head = 0;
-  const admission = new Admission(clock, () => head);
+  const warn = vi.fn();
+  const log = new SparingLog({ ...silentLogger, warn }, clock);
+  const perSecond = limits.admissionsPerSecond;
+  const admission = createAdmissions({ clock, log, head: () => head, perSecond })[port];
+  onTestFinished(() => admission.stop());
   head += 1;
   const entered: number[] = [];
   for (let nth = 0; nth < count; nth += 1) admission.add(() => entered.push(nth));
-  const pass = (ms: number, isFlowing: boolean): void => {
+  /** Gives the number of connections that entered meanwhile. */
+  const pass = (ms: number, isFlowing: boolean): number => {
+    const before = entered.length;
     for (let left = ms; left > 0; left -= 1) {
       if (isFlowing) head += 1;
       clock.advance(1);
     }
+    return entered.length - before;
   };
-  return { clock, admission, entered, pass };
+  return { clock, admission, entered, pass, warn };
 }
 
-it("while messages flow, as many as a node takes enter evenly, in order and within a minute", () => {
+it("while messages flow, as many as a node takes enter in order and within a minute", () => {
   const { entered, pass } = crowdOf(limits.connectionsMax);
   expect(entered).toHaveLength(5);
-  pass(1_000, true);
-  expect(entered).toHaveLength(5 + limits.admissionsPerSecond);
-  pass(59_000, true);
+  pass(60_000, true);
   expect(entered).toEqual([...Array(limits.connectionsMax).keys()]);
+});
+
+it.each([
+  ["plain", 400],
+  ["tls", 100],
+] as const)(
+  "the pace of the %s port rises from an eighth to %i a second, anew for each crowd",
+  (port, full) => {
+    const { admission, entered, pass } = crowdOf(8 * full, port);
+    const first = pass(500, true);
+    expect(Math.abs(first - full / 16)).toBeLessThan(1);
+    pass(5_500, true);
+    expect(Math.abs(pass(1_000, true) - full)).toBeLessThanOrEqual(1);
+    pass(15_000, true);
+    expect(entered).toHaveLength(8 * full);
+    for (let nth = 0; nth < full; nth += 1) admission.add(() => entered.push(nth));
+    expect(pass(500, true)).toBe(first);
+  },
+);
+
+it("the heap may grow further while a crowd waits", () => {
+  // The tag changes with V8's flags.
+  crowdOf(1_000).admission.stop();
+  const usual = cachedDataVersionTag();
+  const { pass } = crowdOf(1_000);
+  expect(cachedDataVersionTag()).not.toBe(usual);
+  pass(6_000, true);
+  expect(cachedDataVersionTag()).toBe(usual);
+});
+
+it("a wait of over ten seconds is logged with its remedy", () => {
+  expect(crowdOf(4_000).warn).not.toHaveBeenCalled();
+  expect(crowdOf(4_100).warn.mock.calls).toEqual([
+    [{ waiting: 4_001, perSecond: 400 }, expect.stringContaining("--admission-rate")],
+  ]);
+});
+
+it("TLS devices that give up after 10 s and dial again still get in at the full pace", () => {
+  const { clock, admission, pass } = crowdOf(0, "tls");
+  const [patienceMs, handshakeMs] = [10_000, 300];
+  let connected = 0;
+  const dial = (): void => {
+    const dueMs = clock.monotonicMs() + patienceMs;
+    let leave = (): void => undefined;
+    const cancelTimeout = clock.after(patienceMs, () => {
+      leave();
+      dial();
+    });
+    leave = admission.add(() => {
+      if (clock.monotonicMs() + handshakeMs > dueMs) return;
+      cancelTimeout();
+      connected += 1;
+    });
+  };
+  for (let device = 0; device < 3_000; device += 1) {
+    dial();
+    pass(3, true);
+  }
+  pass(26_000, true);
+  expect(connected).toBe(3_000);
 });
 
 it("a second after the last message they enter one a turn, without waiting", () => {
   const { clock, entered, pass } = crowdOf(5_000);
-  pass(1_010, false);
+  pass(1_050, false);
   const before = entered.length;
   for (let turns = 0; turns < 1_000; turns += 1) clock.turn();
   expect(entered).toHaveLength(before + 1_000);
@@ -61,58 +129,57 @@ it.each([
   expect(entered).toHaveLength(count);
 });
 
-it("a client waits unread for its turn, gets the turn of one that leaves, and is dropped by a stop", async () => {
+/** An edge on which messages flow, with no turn left and the next one due in a second. */
+async function crowdedEdge(options = {}) {
   const clock = new ManualClock();
-  const sockets = new SocketBudget(10);
-  const server = await startEdge({ clock, sockets, admissionsPerSecond: 1 });
+  const sockets = new SocketBudget(20);
+  const server = await startEdge({ clock, sockets, admissionsPerSecond: 8, ...options });
   const publisher = await RawClient.connected(server.port, "publisher");
-  publisher.send(publishPacket("a", "x", 1));
-  await publisher.expect("40 02 00 01");
-  const first = await RawClient.connected(server.port, "first");
+  let packetId = 0;
+  const publish = async (): Promise<void> => {
+    packetId += 1;
+    publisher.send(publishPacket("a", "x", packetId));
+    await publisher.expect(`40 02 00 0${packetId}`);
+  };
+  await publish();
+  const others = await Promise.all([..."abcd"].map((id) => RawClient.connected(server.port, id)));
+  return { clock, sockets, server, publish, clients: [publisher, ...others] };
+}
+
+it("a client waits unread for its turn, gets the turn of one that leaves, and is dropped by a stop", async () => {
+  const { clock, sockets, server, publish, clients } = await crowdedEdge();
   const waiting: RawClient[] = [];
-  for (const id of ["second", "third", "fourth"]) {
+  for (const id of ["first", "second", "third"]) {
     waiting.push(await RawClient.open(server.port));
     waiting.at(-1)?.send(connectPacket(id));
   }
-  await until(() => sockets.open === 5);
-  publisher.send(publishPacket("a", "y", 2));
-  await publisher.expect("40 02 00 02");
-  expect(server.metrics.of("connections")).toBe(2);
+  await until(() => sockets.open === 8);
+  await publish();
+  expect(server.metrics.of("connections")).toBe(5);
   clock.advance(1_000);
   await waiting[0]?.expect("20 02 00 00");
-  await first.leave();
+  await clients[1]?.leave();
   await waiting[1]?.expect("20 02 00 00");
   const closed = server.close();
   await waiting[2]?.expectClosed();
   await closed;
-  expect(server.metrics.of("connections")).toBe(4);
+  expect(server.metrics.of("connections")).toBe(7);
 });
 
 it("a balancer's check that leaves while it waits never reaches the edge", async () => {
-  const clock = new ManualClock();
-  const sockets = new SocketBudget(10);
-  const server = await startEdge({
-    clock,
-    sockets,
-    admissionsPerSecond: 1,
+  const { clock, sockets, server, publish, clients } = await crowdedEdge({
     proxyProtocolFrom: ["127.0.0.1"],
   });
-  const publisher = await RawClient.connected(server.port, "publisher");
-  publisher.send(publishPacket("a", "x", 1));
-  await publisher.expect("40 02 00 01");
-  const first = await RawClient.connected(server.port, "first");
   const check = connect(server.port, "127.0.0.1").end("PROXY UNKNOWN\r\n").resume();
   await once(check, "finish");
-  await until(() => sockets.open === 3);
+  await until(() => sockets.open === 6);
   // Two round trips, in which the node reads the header and the end.
-  for (const client of [publisher, first]) {
-    client.send("c0 00");
-    await client.expect("d0 00");
-  }
+  await publish();
+  await publish();
   clock.advance(1_000);
   await once(check, "close");
-  expect(server.metrics.of("connections")).toBe(2);
-  await Promise.all([publisher.leave(), first.leave()]);
+  expect(server.metrics.of("connections")).toBe(5);
+  await Promise.all(clients.map((client) => client.leave()));
   await server.close();
 });
 

@@ -83,6 +83,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "node:fs",
       "node:os",
       "node:perf_hooks",
+      "node:v8",
       "common/resting-timer.ts",
       "npm:pino",
       "npm:prom-client",

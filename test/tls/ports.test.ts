@@ -7,12 +7,14 @@ import { connect as connectTls } from "node:tls";
 import fc from "fast-check";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { inNetworks } from "../../src/config/networks.js";
+import { Admission, createAdmissions } from "../../src/edges/listen/admission.js";
 import { HandshakeQueue } from "../../src/edges/listen/handshake-queue.js";
 import { Ports } from "../../src/edges/listen/ports.js";
 import { readProxyHeader } from "../../src/edges/listen/proxy-header.js";
 import { TlsService } from "../../src/edges/listen/tls-service.js";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
 import { limits } from "../../src/limits.js";
+import { SparingLog } from "../../src/runtime/sparing-log.js";
 import { pairOf } from "../../src/security/certificate-files.js";
 import { ManualClock } from "../support/manual-clock.js";
 import { middle, root, server } from "./certificates.js";
@@ -78,7 +80,7 @@ test("handshakes get their share of the time, a bounded part of a turn, and the 
   expect(begun).toHaveLength(limits.tlsTurnMsMax + 1);
 });
 
-async function openPorts(socketsMax = 2) {
+async function openPorts(socketsMax = 2, perSecond?: number) {
   const clock = new ManualClock();
   const [lines, refused, accepted]: [Line[], string[], Socket[]] = [[], [], []];
   const file = { place: "", bytes: Buffer.from(server.cert + middle.cert + server.key) };
@@ -89,8 +91,11 @@ async function openPorts(socketsMax = 2) {
     shared,
   );
   const sockets = new SocketBudget(socketsMax);
+  const log = new SparingLog(shared.logger, clock);
   const ports = new Ports({
     ...shared,
+    // Messages always flow.
+    admissions: perSecond && createAdmissions({ clock, log, head: () => performance.now(), perSecond }),
     name: "MQTT",
     host,
     sockets,
@@ -125,6 +130,31 @@ test("silent sockets count, get no TLS state, and are gone after five seconds", 
   expect(lines).toMatchObject([{ code: "tls_timeout", address: host }]);
   expect(handshake).not.toHaveBeenCalled();
   await eventually(() => expect(release).toHaveBeenCalledTimes(2));
+});
+
+test("a ClientHello waits for its turn beyond the deadline, and one that was given up takes none", async () => {
+  // The first turn that is not saved up comes after six seconds.
+  const { clock, refused, service, dial } = await openPorts(99, 32 / 6);
+  const queued = vi.spyOn(service.queue, "add").mockReturnValue(vi.fn());
+  const hello = async (): Promise<Socket> => {
+    const socket = dial();
+    connectTls({ socket, host, ca: root.cert }).on("error", vi.fn());
+    await eventually(() => expect(heard).toHaveBeenCalled());
+    heard.mockClear();
+    return socket;
+  };
+  const heard = vi.spyOn(Admission.prototype, "add");
+  onTestFinished(() => heard.mockRestore());
+  for (let saved = 0; saved < 5; saved += 1) await hello();
+  (await hello()).destroy();
+  await eventually(() => expect(refused).toEqual(["tls_abandoned"]));
+  await hello();
+  clock.advance(5_900);
+  expect(queued).toHaveBeenCalledTimes(5);
+  clock.advance(200);
+  expect(queued).toHaveBeenCalledTimes(6);
+  clock.advance(10_000);
+  expect([queued.mock.calls.length, refused]).toEqual([6, ["tls_abandoned"]]);
 });
 
 test("a crowd that is silent after its handshake is closed, and a client that has spoken stays", async () => {

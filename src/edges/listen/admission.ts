@@ -5,39 +5,81 @@
  */
 import { limits } from "../../limits.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
+import { expectGrowth } from "../../runtime/heap.js";
+import type { SparingLog } from "../../runtime/sparing-log.js";
+import { WaitingLine } from "./waiting-line.js";
 
 /** Messages count as flowing for this long after the last one. */
 const FLOWING_MS = 1_000;
-/** A connection may enter this much before its turn, so that a few at once do not wait. */
-const AHEAD_MS = 10;
+/** Unused turns are saved up to this number, so that a few connections at once do not wait. */
+const TURNS_MAX = 5;
+/** The pace rises during a crowd's first seconds, in which the node also accepts all its sockets and compiles the code that serves them. */
+const RISE_MS = 6_000;
+const FIRST_SHARE = 1 / 8;
+/** A line of this length makes the heap grow noticeably. */
+const LONG_LINE = 100;
+/** Some clients give up after this wait. */
+const LONG_WAIT_SECONDS = 10;
+const LONG_WAIT =
+  "many MQTT clients wait to connect, so that connected ones keep their latency: a higher --admission-rate lets them in sooner";
+
+export interface Admissions {
+  readonly plain: Admission;
+  readonly tls: Admission;
+}
+
+export interface AdmissionOptions {
+  readonly clock: Clock;
+  readonly log: SparingLog;
+  /** The position of the newest message. */
+  readonly head: () => number;
+  readonly perSecond: number;
+}
+
+/** One for each port, so that a flood of handshakes does not keep local clients out. */
+export function createAdmissions(options: AdmissionOptions): Admissions {
+  const { clock, perSecond } = options;
+  // A plain connection that its client gave up still holds a CONNECT. Out of order, that would take the session from the client's next one.
+  const inOrder = new WaitingLine(clock, Number.POSITIVE_INFINITY);
+  const freshFirst = new WaitingLine(clock, limits.tlsFreshMs);
+  return {
+    plain: new Admission(options, inOrder),
+    tls: new Admission({ ...options, perSecond: perSecond * limits.tlsAdmissionShare }, freshFirst),
+  };
+}
 
 export class Admission {
-  readonly #clock: Clock;
-  readonly #head: () => number;
-  readonly #spacingMs: number;
-  readonly #waiting: (() => void)[] = [];
+  readonly #options: AdmissionOptions;
+  readonly #line: WaitingLine;
   #cancelStep: Cancel | null = null;
-  #nextAtMs = 0;
+  #turns = TURNS_MAX;
+  #earnedAtMs = 0;
+  #crowdBeganMs = Number.NEGATIVE_INFINITY;
+  /** When a connection last had to wait. */
+  #crowdSeenMs = Number.NEGATIVE_INFINITY;
   #seenHead = 0;
   #flowsUntilMs = 0;
 
-  /** `head` gives the position of the newest message. */
-  constructor(clock: Clock, head: () => number, perSecond: number = limits.admissionsPerSecond) {
-    this.#clock = clock;
-    this.#head = head;
-    this.#spacingMs = 1_000 / perSecond;
+  constructor(options: AdmissionOptions, line: WaitingLine) {
+    this.#options = options;
+    this.#line = line;
   }
 
   /** Calls `enter` in the connection's turn, which may be before this returns. */
-  add(enter: () => void): void {
-    this.#waiting.push(enter);
+  add(enter: () => void): Cancel {
+    const { log, perSecond } = this.#options;
+    const cancel = this.#line.add(enter);
+    const waiting = this.#line.size;
+    if (waiting > LONG_LINE) expectGrowth(this, true);
+    if (waiting > perSecond * LONG_WAIT_SECONDS) log.warn("admission", { waiting, perSecond }, LONG_WAIT);
     if (this.#cancelStep === null) this.#step();
+    return cancel;
   }
 
   /** A connection that ends soon gives its turn back. Clients that connect, publish and leave are no crowd, however many they are. */
   left(livedMs: number): void {
     if (livedMs > limits.briefConnectionMs) return;
-    this.#nextAtMs -= this.#spacingMs;
+    this.#turns += 1;
     if (this.#cancelStep === null) return;
     this.#cancelStep();
     this.#step();
@@ -45,24 +87,42 @@ export class Admission {
 
   /** Forgets the waiting connections. */
   stop(): void {
-    this.#waiting.length = 0;
+    this.#line.clear();
+    expectGrowth(this, false);
   }
 
-  /** Lets one connection in, if its turn has come. */
+  /** Lets one connection in, if there is a turn for it. */
   readonly #step = (): void => {
-    const clock = this.#clock;
-    const nowMs = clock.monotonicMs();
-    const enter = this.#nextAtMs - AHEAD_MS <= nowMs ? this.#waiting.shift() : undefined;
-    if (enter !== undefined && this.#isFlowing(nowMs))
-      this.#nextAtMs = Math.max(this.#nextAtMs, nowMs) + this.#spacingMs;
-    const waitMs = Math.ceil(this.#nextAtMs - AHEAD_MS - nowMs);
-    if (this.#waiting.length === 0) this.#cancelStep = null;
-    else this.#cancelStep = waitMs > 0 ? clock.after(waitMs, this.#step) : clock.soon(this.#step);
+    const nowMs = this.#options.clock.monotonicMs();
+    const earned = (nowMs - this.#earnedAtMs) * this.#pace(nowMs);
+    this.#earnedAtMs = nowMs;
+    this.#turns = this.#isFlowing(nowMs) ? Math.min(TURNS_MAX, this.#turns + earned) : TURNS_MAX;
+    const enter = this.#turns >= 1 ? this.#line.take() : undefined;
+    if (enter !== undefined) this.#turns -= 1;
+    if (this.#line.size > 0) this.#cancelStep = this.#stepAgain(nowMs);
+    else {
+      this.#cancelStep = null;
+      expectGrowth(this, false);
+    }
     enter?.();
   };
 
+  #stepAgain(nowMs: number): Cancel {
+    const { clock } = this.#options;
+    if (this.#turns >= 1) return clock.soon(this.#step);
+    if (nowMs - this.#crowdSeenMs > RISE_MS) this.#crowdBeganMs = nowMs;
+    this.#crowdSeenMs = nowMs;
+    return clock.after(Math.ceil((1 - this.#turns) / this.#pace(nowMs)), this.#step);
+  }
+
+  /** In turns a millisecond. */
+  #pace(nowMs: number): number {
+    const share = Math.min(1, Math.max(FIRST_SHARE, (nowMs - this.#crowdBeganMs) / RISE_MS));
+    return (share * this.#options.perSecond) / 1_000;
+  }
+
   #isFlowing(nowMs: number): boolean {
-    const head = this.#head();
+    const head = this.#options.head();
     if (head !== this.#seenHead) this.#flowsUntilMs = nowMs + FLOWING_MS;
     this.#seenHead = head;
     return nowMs < this.#flowsUntilMs;

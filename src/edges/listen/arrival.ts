@@ -5,6 +5,7 @@
 import type { Socket } from "node:net";
 import { limits } from "../../limits.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
+import type { Admissions } from "./admission.js";
 import { type Failure, handshakeFailure, isTlsStart, misdirectionOf } from "./failures.js";
 import { readProxyHeader, type Source } from "./proxy-header.js";
 import type { HandshakeListener, TlsService } from "./tls-service.js";
@@ -17,6 +18,8 @@ export interface Destination {
   readonly arriving: Set<Socket>;
   /** The answer to plain text on the TLS port. */
   readonly plainAnswer: Uint8Array | string;
+  /** Without them, connections enter as they come. */
+  readonly admissions?: Admissions;
   accept(socket: Socket): void;
   /** Takes a paused socket. */
   acceptPlain(socket: Socket): void;
@@ -36,8 +39,9 @@ export class Arrival implements HandshakeListener {
   #step: "header" | "hello" | "queue" | "handshake" | "over";
   #bytes = NOTHING;
   #source: Source | null = null;
-  /** Cancels the deadline, or the place in the queue. */
+  /** Cancels the deadline, or the place in the queue of handshakes. */
   #cancel: Cancel;
+  #cancelAdmission: Cancel | undefined;
 
   constructor(socket: Socket, to: Destination, tls: TlsService | null, isFromProxy: boolean) {
     this.#socket = socket;
@@ -86,6 +90,7 @@ export class Arrival implements HandshakeListener {
 
   readonly #closed = (): void => {
     this.#cancel();
+    this.#cancelAdmission?.();
     this.#to.arriving.delete(this.#socket);
   };
 
@@ -117,13 +122,19 @@ export class Arrival implements HandshakeListener {
     const restMs = Math.max(0, Math.ceil(this.#dueMs - this.#to.clock.monotonicMs()));
     this.#step = "queue";
     this.#cancel();
-    this.#cancel = tls.queue.add(this.#to.name, () => {
-      if (this.#socket.destroyed) return;
-      this.#step = "handshake";
-      this.#cancel = this.#deadline(restMs);
-      this.#stopReading();
-      tls.handshake(this.#socket, this);
-    });
+    const queue = (): void => {
+      this.#cancel = tls.queue.add(this.#to.name, () => this.#begin(tls, restMs));
+    };
+    if (this.#to.admissions === undefined) queue();
+    else this.#cancelAdmission = this.#to.admissions.tls.add(queue);
+  }
+
+  #begin(tls: TlsService, restMs: number): void {
+    if (this.#socket.destroyed) return;
+    this.#step = "handshake";
+    this.#cancel = this.#deadline(restMs);
+    this.#stopReading();
+    tls.handshake(this.#socket, this);
   }
 
   #deadline(afterMs: number): Cancel {

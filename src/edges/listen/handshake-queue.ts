@@ -4,11 +4,12 @@
  */
 import { limits } from "../../limits.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
+import { WaitingLine } from "./waiting-line.js";
 
 export class HandshakeQueue {
   readonly #clock: Clock;
   /** The lanes take turns, so that a health check over HTTPS does not wait behind thousands of MQTT devices. */
-  readonly #lanes = new Map<string, Set<() => void>>();
+  readonly #lanes = new Map<string, WaitingLine>();
   #isRunning = false;
   /** Time that handshakes may take now; negative when they have had more than their share. */
   #creditMs = 0;
@@ -20,15 +21,15 @@ export class HandshakeQueue {
 
   /** Runs `begin` in its turn. The time until the next tick counts as its cost, because Node reads the ClientHello there. */
   add(lane: string, begin: () => void): Cancel {
-    const waiting = this.#lanes.get(lane) ?? new Set();
-    this.#lanes.set(lane, waiting.add(begin));
+    const line = this.#lanes.get(lane) ?? new WaitingLine(this.#clock, limits.tlsFreshMs);
+    this.#lanes.set(lane, line);
     if (!this.#isRunning) {
       this.#isRunning = true;
       // Idle time pays debts and saves nothing up.
       this.#earn(0);
       this.#clock.soon(this.#turn);
     }
-    return () => waiting.delete(begin);
+    return line.add(begin);
   }
 
   #earn(creditMsMax: number): void {
@@ -61,12 +62,11 @@ export class HandshakeQueue {
   }
 
   #next(): (() => void) | null {
-    for (const [lane, waiting] of this.#lanes) {
-      const [begin] = waiting;
+    for (const [lane, line] of this.#lanes) {
+      const begin = line.take();
       if (begin === undefined) continue;
-      waiting.delete(begin);
       this.#lanes.delete(lane);
-      this.#lanes.set(lane, waiting);
+      this.#lanes.set(lane, line);
       return begin;
     }
     return null;

@@ -11,7 +11,6 @@ import { listenOnSecondLoopback } from "../../runtime/loopback.js";
 import type { EdgeMetrics } from "../../runtime/metrics.js";
 import { SparingLog } from "../../runtime/sparing-log.js";
 import type { SocketBudget } from "../socket-budget.js";
-import type { Admission } from "./admission.js";
 import { Arrival, type Destination } from "./arrival.js";
 import { FAILURES, type Failure, misdirectionOf } from "./failures.js";
 import type { TlsService } from "./tls-service.js";
@@ -22,7 +21,9 @@ export interface TransportOptions {
   readonly proxyProtocolFrom?: readonly string[];
 }
 
-export interface PortsOptions extends TransportOptions, Pick<Destination, "accept" | "plainAnswer"> {
+export interface PortsOptions
+  extends TransportOptions,
+    Pick<Destination, "accept" | "admissions" | "plainAnswer"> {
   readonly name: "MQTT" | "HTTP";
   readonly host: string;
   readonly clock: Clock;
@@ -32,8 +33,6 @@ export interface PortsOptions extends TransportOptions, Pick<Destination, "accep
   /** For both ports together. */
   readonly socketsMax: number;
   readonly tcp?: ServerOpts;
-  /** Paces the plain port. The TLS port is paced by its handshakes. */
-  readonly admission?: Admission;
 }
 
 export interface Bound {
@@ -91,7 +90,8 @@ export class Ports {
   /** Stops listening and drops the connections that have not reached the edge. Resolves when the edge has closed the others. */
   close(): Promise<unknown> {
     this.#closed ??= Promise.all(this.#servers.map((server) => new Promise((done) => server.close(done))));
-    this.#options.admission?.stop();
+    this.#options.admissions?.plain.stop();
+    this.#options.admissions?.tls.stop();
     for (const socket of this.#destination.arriving) socket.destroy();
     return this.#closed;
   }
@@ -108,10 +108,10 @@ export class Ports {
   }
 
   async #listen(host: string, port: number, tls: TlsService | null): Promise<Bound> {
-    const { logger, tcp, admission } = this.#options;
+    const { logger, tcp, admissions } = this.#options;
     const name = this.#options.name + (tls === null ? "" : "S");
     // Half open: a client that has sent its last byte still gets its answers.
-    const options = { allowHalfOpen: true, noDelay: true, pauseOnConnect: admission !== undefined, ...tcp };
+    const options = { allowHalfOpen: true, noDelay: true, pauseOnConnect: admissions !== undefined, ...tcp };
     const create = (): Server => createServer(options, (socket) => this.#accept(socket, tls));
     const [first, second] = [create(), create()];
     this.#servers.push(first, second);
@@ -142,7 +142,7 @@ export class Ports {
 
   /** The socket is not read while it waits, so its first packet stays with the operating system. */
   #acceptPlain(socket: Socket): void {
-    const { admission, accept } = this.#options;
+    const { admissions, accept } = this.#options;
     const { arriving } = this.#destination;
     const enter = (): void => {
       arriving.delete(socket.off("error", ignore));
@@ -153,8 +153,8 @@ export class Ports {
       socket.resume();
     };
     arriving.add(socket.on("error", ignore));
-    if (admission === undefined) enter();
-    else admission.add(enter);
+    if (admissions === undefined) enter();
+    else admissions.plain.add(enter);
   }
 
   readonly #release = (): void => {

@@ -6,7 +6,7 @@ import { joinPeer } from "../../config/peer-address.js";
 import { limits } from "../../limits.js";
 import { SparingLog } from "../../runtime/sparing-log.js";
 import type { ConnectedClient, Edge } from "../edge.js";
-import { Admission } from "../listen/admission.js";
+import { type Admissions, createAdmissions } from "../listen/admission.js";
 import { type Channel, channelOf, PLAIN } from "../listen/channel.js";
 import { Ports } from "../listen/ports.js";
 import { PendingConnects } from "./connect-deadline.js";
@@ -42,10 +42,15 @@ export function createMqttEdge(options: MqttEdgeOptions): MqttEdge {
   return new MqttServer(options);
 }
 
+function admissionsOf({ clock, broker, refusalLog, admissionsPerSecond }: EdgeContext): Admissions {
+  const perSecond = admissionsPerSecond ?? limits.admissionsPerSecond;
+  return createAdmissions({ clock, log: refusalLog, head: () => broker.head, perSecond });
+}
+
 class MqttServer implements MqttEdge, SessionListener {
   readonly #context: EdgeContext;
   readonly #ports: Ports;
-  readonly #admission: Admission;
+  readonly #admissions: Admissions;
   readonly #connections = new Set<Connection>();
   readonly #pending: PendingConnects;
   #isAccepting = false;
@@ -95,7 +100,7 @@ class MqttServer implements MqttEdge, SessionListener {
       lostOpens: new LostOpens({ broker, clock, clients, closer }),
     };
     this.#pending = new PendingConnects(clock);
-    this.#admission = new Admission(clock, () => broker.head, options.admissionsPerSecond);
+    this.#admissions = admissionsOf(this.#context);
     broker.listenToSessions(this);
     options.gate.onChange((isTouched) => {
       for (const client of clients.all()) {
@@ -105,7 +110,7 @@ class MqttServer implements MqttEdge, SessionListener {
     this.#ports = new Ports({
       ...this.#context,
       name: "MQTT",
-      admission: this.#admission,
+      admissions: this.#admissions,
       socketsMax: options.connectionsMax + limits.handshakesMax,
       tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },
       // No code of CONNACK says that TLS is needed, and each of them would mislead.
@@ -147,12 +152,7 @@ class MqttServer implements MqttEdge, SessionListener {
   }
 
   attach(stream: Duplex, address: string, channel: Channel = PLAIN): void {
-    if (this.#isFull()) {
-      this.#context.metrics.refused("too_many_connections");
-      stream.destroy();
-      return;
-    }
-    this.#connect(stream, address, channel);
+    this.#connect(stream, address, channel, this.#forget);
   }
 
   get clientCount(): number {
@@ -184,7 +184,8 @@ class MqttServer implements MqttEdge, SessionListener {
 
   #accept(socket: Socket): void {
     socket.once("data", (bytes: Buffer) => this.#ports.explain(socket, bytes));
-    this.attach(socket, `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`, channelOf(socket));
+    const address = `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`;
+    this.#connect(socket, address, channelOf(socket), this.#forgetAdmitted);
   }
 
   #isFull(): boolean {
@@ -193,13 +194,21 @@ class MqttServer implements MqttEdge, SessionListener {
     );
   }
 
-  #connect(stream: Duplex, address: string, channel: Channel): void {
+  #connect(
+    stream: Duplex,
+    address: string,
+    channel: Channel,
+    onGone: (connection: Connection) => void,
+  ): void {
     const context = this.#context;
+    if (this.#isFull()) {
+      context.metrics.refused("too_many_connections");
+      stream.destroy();
+      return;
+    }
     context.metrics.connections.inc();
     const createHandler = this.#createHandshake;
-    this.#connections.add(
-      new Connection({ context, stream, address, channel, createHandler, onGone: this.#forget }),
-    );
+    this.#connections.add(new Connection({ context, stream, address, channel, createHandler, onGone }));
   }
 
   readonly #createHandshake = (connection: Connection, stream: Duplex): Handshake =>
@@ -207,8 +216,14 @@ class MqttServer implements MqttEdge, SessionListener {
 
   readonly #forget = (connection: Connection): void => {
     this.#connections.delete(connection);
-    this.#admission.left(this.#context.clock.monotonicMs() - connection.openedAtMs);
     if (this.#connections.size === 0) this.#onAllClosed?.();
+  };
+
+  /** For the connections of this edge's own ports; those over WebSocket took no turn. */
+  readonly #forgetAdmitted = (connection: Connection): void => {
+    const admission = connection.channel.isEncrypted ? this.#admissions.tls : this.#admissions.plain;
+    admission.left(this.#context.clock.monotonicMs() - connection.openedAtMs);
+    this.#forget(connection);
   };
 
   #allClosed(): Promise<void> {
