@@ -79,11 +79,15 @@ export async function startServer(options: ServerOptions): Promise<Server> {
   }
 }
 
+/** As `npm start`, the image and the systemd unit have them. */
+export const NODE_ARGS = ["--v8-pool-size=1"];
+
 /** Starts it and waits for nothing: for a node that is expected to refuse, or to wait for others. */
 export async function spawnServer(options: ServerOptions): Promise<Child> {
   const [program, ...args] = [
     ...(options.launcher ?? []),
     process.execPath,
+    ...NODE_ARGS,
     ...(options.nodeArgs ?? []),
     options.program ?? builtFile("jangada.js"),
     "serve",

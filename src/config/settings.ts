@@ -236,7 +236,7 @@ const behaviour = {
     name: "admission-rate",
     kind: count(1, 1_000_000),
     defaultValue: limits.admissionsPerSecond,
-    help: "plain MQTT connections let in each second while messages flow; more lets a crowd in sooner and delays connected clients",
+    help: "MQTT connections let in each second while messages flow, a quarter as many with TLS; more lets a crowd in sooner and delays connected clients",
   },
   mqttAdvertise: {
     name: "mqtt-advertise",
