@@ -4,9 +4,9 @@
  */
 import { NO_PROPERTIES, type SubscriptionOptions } from "../../../commands/command.js";
 import type { Cancel, Clock } from "../../../runtime/clock.js";
+import type { TurnBudget } from "../../../runtime/turn-budget.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { FilterSet } from "../../../topics/filter-set.js";
-import type { TurnBudget } from "../delivery/turn-budget.js";
 
 /** A subscriber's delivery. `isRetained` is true for the messages that answer a SUBSCRIBE. */
 export interface SysWatcher {

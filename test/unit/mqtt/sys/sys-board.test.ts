@@ -1,8 +1,8 @@
 /** Who is told what of `$SYS`, and when. */
 import { beforeEach, describe, expect, it, test } from "vitest";
 import type { SubscriptionOptions } from "../../../../src/commands/command.js";
-import { TurnBudget } from "../../../../src/edges/mqtt/delivery/turn-budget.js";
 import { isSysFilter, SysBoard, type SysWatcher } from "../../../../src/edges/mqtt/sys/sys-board.js";
+import { TurnBudget } from "../../../../src/runtime/turn-budget.js";
 import { ManualClock } from "../../../support/manual-clock.js";
 
 const INTERVAL_MS = 10_000;

@@ -9,8 +9,8 @@ import {
   type DeliveryOptions,
 } from "../../../../../src/edges/mqtt/delivery/context.js";
 import { Delivery } from "../../../../../src/edges/mqtt/delivery/delivery.js";
-import { TurnBudget } from "../../../../../src/edges/mqtt/delivery/turn-budget.js";
 import { silentLogger } from "../../../../../src/runtime/logger.js";
+import { TurnBudget } from "../../../../../src/runtime/turn-budget.js";
 import type { Session } from "../../../../../src/state-machine/session-view.js";
 import { CountingMetrics } from "../../../../mqtt/support/edge.js";
 import type { TestNode } from "./node.js";

@@ -2,7 +2,7 @@
  * A queue for costly tasks that uses a bounded part of each turn of the event loop, so that many clients subscribing to `#` at once cannot
  * starve the others.
  */
-import type { Clock } from "../../../runtime/clock.js";
+import type { Clock } from "./clock.js";
 
 /** After this time the remaining tasks wait for the next turn. A single task may take longer. */
 const TURN_MS = 5;

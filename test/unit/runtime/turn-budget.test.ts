@@ -1,6 +1,6 @@
 /** Costly work in turns. */
 import { expect, it } from "vitest";
-import { TurnBudget } from "../../../src/edges/mqtt/delivery/turn-budget.js";
+import { TurnBudget } from "../../../src/runtime/turn-budget.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function create() {
