@@ -26,8 +26,6 @@ export const connectLimits = {
   briefConnectionMs: 10_000,
   /** For a PROXY header and a TLS handshake together, without the wait in the node's own queue. */
   tlsHandshakeMs: 5_000,
-  /** A ClientHello that has waited longer goes after the newer ones. Clients allow 10 to 30 s for a connection. */
-  tlsFreshMs: 3_000,
   /** When more connections than this are silent after their handshake, they have `tlsHandshakeMs` for their first byte. */
   tlsSilentMax: 32,
   /** The largest plain TLS record with its header (RFC 8446, 5.1). */

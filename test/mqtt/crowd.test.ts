@@ -38,11 +38,12 @@ function crowdOf(count: number, port: "plain" | "tls" = "plain") {
   return { clock, admission, entered, pass, warn };
 }
 
-it("while messages flow, as many as a node takes enter in order and within a minute", () => {
+it("while messages flow, as many as a node takes enter within a minute", () => {
   const { entered, pass } = crowdOf(limits.connectionsMax);
   expect(entered).toHaveLength(5);
   pass(60_000, true);
-  expect(entered).toEqual([...Array(limits.connectionsMax).keys()]);
+  expect(entered.slice(0, 200)).toEqual([...Array(200).keys()]);
+  expect(new Set(entered).size).toBe(limits.connectionsMax);
 });
 
 it.each([
@@ -74,9 +75,9 @@ it("the heap may grow further while a crowd waits", () => {
 });
 
 it("a wait of over ten seconds is logged with its remedy", () => {
-  expect(crowdOf(4_000).warn).not.toHaveBeenCalled();
-  expect(crowdOf(4_100).warn.mock.calls).toEqual([
-    [{ waiting: 4_001, perSecond: 400 }, expect.stringContaining("--admission-rate")],
+  expect(crowdOf(2_800).warn).not.toHaveBeenCalled();
+  expect(crowdOf(2_900).warn.mock.calls).toEqual([
+    [{ waiting: 2_801, perSecond: 400 }, expect.stringContaining("--admission-rate")],
   ]);
 });
 
@@ -146,7 +147,7 @@ async function crowdedEdge(options = {}) {
   return { clock, sockets, server, publish, clients: [publisher, ...others] };
 }
 
-it("a client waits unread for its turn, gets the turn of one that leaves, and is dropped by a stop", async () => {
+it("a client waits for its turn, gets the turn of one that leaves, and is dropped by a stop", async () => {
   const { clock, sockets, server, publish, clients } = await crowdedEdge();
   const waiting: RawClient[] = [];
   for (const id of ["first", "second", "third"]) {
@@ -166,18 +167,34 @@ it("a client waits unread for its turn, gets the turn of one that leaves, and is
   expect(server.metrics.of("connections")).toBe(7);
 });
 
+it.each([
+  ["CONNECT", Buffer.alloc(0), 0],
+  ["CONNECT and DISCONNECT", Buffer.from("e000", "hex"), 0],
+  ["CONNECT and PUBLISH", publishPacket("b", "x", 1), 1],
+])("a client that sends %s and leaves while it waits", async (_name, rest, entering) => {
+  const { clock, sockets, server, publish, clients } = await crowdedEdge();
+  // The length of this CONNECT takes two bytes.
+  const bytes = Buffer.concat([connectPacket("x".repeat(200)), rest]);
+  await once(connect(server.port, "127.0.0.1").end(bytes).resume(), "finish");
+  for (let trips = 0; trips < 4; trips += 1) await publish();
+  await until(() => sockets.open === 5 + entering);
+  clock.advance(1_000);
+  await until(() => server.metrics.of("messagesIn") === 5 + entering);
+  expect(server.metrics.of("connections")).toBe(5 + entering);
+  await Promise.all(clients.map((client) => client.leave()));
+  await server.close();
+});
+
 it("a balancer's check that leaves while it waits never reaches the edge", async () => {
   const { clock, sockets, server, publish, clients } = await crowdedEdge({
     proxyProtocolFrom: ["127.0.0.1"],
   });
   const check = connect(server.port, "127.0.0.1").end("PROXY UNKNOWN\r\n").resume();
   await once(check, "finish");
-  await until(() => sockets.open === 6);
-  // Two round trips, in which the node reads the header and the end.
-  await publish();
+  await once(check, "close");
   await publish();
   clock.advance(1_000);
-  await once(check, "close");
+  await until(() => sockets.open === 5);
   expect(server.metrics.of("connections")).toBe(5);
   await Promise.all(clients.map((client) => client.leave()));
   await server.close();

@@ -157,6 +157,17 @@ test("a ClientHello waits for its turn beyond the deadline, and one that was giv
   expect([queued.mock.calls.length, refused]).toEqual([6, ["tls_abandoned"]]);
 });
 
+test("clients whose handshakes fail use up no turns", async () => {
+  const { clock, refused, dial } = await openPorts(99, 0.01);
+  for (let failed = 1; failed <= 8; failed += 1) {
+    connectTls({ socket: dial(), host }).on("error", vi.fn());
+    await eventually(() => {
+      clock.advance(5);
+      expect(refused).toHaveLength(failed);
+    });
+  }
+});
+
 test("a crowd that is silent after its handshake is closed, and a client that has spoken stays", async () => {
   const { clock, accepted, dial } = await openPorts(99);
   const count = limits.tlsSilentMax + 2;

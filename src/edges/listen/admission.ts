@@ -18,8 +18,8 @@ const RISE_MS = 6_000;
 const FIRST_SHARE = 1 / 8;
 /** A line of this length makes the heap grow noticeably. */
 const LONG_LINE = 100;
-/** Some clients give up after this wait. */
-const LONG_WAIT_SECONDS = 10;
+/** At the full pace. With the slow beginning that is about 10 s, after which some clients give up. */
+const LONG_WAIT_SECONDS = 7;
 const LONG_WAIT =
   "many MQTT clients wait to connect, so that connected ones keep their latency: a higher --admission-rate lets them in sooner";
 
@@ -38,13 +38,9 @@ export interface AdmissionOptions {
 
 /** One for each port, so that a flood of handshakes does not keep local clients out. */
 export function createAdmissions(options: AdmissionOptions): Admissions {
-  const { clock, perSecond } = options;
-  // A plain connection that its client gave up still holds a CONNECT. Out of order, that would take the session from the client's next one.
-  const inOrder = new WaitingLine(clock, Number.POSITIVE_INFINITY);
-  const freshFirst = new WaitingLine(clock, limits.tlsFreshMs);
   return {
-    plain: new Admission(options, inOrder),
-    tls: new Admission({ ...options, perSecond: perSecond * limits.tlsAdmissionShare }, freshFirst),
+    plain: new Admission(options),
+    tls: new Admission({ ...options, perSecond: options.perSecond * limits.tlsAdmissionShare }),
   };
 }
 
@@ -60,9 +56,9 @@ export class Admission {
   #seenHead = 0;
   #flowsUntilMs = 0;
 
-  constructor(options: AdmissionOptions, line: WaitingLine) {
+  constructor(options: AdmissionOptions) {
     this.#options = options;
-    this.#line = line;
+    this.#line = new WaitingLine(options.clock);
   }
 
   /** Calls `enter` in the connection's turn, which may be before this returns. */

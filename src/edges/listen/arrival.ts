@@ -68,7 +68,9 @@ export class Arrival implements HandshakeListener {
     this.#handOver(socket, this.#to.accept);
   }
 
+  /** Gives its turn back, so that devices which fail in a loop do not keep the others out. */
   failed(code: string): void {
+    this.#to.admissions?.tls.left(0);
     this.#fail(handshakeFailure(code), code);
   }
 

@@ -7,7 +7,7 @@ export const FAILURES = {
   tls_unexpected: "TLS on a plain port: use --mqtts-port or --https-port, which open with --tls-cert",
   tls_timeout: "a TLS handshake was not finished in time: the client is silent or its line too slow",
   tls_abandoned:
-    "a client left during the TLS handshake: check that it trusts the CA and dials a name in the certificate",
+    "a client left during the TLS handshake: check that it trusts the CA and dials a name in the certificate, or raise its connect timeout if it waited",
   tls_certificate_rejected:
     "a client rejected this node's certificate: give it the CA, and check names, chain and dates with `jangada doctor`",
   tls_incompatible:

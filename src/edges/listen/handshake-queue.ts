@@ -21,7 +21,7 @@ export class HandshakeQueue {
 
   /** Runs `begin` in its turn. The time until the next tick counts as its cost, because Node reads the ClientHello there. */
   add(lane: string, begin: () => void): Cancel {
-    const line = this.#lanes.get(lane) ?? new WaitingLine(this.#clock, limits.tlsFreshMs);
+    const line = this.#lanes.get(lane) ?? new WaitingLine(this.#clock);
     this.#lanes.set(lane, line);
     if (!this.#isRunning) {
       this.#isRunning = true;

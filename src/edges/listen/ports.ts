@@ -13,6 +13,7 @@ import { SparingLog } from "../../runtime/sparing-log.js";
 import type { SocketBudget } from "../socket-budget.js";
 import { Arrival, type Destination } from "./arrival.js";
 import { FAILURES, type Failure, misdirectionOf } from "./failures.js";
+import { waitForTurn } from "./plain-wait.js";
 import type { TlsService } from "./tls-service.js";
 
 /** Settings that the edges pass through. */
@@ -140,21 +141,21 @@ export class Ports {
     else new Arrival(socket, this.#destination, tls, isFromProxy);
   }
 
-  /** The socket is not read while it waits, so its first packet stays with the operating system. */
   #acceptPlain(socket: Socket): void {
     const { admissions, accept } = this.#options;
     const { arriving } = this.#destination;
+    const forget = (): void => void arriving.delete(socket);
     const enter = (): void => {
-      arriving.delete(socket.off("error", ignore));
+      arriving.delete(socket.off("error", ignore).off("close", forget));
       // A balancer's check may have left after its PROXY header.
       if (socket.readableEnded) socket.destroy();
       if (socket.destroyed) return;
       accept(socket);
       socket.resume();
     };
-    arriving.add(socket.on("error", ignore));
+    arriving.add(socket.on("error", ignore).on("close", forget));
     if (admissions === undefined) enter();
-    else admissions.plain.add(enter);
+    else waitForTurn(socket, admissions.plain, enter);
   }
 
   readonly #release = (): void => {

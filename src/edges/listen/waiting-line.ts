@@ -6,17 +6,17 @@ import type { Cancel, Clock } from "../../runtime/clock.js";
 
 type Turn = () => void;
 
+/** A connection that has waited longer goes after the newer ones. Clients allow 10 to 30 s. */
+const FRESH_MS = 3_000;
+
 export class WaitingLine {
   readonly #clock: Clock;
-  readonly #freshMs: number;
   /** With the time of arrival. */
   readonly #fresh = new Map<Turn, number>();
   readonly #stale = new Set<Turn>();
 
-  /** With an infinite `freshMs` the order is strict. */
-  constructor(clock: Clock, freshMs: number) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#freshMs = freshMs;
   }
 
   get size(): number {
@@ -29,7 +29,7 @@ export class WaitingLine {
   }
 
   take(): Turn | undefined {
-    const staleBeforeMs = this.#clock.monotonicMs() - this.#freshMs;
+    const staleBeforeMs = this.#clock.monotonicMs() - FRESH_MS;
     for (const [turn, arrivedMs] of this.#fresh) {
       this.#fresh.delete(turn);
       if (arrivedMs >= staleBeforeMs) return turn;
