@@ -38,11 +38,12 @@ function crowdOf(count: number, port: "plain" | "tls" = "plain") {
   return { clock, admission, entered, pass, warn };
 }
 
-it("while messages flow, as many as a node takes enter within a minute", () => {
+it("while messages flow, as many as a node takes enter within a minute: the oldest first, later the newest", () => {
   const { entered, pass } = crowdOf(limits.connectionsMax);
   expect(entered).toHaveLength(5);
   pass(60_000, true);
   expect(entered.slice(0, 200)).toEqual([...Array(200).keys()]);
+  expect(entered.slice(400).every((nth, at) => nth < (entered[399 + at] ?? 0))).toBe(true);
   expect(new Set(entered).size).toBe(limits.connectionsMax);
 });
 

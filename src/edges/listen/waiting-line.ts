@@ -1,47 +1,58 @@
 /**
- * Connections that wait for a turn, in the order of their arrival, except that those which have waited long go last. A client gives up after a
- * while and dials again. In a long line the first in order is always about to give up, so its turn would be wasted, and so would every other.
+ * Connections that wait for a turn: the oldest goes first while the wait is short, and the newest when it is long. A client gives up after a
+ * while and dials again. In a long line the oldest is always about to give up, so its turn would be wasted, and so would every other.
  */
 import type { Cancel, Clock } from "../../runtime/clock.js";
 
 type Turn = () => void;
 
-/** A connection that has waited longer goes after the newer ones. Clients allow 10 to 30 s. */
-const FRESH_MS = 3_000;
+/** Clients allow 10 to 30 s for a connection. */
+const SHORT_WAIT_MS = 3_000;
 
 export class WaitingLine {
   readonly #clock: Clock;
-  /** With the time of arrival. */
-  readonly #fresh = new Map<Turn, number>();
-  readonly #stale = new Set<Turn>();
+  /** With the time of arrival, oldest first. */
+  readonly #waiting = new Map<Turn, number>();
+  /** The same order, for taking from the end. May still have turns that left. */
+  #stack: Turn[] = [];
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
   get size(): number {
-    return this.#fresh.size + this.#stale.size;
+    return this.#waiting.size;
   }
 
   add(turn: Turn): Cancel {
-    this.#fresh.set(turn, this.#clock.monotonicMs());
-    return () => this.#fresh.delete(turn) || this.#stale.delete(turn);
+    this.#waiting.set(turn, this.#clock.monotonicMs());
+    this.#stack.push(turn);
+    return () => this.#remove(turn);
   }
 
   take(): Turn | undefined {
-    const staleBeforeMs = this.#clock.monotonicMs() - FRESH_MS;
-    for (const [turn, arrivedMs] of this.#fresh) {
-      this.#fresh.delete(turn);
-      if (arrivedMs >= staleBeforeMs) return turn;
-      this.#stale.add(turn);
-    }
-    const [turn] = this.#stale;
-    if (turn !== undefined) this.#stale.delete(turn);
+    const [first] = this.#waiting;
+    if (first === undefined) return undefined;
+    const [oldest, arrivedMs] = first;
+    const isLong = this.#clock.monotonicMs() - arrivedMs > SHORT_WAIT_MS;
+    const turn = (isLong ? this.#popNewest() : undefined) ?? oldest;
+    this.#remove(turn);
     return turn;
   }
 
   clear(): void {
-    this.#fresh.clear();
-    this.#stale.clear();
+    this.#waiting.clear();
+    this.#stack = [];
+  }
+
+  #popNewest(): Turn | undefined {
+    let turn = this.#stack.pop();
+    while (turn !== undefined && !this.#waiting.has(turn)) turn = this.#stack.pop();
+    return turn;
+  }
+
+  #remove(turn: Turn): void {
+    this.#waiting.delete(turn);
+    if (this.#stack.length > 2 * this.#waiting.size) this.#stack = [...this.#waiting.keys()];
   }
 }
