@@ -80,7 +80,7 @@ test("handshakes get their share of the time, a bounded part of a turn, and the 
   expect(begun).toHaveLength(limits.tlsTurnMsMax + 1);
 });
 
-async function openPorts(socketsMax = 2, perSecond?: number) {
+async function openPorts(socketsMax = 2, perSecond = 0) {
   const clock = new ManualClock();
   const [lines, refused, accepted]: [Line[], string[], Socket[]] = [[], [], []];
   const file = { place: "", bytes: Buffer.from(server.cert + middle.cert + server.key) };
@@ -95,7 +95,9 @@ async function openPorts(socketsMax = 2, perSecond?: number) {
   const ports = new Ports({
     ...shared,
     // Messages always flow.
-    admissions: perSecond && createAdmissions({ clock, log, head: () => performance.now(), perSecond }),
+    ...(perSecond > 0 && {
+      admissions: createAdmissions({ clock, log, head: () => performance.now(), perSecond }),
+    }),
     name: "MQTT",
     host,
     sockets,
