@@ -4,13 +4,14 @@
  */
 import { setFlagsFromString } from "node:v8";
 
-const GROWING_PERCENT = 200;
+/** The most that V8 would choose itself. */
+const GROWING_PERCENT = 300;
 /** V8 then chooses the factor itself. */
 const AUTOMATIC = 0;
 
 const growers = new Set<object>();
 
-/** The heap may triple between two collections while any `grower` is growing. */
+/** The heap may grow fourfold between two collections while any `grower` is growing. */
 export function expectGrowth(grower: object, isGrowing: boolean): void {
   if (growers.has(grower) === isGrowing) return;
   if (isGrowing) growers.add(grower);

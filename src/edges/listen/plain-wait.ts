@@ -9,11 +9,14 @@ import type { Admission } from "./admission.js";
 /** MQTT 5.0, 2.1.2. Like the types above it, PINGREQ asks for no work. */
 const PINGREQ = 12;
 const LENGTH_BYTES_MAX = 4;
+const NOTHING: Buffer = Buffer.alloc(0);
 
 /** Whether a packet that asks for work follows the first one, so that the connection counts even after its client has left. */
 function hasWorkBehindConnect(bytes: Buffer): boolean {
   let length = 0;
-  for (const [nth, digit] of bytes.subarray(1, 1 + LENGTH_BYTES_MAX).entries()) {
+  for (let nth = 0; nth < LENGTH_BYTES_MAX; nth += 1) {
+    const digit = bytes[1 + nth];
+    if (digit === undefined) break;
     length += (digit & 0x7f) * 0x80 ** nth;
     if (digit >= 0x80) continue;
     const next = bytes[2 + nth + length];
@@ -25,7 +28,7 @@ function hasWorkBehindConnect(bytes: Buffer): boolean {
 /** Takes a paused socket, and calls `enter` with it paused and all its bytes unread. Destroys it if the client gives up. */
 export function waitForTurn(socket: Socket, admission: Admission, enter: () => void): void {
   let isWaiting = true;
-  let bytes = Buffer.alloc(0);
+  let bytes = NOTHING;
   const giveUp = (): void => void socket.destroy();
   const read = (chunk: Buffer): void => {
     bytes = Buffer.concat([bytes, chunk]);
@@ -34,7 +37,7 @@ export function waitForTurn(socket: Socket, admission: Admission, enter: () => v
   const stopReading = (): void => {
     socket.pause().off("data", read).off("end", giveUp);
     if (bytes.length > 0) socket.unshift(bytes);
-    bytes = Buffer.alloc(0);
+    bytes = NOTHING;
   };
   let cancel = (): void => undefined;
   cancel = admission.add(() => {
