@@ -142,20 +142,26 @@ export class Ports {
   }
 
   #acceptPlain(socket: Socket): void {
-    const { admissions, accept } = this.#options;
+    const { admissions } = this.#options;
+    if (admissions === undefined) {
+      this.#enterPlain(socket);
+      return;
+    }
     const { arriving } = this.#destination;
     const forget = (): void => void arriving.delete(socket);
-    const enter = (): void => {
-      arriving.delete(socket.off("error", ignore).off("close", forget));
-      // A balancer's check may have left after its PROXY header.
-      if (socket.readableEnded) socket.destroy();
-      if (socket.destroyed) return;
-      accept(socket);
-      socket.resume();
-    };
     arriving.add(socket.on("error", ignore).on("close", forget));
-    if (admissions === undefined) enter();
-    else waitForTurn(socket, admissions.plain, enter);
+    waitForTurn(socket, admissions.plain, () => {
+      arriving.delete(socket.off("error", ignore).off("close", forget));
+      this.#enterPlain(socket);
+    });
+  }
+
+  #enterPlain(socket: Socket): void {
+    // A balancer's check may have left after its PROXY header.
+    if (socket.readableEnded) socket.destroy();
+    if (socket.destroyed) return;
+    this.#options.accept(socket);
+    socket.resume();
   }
 
   readonly #release = (): void => {
