@@ -11,7 +11,7 @@ import { cpuSeconds } from "./lib/machine.js";
 import { Options } from "./lib/options.js";
 import { builtFile } from "./lib/paths.js";
 import { type Server, startServer } from "./lib/server.js";
-import { middleRound } from "./lib/statistics.js";
+import { median, middleRound } from "./lib/statistics.js";
 import { delay, removeDirectory, runMain, setDeadline, temporaryDirectory } from "./lib/support.js";
 import { formatMs, formatNumber, renderText, type Table } from "./lib/table.js";
 import { describeProfiles } from "./profile.js";
@@ -114,9 +114,11 @@ async function main(): Promise<number> {
   const control = given.has("control") ? await startServer({ dataDir: temporaryDirectory("control") }) : null;
   const rows: string[][] = [];
   for (const count of sizes) {
-    for (const build of old === null ? [present] : [present, old]) {
-      const samples: Sample[] = [];
-      while (samples.length < rounds) {
+    const builds = old === null ? [present] : [present, old];
+    const sides = builds.map((build) => ({ build, samples: [] as Sample[] }));
+    // The builds take turns, so that a noisy minute hits both.
+    for (let round = 0; round < rounds; round += 1) {
+      for (const { build, samples } of sides) {
         const profileDir = given.has("profile") ? temporaryDirectory("profile") : undefined;
         if (profileDir !== undefined) mkdirSync(profileDir, { recursive: true });
         const sample = await measure(build, { count, messages, profileDir, control });
@@ -125,8 +127,15 @@ async function main(): Promise<number> {
         if (profileDir !== undefined) console.log(describeProfiles(profileDir, row[0] ?? ""));
         samples.push(sample);
       }
-      rows.push(rowOf(build.name, count, samples));
     }
+    rows.push(...sides.map(({ build, samples }) => rowOf(build.name, count, samples)));
+    const [ours, theirs] = sides.map(({ samples }) =>
+      median(samples.map(({ returned }) => returned.seconds)),
+    );
+    if (ours !== undefined && theirs !== undefined)
+      console.log(
+        `  ${formatNumber(count)} devices: ${formatNumber(theirs / ours)} times as fast as the old build`,
+      );
   }
   await control?.child.stop("SIGKILL");
   const table: Table = {
