@@ -31,7 +31,7 @@ export interface Match {
    * a number.
    */
   readonly subscriptionIds: readonly number[];
-  /** Where there are several identifiers: a match for each, and one for the filters that have none (MQTT-3.3.4-5). */
+  /** Where several filters have an identifier, equal or not: a match for each, and one for those without (MQTT-3.3.4-5). */
   readonly copies?: readonly Match[];
 }
 
@@ -74,7 +74,7 @@ export class FilterSet {
     const isNarrowed = this.asked.some(({ within }) => within !== undefined);
     this.filters = isNarrowed ? this.asked.flatMap(partsOf) : this.asked;
     this.excluding = this.filters.some(({ noLocal }) => noLocal === true) ? excluding : 0;
-    const names = this.filters.map((filter) => `${optionsKey(filter)}${filter.filter}`).join("\0");
+    const names = this.asked.map((it) => optionsKey(it) + (it.within?.join("\0\0") ?? it.filter)).join("\0");
     const key = this.excluding === 0 ? names : `!${this.excluding}\0${names}`;
     // A wildcard that is narrowed to one topic does not end with that topic, so it cannot share the topic's broker.
     this.key = isNarrowed ? `~${key}` : key;
@@ -98,8 +98,9 @@ export class FilterSet {
     let match = this.#byTopic.get(key);
     if (match === undefined) {
       match = combined(
-        this.filters.filter(
-          ({ filter, noLocal }) => !(isOwn && noLocal === true) && filterMatches(filter, topic),
+        this.asked.filter(
+          ({ filter, noLocal, within = [filter] }) =>
+            !(isOwn && noLocal === true) && within.some((part) => filterMatches(part, topic)),
         ),
       );
       if (this.#byTopic.size === MATCHES_KEPT_MAX) this.#byTopic.clear();
@@ -141,12 +142,14 @@ function uniformMatch(filters: readonly Filter[]): Match | null {
 function combined(filters: readonly Filter[]): Match | null {
   if (filters.length === 0) return null;
   const match = joined(filters);
-  const { length } = match.subscriptionIds;
-  if (length < 2 || length > limits.copiesMax) return match;
-  const ids = new Set(filters.map(({ subscriptionId = 0 }) => subscriptionId));
-  const copies = [...ids].map((id) =>
-    joined(filters.filter(({ subscriptionId = 0 }) => subscriptionId === id)),
-  );
+  const anonymous = filters.filter(({ subscriptionId }) => !subscriptionId);
+  const identified = filters.length - anonymous.length;
+  if (identified < 2 || identified > limits.copiesMax) return match;
+  const copies = filters
+    .filter((filter) => filter.subscriptionId || filter === anonymous[0])
+    .map((filter) => joined(filter.subscriptionId ? [filter] : anonymous));
+  // An older release sent such a message once, at the highest QoS. The first copy continues that exchange.
+  if (match.subscriptionIds.length === 1) copies.sort((a, b) => b.qos - a.qos);
   return { ...match, copies };
 }
 

@@ -326,12 +326,7 @@ describe("too large a body", () => {
 
   it.each([
     ["a payload", "x".repeat(100_001), {}, "a payload is at most 100000 bytes (--max-payload-bytes)"],
-    [
-      "a line",
-      "1".repeat(100_001),
-      ndjson,
-      "line 1: a payload is at most 100000 bytes (--max-payload-bytes)",
-    ],
+    ["a line", "1".repeat(100_001), ndjson, "a payload is at most 100000 bytes (--max-payload-bytes)"],
     ["a batch", "1".repeat(8 * 1024 ** 2 + 1), ndjson, "a batch is at most 8388608 bytes; send several"],
   ])("is told how large %s may be", async (_name, body, headers, detail) => {
     expect(await (await publish("a", body, headers)).json()).toMatchObject({ status: 413, detail });

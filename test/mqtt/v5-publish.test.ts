@@ -334,10 +334,10 @@ it("subscriptions that overlap give a PUBLISH for each identifier, at its own Qo
   await subscriber.expect(publishPacket("a", "yo", { properties: "0b 80 01" }));
 });
 
-it("an identifier that several of them have comes once: mosquitto's library refuses a second one", async () => {
+it("an identifier that several of them have comes for each (3.3.4)", async () => {
   for (const filter of ["a/+", "a/b", "+/b"]) await subscribe(subscriber, filter, 0, "0b 07");
   await publish(publisher, "a/b", "hi");
-  await subscriber.expect(publishPacket("a/b", "hi", { properties: "0b 07" }));
+  for (const _ of [1, 2, 3]) await subscriber.expect(publishPacket("a/b", "hi", { properties: "0b 07" }));
 });
 
 it("connects again and its aliases are gone (MQTT-3.3.2-7)", async () => {

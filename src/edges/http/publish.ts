@@ -333,7 +333,7 @@ export class PublishRoute {
         if (content.payload.length <= payloadBytesMax) return this.#message(head, content);
         throw new JangadaError("payload_too_large", ceilingText(false, payloadBytesMax));
       } catch (error) {
-        throw error instanceof JangadaError
+        throw error instanceof JangadaError && lines.length > 1
           ? new JangadaError(error.code, `line ${nth + 1}: ${error.message}`)
           : error;
       }

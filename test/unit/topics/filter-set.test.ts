@@ -97,6 +97,26 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4), to message
     if (topic !== "other") expect(filterSet.knownMatchOf(topic, publisher)).toEqual(expected);
   });
 
+  test("each subscription with an identifier has a copy", () => {
+    const copies = several.matchFor("a/b")?.copies?.map(({ qos, subscriptionIds }) => [qos, subscriptionIds]);
+    expect(copies).toEqual([
+      [0, [5]],
+      [1, [5]],
+      [2, [9]],
+    ]);
+  });
+
+  test("the parts of one narrowed subscription are one subscription", () => {
+    const one = new FilterSet([{ filter: "#", qos: 1, subscriptionId: 5, within: ["+/b", "a/+"] }]);
+    const two = new FilterSet([
+      { filter: "+/b", qos: 1, subscriptionId: 5 },
+      { filter: "a/#", qos: 1, subscriptionId: 5, within: ["a/+"] },
+    ]);
+    expect(one.matchFor("a/b")).toEqual({ qos: 1, retainAsPublished: false, subscriptionIds: [5] });
+    expect(two.matchFor("a/b")?.copies).toHaveLength(2);
+    expect(one.key).not.toBe(two.key);
+  });
+
   test("filters with equal options need not be looked at", () => {
     const uniform = set(["a/+", 1], ["b/+", 1]);
     expect(uniform.knownMatchOf("neither", 0)).toEqual(uniform.matchFor("a/x"));

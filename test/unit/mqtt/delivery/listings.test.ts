@@ -185,3 +185,29 @@ describe.each([1, 2] as const)("subscriptions with different identifiers, QoS %i
     expect(last.receive()).toHaveLength(2);
   });
 });
+
+describe("subscriptions with the same identifier", () => {
+  const both = [options("x/#", 1, { subscriptionId: 7 }), options("x/a", 2, { subscriptionId: 7 })];
+  const first = (flags = "") => `PUBLISH x/a m1 q2 id=1${flags} subscriptionIdentifier=7`;
+  const second = (flags = "") => `PUBLISH x/a m1 q1 id=65535${flags} subscriptionIdentifier=7`;
+
+  test("get a copy each, and the next node sends only the copy that is open", () => {
+    const peer = nodes.connect();
+    peer.subscribe(...both);
+    nodes.node.publish("x/a", { qos: 2 });
+    expect(peer.receive()).toEqual([first(), second()]);
+    complete(peer, 2, 1);
+    nodes.die();
+    expect(nodes.connect().receive()).toEqual([second(" dup")]);
+  });
+
+  test("the single exchange of an older release goes on as the first copy", () => {
+    const peer = nodes.connect();
+    peer.subscribe(...both);
+    // The state of a session that was sent one usual PUBLISH: nothing is listed.
+    peer.wire.backlogBytes = 1_000_000;
+    nodes.node.publish("x/a", { qos: 2 });
+    nodes.die();
+    expect(nodes.connect().receive()).toEqual([first(" dup"), second(" dup")]);
+  });
+});

@@ -17,9 +17,9 @@ import { options } from "./session.js";
 const RETAINED = ["r/1", "r/2", "r/3", "r/4"];
 /** Their retained messages are replaced and deleted, and expire: the first few, or all where little may be unsettled. */
 export const REPLACED = Array.from({ length: 20 }, (_, index) => `q/${index + 1}`);
-/** Identifiers of subscriptions: what a copy of a message comes from. */
-export const OWN = [1, 2];
-export const identifierOf = (filter: string): number => (filter === "#" ? 2 : 1);
+/** Subscription identifiers. They tell the copies of a message apart, so filters that overlap have different ones. */
+export const OWN = [1, 2, 3];
+export const identifierOf = (filter: string): number => ({ "#": 2, "+/2": 3, "q/1": 3 })[filter] ?? 1;
 const SHARED = 9;
 /** Payloads that some connections do not take. */
 const LARGE = 100;
