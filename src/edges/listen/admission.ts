@@ -61,6 +61,15 @@ export class Admission {
     this.#line = new WaitingLine(options.clock);
   }
 
+  /** True if a connection may enter at once, which uses up a turn. */
+  takeTurn(): boolean {
+    if (this.#cancelStep !== null) return false;
+    this.#earn(this.#options.clock.monotonicMs());
+    if (this.#turns < 1) return false;
+    this.#turns -= 1;
+    return true;
+  }
+
   /** Calls `enter` in the connection's turn, which may be before this returns. */
   add(enter: () => void): Cancel {
     const { log, perSecond } = this.#options;
@@ -90,9 +99,7 @@ export class Admission {
   /** Lets one connection in, if there is a turn for it. */
   readonly #step = (): void => {
     const nowMs = this.#options.clock.monotonicMs();
-    const earned = (nowMs - this.#earnedAtMs) * this.#pace(nowMs);
-    this.#earnedAtMs = nowMs;
-    this.#turns = this.#isFlowing(nowMs) ? Math.min(TURNS_MAX, this.#turns + earned) : TURNS_MAX;
+    this.#earn(nowMs);
     const enter = this.#turns >= 1 ? this.#line.take() : undefined;
     if (enter !== undefined) this.#turns -= 1;
     if (this.#line.size > 0) this.#cancelStep = this.#stepAgain(nowMs);
@@ -102,6 +109,12 @@ export class Admission {
     }
     enter?.();
   };
+
+  #earn(nowMs: number): void {
+    const earned = (nowMs - this.#earnedAtMs) * this.#pace(nowMs);
+    this.#earnedAtMs = nowMs;
+    this.#turns = this.#isFlowing(nowMs) ? Math.min(TURNS_MAX, this.#turns + earned) : TURNS_MAX;
+  }
 
   #stepAgain(nowMs: number): Cancel {
     const { clock } = this.#options;

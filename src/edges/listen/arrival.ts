@@ -1,11 +1,12 @@
 /**
- * A connection on its way to an edge: the PROXY header, then the TLS handshake. No TLS state exists before the first record is complete and has
- * had its turn, so a silent client costs a socket and a timer.
+ * A connection on its way to an edge: the PROXY header, its turn, then the TLS handshake. No TLS state exists before the first record is complete
+ * and has had its turn, so a silent client costs a socket and a timer.
  */
 import type { Socket } from "node:net";
 import { limits } from "../../limits.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
 import type { Admissions } from "./admission.js";
+import { hasWorkBehindConnect } from "./behind-connect.js";
 import { type Failure, handshakeFailure, isTlsStart, misdirectionOf } from "./failures.js";
 import { readProxyHeader, type Source } from "./proxy-header.js";
 import type { HandshakeListener, TlsService } from "./tls-service.js";
@@ -40,20 +41,20 @@ export class Arrival implements HandshakeListener {
   #bytes = NOTHING;
   #source: Source | null = null;
   /** Cancels the deadline, or the place in the queue of handshakes. */
-  #cancel: Cancel;
+  #cancel: Cancel | undefined;
   #cancelAdmission: Cancel | undefined;
 
   constructor(socket: Socket, to: Destination, tls: TlsService | null, isFromProxy: boolean) {
     this.#socket = socket;
     this.#to = to;
     this.#tls = tls;
-    this.#peerAddress = socket.remoteAddress;
+    this.#peerAddress = isFromProxy || tls !== null ? socket.remoteAddress : undefined;
     this.#step = isFromProxy ? "header" : "hello";
     this.#dueMs = to.clock.monotonicMs() + limits.tlsHandshakeMs;
-    this.#cancel = this.#deadline(limits.tlsHandshakeMs);
     to.arriving.add(socket);
     socket.on("data", this.#read).on("end", this.#left).on("error", this.#left).on("close", this.#closed);
-    socket.resume();
+    if (tls === null && !isFromProxy) this.#enqueuePlain();
+    else this.#cancel = this.#deadline(limits.tlsHandshakeMs);
   }
 
   secured(socket: Socket): void {
@@ -79,19 +80,21 @@ export class Arrival implements HandshakeListener {
     this.#bytes = Buffer.concat([this.#bytes, chunk]);
     if (this.#step === "header") this.#readHeader();
     if (this.#step === "hello") {
-      if (this.#tls === null) this.#passPlain();
+      if (this.#tls === null) this.#enqueuePlain();
       else this.#readHello(this.#tls);
-    } else if (this.#step === "queue" && this.#bytes.length > limits.tlsHelloBytesMax) this.#socket.pause();
+    }
+    if (this.#step === "queue" && this.#hasReadEnough()) this.#stopReading();
   };
 
   /** A balancer's health check connects and closes without sending, which is no failure. */
   readonly #left = (): void => {
-    if (this.#step === "queue") this.#fail("tls_abandoned", "it waited behind other handshakes");
+    if (this.#step === "queue" && this.#tls !== null)
+      this.#fail("tls_abandoned", "it waited behind other handshakes");
     else this.#socket.destroy();
   };
 
   readonly #closed = (): void => {
-    this.#cancel();
+    this.#cancel?.();
     this.#cancelAdmission?.();
     this.#to.arriving.delete(this.#socket);
   };
@@ -119,11 +122,28 @@ export class Arrival implements HandshakeListener {
     else if (bytes.length >= length) this.#enqueue(tls);
   }
 
+  /**
+   * A waiting socket is read to notice a client that gives up. Let in later, its CONNECT would take the session from the
+   * client's next connection, and publish the will of a device that is well.
+   */
+  #hasReadEnough(): boolean {
+    const bytes = this.#bytes;
+    if (this.#tls !== null) return bytes.length > limits.tlsHelloBytesMax;
+    return bytes.length > limits.connectPacketBytesMax || hasWorkBehindConnect(bytes);
+  }
+
+  #enqueuePlain(): void {
+    this.#step = "queue";
+    this.#cancel?.();
+    if (this.#to.admissions === undefined) this.#passPlain();
+    else this.#cancelAdmission = this.#to.admissions.plain.add(() => this.#passPlain());
+  }
+
   /** The deadline rests while the client waits for this node. */
   #enqueue(tls: TlsService): void {
     const restMs = Math.max(0, Math.ceil(this.#dueMs - this.#to.clock.monotonicMs()));
     this.#step = "queue";
-    this.#cancel();
+    this.#cancel?.();
     const queue = (): void => {
       this.#cancel = tls.queue.add(this.#to.name, () => this.#begin(tls, restMs));
     };
@@ -145,7 +165,7 @@ export class Arrival implements HandshakeListener {
       // After a long turn the client's bytes may have come without being read.
       this.#cancel = clock.soon(() => {
         if (this.#step === "header" && this.#bytes.length > 0) this.#fail("proxy_header_invalid");
-        else if (this.#tls === null) this.#passPlain();
+        else if (this.#tls === null) this.#enqueuePlain();
         else this.#fail("tls_timeout");
       });
     });

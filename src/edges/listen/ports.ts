@@ -13,7 +13,6 @@ import { SparingLog } from "../../runtime/sparing-log.js";
 import type { SocketBudget } from "../socket-budget.js";
 import { Arrival, type Destination } from "./arrival.js";
 import { FAILURES, type Failure, misdirectionOf } from "./failures.js";
-import { waitForTurn } from "./plain-wait.js";
 import type { TlsService } from "./tls-service.js";
 
 /** Settings that the edges pass through. */
@@ -109,10 +108,10 @@ export class Ports {
   }
 
   async #listen(host: string, port: number, tls: TlsService | null): Promise<Bound> {
-    const { logger, tcp, admissions } = this.#options;
+    const { logger, tcp } = this.#options;
     const name = this.#options.name + (tls === null ? "" : "S");
     // Half open: a client that has sent its last byte still gets its answers.
-    const options = { allowHalfOpen: true, noDelay: true, pauseOnConnect: admissions !== undefined, ...tcp };
+    const options = { allowHalfOpen: true, noDelay: true, ...tcp };
     const create = (): Server => createServer(options, (socket) => this.#accept(socket, tls));
     const [first, second] = [create(), create()];
     this.#servers.push(first, second);
@@ -128,7 +127,7 @@ export class Ports {
   }
 
   #accept(socket: Socket, tls: TlsService | null): void {
-    const { metrics, sockets, socketsMax } = this.#options;
+    const { metrics, sockets, socketsMax, admissions } = this.#options;
     if (this.#open >= socketsMax || !sockets.take()) {
       metrics.refused("too_many_connections");
       socket.destroy();
@@ -137,26 +136,11 @@ export class Ports {
     this.#open += 1;
     socket.on("close", this.#release);
     const isFromProxy = this.#isProxy?.(socket.remoteAddress ?? "") ?? false;
-    if (tls === null && !isFromProxy) this.#acceptPlain(socket);
+    if (tls === null && !isFromProxy && (admissions?.plain.takeTurn() ?? true)) this.#acceptPlain(socket);
     else new Arrival(socket, this.#destination, tls, isFromProxy);
   }
 
   #acceptPlain(socket: Socket): void {
-    const { admissions } = this.#options;
-    if (admissions === undefined) {
-      this.#enterPlain(socket);
-      return;
-    }
-    const { arriving } = this.#destination;
-    const forget = (): void => void arriving.delete(socket);
-    arriving.add(socket.on("error", ignore).on("close", forget));
-    waitForTurn(socket, admissions.plain, () => {
-      arriving.delete(socket.off("error", ignore).off("close", forget));
-      this.#enterPlain(socket);
-    });
-  }
-
-  #enterPlain(socket: Socket): void {
     // A balancer's check may have left after its PROXY header.
     if (socket.readableEnded) socket.destroy();
     if (socket.destroyed) return;
@@ -169,8 +153,6 @@ export class Ports {
     this.#options.sockets.release();
   };
 }
-
-const ignore = (): void => undefined;
 
 function listenError(cause: NodeJS.ErrnoException, name: string, host: string, port: number): FatalError {
   const flag = `--${name.toLowerCase()}-port`;
