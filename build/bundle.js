@@ -5,13 +5,16 @@ import { build } from "esbuild";
 import { manifestOf, ROOT, writeText } from "./files.js";
 
 /**
- * Only the Raft package's controller needs rxjs, and its file is loaded for one constant. Leaving rxjs out saves a seventh of the program.
- * @type {import("esbuild").Plugin}
+ * Libraries that the program never calls, and would parse at each start. Only the Raft package's controller needs rxjs, and its file is loaded
+ * for one constant. The others are fastify's schema compilers, which src/edges/http/app.ts replaces, and its `inject`.
  */
-const withoutRxjs = {
-  name: "without rxjs",
+const UNUSED = /^(rxjs|@fastify\/(ajv|fast-json-stringify)-compiler|light-my-request)(\/|$)/;
+
+/** @type {import("esbuild").Plugin} */
+const withoutUnused = {
+  name: "without unused libraries",
   setup({ onResolve, onLoad }) {
-    onResolve({ filter: /^rxjs(\/|$)/ }, ({ path }) => ({ path, namespace: "unused" }));
+    onResolve({ filter: UNUSED }, ({ path }) => ({ path, namespace: "unused" }));
     onLoad({ filter: /.*/, namespace: "unused" }, () => ({ contents: "" }));
   },
 };
@@ -85,7 +88,7 @@ export async function bundle(stage, program) {
     outdir: join(program, "dist"),
     splitting: true,
     format: "esm",
-    plugins: [withoutRxjs],
+    plugins: [withoutUnused],
     external: ["lmdb"],
     // CommonJS packages load Node's own modules with `require`.
     banner: {

@@ -1,6 +1,5 @@
 /** Numbers, sizes and times as people read them, and words as a shell reads them. Pure. */
 
-const NUMBER = new Intl.NumberFormat("en-US", { maximumFractionDigits: 1 });
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"] as const;
 const STEPS = [
   ["d", 86_400_000],
@@ -9,8 +8,12 @@ const STEPS = [
   ["s", 1_000],
 ] as const;
 
+/** Made on first use: loading the locale data takes a tenth of a short command's time. */
+let numberFormat: Intl.NumberFormat | undefined;
+
 export function formatNumber(value: number): string {
-  return NUMBER.format(value);
+  numberFormat ??= new Intl.NumberFormat("en-US", { maximumFractionDigits: 1 });
+  return numberFormat.format(value);
 }
 
 /** 1536 as "1.5 KiB". */

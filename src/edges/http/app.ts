@@ -121,6 +121,13 @@ function createApp(context: HttpContext): FastifyInstance {
       // Our routes read the query themselves, strictly.
       querystringParser: () => ({}),
     },
+    // Given here, fastify does not load its own compilers, and the bundle leaves them out.
+    schemaController: {
+      compilersFactory: {
+        buildValidator: (() => () => () => true) as never,
+        buildSerializer: () => () => (answer) => JSON.stringify(answer),
+      },
+    },
     frameworkErrors: (error, request, reply) => {
       replyWith(context, error, request, reply);
     },
@@ -164,11 +171,11 @@ function readBody(
 
 function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTable {
   const routes = new RouteTable();
-  app.setValidatorCompiler(() => () => true);
-  app.setSerializerCompiler(() => (answer) => JSON.stringify(answer));
   app.removeAllContentTypeParsers();
   app.addContentTypeParser("*", (request, _payload, done) => readBody(context, request, done));
-  app.addHook("onRoute", ({ method, url }) => routes.add(method, url));
+  app.addHook("onRoute", ({ method, url }) => {
+    if (!url.endsWith("*")) routes.add(method, url);
+  });
   // An onSend hook costs publishes and streams nothing, since they bypass fastify's reply.
   app.addHook("onSend", (request, reply, payload, done) => {
     // A preflight response already has its own CORS headers.
@@ -270,7 +277,7 @@ export async function buildApp(context: HttpContext, streams: EventStreams): Pro
   addLoginRoutes(app, context);
   addAccessRoutes(app, context);
   addWebSocketRoute(app);
-  addPageRoutes(app);
+  for (const path of addPageRoutes(app)) routes.add(["GET", "HEAD"], path);
   await app.ready();
   return (request, response) => {
     const isKnown = publish.isKnown(request);

@@ -1,16 +1,17 @@
 /**
- * The pages of the node itself: the dashboard at / with the files that it is made of. They are read once, at the start; each has a route of its own,
- * so that no path can lead anywhere else.
+ * The pages of the node itself: the dashboard at / with the files that it is made of. They are read once, at the start, so that no
+ * request names a file on the disk.
  */
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { extname, join } from "node:path";
-import type { FastifyInstance } from "fastify";
+import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
 import { packageRoot } from "../../runtime/package-root.js";
 import { requires } from "./access/requirement.js";
 
 /** The build's output directory for pages. */
 const PLACE = join("dist", "pages");
+const ASSETS = "/assets/";
 
 const TYPES: Readonly<Record<string, string>> = {
   ".html": "text/html; charset=utf-8",
@@ -74,22 +75,28 @@ function pages(): readonly Page[] {
     .map((file) => pageOf(directory, file));
 }
 
-/** Adds the routes of the pages; none where they were not built. */
-export function addPageRoutes(app: FastifyInstance): void {
-  for (const { path, bytes, headers } of pages()) {
-    // Static files are left out of /openapi.json.
-    app.get(path, requires("nothing", { hide: true }), async (request, reply) => {
-      // The target `*` is only for OPTIONS (RFC 9112, 3.2.4), but the router treats it as the root.
-      if (request.url === "*") return reply.callNotFound();
-      reply.headers(headers);
-      if (request.headers["if-none-match"] === headers["ETag"]) return reply.code(304).send();
-      return reply.send(bytes);
-    });
+function send(page: Page | undefined, request: FastifyRequest, reply: FastifyReply): void {
+  // The target `*` is only for OPTIONS (RFC 9112, 3.2.4), but the router treats it as the root.
+  if (page === undefined || request.url === "*") reply.callNotFound();
+  else if (request.headers["if-none-match"] === page.headers["ETag"])
+    reply.headers(page.headers).code(304).send();
+  else reply.headers(page.headers).send(page.bytes);
+}
+
+/** Adds the routes of the pages, none where they were not built. Returns the paths of all files. */
+export function addPageRoutes(app: FastifyInstance): Iterable<string> {
+  const byPath = new Map(pages().map((page) => [page.path, page]));
+  // Static files are left out of /openapi.json.
+  const options = () => requires("nothing", { hide: true });
+  // One route for all assets, because fastify compiles code for each route at every start.
+  app.get<{ Params: { "*": string } }>(`${ASSETS}*`, options(), (request, reply) =>
+    send(byPath.get(ASSETS + request.params["*"]), request, reply),
+  );
+  for (const [path, page] of byPath) {
+    if (path.startsWith(ASSETS)) continue;
+    app.get(path, options(), (request, reply) => send(page, request, reply));
     // Pages load their files by relative URLs, which a trailing slash would break.
-    if (!path.includes(".") && path !== "/") {
-      app.get(`${path}/`, requires("nothing", { hide: true }), (_request, reply) =>
-        reply.redirect(`..${path}`, 308),
-      );
-    }
+    if (path !== "/") app.get(`${path}/`, options(), (_request, reply) => reply.redirect(`..${path}`, 308));
   }
+  return byPath.keys();
 }
