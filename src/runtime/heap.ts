@@ -3,10 +3,10 @@ import { setFlagsFromString } from "node:v8";
 
 /**
  * V8 counts about 50 KiB outside the heap for each TLS connection. Left alone it would collect fully after every 160 of
- * them, and free nothing. With more room than this, 64 MiB outside the heap come first, and V8 then marks in one rush.
- * Young objects are collected early, because a pause is as long as the survivors are many.
+ * them, and free nothing; fourfold growth is the most that it would choose itself. Young objects are collected early,
+ * because that pause grows with the number of survivors.
  */
-const GROWING = "--heap-growing-percent=70 --minor-gc-task-trigger=15";
+const GROWING = "--heap-growing-percent=300 --minor-gc-task-trigger=15";
 /** V8's defaults. */
 const USUAL = "--heap-growing-percent=0 --minor-gc-task-trigger=80";
 
