@@ -20,7 +20,7 @@ export const deliveryLimits = {
   backlogBytesStart: 64 * KIB,
   /** Exchanges of a kept session that are open, or over and not yet committed. */
   unsettledMax: 4_096,
-  /** Copies of one message for subscriptions with identifiers. Past it the message goes once, with all identifiers. */
+  /** Copies of one message for subscriptions with identifiers. Past it equal identifiers share a copy; past as many different ones, all do. */
   copiesMax: 64,
   /** QoS 0 messages of shares that wait for one member. More are dropped, since a member cannot slow the publishers. */
   sharedWaitingMax: 4_096,

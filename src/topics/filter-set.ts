@@ -49,7 +49,7 @@ const PLAIN_MATCHES = ([0, 1, 2] as const).map(
 export class FilterSet {
   /** As subscribed: sorted by filter, no filter twice. */
   readonly asked: readonly Filter[];
-  /** As matched: a narrowed filter is replaced by its parts, which two of them may have in common. */
+  /** As routed: a narrowed filter is replaced by its parts, which two of them may have in common. */
   readonly filters: readonly Filter[];
   /** The `publisher` that No Local filters exclude; 0 when no filter has that option. */
   readonly excluding: number;
@@ -142,14 +142,15 @@ function uniformMatch(filters: readonly Filter[]): Match | null {
 function combined(filters: readonly Filter[]): Match | null {
   if (filters.length === 0) return null;
   const match = joined(filters);
-  const anonymous = filters.filter(({ subscriptionId }) => !subscriptionId);
-  const identified = filters.length - anonymous.length;
-  if (identified < 2 || identified > limits.copiesMax) return match;
-  const copies = filters
-    .filter((filter) => filter.subscriptionId || filter === anonymous[0])
-    .map((filter) => joined(filter.subscriptionId ? [filter] : anonymous));
-  // An older release sent such a message once, at the highest QoS. The first copy continues that exchange.
-  if (match.subscriptionIds.length === 1) copies.sort((a, b) => b.qos - a.qos);
+  const identified = filters.filter(({ subscriptionId }) => subscriptionId).length;
+  if (identified < 2 || match.subscriptionIds.length > limits.copiesMax) return match;
+  const ids = new Set(filters.map(({ subscriptionId = 0 }) => subscriptionId));
+  const copies = [...ids].flatMap((id) => {
+    const alike = filters.filter(({ subscriptionId = 0 }) => subscriptionId === id);
+    // Copies with one identifier share their RETAIN flag: a listed exchange does not say which of them it is.
+    const copy = joined(alike);
+    return id === 0 || identified > limits.copiesMax ? [copy] : alike.map(({ qos }) => ({ ...copy, qos }));
+  });
   return { ...match, copies };
 }
 

@@ -83,7 +83,7 @@ function send(page: Page | undefined, request: FastifyRequest, reply: FastifyRep
   else reply.headers(page.headers).send(page.bytes);
 }
 
-/** Adds the routes of the pages, none where they were not built. Returns the paths of all files. */
+/** Adds the routes of the pages. Returns the paths of all files: none where the pages were not built. */
 export function addPageRoutes(app: FastifyInstance): Iterable<string> {
   const byPath = new Map(pages().map((page) => [page.path, page]));
   // Static files are left out of /openapi.json.

@@ -106,6 +106,17 @@ describe("the combined options of matching filters (MQTT 5.0, 3.3.4), to message
     ]);
   });
 
+  test("above 64 subscriptions, those with equal identifiers share a copy", () => {
+    const many = Array.from({ length: 65 }, (_, levels) => ({
+      filter: `${"+/".repeat(levels)}#`,
+      qos: 0 as const,
+      subscriptionId: 1 + (levels % 2),
+    }));
+    const copiesOf = (count: number) => new FilterSet(many.slice(0, count)).matchFor("/".repeat(64))?.copies;
+    expect(copiesOf(64)).toHaveLength(64);
+    expect(copiesOf(65)?.map(({ subscriptionIds }) => subscriptionIds)).toEqual([[1], [2]]);
+  });
+
   test("the parts of one narrowed subscription are one subscription", () => {
     const one = new FilterSet([{ filter: "#", qos: 1, subscriptionId: 5, within: ["+/b", "a/+"] }]);
     const two = new FilterSet([

@@ -22,7 +22,7 @@ export interface EncodedPublishes {
   readonly positions: Float64Array;
   readonly ids: Uint16Array;
   readonly qos: Uint8Array;
-  /** A message needs one copy for each subscription identifier, so these bytes cannot be used. */
+  /** A message needs a copy for each subscription with an identifier, so these bytes cannot be used. */
   readonly hasCopies: boolean;
   /** The time at which an encoded expiry interval becomes wrong, or a message expires. */
   readonly staleAtMs: number;

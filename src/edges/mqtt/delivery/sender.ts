@@ -83,7 +83,9 @@ export class Sender {
     const { progress, position, match } = offer;
     const { exchanges, outbox } = this;
     const { level, session } = this.#options;
-    const copies = !session.isKept || exchanges.canList ? match.copies : undefined;
+    // An older release sent one packet for equal identifiers. A further copy could take a packet identifier that the client still holds.
+    const mayBeSingle = offer.again && match.subscriptionIds.length === 1;
+    const copies = mayBeSingle || (session.isKept && !exchanges.canList) ? undefined : match.copies;
     const matches = level === 5 && copies !== undefined ? copies : [match];
     if (qos > 0 && (outbox.room <= 0 || !exchanges.hasIdentifiers(matches.length))) return false;
     const isUnusual =

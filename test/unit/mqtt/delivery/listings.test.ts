@@ -188,26 +188,38 @@ describe.each([1, 2] as const)("subscriptions with different identifiers, QoS %i
 
 describe("subscriptions with the same identifier", () => {
   const both = [options("x/#", 1, { subscriptionId: 7 }), options("x/a", 2, { subscriptionId: 7 })];
-  const first = (flags = "") => `PUBLISH x/a m1 q2 id=1${flags} subscriptionIdentifier=7`;
-  const second = (flags = "") => `PUBLISH x/a m1 q1 id=65535${flags} subscriptionIdentifier=7`;
+  const packet = (words: string) => `PUBLISH x/a m1 ${words} subscriptionIdentifier=7`;
 
   test("get a copy each, and the next node sends only the copy that is open", () => {
     const peer = nodes.connect();
     peer.subscribe(...both);
     nodes.node.publish("x/a", { qos: 2 });
-    expect(peer.receive()).toEqual([first(), second()]);
-    complete(peer, 2, 1);
+    expect(peer.receive()).toEqual([packet("q1 id=1"), packet("q2 id=65535")]);
+    complete(peer, 1, 1);
     nodes.die();
-    expect(nodes.connect().receive()).toEqual([second(" dup")]);
+    expect(nodes.connect().receive()).toEqual([packet("q2 id=65535 dup")]);
   });
 
-  test("the single exchange of an older release goes on as the first copy", () => {
+  test("are resent with the RETAIN flag that they had", () => {
+    const peer = nodes.connect();
+    peer.subscribe(
+      options("x/#", 1, { subscriptionId: 7 }),
+      options("x/a", 1, { subscriptionId: 7, retainAsPublished: true }),
+    );
+    nodes.node.publish("x/a", { retain: true });
+    const sent = peer.receive();
+    expect(sent).toEqual([packet("q1 id=1 retain"), packet("q1 id=65535 retain")]);
+    nodes.die();
+    expect(nodes.connect().receive()).toEqual(sent.map((words) => words.replace("retain", "dup retain")));
+  });
+
+  test("the single exchange of an older release stays one, and takes no other packet identifier", () => {
     const peer = nodes.connect();
     peer.subscribe(...both);
     // The state of a session that was sent one usual PUBLISH: nothing is listed.
     peer.wire.backlogBytes = 1_000_000;
     nodes.node.publish("x/a", { qos: 2 });
     nodes.die();
-    expect(nodes.connect().receive()).toEqual([first(" dup"), second(" dup")]);
+    expect(nodes.connect().receive()).toEqual([packet("q2 id=1 dup")]);
   });
 });
