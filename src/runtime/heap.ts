@@ -1,21 +1,20 @@
-/** Keeps the pauses of the garbage collector short while a crowd of connections arrives, whose objects all stay alive. */
+/**
+ * Spaces out full garbage collections while memory grows for good. V8 counts about 50 KiB for each TLS connection and would collect after
+ * every 160 of them: that frees nothing, and delays all clients each time.
+ */
 import { setFlagsFromString } from "node:v8";
 
-/**
- * V8 counts about 50 KiB outside the heap for each TLS connection. Left alone it would collect fully after every 160 of
- * them, and free nothing; fourfold growth is the most that it would choose itself. Young objects are collected early,
- * because that pause grows with the number of survivors.
- */
-const GROWING = "--heap-growing-percent=300 --minor-gc-task-trigger=15";
-/** V8's defaults. */
-const USUAL = "--heap-growing-percent=0 --minor-gc-task-trigger=80";
+/** The most that V8 would choose itself. */
+const GROWING_PERCENT = 300;
+/** V8 then chooses the factor itself. */
+const AUTOMATIC = 0;
 
 const growers = new Set<object>();
 
-/** The settings for growth hold while any `grower` is growing. */
+/** The heap may grow fourfold between two collections while any `grower` is growing. */
 export function expectGrowth(grower: object, isGrowing: boolean): void {
   if (growers.has(grower) === isGrowing) return;
   if (isGrowing) growers.add(grower);
   else growers.delete(grower);
-  setFlagsFromString(growers.size > 0 ? GROWING : USUAL);
+  setFlagsFromString(`--heap-growing-percent=${growers.size > 0 ? GROWING_PERCENT : AUTOMATIC}`);
 }
