@@ -1,20 +1,34 @@
-/**
- * Spaces out full garbage collections while memory grows for good. V8 counts about 50 KiB for each TLS connection and would collect after
- * every 160 of them: that frees nothing, and delays all clients each time.
- */
+/** Tunes V8's garbage collector while a crowd of connections makes the memory grow for good, so that its pauses spare the other clients. */
 import { setFlagsFromString } from "node:v8";
 
-/** The most that V8 would choose itself. */
-const GROWING_PERCENT = 300;
-/** V8 then chooses the factor itself. */
-const AUTOMATIC = 0;
+export type Crowd = "plain" | "tls";
 
-const growers = new Set<object>();
+const V8_DEFAULTS =
+  "--heap-growing-percent=0 --minor-gc-task-trigger=80 --parallel-scavenge --incremental-marking-task";
+/** A full collection would free nothing, so the heap grows by the most that V8 would choose itself. */
+const FOR_PLAIN = "--heap-growing-percent=300";
+/**
+ * V8 counts 50 KiB outside the heap for each TLS connection. After 64 MiB of them it collects in a hurry, which stalls the thread for about
+ * 200 ms. With 80% a collection begins before that, and the helper thread does the marking. Young objects are collected early and on this
+ * thread alone: nearly all of them survive, and a helper that has no core makes the pause longer.
+ */
+const FOR_TLS =
+  "--heap-growing-percent=80 --minor-gc-task-trigger=15 --no-parallel-scavenge --no-incremental-marking-task";
 
-/** The heap may grow fourfold between two collections while any `grower` is growing. */
-export function expectGrowth(grower: object, isGrowing: boolean): void {
-  if (growers.has(grower) === isGrowing) return;
-  if (isGrowing) growers.add(grower);
-  else growers.delete(grower);
-  setFlagsFromString(`--heap-growing-percent=${growers.size > 0 ? GROWING_PERCENT : AUTOMATIC}`);
+/** By the line in which they wait, because a process may run several nodes. */
+const crowds = new Map<object, Crowd>();
+
+export function crowdArrives(line: object, crowd: Crowd): void {
+  if (crowds.has(line)) return;
+  crowds.set(line, crowd);
+  tune();
+}
+
+export function crowdIsIn(line: object): void {
+  if (crowds.delete(line)) tune();
+}
+
+function tune(): void {
+  setFlagsFromString(V8_DEFAULTS);
+  if (crowds.size > 0) setFlagsFromString([...crowds.values()].includes("tls") ? FOR_TLS : FOR_PLAIN);
 }

@@ -5,7 +5,7 @@
  */
 import { limits } from "../../limits.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
-import { expectGrowth } from "../../runtime/heap.js";
+import { type Crowd, crowdArrives, crowdIsIn } from "../../runtime/heap.js";
 import type { SparingLog } from "../../runtime/sparing-log.js";
 import { WaitingLine } from "./waiting-line.js";
 
@@ -40,12 +40,13 @@ export interface AdmissionOptions {
 export function createAdmissions(options: AdmissionOptions): Admissions {
   return {
     plain: new Admission(options),
-    tls: new Admission({ ...options, perSecond: options.perSecond * limits.tlsAdmissionShare }),
+    tls: new Admission({ ...options, perSecond: options.perSecond * limits.tlsAdmissionShare }, "tls"),
   };
 }
 
 export class Admission {
   readonly #options: AdmissionOptions;
+  readonly #crowd: Crowd;
   readonly #line: WaitingLine;
   #cancelStep: Cancel | null = null;
   #turns = TURNS_MAX;
@@ -56,8 +57,9 @@ export class Admission {
   #seenHead = 0;
   #flowsUntilMs = 0;
 
-  constructor(options: AdmissionOptions) {
+  constructor(options: AdmissionOptions, crowd: Crowd = "plain") {
     this.#options = options;
+    this.#crowd = crowd;
     this.#line = new WaitingLine(options.clock);
   }
 
@@ -75,7 +77,7 @@ export class Admission {
     const { log, perSecond } = this.#options;
     const cancel = this.#line.add(enter);
     const waiting = this.#line.size;
-    if (waiting > LONG_LINE) expectGrowth(this, true);
+    if (waiting > LONG_LINE) crowdArrives(this, this.#crowd);
     if (waiting > perSecond * LONG_WAIT_SECONDS) log.warn("admission", { waiting, perSecond }, LONG_WAIT);
     if (this.#cancelStep === null) this.#step();
     return cancel;
@@ -93,7 +95,7 @@ export class Admission {
   /** Forgets the waiting connections. */
   stop(): void {
     this.#line.clear();
-    expectGrowth(this, false);
+    crowdIsIn(this);
   }
 
   /** Lets one connection in, if there is a turn for it. */
@@ -105,7 +107,7 @@ export class Admission {
     if (this.#line.size > 0) this.#cancelStep = this.#stepAgain(nowMs);
     else {
       this.#cancelStep = null;
-      expectGrowth(this, false);
+      crowdIsIn(this);
     }
     enter?.();
   };
