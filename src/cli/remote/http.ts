@@ -7,6 +7,7 @@ import { ClientFailure } from "../base/failure.js";
 import { clientTls } from "../tls/client-tls.js";
 import { connectionFailure, problemOf } from "./http-failure.js";
 import { type Proof, proofFor } from "./identity.js";
+import { optimiseFetchLater } from "./quick-exit.js";
 import { withRetryAfter } from "./retry.js";
 
 export const DEFAULT_URL = "http://127.0.0.1:8080";
@@ -158,6 +159,7 @@ const SAME_METHOD_REDIRECTS: ReadonlySet<number> = new Set([307, 308]);
 
 async function fetched({ url, headers: login, isLocal }: Proof, init: RequestInit): Promise<Response> {
   const headers = { ...Object.fromEntries(new Headers(init.headers)), ...login };
+  optimiseFetchLater();
   const { fetch } = clientTls();
   const isGet = init.method === undefined || init.method === "GET";
   // `fetch` itself keeps a login from other origins. The local secret follows no redirection at all.
