@@ -1,9 +1,12 @@
 import { defineConfig } from "vitest/config";
+import { builtModules } from "./test/support/built-modules.js";
 
 export default defineConfig({
+  plugins: [builtModules],
   test: {
     include: ["test/browser/**/*.test.ts"],
     // As in vitest.config.ts.
+    isolate: false,
     env: { NODE_EXTRA_CA_CERTS: "" },
     testTimeout: 120_000,
     hookTimeout: 120_000,

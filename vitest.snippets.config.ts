@@ -1,6 +1,8 @@
 import { defineConfig } from "vitest/config";
+import { builtModules } from "./test/support/built-modules.js";
 
 export default defineConfig({
+  plugins: [builtModules],
   test: {
     include: ["test/snippets/**/*.snippet.ts"],
     testTimeout: 240_000,

@@ -1,9 +1,11 @@
 /** Every client x every act x every protocol, before and after a revocation at node 1, at that node and at another. The tests run in order. */
+
 import { connect } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { generate } from "mqtt-packet";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { PacketType } from "../../src/edges/mqtt/packets/protocol.js";
+import { sample } from "../support/effort.js";
 import { type Cell, follow, PROBES, pairOf, TRANSPORTS } from "./matrix-probes.js";
 import { ask, Device, type Proof, Stage, tokenOf } from "./matrix-stage.js";
 import { ACTS, AFTER, BEFORE, PACKETS, ROUTES } from "./matrix-table.js";
@@ -126,7 +128,7 @@ describe("no way in lacks a rule", () => {
   });
 });
 
-describe.each(NODES)("before the revocation, at node %i", (id) => holds(BEFORE, id));
+describe.each(sample([1], NODES))("before the revocation, at node %i", (id) => holds(BEFORE, id));
 
 /** Opens a subscription, a share and a stream; each result checks one of them after the revocation. */
 function readersOf(name: string, id: number): Promise<() => Promise<void>>[] {
@@ -176,4 +178,4 @@ test("the revocation reaches open connections and streams at both nodes, before 
   expect(await stage.has("token/written")).toBe(false);
 });
 
-describe.each(NODES)("after the revocation, at node %i", (id) => holds(AFTER, id));
+describe.each(sample([2], NODES))("after the revocation, at node %i", (id) => holds(AFTER, id));

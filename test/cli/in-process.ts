@@ -3,7 +3,7 @@ import { vi } from "vitest";
 import { commandNamed } from "../../src/cli/help.js";
 import { runProgram } from "../../src/cli/program.js";
 import { splitLine } from "../../src/cli/shell-words.js";
-import type { Outcome, RunOptions } from "./support.js";
+import { type Outcome, type RunOptions, run as runProcess } from "./support.js";
 
 export interface Said {
   readonly out: string;
@@ -17,9 +17,10 @@ export async function jangada(line: string, env: Record<string, string>): Promis
   return { out: stdout.toString(), notes: stderr };
 }
 
-/** Like `run` of support.ts, for commands that use neither standard input nor signals. */
-export function run(args: readonly string[], { env = {} }: Pick<RunOptions, "env"> = {}): Promise<Outcome> {
-  return captured(() => runProgram(args), env);
+/** Like `run` of support.ts, for commands that use no signals. Only a command with standard input gets a process. */
+export function run(args: readonly string[], options: RunOptions = {}): Promise<Outcome> {
+  if (options.input !== undefined) return runProcess(args, options);
+  return captured(() => runProgram(args), options.env ?? {});
 }
 
 /** Runs with only these `JANGADA_` variables. One at a time. */

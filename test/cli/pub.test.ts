@@ -3,7 +3,8 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../load/lib/paths.js";
-import { json, node, outcomeOf, PROGRAM, problem, run, saying, standIn, start } from "./support.js";
+import { run } from "./in-process.js";
+import { json, node, outcomeOf, PROGRAM, problem, saying, standIn, start } from "./support.js";
 
 /** A file of lines, none of them blank. */
 const LINES = join(repositoryRoot(), "package.json");
@@ -338,7 +339,7 @@ describe("--ndjson", () => {
 
   it("sends nothing for nothing", async () => {
     const { url, seen } = await node((_request, response) => json(response, 201, created));
-    expect(await run(["pub", "t", "--ndjson", "--url", url])).toMatchObject({ code: 0 });
+    expect(await run(["pub", "t", "--ndjson", "--url", url], { input: "" })).toMatchObject({ code: 0 });
     expect(seen).toHaveLength(0);
   });
 });

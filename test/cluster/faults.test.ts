@@ -8,6 +8,7 @@ import { killAll } from "../../load/faults/power-loss.js";
 import { faultRound, KILL_LEADER, PARTITION, PAUSE_LEADER } from "../../load/faults/single-faults.js";
 import { type Conditions, runCourse } from "../../load/harness/scenario.js";
 import { removeDirectory, seededRandom, temporaryDirectory } from "../../load/lib/support.js";
+import { sample } from "../support/effort.js";
 import { ProxyTerrain } from "./proxy-terrain.js";
 
 const SEED = 3;
@@ -15,9 +16,9 @@ const TIMEOUT_MS = 240_000;
 /** Longer than two election timeouts, so that another leads. */
 const HOLD_MS = 2_000;
 
-const FAULTS = [KILL_LEADER, PAUSE_LEADER, PARTITION];
+const FAULTS = sample([PARTITION], [KILL_LEADER, PAUSE_LEADER, PARTITION]);
 
-it("three nodes keep each acknowledged message, once and in order: the leader killed, paused and cut off, then all killed", {
+it("three nodes keep each acknowledged message, once and in order: the leader lost, then all killed", {
   timeout: TIMEOUT_MS,
 }, async () => {
   const directory = temporaryDirectory("cluster-test");

@@ -1,12 +1,14 @@
-/** Workers that acknowledge by hand keep their first job open while 80,000 others pass, on a real node that is killed meanwhile. */
+/** Workers that acknowledge by hand keep their first job open while more others pass than there are packet identifiers, on a real node that is killed meanwhile. */
+
 import { connect, type Socket } from "node:net";
 import { generate, type IPublishPacket, type Packet, parser } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
 import { type Address, startServer } from "../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import { packet, RawClient, text } from "../mqtt/support/raw-client.js";
+import { sample } from "../support/effort.js";
 
-const JOBS = 80_001;
+const JOBS = sample(68_001, 80_001);
 const PATIENCE = { timeout: 100_000, interval: 50 };
 
 /** First bytes of the acknowledgements, which are written by hand: `generate` costs more than the node's work on them. */
@@ -93,14 +95,15 @@ class Worker {
   }
 }
 
-it("live, shared and retained: every job comes, at QoS 2 once", { timeout: 180_000 }, async () => {
+it("every job comes, at QoS 2 once", { timeout: 180_000 }, async () => {
   const dataDir = temporaryDirectory("open-job");
   let server = await startServer({ dataDir });
   onTestFinished(async () => {
     await server.child.stop("SIGKILL");
     removeDirectory(dataDir);
   });
-  const early = [new Worker("job/#", 1, 4), new Worker("job/#", 2, 5), new Worker("$share/g/job/#", 2, 4)];
+  const live = new Worker("job/#", 2, 5);
+  const early = sample([live], [live, new Worker("job/#", 1, 4), new Worker("$share/g/job/#", 2, 4)]);
   const late = new Worker("job/+", 2, 5);
   const workers = [...early, late];
   for (const worker of early) worker.connect(server.mqtt);

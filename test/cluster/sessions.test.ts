@@ -6,8 +6,9 @@
 import { afterEach, beforeEach, expect, it } from "vitest";
 import { removeDirectory, seededRandom, temporaryDirectory } from "../../load/lib/support.js";
 import { LoopbackTerrain } from "../../load/lib/terrain.js";
-import { MOVES, runMoves } from "../../load/sessions/moves.js";
+import { MOVES, type Move, runMoves } from "../../load/sessions/moves.js";
 import { runWills } from "../../load/sessions/wills.js";
+import { sample } from "../support/effort.js";
 
 const SEED = 4;
 const TIMEOUT_MS = 120_000;
@@ -28,9 +29,10 @@ const conditions = () => ({
 it("kept sessions go on elsewhere, with nothing lost, doubled or out of order", {
   timeout: TIMEOUT_MS,
 }, async () => {
-  const report = await runMoves(MOVES, { ...conditions(), rounds: MOVES.length, pauseMs: 10, messages: 100 });
+  const moves = sample<readonly [Move, ...Move[]]>(["kill-leader", "graceful"], MOVES);
+  const report = await runMoves(moves, { ...conditions(), rounds: moves.length, pauseMs: 10, messages: 100 });
   expect(report.violations, lines.join("\n")).toEqual([]);
-  expect(report.rounds).toBe(MOVES.length);
+  expect(report.rounds).toBe(moves.length);
   expect(report.delivered).toBe(4 * report.acknowledged);
 });
 

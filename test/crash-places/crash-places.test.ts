@@ -1,9 +1,11 @@
 /** Some of the places of `npm run test:crash-places`, which kills a node at every one: one life after the other on one directory. */
+
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, describe, expect, test } from "vitest";
 import { CRASH_POINTS } from "../../cluster/ready-loop.js";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
+import { sample } from "../support/effort.js";
 import { SingleNode } from "./single.js";
 import { Table } from "./table.js";
 
@@ -22,7 +24,7 @@ describe("a node that is killed around one kind of call on one kind of file", ()
   const node = new SingleNode(directory, LOAD_MS_MAX);
   afterAll(() => removeDirectory(directory));
 
-  test.each(PLACES)(
+  test.each(sample(PLACES.slice(0, 2), PLACES))(
     "%s: what was acknowledged is there after the restart, once",
     async (point) => {
       const { hit, violations } = await node.crashAt({ point, ordinal: 1 });

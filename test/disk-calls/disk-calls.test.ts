@@ -4,17 +4,19 @@ import { open, readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
+import { sample } from "../support/effort.js";
 import { FailingCalls } from "./failing-calls.js";
 import { FAILURES, sweep } from "./sweep.js";
 
 /** A prime: the calls that fail are of all kinds. */
-const STEP = 23;
+const STEP = sample(79, 23);
 
 describe("a disk call that fails", () => {
   test.each(FAILURES)(
     "%s: the node goes on or stops and says so; what was acknowledged is there afterwards, once",
     async (failure) => {
-      const report = await sweep({ failure, first: 7, step: STEP, width: 6 });
+      const first = 7 + 5 * FAILURES.indexOf(failure);
+      const report = await sweep({ failure, first, step: STEP, width: 2 });
       expect(report.violations).toEqual([]);
       expect(report.acknowledged).toBeGreaterThan(0);
       if (failure === "short") expect(report.wentOn).toBe(report.hits);

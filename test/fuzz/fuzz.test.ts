@@ -2,17 +2,19 @@
  * A slice of the fuzzing that is the same each time: every input that was kept, and some changes of them, under the same rules. What was found once stands in
  * corpus/ as well.
  */
+
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
+import { sample } from "../support/effort.js";
 import { readCorpus } from "./corpus.js";
 import { type Finding, Fuzzer } from "./fuzzer.js";
 import type { Target } from "./target.js";
 import { TARGETS } from "./targets.js";
 
 /** Changed inputs a target. Whole edges cost a hundred times what a codec costs. */
-const CODEC_INPUTS = 2_000;
-const FILE_INPUTS = 300;
-const EDGE_INPUTS = 100;
+const CODEC_INPUTS = sample(500, 2_000);
+const FILE_INPUTS = sample(50, 300);
+const EDGE_INPUTS = sample(20, 100);
 const INPUTS: Readonly<Record<string, number>> = {
   "raft-log": FILE_INPUTS,
   "message-segments": FILE_INPUTS,

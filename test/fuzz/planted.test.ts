@@ -1,7 +1,9 @@
 /** The fuzzer finds what was put there to be found, and what it is led by is what finds it. */
+
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { sample } from "../support/effort.js";
 import type { CampaignResult, runCampaign } from "./campaign.js";
 import { repositoryRoot } from "./corpus.js";
 import { Coverage } from "./coverage.js";
@@ -76,7 +78,7 @@ describe("led by what inputs reach", () => {
     const [finding, ...others] = await findings(source, INPUTS, true);
     expect(finding?.what).toBe("Error: planted");
     expect(others).toEqual([]);
-    expect(await findings(source, INPUTS, false)).toEqual([]);
+    expect(await findings(source, sample(INPUTS / 6, INPUTS), false)).toEqual([]);
   });
 });
 

@@ -1,8 +1,10 @@
 /** The server and the client, installed in empty folders as docs/install.md describes. */
+
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../load/lib/paths.js";
+import { sample } from "../support/effort.js";
 import { readText } from "../tidy/source.js";
 import { emptyFolder, expectWorking, freshCheckout, serve, sh } from "./support.js";
 
@@ -88,7 +90,8 @@ describe("the server", () => {
   });
 });
 
-it.each(["its package", "a git address"])(
+// From a git address npm installs all development tools first, which the test of the server already does once.
+it.each(sample(["its package"], ["its package", "a git address"]))(
   "the client from %s has types, and runs in Node, esbuild and Vite",
   async (source) => {
     const project = await projectWith(

@@ -1,11 +1,13 @@
 /** What a run can be about: that nothing is ever wrong, or that whoever can serve does. The usual runs are in the other files. */
+
 import { expect, test } from "vitest";
+import { sample } from "../support/effort.js";
 import type { Size } from "./profile.js";
 import { type Mode, type RunResult, run } from "./simulation.js";
 import { SLICE_TIMEOUT_MS, totalFaults, violations } from "./slice.js";
 
 /** Seeds differ by a factor of three in their crashes: a few of them say little about the others. */
-const SEEDS = 8;
+const SEEDS = sample(4, 8);
 
 async function runAbout(mode: Mode, nodes: Size, seeds: number): Promise<RunResult[]> {
   const results: RunResult[] = [];
@@ -17,7 +19,7 @@ async function runAbout(mode: Mode, nodes: Size, seeds: number): Promise<RunResu
 test("a majority that is left alone serves, whatever becomes of the others", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
-  const results = await runAbout("liveness", 3, 4);
+  const results = await runAbout("liveness", 3, sample(3, 4));
   expect(violations(results)).toEqual([]);
   expect(totalFaults(results, "minority in trouble for good")).toBeGreaterThan(1);
 });

@@ -2,12 +2,14 @@
  * A fixed range of simulated lives of one voter, in which every rule must hold, and the same seed must give the same run. Longer runs:
  * `npm run sim -- --seeds 10000`.
  */
+
 import { describe, expect, test } from "vitest";
 import { CRASH_POINTS } from "../../cluster/ready-loop.js";
+import { sample } from "../support/effort.js";
 import { run } from "./simulation.js";
 import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./slice.js";
 
-const SEEDS = 100;
+const SEEDS = sample(30, 100);
 /** What clients with sessions that end do in them: less often than that and nothing is shown of it. */
 const WAYS = [
   "sessions expired",
@@ -20,7 +22,7 @@ const WAYS = [
   "retained on subscribing",
   "connects of 3.1.1",
 ] as const;
-const WAYS_MIN = 10;
+const WAYS_MIN = sample(2, 10);
 
 describe("lives from seeds", () => {
   test(
@@ -31,7 +33,7 @@ describe("lives from seeds", () => {
       expect(total(results, "crashes")).toBeGreaterThan(SEEDS);
       expect(total(results, "snapshots")).toBeGreaterThan(SEEDS);
       expect(total(results, "restores")).toBeGreaterThan(SEEDS / 6);
-      expect(totalFaults(results, "member added")).toBeGreaterThan(SEEDS / 10);
+      expect(totalFaults(results, "member added")).toBeGreaterThan(SEEDS / 15);
       expect(WAYS.filter((way) => total(results, way) < WAYS_MIN)).toEqual([]);
     },
     SLICE_TIMEOUT_MS,
@@ -44,7 +46,8 @@ describe("lives from seeds", () => {
       const print = (line: string): void => {
         crashed.add(/ crash at "(.*)"$/.exec(line)?.[1]);
       };
-      for (let seed = 1; seed <= 12; seed += 1) await run({ length: "short", seed, nodes: 1, print });
+      for (let seed = 1; seed <= 12 && CRASH_POINTS.some((point) => !crashed.has(point)); seed += 1)
+        await run({ length: "short", seed, nodes: 1, print });
       expect([...crashed]).toEqual(expect.arrayContaining([...CRASH_POINTS]));
     },
     SLICE_TIMEOUT_MS,

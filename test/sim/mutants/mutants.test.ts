@@ -2,10 +2,12 @@
  * Planted bugs in the built program: each changes text that is there exactly once, or it is none any more; and a few that show at once are
  * hunted here. All of them: `npm run sim:mutants`.
  */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
+import { sample } from "../../support/effort.js";
 import { changedProgram } from "./changed-program.js";
 import { hunt } from "./hunt.js";
 import { MUTANTS } from "./mutants.js";
@@ -42,7 +44,7 @@ describe("planted bugs in the built program", () => {
     expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
   });
 
-  test.each(MUTANTS.filter(({ name }) => QUICK.has(name)))(
+  test.each(MUTANTS.filter(({ name }) => QUICK.has(name)).slice(0, sample(1, QUICK.size)))(
     "$name ($nodes)",
     async (mutant) => {
       const program = changedProgram(mutant);

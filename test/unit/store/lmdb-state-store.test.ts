@@ -1,10 +1,12 @@
 /** What is LMDB's own in the state store: damaged files, growth, views across a close. */
+
 import { mkdir, mkdtemp, open, readFile, rm, stat, truncate, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { open as openLmdb, type RootDatabase } from "lmdb";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { LmdbStateStore } from "../../../src/store/lmdb-state-store.js";
+import { sample } from "../../support/effort.js";
 import { seededRandom } from "../../support/seeded-random.js";
 
 const PAGE_BYTES = 4_096;
@@ -138,7 +140,7 @@ describe("a damaged file", () => {
     let told = 0;
     for (let page = 2; page < 6; page += 1) {
       // Its number, its transaction, its kind, and where its free room begins and ends.
-      for (let bit = 0; bit < 24 * 8; bit += 1) {
+      for (let bit = 0; bit < 24 * 8; bit += sample(5, 1)) {
         const damaged = Buffer.from(sound);
         damaged[page * PAGE_BYTES + (bit >> 3)]! ^= 1 << (bit & 7);
         await writeFile(data, damaged);
@@ -155,7 +157,7 @@ describe("a damaged file", () => {
         await stores.pop()?.close();
       }
     }
-    expect(told).toBeGreaterThan(100);
+    expect(told).toBeGreaterThan(sample(20, 100));
   });
 
   it("with nothing in it yet begins anew", async () => {
@@ -187,7 +189,7 @@ describe("damage in a list of free pages", () => {
     const sound = await readFile(data);
     const [list] = freeLists(sound).filter(({ bytes }) => bytes > 32);
     let [told, untold] = [0, 0];
-    for (let bit = 0; bit < 8 * Math.min(200, list!.bytes); bit += 1) {
+    for (let bit = 0; bit < 8 * Math.min(200, list!.bytes); bit += sample(5, 1)) {
       const damaged = Buffer.from(sound);
       damaged[list!.at + (bit >> 3)]! ^= 1 << (bit & 7);
       await writeFile(data, damaged);

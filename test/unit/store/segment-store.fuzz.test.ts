@@ -2,6 +2,7 @@
  * Random lives of the segment store beside its memory twin, with 200 topics: every read gives the same. Retention is checked apart, as
  * the disk takes whole blocks where the twin takes messages.
  */
+
 import { describe, expect, it } from "vitest";
 import type { Random } from "../../../src/runtime/random.js";
 import type { StoreMark, TopicSelection } from "../../../src/store/message-store.js";
@@ -15,6 +16,7 @@ import {
   show,
   topicOf,
 } from "../../contracts/message-store.stream.js";
+import { sample } from "../../support/effort.js";
 import { MemoryMessageStore } from "../../support/memory-store.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
@@ -79,7 +81,7 @@ function append(
 }
 
 describe("segments read as the memory twin does", () => {
-  it.each(Array.from({ length: 7 }, (_, seed) => seed))("seed %i", async (seed) => {
+  it.each(Array.from({ length: sample(2, 7) }, (_, seed) => seed))("seed %i", async (seed) => {
     const chance = new Chance(seed);
     const disk = new SimulatedDisk();
     const options = {
@@ -140,7 +142,7 @@ describe("segments read as the memory twin does", () => {
 });
 
 describe("retention leaves of every topic a suffix that keeps its limits", () => {
-  it.each(Array.from({ length: 4 }, (_, seed) => seed))("seed %i", async (seed) => {
+  it.each(Array.from({ length: sample(1, 4) }, (_, seed) => seed))("seed %i", async (seed) => {
     const chance = new Chance(seed);
     const disk = new SimulatedDisk();
     const options = {
@@ -200,7 +202,7 @@ describe("retention leaves of every topic a suffix that keeps its limits", () =>
 });
 
 describe("what is held stays of every topic, unless it was said to be lost", () => {
-  it.each(Array.from({ length: 6 }, (_, seed) => seed))("seed %i", async (seed) => {
+  it.each(Array.from({ length: sample(2, 6) }, (_, seed) => seed))("seed %i", async (seed) => {
     const chance = new Chance(seed);
     const disk = new SimulatedDisk();
     const options = { dir: "/d", disk, segmentBytes: 3_000 + chance.below(10_000), recentBytesMax: 0 };

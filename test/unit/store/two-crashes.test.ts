@@ -2,6 +2,7 @@
  * The process dies, and the start after it is cut short by a power loss: that start has removed nothing on the strength of a name that was
  * not on the disk yet. Every call of the first life with a part of the calls of the second.
  */
+
 import { describe, expect, it } from "vitest";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
@@ -10,6 +11,7 @@ import { Chance } from "../../sim/chance.js";
 import { MountedDisk } from "../../sim/sim-file-ports.js";
 import { SimFiles } from "../../sim/sim-files.js";
 import { soundMount } from "../../sim/sound-mount.js";
+import { sample } from "../../support/effort.js";
 
 const DIR = "/d";
 
@@ -154,9 +156,9 @@ describe("the process dies and then the power goes", PATIENCE, () => {
         await life.store.open(mark, topicOf);
       },
       0,
-      5,
+      sample(20, 5),
     );
-    expect(pairs).toBeGreaterThan(300);
+    expect(pairs).toBeGreaterThan(sample(75, 300));
   });
 
   it("while retention takes what is old", async () => {
@@ -171,8 +173,8 @@ describe("the process dies and then the power goes", PATIENCE, () => {
         }
       },
       Number.POSITIVE_INFINITY,
-      2,
+      sample(8, 2),
     );
-    expect(pairs).toBeGreaterThan(300);
+    expect(pairs).toBeGreaterThan(sample(75, 300));
   });
 });

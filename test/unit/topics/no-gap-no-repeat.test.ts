@@ -3,14 +3,16 @@
  * retention, deleted topics, sinks that act from within or throw. An outside checker, which knows only what was published and what
  * the sinks saw, verifies that each had every match in order, once, or was told of the gap, and nothing of topics deleted before.
  */
+
 import { expect, test } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { FilterSet } from "../../../src/topics/filter-set.js";
 import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../src/topics/subscriber.js";
+import { sample } from "../../support/effort.js";
 import { seededRandom } from "../../support/seeded-random.js";
 import { Bench, CountingEncoder, filterSet } from "./fan-out-bench.js";
 
-const SEEDS = 400;
+const SEEDS = sample(100, 400);
 const STEPS = 90;
 const NAMES = ["a/1", "a/2", "b/1", "b/2", "c", "a"];
 const SETS = [["a/1"], ["a/2"], ["#"], ["a/+"], ["a/1", "b/+"], ["c"], ["+/1"], ["b/#", "a/1"], ["a/#"], []];

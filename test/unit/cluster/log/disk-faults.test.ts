@@ -1,10 +1,12 @@
 /**
- * Every disk call of a log's life fails once, in every way; the log is then opened on what is left. Everything acknowledged must be
+ * Disk calls of a log's life fail once, in every way (the thorough run tries every call); the log is then opened on what is left. Everything acknowledged must be
  * there, and nothing else but the one call that was under way.
  */
+
 import { describe, expect, it } from "vitest";
 import { SegmentLog } from "../../../../cluster/log/segment-log.js";
 import { seededRandom } from "../../../../load/lib/support.js";
+import { sample } from "../../../support/effort.js";
 import { type FaultKind, SimulatedDisk } from "../../../support/simulated-disk.js";
 import { comparable, contentsOf, NOTHING, type Outcome, runScript, script } from "./log-scenario.js";
 
@@ -91,7 +93,8 @@ describe("a log whose Nth disk call fails", () => {
     const calls = await callsOfTheScript();
     expect(calls).toBeGreaterThan(100);
     let failures = 0;
-    for (let call = 1; call <= calls; call += 1) {
+    const step = sample(4, 1);
+    for (let call = 1; call <= calls; call += step) {
       const disk = new SimulatedDisk(seededRandom(call));
       disk.fault = { call, kind };
       const outcome = await live(disk);
@@ -102,11 +105,11 @@ describe("a log whose Nth disk call fails", () => {
       const left = then === "power loss" ? disk.afterPowerLoss() : disk.afterProcessDeath();
       await expectIntact(left, outcome, `call ${call}`);
     }
-    if (kind !== "short") expect(failures).toBeGreaterThan(calls / 3);
+    if (kind !== "short") expect(failures).toBeGreaterThan(calls / step / 3);
   });
 
   it("fails again while it recovers, and still loses nothing", { timeout: 60_000 }, async () => {
-    for (let seed = 1; seed <= 40; seed += 1) {
+    for (let seed = 1; seed <= sample(10, 40); seed += 1) {
       const random = seededRandom(seed);
       const disk = new SimulatedDisk(random);
       disk.fault = { call: 20 + Math.floor(random() * 150), kind: "freeze" };

@@ -3,10 +3,12 @@
  * knows what was published and subscribed and what the clients saw, holds the promises: QoS 1 at least once, first deliveries in order; QoS 2 exactly
  * once; no identifier that could stand for two messages, with so few of them that positions collide all the time.
  */
+
 import { expect, test, vi } from "vitest";
 import type { SubscriptionOptions } from "../../../../src/commands/command.js";
 import { limits } from "../../../../src/limits.js";
 import { filterMatches } from "../../../../src/topic-names/topic-name.js";
+import { sample } from "../../../support/effort.js";
 import { type Client, identifierOf, OWN, REPLACED, type Seen, World } from "./support/lives.js";
 import { options } from "./support/session.js";
 
@@ -19,7 +21,7 @@ vi.mock(import("../../../../src/limits.js"), async (original) => {
   return { ...real, limits };
 });
 
-const SEEDS = 100;
+const SEEDS = sample(25, 100);
 const STEPS = 160;
 const TOPICS = ["a", "b", "c/1", "c/2", "s"];
 const FILTERS = ["a", "b", "c/+", "#"];
