@@ -25,7 +25,7 @@ const OPTIONS = ["only", "silent", "devices", "burst", "calm", "rounds"];
 const PROBE_PERIOD_MS = 5;
 /** Time for the nodes to end the sessions of a crowd that left. */
 const SETTLE_MS = 2_000;
-const PHASE_MS_MAX = 120_000;
+const PHASE_MS_MAX = 180_000;
 
 interface Sample extends Verdict {
   readonly title: string;

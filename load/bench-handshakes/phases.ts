@@ -9,7 +9,7 @@ export type PhaseName = (typeof PHASES)[number];
 
 /** The node's 5 s for a handshake, and half a second to accept and close. */
 const SILENT_MS = 5_500;
-const TIMEOUT_MS = 90_000;
+const TIMEOUT_MS = 150_000;
 
 export interface Verdict {
   readonly text: string;

@@ -47,7 +47,7 @@ export interface CrowdReport {
 
 /** The default of MQTT.js, and the first pause of Paho. */
 const RETRY_MS = 1_000;
-const GIVE_UP_MS = 80_000;
+const GIVE_UP_MS = 140_000;
 
 const sockets = new Set<Socket>();
 /** The latest TLS session, by device. */

@@ -22,6 +22,8 @@ export const connectLimits = {
   admissionsPerSecond: 400,
   /** MQTT: the TLS port's part of that pace. An encrypted connection takes several times the processor time and memory of a plain one. */
   tlsAdmissionShare: 1 / 4,
+  /** MQTT: the time for answering a ClientHello that one turn of that pace covers. */
+  tlsAdmissionMs: 0.8,
   /** MQTT: a connection that ends within this time does not count against that pace. */
   briefConnectionMs: 10_000,
   /** For a PROXY header and a TLS handshake together, without the wait in the node's own queue. */

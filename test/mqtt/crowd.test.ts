@@ -48,6 +48,18 @@ it("while messages flow, as many as a node takes enter within a minute: the olde
 });
 
 it.each([
+  ["a quick one costs one turn", 2_000, 0.5, 50],
+  ["a slow one costs more in a long line", 2_000, 11, 40],
+  ["a slow one costs one turn in a short line", 480, 11, 50],
+])("of handshakes, %s", (_, count, turns, expected) => {
+  const { admission, entered, pass } = crowdOf(count, "tls");
+  pass(6_800, true);
+  expect(count - entered.length > 100).toBe(count > 1_000);
+  admission.charge(turns * limits.tlsAdmissionMs);
+  expect(Math.abs(pass(500, true) - expected)).toBeLessThanOrEqual(1);
+});
+
+it.each([
   ["plain", 400],
   ["tls", 100],
 ] as const)(

@@ -159,6 +159,18 @@ test("a ClientHello waits for its turn beyond the deadline, and one that was giv
   expect([queued.mock.calls.length, refused]).toEqual([6, ["tls_abandoned"]]);
 });
 
+test("the admission learns how long a handshake took", async () => {
+  const { clock, service, dial } = await openPorts(99, 400);
+  const queued = vi.spyOn(service.queue, "add");
+  vi.spyOn(service, "handshake").mockImplementation(() => clock.spend(3));
+  const charged = vi.spyOn(Admission.prototype, "charge");
+  onTestFinished(() => charged.mockRestore());
+  connectTls({ socket: dial(), host, ca: root.cert }).on("error", vi.fn());
+  await eventually(() => expect(queued).toHaveBeenCalled());
+  clock.turn();
+  await eventually(() => expect(charged).toHaveBeenCalledWith(3));
+});
+
 test("clients whose handshakes fail use up no turns", async () => {
   const { clock, refused, dial } = await openPorts(99, 0.01);
   for (let failed = 1; failed <= 8; failed += 1) {

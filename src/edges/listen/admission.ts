@@ -83,6 +83,11 @@ export class Admission {
     return cancel;
   }
 
+  /** In a long line a slow handshake uses further turns: a slow or busy machine then keeps as much time for connected clients as a fast one. */
+  charge(handshakeMs: number): void {
+    if (this.#line.size > LONG_LINE) this.#turns -= Math.max(0, handshakeMs / limits.tlsAdmissionMs - 1);
+  }
+
   /** A connection that ends soon gives its turn back. Clients that connect, publish and leave are no crowd, however many they are. */
   left(livedMs: number): void {
     if (livedMs > limits.briefConnectionMs) return;

@@ -144,11 +144,13 @@ export class Arrival implements HandshakeListener {
     const restMs = Math.max(0, Math.ceil(this.#dueMs - this.#to.clock.monotonicMs()));
     this.#step = "queue";
     this.#cancel?.();
+    const admission = this.#to.admissions?.tls;
     const queue = (): void => {
-      this.#cancel = tls.queue.add(this.#to.name, () => this.#begin(tls, restMs));
+      const begin = (): void => this.#begin(tls, restMs);
+      this.#cancel = tls.queue.add(this.#to.name, begin, (costMs) => admission?.charge(costMs));
     };
-    if (this.#to.admissions === undefined) queue();
-    else this.#cancelAdmission = this.#to.admissions.tls.add(queue);
+    if (admission === undefined) queue();
+    else this.#cancelAdmission = admission.add(queue);
   }
 
   #begin(tls: TlsService, restMs: number): void {

@@ -20,7 +20,7 @@ export class HandshakeQueue {
   }
 
   /** Runs `begin` in its turn. The time until the next tick counts as its cost, because Node reads the ClientHello there. */
-  add(lane: string, begin: () => void): Cancel {
+  add(lane: string, begin: () => void, onCost?: (costMs: number) => void): Cancel {
     const line = this.#lanes.get(lane) ?? new WaitingLine(this.#clock);
     this.#lanes.set(lane, line);
     if (!this.#isRunning) {
@@ -29,7 +29,7 @@ export class HandshakeQueue {
       this.#earn(0);
       this.#clock.soon(this.#turn);
     }
-    return line.add(begin);
+    return line.add(() => this.#run(begin, onCost));
   }
 
   #earn(creditMsMax: number): void {
@@ -49,25 +49,30 @@ export class HandshakeQueue {
       this.#clock.after(Math.ceil(-this.#creditMs), this.#turn);
       return;
     }
-    const begin = this.#next();
-    this.#isRunning = begin !== null;
-    if (begin === null) return;
+    const run = this.#next();
+    this.#isRunning = run !== null;
+    run?.();
+  }
+
+  #run(begin: () => void, onCost?: (costMs: number) => void): void {
     const startMs = this.#clock.monotonicMs();
     begin();
     process.nextTick(() => {
       // A pause of the whole process must not become a long debt.
-      this.#creditMs -= Math.min(this.#clock.monotonicMs() - startMs, 2 * limits.tlsTurnMsMax);
+      const costMs = Math.min(this.#clock.monotonicMs() - startMs, 2 * limits.tlsTurnMsMax);
+      this.#creditMs -= costMs;
+      onCost?.(costMs);
       this.#spend();
     });
   }
 
   #next(): (() => void) | null {
     for (const [lane, line] of this.#lanes) {
-      const begin = line.take();
-      if (begin === undefined) continue;
+      const run = line.take();
+      if (run === undefined) continue;
       this.#lanes.delete(lane);
       this.#lanes.set(lane, line);
-      return begin;
+      return run;
     }
     return null;
   }
