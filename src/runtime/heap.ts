@@ -8,7 +8,7 @@ const V8_DEFAULTS =
 /** A full collection would free nothing, so the heap grows by the most that V8 would choose itself. */
 const FOR_PLAIN = "--heap-growing-percent=300";
 /**
- * V8 counts 50 KiB outside the heap for each TLS connection. After 64 MiB of them it collects in a hurry, which stalls the thread for about
+ * V8 counts 50 KiB outside the heap for each TLS connection. After 64 MiB of them it collects in a hurry, in long steps over about
  * 200 ms. With 80% a collection begins before that, and the helper thread does the marking. Young objects are collected early and on this
  * thread alone: nearly all of them survive, and a helper that has no core makes the pause longer.
  */
