@@ -1,13 +1,17 @@
 /** A fixed range of simulated lives of three and five voters, in which every rule must hold. Longer runs: `npm run sim`. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
+import type { Size } from "./profile.js";
 import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./slice.js";
 
-test(
-  "three and five voters, which come and go: one history, one leader a term, no stale read, one state in the end",
-  async () => {
-    const results = [...(await runAll(3, sample(12, 40))), ...(await runAll(5, sample(4, 15)))];
-    const seeds = results.length;
+const many: readonly (readonly [Size, number])[] = [
+  [3, sample(12, 40)],
+  [5, 15],
+];
+test.each(many)(
+  "%i voters, who come and go: one history, one leader a term, no stale read, everybody the same in the end",
+  async (nodes, seeds) => {
+    const results = await runAll(nodes, seeds);
     expect(violations(results)).toEqual([]);
     expect(total(results, "crashes")).toBeGreaterThan(2 * seeds);
     expect(total(results, "publishes")).toBeGreaterThan(20 * seeds);

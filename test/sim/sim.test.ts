@@ -9,7 +9,7 @@ import { sample } from "../support/effort.js";
 import { run } from "./simulation.js";
 import { runAll, SLICE_TIMEOUT_MS, total, totalFaults, violations } from "./slice.js";
 
-const SEEDS = sample(30, 100);
+const SEEDS = sample(45, 100);
 /** What clients with sessions that end do in them: less often than that and nothing is shown of it. */
 const WAYS = [
   "sessions expired",
@@ -33,7 +33,7 @@ describe("lives from seeds", () => {
       expect(total(results, "crashes")).toBeGreaterThan(SEEDS);
       expect(total(results, "snapshots")).toBeGreaterThan(SEEDS);
       expect(total(results, "restores")).toBeGreaterThan(SEEDS / 6);
-      expect(totalFaults(results, "member added")).toBeGreaterThan(SEEDS / 15);
+      expect(totalFaults(results, "member added")).toBeGreaterThan(SEEDS / 10);
       expect(WAYS.filter((way) => total(results, way) < WAYS_MIN)).toEqual([]);
     },
     SLICE_TIMEOUT_MS,
