@@ -18,8 +18,23 @@ const APART = [
   // Holds the syntax trees of all sources, which every later garbage collection would walk.
   "test/tidy.test.ts",
 ];
+/** They type the commands of the manual into a shell, and most of their time is the start of programs: `npm run test:pages`. */
+const PAGES = [
+  "test/docs/{access,device-certificates,pages,recipes,tls-recipes}.test.ts",
+  "test/access/tokens-page.test.ts",
+  "test/backup/pages.test.ts",
+  "test/cli/manual.test.ts",
+];
 /** They need more than Node, and have commands of their own. */
 const ELSEWHERE = ["test/browser/**", "test/deploy/**", "test/install/**"];
+
+/** Tests make much garbage and run most code briefly, so V8 should collect and optimise later. Node 22 has no interrupt budget. */
+const V8_FLAGS = [
+  "--min-semi-space-size=32",
+  "--max-semi-space-size=64",
+  "--initial-old-space-size=1024",
+  ...(process.version.startsWith("v20.") ? ["--interrupt-budget=1000000"] : []),
+];
 
 export default defineConfig({
   resolve: {
@@ -43,11 +58,13 @@ export default defineConfig({
         test: {
           name: "together",
           isolate: false,
+          execArgv: V8_FLAGS,
           include: ["test/**/*.test.ts"],
-          exclude: [...ELSEWHERE, ...APART],
+          exclude: [...ELSEWHERE, ...APART, ...PAGES],
         },
       },
       { extends: true, test: { name: "apart", include: APART } },
+      { extends: true, plugins: [builtModules], test: { name: "pages", isolate: false, include: PAGES } },
     ],
   },
 });

@@ -28,8 +28,8 @@ const PAGES = ALL_PAGES.filter((page) => !hasOwnTest(page));
 /** What needs more than Node, or is this test itself. */
 const ELSEWHERE: readonly (readonly [command: RegExp, shownBy: string])[] = [
   [/^npm ci && npm start$/, "test/deploy/fresh-clone.test.ts (npm run test:deploy)"],
-  [/^npm ci && npm test$/, "this test run"],
-  [/^npm run build$/, "`npm test` has done it"],
+  [/^npm ci && npm test$/, ".ci/run"],
+  [/^npm run build$/, "`npm run test:pages` has done it"],
   [/^npm run check$/, ".ci/run"],
   [/^npm run (?!build|cluster)/, "test/deploy/campaigns.test.ts (npm run test:deploy)"],
   [/^docker compose /, "test/deploy/compose.test.ts (npm run test:deploy)"],
