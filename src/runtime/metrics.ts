@@ -1,6 +1,5 @@
 /**
- * Port and prom-client implementation of the numbers in GET /metrics. A name is `jangada_` + subject + unit, with `_total` for counters. Hot
- * paths hold a bound child, so that counting is one addition.
+ * Port and prom-client implementation of the numbers in GET /metrics. A name is `jangada_` + subject + unit, with `_total` for counters.
  */
 import { createHistogram, performance } from "node:perf_hooks";
 import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
@@ -119,21 +118,23 @@ export function createMetrics(): Metrics {
     new Counter({ name: `jangada_${name}_total`, help, labelNames, registers });
   const timing = (name: string, help: string): Histogram =>
     new Histogram({ name: `jangada_${name}_seconds`, help, buckets: LATENCY_BUCKETS, registers });
+  const sums = (name: string, help: string): ((edge: EdgeName) => Count) =>
+    sumsOf(`jangada_${name}_total`, help, registers);
   const perEdge = {
-    messagesIn: counter("messages_received", "Messages taken from publishers", ["edge"]),
-    bytesIn: counter("message_received_bytes", "Payload bytes taken from publishers", ["edge"]),
-    messagesOut: counter("messages_delivered", "Messages handed to subscribers' sockets", ["edge"]),
-    bytesOut: counter("message_delivered_bytes", "Bytes handed to subscribers' sockets", ["edge"]),
+    messagesIn: sums("messages_received", "Messages taken from publishers"),
+    bytesIn: sums("message_received_bytes", "Payload bytes taken from publishers"),
+    messagesOut: sums("messages_delivered", "Messages handed to subscribers' sockets"),
+    bytesOut: sums("message_delivered_bytes", "Bytes handed to subscribers' sockets"),
     connections: counter("connections_opened", "Connections opened", ["edge"]),
     refused: counter("refused", "Requests, packets and connections refused, by code", ["edge", "code"]),
     dropped: counter("messages_dropped", "Messages a subscriber did not get, by reason", ["edge", "reason"]),
   };
   return {
     edge: (edge) => ({
-      messagesIn: perEdge.messagesIn.labels(edge),
-      bytesIn: perEdge.bytesIn.labels(edge),
-      messagesOut: perEdge.messagesOut.labels(edge),
-      bytesOut: perEdge.bytesOut.labels(edge),
+      messagesIn: perEdge.messagesIn(edge),
+      bytesIn: perEdge.bytesIn(edge),
+      messagesOut: perEdge.messagesOut(edge),
+      bytesOut: perEdge.bytesOut(edge),
       connections: perEdge.connections.labels(edge),
       refused: (code) => perEdge.refused.labels(edge, code).inc(),
       dropped: (reason, messages) => perEdge.dropped.labels(edge, reason).inc(messages),
@@ -160,6 +161,32 @@ export function createMetrics(): Metrics {
     },
     expose: async () => ({ text: await registry.metrics(), contentType: registry.contentType }),
   };
+}
+
+class Sum implements Count {
+  /** `null` until the first count: a series appears with it, as prom-client's own do. */
+  total: number | null = null;
+
+  inc(by = 1): void {
+    this.total = (this.total ?? 0) + by;
+  }
+}
+
+/** A counter for each edge that is one addition. prom-client's hashes its labels at every count, twice for each subscriber in a flush. */
+function sumsOf(name: string, help: string, registers: Registry[]): (edge: EdgeName) => Count {
+  const sums = { mqtt: new Sum(), http: new Sum() };
+  new Counter({
+    name,
+    help,
+    labelNames: ["edge"],
+    registers,
+    collect() {
+      this.reset();
+      for (const [edge, { total }] of Object.entries(sums))
+        if (total !== null) this.labels(edge).inc(total);
+    },
+  });
+  return (edge) => sums[edge];
 }
 
 /** The metrics that are read at each scrape. */
