@@ -24,6 +24,7 @@ import { guardRoutes } from "./guarded-routes.js";
 import { addHistoryRoutes } from "./history.js";
 import { refuseUnread } from "./linger.js";
 import { addLoginRoutes } from "./login-routes.js";
+import type { RequestHead, WholeResponse } from "./messages.js";
 import { describeRoutes } from "./openapi.js";
 import { addOperatorRoutes } from "./ops.js";
 import { addOverviewRoute } from "./overview.js";
@@ -79,7 +80,11 @@ export class RouteTable {
   }
 }
 
-export type RequestHandler = (request: IncomingMessage, response: ServerResponse) => void;
+export interface App {
+  route(request: IncomingMessage, response: ServerResponse): void;
+  /** See `ShortcutOptions`. */
+  take(response: WholeResponse, body: Buffer): boolean;
+}
 
 /** Converts a thrown error, including fastify's own, into a problem. */
 function problemOfFastify(error: unknown): Problem {
@@ -248,7 +253,7 @@ function addPublishRoute(app: FastifyInstance, publish: PublishRoute): void {
 }
 
 /** Normalises `request.url` to the spelling that routes know; returns a problem if that fails. */
-function addressProblem(routes: RouteTable, request: IncomingMessage): Problem | null {
+function addressProblem(routes: RouteTable, request: RequestHead): Problem | null {
   try {
     request.url = withTopicInPath(routes.withoutSlashes(request.url ?? ""));
     return null;
@@ -257,7 +262,7 @@ function addressProblem(routes: RouteTable, request: IncomingMessage): Problem |
   }
 }
 
-export async function buildApp(context: HttpContext, streams: EventStreams): Promise<RequestHandler> {
+export async function buildApp(context: HttpContext, streams: EventStreams): Promise<App> {
   const app = createApp(context);
   await describeRoutes(app);
   const routes = addRequestHandling(app, context);
@@ -279,11 +284,16 @@ export async function buildApp(context: HttpContext, streams: EventStreams): Pro
   addWebSocketRoute(app);
   for (const path of addPageRoutes(app)) routes.add(["GET", "HEAD"], path);
   await app.ready();
-  return (request, response) => {
-    const isKnown = publish.isKnown(request);
-    const problem = originProblem(context, request) ?? (isKnown ? null : addressProblem(routes, request));
-    if (problem !== null) refuseUnread(context, request, response, problem);
-    else if (isKnown) publish.handle(request, response);
-    else app.routing(request, response);
+  const problemBeforeRoute = (request: RequestHead): Problem | null =>
+    originProblem(context, request) ?? (publish.isKnown(request) ? null : addressProblem(routes, request));
+  return {
+    route(request, response) {
+      const problem = problemBeforeRoute(request);
+      if (problem !== null) refuseUnread(context, request, response, problem);
+      else if (publish.isKnown(request)) publish.handle(request, response);
+      else app.routing(request, response);
+    },
+    take: (response, body) =>
+      !context.isStopping() && problemBeforeRoute(response.req) === null && publish.take(response, body),
   };
 }

@@ -2,12 +2,13 @@
  * Audit lines: the user, the address and the act. Query and body are left out, except for a route's notes, so no secret
  * is logged.
  */
-import type { IncomingMessage } from "node:http";
+
 import type { Login } from "../../access/model.js";
 import type { ErrorCode } from "../../errors.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import { SparingLog } from "../../runtime/sparing-log.js";
+import type { RequestHead } from "./messages.js";
 import { pathOf } from "./topic-path.js";
 
 /** Collectors cut long lines (Docker at 16 KiB), so a large import takes several. */
@@ -16,10 +17,7 @@ const FORWARDED_LENGTH_MAX = 256;
 
 export type Actor = Pick<Login, "user" | "issuer"> & { readonly by: Login["by"] | "cluster-secret" };
 
-function factsOf(
-  { headers, method, socket, url = "" }: IncomingMessage,
-  { user, by, issuer }: Actor,
-): object {
+function factsOf({ headers, method, socket, url = "" }: RequestHead, { user, by, issuer }: Actor): object {
   return {
     act: `${method} ${pathOf(url)}`,
     user,
@@ -34,7 +32,7 @@ function factsOf(
 export class Audit {
   readonly #logger: Logger;
   readonly #refusals: SparingLog;
-  readonly #notes = new WeakMap<IncomingMessage, readonly string[]>();
+  readonly #notes = new WeakMap<RequestHead, readonly string[]>();
 
   constructor(logger: Logger, clock: Clock) {
     this.#logger = logger.audit ?? logger;
@@ -42,12 +40,12 @@ export class Audit {
   }
 
   /** The changes that a request asks for, where its method and path do not tell. */
-  note(request: IncomingMessage, changes: readonly string[]): void {
+  note(request: RequestHead, changes: readonly string[]): void {
     this.#notes.set(request, changes);
   }
 
   /** Gives the function that writes the line of an act. The address is taken now: the client may be gone by then. */
-  begin(request: IncomingMessage, actor: Actor): (outcome: "done" | ErrorCode) => void {
+  begin(request: RequestHead, actor: Actor): (outcome: "done" | ErrorCode) => void {
     const facts = factsOf(request, actor);
     return (outcome) => {
       const all = this.#notes.get(request) ?? [];
@@ -57,7 +55,7 @@ export class Audit {
   }
 
   /** One line a minute for each address, user and code. */
-  refused(request: IncomingMessage, actor: Actor, outcome: ErrorCode): void {
+  refused(request: RequestHead, actor: Actor, outcome: ErrorCode): void {
     const kind = `${request.socket.remoteAddress} ${outcome} ${actor.user}`;
     this.#refusals.warn(kind, { ...factsOf(request, actor), outcome }, "audit");
   }

@@ -26,8 +26,10 @@ export interface Connections {
   begun(response: ServerResponse): ServerResponse | undefined;
   /** Releases a connection for an upgrade; false if an earlier response is unfinished and could never be sent. */
   release(socket: Socket): boolean;
+  /** Whether the connection has had a request, and all its responses are sent. */
+  hasAnswered(socket: Socket): boolean;
   /** Closes idle connections, and others as soon as their complete last response is sent. */
-  closeIdle(): void;
+  closeIdle(isSpared: (socket: Socket) => boolean): void;
 }
 
 /** The problem for an error or a timeout of Node's HTTP parser. */
@@ -127,8 +129,10 @@ export function trackConnections(server: Server, options: ConnectionOptions): Co
       sockets.delete(socket);
       return newest.get(socket)?.writableFinished ?? true;
     },
-    closeIdle: () => {
+    hasAnswered: (socket) => newest.get(socket)?.writableFinished === true,
+    closeIdle: (isSpared) => {
       for (const socket of sockets) {
+        if (isSpared(socket)) continue;
         const response = newest.get(socket);
         if (response === undefined || response.writableFinished) socket.destroy();
         else if (response.writableEnded) closeBehind(socket, response);

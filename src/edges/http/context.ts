@@ -1,5 +1,5 @@
 /** The dependencies and helpers that all routes share. */
-import type { IncomingMessage, ServerResponse } from "node:http";
+import type { IncomingMessage } from "node:http";
 import type { Rights } from "../../access/rights.js";
 import type { Broker, DiskNotice } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
@@ -18,6 +18,7 @@ import { challengeFor } from "./access/headers.js";
 import type { AnswerBudget } from "./answer-budget.js";
 import type { Audit } from "./audit.js";
 import type { BodyReader } from "./body.js";
+import type { RequestHead, WholeResponse } from "./messages.js";
 import type { Cors, CorsHeaders, HostNames } from "./origins.js";
 import { type Problem, problemOf, sendProblem } from "./problem.js";
 
@@ -85,7 +86,7 @@ export function isReading(method: string | undefined): boolean {
  */
 export function originProblem(
   { cors, hostNames }: Pick<HttpContext, "cors" | "hostNames">,
-  { headers, method }: IncomingMessage,
+  { headers, method }: RequestHead,
   isChange = !isReading(method),
 ): Problem | null {
   if (!hostNames.has(headers.host)) return MISDIRECTED;
@@ -93,13 +94,13 @@ export function originProblem(
 }
 
 /** The headers of a refusal that depend on the client. */
-export function refusalHeaders(cors: Cors, { headers }: IncomingMessage, { status }: Problem): CorsHeaders {
+export function refusalHeaders(cors: Cors, { headers }: RequestHead, { status }: Problem): CorsHeaders {
   const extra = cors.headersFor(headers.origin);
   return status === 401 ? { ...extra, "WWW-Authenticate": challengeFor(headers) } : extra;
 }
 
 /** Refuses a request: counts it and sends the problem. */
-export function refuse(context: HttpContext, response: ServerResponse, problem: Problem): void {
+export function refuse(context: HttpContext, response: WholeResponse, problem: Problem): void {
   context.metrics.refused(problem.code);
   sendProblem(response, problem, refusalHeaders(context.cors, response.req, problem));
 }

@@ -15,6 +15,7 @@ import { refuseUnread } from "./linger.js";
 import { Cors, HostNames } from "./origins.js";
 import { type Problem, problemBytes, problemOf } from "./problem.js";
 import type { HttpEdgeOptions } from "./server.js";
+import { type ShortcutOptions, Shortcuts } from "./shortcut.js";
 import { refuseUpgrade, ServerRequest } from "./websocket.js";
 
 export type HttpListenerOptions = Pick<
@@ -40,6 +41,8 @@ export type HttpListenerOptions = Pick<
 export interface Service {
   /** `before` is the previous response on the same connection. */
   answer(request: IncomingMessage, response: ServerResponse, before: ServerResponse | undefined): void;
+  /** See `ShortcutOptions`. */
+  readonly take: ShortcutOptions["take"];
   /** Takes a request that asks for an upgrade, and its connection; `head` are the bytes behind it. */
   upgrade(request: IncomingMessage, head: Buffer): void;
 }
@@ -56,6 +59,7 @@ export class HttpListener {
   readonly server: Server;
   readonly connections: Connections;
   readonly #ports: Ports;
+  readonly #shortcuts: Shortcuts;
   readonly #options: HttpListenerOptions;
   #address: Promise<string> | null = null;
   #service: Service;
@@ -71,6 +75,12 @@ export class HttpListener {
       maxHeaderSize: limits.headerBytesMax,
     });
     this.connections = trackConnections(this.server, options);
+    this.#shortcuts = new Shortcuts({
+      clock: options.clock,
+      hasAnswered: this.connections.hasAnswered,
+      take: (response, body) => this.#service.take(response, body),
+    });
+    this.server.on("connection", (socket) => this.#shortcuts.open(socket));
     this.#ports = new Ports({
       ...options,
       name: "HTTP",
@@ -126,6 +136,11 @@ export class HttpListener {
     void this.#ports.close();
   }
 
+  /** Closes the connections on which no request is being answered. */
+  closeIdle(): void {
+    this.connections.closeIdle((socket) => this.#shortcuts.isAnswering(socket));
+  }
+
   /** Resolves when the last connection is gone. */
   async ended(): Promise<void> {
     await this.#ports.close();
@@ -161,6 +176,7 @@ function whileStarting(context: HttpListenerOptions & Pick<HttpContext, "cors">)
         response.writeHead(200, { ...cors, "Content-Type": "application/json; charset=utf-8" }).end(ALIVE);
       }
     },
+    take: () => false,
     upgrade: (request) => refuseUpgrade(context, request, problemFor(request)),
   };
 }

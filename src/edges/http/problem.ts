@@ -1,7 +1,8 @@
 /** Errors as `application/problem+json` (RFC 9457). Each code has one status; stacks, paths and causes go only to the log. */
-import { type ServerResponse, STATUS_CODES } from "node:http";
+import { STATUS_CODES } from "node:http";
 import { ERROR_CODES, type ErrorCode, JangadaError } from "../../errors.js";
 import { ACCEPTED_CODINGS, UnknownCoding } from "./content-coding.js";
+import type { WholeResponse } from "./messages.js";
 
 /** The status of every code. 429 and 503 mean that waiting helps. */
 export const STATUS_BY_CODE = {
@@ -95,7 +96,7 @@ export function problemOfError(error: unknown): Problem {
 
 /** Sends a problem on a response of which nothing was sent yet; `extra` are headers such as CORS. */
 export function sendProblem(
-  response: ServerResponse,
+  response: WholeResponse,
   problem: Problem,
   extra: Readonly<Record<string, string>> = {},
 ): void {

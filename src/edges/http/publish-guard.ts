@@ -2,16 +2,16 @@
  * Admits a publish before its body is read. A publish that waits, for its login or for its user's rate, holds no body in memory, and the publishes
  * behind it on its connection keep their order.
  */
-import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { type Login, NO_LOGIN } from "../../access/model.js";
 import { JangadaError } from "../../errors.js";
 import { hasRates } from "../../security/usage.js";
 import { assertMet, isRefusal } from "./access/requirement.js";
 import type { HttpContext } from "./context.js";
+import type { RequestHead } from "./messages.js";
 
 export interface AskedPublish {
-  readonly request: IncomingMessage;
+  readonly request: RequestHead;
   readonly topic: string;
   /** Charged in advance, with one message; `confirm` charges the rest. */
   readonly expectedBytes: number;
@@ -85,7 +85,7 @@ export class PublishGuard {
     return login;
   }
 
-  async #logIn(request: IncomingMessage, topic: string): Promise<Login> {
+  async #logIn(request: RequestHead, topic: string): Promise<Login> {
     const { audit, gate, guard } = this.#context;
     try {
       return await guard.admit(request, (login) => {

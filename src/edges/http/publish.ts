@@ -1,5 +1,5 @@
 /**
- * POST /topics/:topic/messages, from Node's request to Node's response: the body is the payload as it came, the answer is one
+ * POST /topics/:topic/messages, from Node's server or from the shortcut: the body is the payload as it came, the answer is one
  * hand-built string, and nothing in between is parsed, validated by schema or copied. fastify only routes a new URL.
  * POST /topics/:topic/records is a batch whose lines are parsed (records.ts).
  */
@@ -16,83 +16,13 @@ import { isPrintable } from "../../topic-names/topic-name.js";
 import { announcedLength, sendContinue } from "./body.js";
 import { type HttpContext, refuse } from "./context.js";
 import { refuseUnread } from "./linger.js";
+import type { RequestHead, WholeResponse } from "./messages.js";
 import { isUtf16, splitLines } from "./ndjson.js";
 import { type Problem, problemOf, problemOfError } from "./problem.js";
 import { propertiesOf } from "./properties.js";
 import { type AskedPublish, PublishGuard } from "./publish-guard.js";
-import { Query } from "./query.js";
+import { type PublishTarget, PublishTargets, publishTargetOf } from "./publish-target.js";
 import { contentOfRecord, type MessageContent } from "./records.js";
-import { topicNameOf } from "./topic-path.js";
-
-/** The longest time to live that MQTT 5 can express (Message Expiry Interval, 3.3.2.3.3). */
-const EXPIRES_SECONDS_MAX = 4_294_967_295;
-const TARGETS_MAX = 4_096;
-/** Longer URLs are not cached, which bounds the cache's memory. */
-const TARGET_LENGTH_MAX = 512;
-
-export interface PublishTarget {
-  readonly name: string;
-  /** The name as JSON. */
-  readonly json: string;
-  /** Whether `json` has as many bytes as characters. */
-  readonly isAscii: boolean;
-  readonly retain: boolean;
-  /** 0 for never. */
-  readonly expiresSeconds: number;
-  readonly qos: 0 | 1 | 2;
-  /** False for `?ack=none`: answered as soon as it is queued. */
-  readonly acknowledged: boolean;
-}
-
-function qosOf(query: Query): 0 | 1 | 2 {
-  const qos = query.integer("qos", 0, 2);
-  return qos === 0 || qos === 2 ? qos : 1;
-}
-
-function isAcknowledged(query: Query): boolean {
-  const ack = query.one("ack");
-  if (ack !== undefined && ack !== "none") {
-    throw new JangadaError("invalid_request", "?ack= is either none or left out");
-  }
-  return ack === undefined;
-}
-
-/** Works out a target. Throws `invalid_topic` or `invalid_request`. */
-export function publishTargetOf(url: string): PublishTarget {
-  const name = topicNameOf(url);
-  const query = new Query(url);
-  const json = JSON.stringify(name);
-  return {
-    name,
-    json,
-    isAscii: Buffer.byteLength(json) === json.length,
-    retain: query.flag("retain"),
-    expiresSeconds: query.integer("expires", 1, EXPIRES_SECONDS_MAX) ?? 0,
-    qos: qosOf(query),
-    acknowledged: isAcknowledged(query),
-  };
-}
-
-/** Caches validated targets by URL, because publishers repeat them. */
-export class PublishTargets {
-  readonly #known = new Map<string, PublishTarget>();
-
-  has(url: string): boolean {
-    return this.#known.has(url);
-  }
-
-  /** The target of a request. Throws `invalid_topic` or `invalid_request`. */
-  of(url: string): PublishTarget {
-    const known = this.#known.get(url);
-    if (known !== undefined) return known;
-    const target = publishTargetOf(url);
-    if (url.length <= TARGET_LENGTH_MAX) {
-      if (this.#known.size >= TARGETS_MAX) this.#known.clear();
-      this.#known.set(url, target);
-    }
-    return target;
-  }
-}
 
 const NDJSON = /^application\/x-ndjson\s*(?:;|$)/i;
 /** Lines get no content type: checking for JSON would add half to the cost of publishing them. */
@@ -113,8 +43,14 @@ interface Head {
 
 /** A publish in progress. */
 interface Exchange extends AskedPublish {
-  readonly response: ServerResponse;
+  readonly response: WholeResponse;
   readonly head: Head;
+}
+
+/** A publish whose body has not been read. */
+interface UnreadExchange extends Exchange {
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
 }
 
 const BEYOND_ASCII = /[^\0-\x7f]/;
@@ -141,7 +77,7 @@ function checkedContentType(header: string): string {
   return contentType;
 }
 
-function checkedKey(request: IncomingMessage): string | undefined {
+function checkedKey(request: RequestHead | IncomingMessage): string | undefined {
   const key = request.headers["idempotency-key"];
   if (key === undefined) return undefined;
   if (typeof key !== "string" || key.length === 0 || key.length > limits.idempotencyKeyBytesMax) {
@@ -149,7 +85,8 @@ function checkedKey(request: IncomingMessage): string | undefined {
     throw new JangadaError("invalid_request", `Idempotency-Key has ${bounds}`);
   }
   // Node joins repeated headers with a comma, but a single key may contain one too.
-  if (key.includes(",") && request.headersDistinct["idempotency-key"]?.length !== 1) {
+  const isJoined = key.includes(",") && "headersDistinct" in request;
+  if (isJoined && request.headersDistinct["idempotency-key"]?.length !== 1) {
     throw new JangadaError("invalid_request", "Idempotency-Key is given once");
   }
   return key;
@@ -204,7 +141,7 @@ export class PublishRoute {
   }
 
   /** Whether the router has led this very URL to POST /topics/:topic/messages before, and so need not be asked again. */
-  isKnown({ method, url = "" }: IncomingMessage): boolean {
+  isKnown({ method, url = "" }: RequestHead): boolean {
     return method === "POST" && this.#targets.has(url);
   }
 
@@ -223,7 +160,24 @@ export class PublishRoute {
     }
   }
 
-  #readLater(exchange: Exchange): void {
+  /** Serves a publish to a known URL that came with its body. Returns false, having done nothing, if it has to wait or has a bad header. */
+  take(response: WholeResponse, body: Buffer): boolean {
+    const request = response.req;
+    if (!this.isKnown(request) || body.length > this.#context.payloadBytesMax) return false;
+    let head: Head;
+    try {
+      head = this.#headOf(request, false);
+    } catch {
+      return false;
+    }
+    const expectedBytes = head.isBatch ? 0 : body.length;
+    const exchange = { request, response, head, topic: head.target.name, expectedBytes };
+    const login = this.#guard.admitNow(exchange);
+    if (login !== undefined) this.#publish(exchange, login, body);
+    return login !== undefined;
+  }
+
+  #readLater(exchange: UnreadExchange): void {
     this.#guard.admitLater(
       exchange,
       (login) => new Promise((over) => this.#read(exchange, login, over)),
@@ -232,7 +186,7 @@ export class PublishRoute {
   }
 
   /** Calls `over` when the publish is submitted or refused. */
-  #read(exchange: Exchange, login: Login, over?: () => void): void {
+  #read(exchange: UnreadExchange, login: Login, over?: () => void): void {
     const { request, response, head } = exchange;
     const bytesMax = head.isBatch ? limits.batchBytesMax : this.#context.payloadBytesMax;
     this.#context.bodies.read(
@@ -254,7 +208,7 @@ export class PublishRoute {
     sendContinue(request, response, bytesMax);
   }
 
-  #headOf(request: IncomingMessage, hasRecords: boolean): Head {
+  #headOf(request: RequestHead, hasRecords: boolean): Head {
     const { url = "" } = request;
     const target = hasRecords ? publishTargetOf(url) : this.#targets.of(url);
     const contentType = hasRecords ? RECORDS_TYPE : this.#contentTypeOf(request);
@@ -269,7 +223,7 @@ export class PublishRoute {
     };
   }
 
-  #contentTypeOf({ headers }: IncomingMessage): string {
+  #contentTypeOf({ headers }: RequestHead): string {
     const header = headers["content-type"] ?? "";
     if (header !== this.#lastType.header) this.#lastType = { header, checked: checkedContentType(header) };
     return this.#lastType.checked;
@@ -352,7 +306,8 @@ export class PublishRoute {
     }
     if (!exchange.head.target.acknowledged) return;
     const text = answerText(this.#context, exchange.head, result);
-    this.#send(exchange, 201, text, result.replayed);
+    // By then the log has begun to write the next batch, so the disk works while the answers are sent.
+    process.nextTick(() => this.#send(exchange, 201, text, result.replayed));
   }
 
   #send({ request, response, head }: Exchange, status: number, text: string, replayed: boolean): void {

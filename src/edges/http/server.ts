@@ -105,7 +105,7 @@ class NodeHttpEdge implements HttpEdge {
 
   async start(): Promise<string> {
     const { clock, cors, metrics } = this.#context;
-    const route = await buildApp(this.#context, this.#streams);
+    const { route, take } = await buildApp(this.#context, this.#streams);
     const answer: Service["answer"] = (request, response, before) => {
       if (this.#isStopping) response.shouldKeepAlive = false;
       if (this.#listener.connections.isRefused(request.socket)) {
@@ -118,7 +118,11 @@ class NodeHttpEdge implements HttpEdge {
         refuseWaiting(clock, response, TOO_MANY_WAIT, cors.headersFor(request.headers.origin));
       }
     };
-    this.#listener.handOver({ answer, upgrade: (request, head) => this.#webSockets.upgrade(request, head) });
+    this.#listener.handOver({
+      answer,
+      take,
+      upgrade: (request, head) => this.#webSockets.upgrade(request, head),
+    });
     return this.#listener.open();
   }
 
@@ -132,7 +136,7 @@ class NodeHttpEdge implements HttpEdge {
     this.#streams.close();
     this.#webSockets.close();
     const { clock } = this.#context;
-    const closeUnused = (): void => this.#listener.connections.closeIdle();
+    const closeUnused = (): void => this.#listener.closeIdle();
     const cancelPoll = clock.every(STOP_POLL_MS, closeUnused);
     const cancelGrace = clock.after(STOP_GRACE_MS, () => {
       this.#webSockets.terminate();

@@ -1,4 +1,5 @@
 /** Finds the login of a request and judges it. A permitted request on a connection that has logged in before needs no promise and no hash. */
+
 import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../../access/model.js";
@@ -11,6 +12,8 @@ import type { Credentials } from "../../../security/credentials.js";
 import type { Gate } from "../../../security/gate.js";
 import { cookieName, cookieValue, credentialsOf } from "./headers.js";
 import { assertMet, isRefusal } from "./requirement.js";
+
+type Request = Pick<IncomingMessage, "headers" | "socket">;
 
 interface GuardOptions {
   readonly broker: Broker;
@@ -38,7 +41,7 @@ export class Guard {
   }
 
   /** The login of a request where nothing has to be verified. It may have ended since; then it has no rights. */
-  knownLogin(request: IncomingMessage): Login | undefined {
+  knownLogin(request: Request): Login | undefined {
     if (this.#context.gate.isOpen) return OPEN_LOGIN;
     const header = this.#headerOf(request);
     if (header === "") return NO_LOGIN;
@@ -47,7 +50,7 @@ export class Guard {
   }
 
   /** Logs the request in and returns `judge(login)`. `judge` throws to refuse, and may then be called again with newer rules. */
-  admit<Result>(request: IncomingMessage, judge: (login: Login) => Result): Promise<Result> {
+  admit<Result>(request: Request, judge: (login: Login) => Result): Promise<Result> {
     return this.#withFreshRules(async () => judge(await this.#logIn(request)));
   }
 
@@ -85,7 +88,7 @@ export class Guard {
     });
   }
 
-  #headerOf({ headers, socket }: IncomingMessage): string {
+  #headerOf({ headers, socket }: Request): string {
     const { authorization = "", cookie } = headers;
     if (authorization !== "") return authorization;
     // A browser sends both unasked, also for the pages of other sites.
@@ -93,7 +96,7 @@ export class Guard {
     return unasked !== "" && this.#context.cors.takesCookies(headers) ? unasked : "";
   }
 
-  async #logIn(request: IncomingMessage): Promise<Login> {
+  async #logIn(request: Request): Promise<Login> {
     const { gate } = this.#context;
     const known = this.knownLogin(request);
     if (known !== undefined && (known === NO_LOGIN || gate.admits(known))) return known;

@@ -1,0 +1,97 @@
+import { createServer } from "node:http";
+import { Duplex } from "node:stream";
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { readWholePost } from "../../../src/edges/http/whole-post.js";
+import { sample } from "../../support/effort.js";
+
+const post = (...lines: string[]): string =>
+  ["POST /a?b HTTP/1.1", "Host: x", "Content-Length: 2", ...lines, "", "hi"].join("\r\n");
+const read = (text: string) => readWholePost(Buffer.from(text, "latin1"));
+
+it("reads target, headers and body", () => {
+  expect(read(post("connection: Keep-Alive", "X-Two: a: b"))).toEqual({
+    url: "/a?b",
+    headers: { host: "x", "content-length": "2", connection: "Keep-Alive", "x-two": "a: b" },
+    body: Buffer.from("hi"),
+  });
+});
+
+it.each([
+  ["a part of the head", post().slice(0, 30)],
+  ["a part of the body", post().slice(0, -1)],
+  ["a byte behind the body", `${post()}P`],
+  ["a second request", post() + post()],
+  ["another method", post().replace("POST", "PUT")],
+  ["HTTP/1.0", post().replace("1.1", "1.0")],
+  ["an absolute target", post().replace("/a", "http://x/a")],
+  ["no Host", post().replace("Host", "Guest")],
+  ["no length", post().replace("Content-Length", "Length")],
+  ["a length with a sign", post().replace(": 2", ": +2")],
+  ["two lengths", post("content-length: 2")],
+  ["any header twice", post("A: 1", "a: 2")],
+  ["chunks", post("Transfer-Encoding: chunked")],
+  ["a space before the colon", post("Transfer-Encoding : chunked")],
+  ["a bare line feed", post("A: b\nTransfer-Encoding: chunked")],
+  ["a folded line", post("A: b", " c")],
+  ["a byte beyond ASCII", post("A: \xe4")],
+  ["compression", post("Content-Encoding: gzip")],
+  ["an expectation", post("Expect: 100-continue")],
+  ["an upgrade", post("Upgrade: h2c")],
+  ["the connection's last request", post("Connection: close")],
+  ["the same as some proxies say it", post("Proxy-Connection: close")],
+  ["a long head", post(`A: ${"b".repeat(9_000)}`)],
+])("leaves %s to Node", (_name, text) => {
+  expect(read(text)).toBeNull();
+});
+
+/** The requests that Node's server finds in the text, or its error. */
+async function readByNode(text: string): Promise<unknown[]> {
+  const found: unknown[] = [];
+  const server = createServer((request, response) => {
+    const one = { url: request.url, headers: { ...request.headers }, body: Buffer.alloc(0) };
+    found.push(response.shouldKeepAlive ? one : "the last");
+    request.on("data", (chunk) => Object.assign(one, { body: Buffer.concat([one.body, chunk]) }));
+  });
+  server.on("clientError", (error) => found.push(error));
+  const stream = new Duplex({ read() {}, write: (_chunk, _encoding, done) => done() });
+  server.emit("connection", stream);
+  stream.push(Buffer.from(text, "latin1"));
+  await new Promise(setImmediate);
+  stream.destroy();
+  return found;
+}
+
+it("agrees with Node's parser on every chunk that it reads, and on where the next request begins", async () => {
+  const piece = fc.oneof(
+    fc.constantFrom(
+      "",
+      " ",
+      "\t",
+      "\r",
+      "\n",
+      "\r\n",
+      ":",
+      ",",
+      "0",
+      "\r\nA: b",
+      "\r\nCookie: c",
+      "\r\n\r\n",
+    ),
+    fc.integer({ min: 0, max: 255 }).map((code) => String.fromCharCode(code)),
+  );
+  const whole = post("Connection: keep-alive", "Content-Type: a/b; c=d", "Idempotency-Key: k");
+  const edit = fc.tuple(fc.nat(whole.length), fc.nat(1), piece);
+  let accepted = 0;
+  await fc.assert(
+    fc.asyncProperty(fc.array(edit, { minLength: 1, maxLength: 3 }), async (edits) => {
+      const text = edits.reduce((so, [at, cut, put]) => so.slice(0, at) + put + so.slice(at + cut), whole);
+      const ours = read(text);
+      if (ours === null) return;
+      accepted += 1;
+      expect(await readByNode(text + post())).toEqual([ours, read(post())]);
+    }),
+    { seed: 1, numRuns: sample(3_000, 200_000) },
+  );
+  expect(accepted).toBeGreaterThan(100);
+});
