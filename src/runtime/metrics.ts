@@ -182,8 +182,7 @@ function sumsOf(name: string, help: string, registers: Registry[]): (edge: EdgeN
     registers,
     collect() {
       this.reset();
-      for (const [edge, { total }] of Object.entries(sums))
-        if (total !== null) this.labels(edge).inc(total);
+      for (const [edge, { total }] of Object.entries(sums)) if (total !== null) this.labels(edge).inc(total);
     },
   });
   return (edge) => sums[edge];
