@@ -154,6 +154,42 @@ it("a publish does not overtake one that Node has not answered yet", async () =>
   expect((await answers(2)).map(({ body }) => JSON.parse(body).topic)).toEqual(["new", "a"]);
 });
 
+const CHUNKED = `POST ${PATH} HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nc\r\n0\r\n\r\n`;
+
+it.each([
+  ["a body, then none", [post("b"), post("")], ["b", ""]],
+  ["chunks, then a length", [CHUNKED, post("b")], ["c", "b"]],
+  ["all three", [post("a"), CHUNKED, post(""), post("b"), post("")], ["a", "c", "", "b", ""]],
+])("publishes in one packet are stored in their order: %s", async (_name, requests, expected) => {
+  const { raw, answers, payloads } = await begin();
+  raw.send(requests.join(""));
+  await answers(requests.length);
+  expect(payloads().slice(1)).toEqual(expected);
+});
+
+it("a publish that is answered at once gets its answer before the malformed bytes behind it", async () => {
+  const { raw, ask } = await begin();
+  const publish = post("x", {}, `${PATH}?ack=none`);
+  await ask(publish);
+  const text = await raw.send(`${publish}garbage\r\n\r\n`).closed();
+  expect(parsedResponse(text).status).toBe(202);
+});
+
+it("a client that closes its side while its answers wait unread gets them all", async () => {
+  const { host, raw } = await begin();
+  const get = (path: string): string => `GET ${path} HTTP/1.1\r\nHost: x\r\n\r\n`;
+  const isRead = async () => {
+    for (let turn = 0; turn < 3; turn += 1) await fetch(`${host.url}/healthz`);
+  };
+  raw.socket.pause();
+  raw.send(get("/openapi.json").repeat(50));
+  await isRead();
+  raw.socket.end(get("/healthz"));
+  await isRead();
+  raw.socket.resume();
+  expect((await raw.closed()).match(/HTTP\/1\.1 200 /g)).toHaveLength(51);
+});
+
 it("an edge that stops answers the publish that it has taken, and then closes", async () => {
   const { host, raw, payloads } = await begin();
   const commit = host.broker.holdCommits();

@@ -74,8 +74,11 @@ function refuseStalledAndMalformed(
     socket.end(problemBytes(problem), () => socket.destroy());
   };
   server.on("clientError", (error: NodeJS.ErrnoException, socket) => {
-    if (error.code === "ECONNRESET" || !socket.writable || isBusy(newest.get(socket))) socket.destroy();
-    else refuse(socket, problemOfClientError(error.code));
+    // A request before the error in the same chunk reads its body first.
+    process.nextTick(() => {
+      if (error.code === "ECONNRESET" || !socket.writable || isBusy(newest.get(socket))) socket.destroy();
+      else refuse(socket, problemOfClientError(error.code));
+    });
   });
   // Node's timeout covers the whole request, even one that makes progress.
   server.requestTimeout = 0;

@@ -152,7 +152,8 @@ export class PublishRoute {
       const length = announcedLength(request) ?? 0;
       const expectedBytes = head.isBatch || length > this.#context.payloadBytesMax ? 0 : length;
       const exchange = { request, response, head, topic: head.target.name, expectedBytes };
-      const login = this.#guard.admitNow(exchange);
+      // A pipelined publish stands in line: the body of the one before it may be unread, and an empty body needs no reading.
+      const login = response.socket === null ? undefined : this.#guard.admitNow(exchange);
       if (login === undefined) this.#readLater(exchange);
       else this.#read(exchange, login);
     } catch (error) {

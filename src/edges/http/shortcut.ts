@@ -36,10 +36,9 @@ export class Shortcuts {
     return this.#answering.has(socket);
   }
 
-  /** Takes a socket that was just given to Node's HTTP server, whose listener for `data` is therefore the last. */
+  /** Takes a socket that was just given to Node's HTTP server, whose listeners are therefore the last. */
   open(socket: Socket): void {
-    const parse = socket.listeners("data").at(-1) as ChunkListener | undefined;
-    if (parse === undefined) return;
+    const parse = socket.listeners("data").at(-1) as ChunkListener;
     const leave = (): Socket => socket.on("data", parse).off("data", read);
     const read: ChunkListener = (chunk) => {
       if (this.#answering.has(socket)) {
@@ -54,6 +53,7 @@ export class Shortcuts {
       parse(chunk);
     };
     socket.on("data", read).off("data", parse);
+    endAfterPause(socket, () => socket.listeners("data").some((one) => one === read || one === parse));
   }
 
   #take(request: RequestHead, body: Buffer): boolean {
@@ -81,6 +81,20 @@ export class Shortcuts {
       this.#date = { second, line: `Date: ${new Date(second * 1_000).toUTCString()}\r\n` };
     return this.#date.line;
   }
+}
+
+/**
+ * Node's server pauses a client that leaves its answers unread, and drops these answers when the input ends. A socket with a listener for
+ * `data` reports that end even during the pause, so the report waits. After an upgrade (`isHttp` is false) the server must not hear of it.
+ */
+function endAfterPause(socket: Socket, isHttp: () => boolean): void {
+  const tellServer = socket.listeners("end").at(-1) as () => void;
+  const ended = (): void => {
+    if (socket.destroyed || !isHttp()) return;
+    if (socket.isPaused()) socket.once("resume", () => setImmediate(ended));
+    else tellServer();
+  };
+  socket.off("end", tellServer).on("end", ended);
 }
 
 type Send = (socket: Socket, head: string, body: string, isLast: boolean) => void;
