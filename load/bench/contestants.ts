@@ -19,7 +19,7 @@ const START_MS = 60_000;
 
 /** The contestants' names on the command line. */
 export const KEYS = [
-  ...(["jangada", "follower", "bare", "naive", "mosquitto", "mochi", "aedes"] as const),
+  ...(["jangada", "follower", "bare", "floor", "naive", "mosquitto", "mochi", "aedes"] as const),
   ...(["etcd", "nats", "nats-always", "redis", "rabbitmq"] as const),
 ];
 
@@ -92,9 +92,13 @@ export class Group {
     return server;
   }
 
-  /** Starts a program of load/ on the server's core; resolves with the fields of its ready line. */
-  async script(file: string, env: Record<string, string> = {}): Promise<Record<string, string>> {
-    const child = await this.spawn(process.execPath, [builtFile("load", file)], { cpu: SERVER_CPU, env });
+  /** Starts a program of load/, by default on the server's core; resolves with the fields of its ready line. */
+  async script(
+    file: string,
+    env: Record<string, string> = {},
+    where: SpawnOptions = { cpu: SERVER_CPU },
+  ): Promise<Record<string, string>> {
+    const child = await this.spawn(process.execPath, [builtFile("load", file)], { ...where, env });
     const ready = (line: string): string | undefined =>
       line.startsWith('{"msg":"ready"') ? line : undefined;
     return JSON.parse(await child.waitForLine(ready, START_MS, "its ready line"));
@@ -180,6 +184,12 @@ export const naive: Contestant<{ readonly http: Address }> = {
   key: "naive",
   name: "naive Node",
   start: async (group) => ({ http: parseAddress((await group.script("peers/naive.js"))["http"]) }),
+};
+
+export const floor: Contestant<Broker> = {
+  key: "floor",
+  name: "Node's floor",
+  start: async (group) => ({ mqtt: parseAddress((await group.script("peers/floor.js"))["mqtt"]) }),
 };
 
 export const aedes: Contestant<Broker> = {

@@ -17,6 +17,7 @@ import {
   timing,
 } from "./rounds.js";
 import { etcd } from "./stores/etcd.js";
+import { floorStore } from "./stores/floor.js";
 import { jangadaStore } from "./stores/jangada.js";
 import { nats } from "./stores/nats.js";
 import { rabbitmq } from "./stores/rabbitmq.js";
@@ -75,11 +76,12 @@ function writeBare(group: Group, seconds: number): Sample {
 export const single: Part = {
   title: "One node, one publish at a time",
   columns: COLUMNS,
-  note: "MQTT at QoS 1, on all cores. The bare write is a loop in Node that writes to a preallocated file with O_DSYNC; it has no network and no client. Proof: every acknowledged publish is stored.",
+  note: "MQTT at QoS 1, on all cores. The bare write is a loop in Node that writes to a preallocated file with O_DSYNC; it has no network and no client. Node's floor adds both, and nothing else. Proof: every acknowledged publish is stored.",
   run: (settings) =>
     contest<Store | null>(settings, {
       contestants: [
         ...jangadaStore(settings, "alone"),
+        floorStore,
         { key: "bare", name: "bare durable write", start: async () => null },
       ],
       warmUp: async (store, group) => store && warmingUp(settings)(store, group),

@@ -3,7 +3,7 @@ import { residentMib, threadMeter } from "../lib/machine.js";
 import { connectMqtt } from "../lib/mqtt-socket.js";
 import { delay } from "../lib/support.js";
 import { formatNumber } from "../lib/table.js";
-import { type Broker, builds, jangada, LOAD_CPU, mosquitto } from "./contestants.js";
+import { type Broker, builds, floor, jangada, LOAD_CPU, mosquitto } from "./contestants.js";
 import { contest, MARGIN_MS, type Measure, type Part, withLoader } from "./rounds.js";
 import { startThree } from "./stores/jangada.js";
 import { at } from "./stores/store.js";
@@ -78,11 +78,11 @@ export const connections: Part = {
     subscribed: "with a subscription",
     memory: "without connections",
   },
-  note: "Idle MQTT connections with clean sessions and no keep-alive, opened 200 at a time. Proof: every connection and subscription is accepted, and none is closed.",
+  note: "Idle MQTT connections with clean sessions and no keep-alive, opened 200 at a time. Node's floor is a server that only answers. Proof: every connection and subscription is accepted, and none is closed.",
   run(settings) {
     const count = settings.given.number("count", 10_000);
     return contest<Broker>(settings, {
-      contestants: [...jangada(settings), mosquitto()],
+      contestants: [...jangada(settings), floor, mosquitto()],
       works: [[`${formatNumber(count)} connections`, connecting(count)]],
     });
   },
