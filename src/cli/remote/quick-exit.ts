@@ -7,7 +7,10 @@ import { setFlagsFromString } from "node:v8";
 /** Ten times V8's own, in bytes of executed code. */
 const TIERING_BUDGET = 20_000_000;
 
+let isSet = false;
+
 /** Call after the first use of `Headers`, which loads `fetch`: once a flag has changed, Node loads its own modules more slowly. */
 export function optimiseFetchLater(): void {
-  setFlagsFromString(`--wasm-tiering-budget=${TIERING_BUDGET}`);
+  if (!isSet) setFlagsFromString(`--wasm-tiering-budget=${TIERING_BUDGET}`);
+  isSet = true;
 }
