@@ -96,11 +96,8 @@ export async function startCore(parts: CoreParts): Promise<Core> {
     stateStore: new LmdbStateStore({ dir: directory.storeDir }),
     messageStore: store,
     onEffect: (effect) => {
-      if (effect.kind === "append") brokers.publish(effect.messages);
-      else if (effect.kind === "topic-created") brokers.topicCreated(effect.topic);
-      else if (effect.kind === "topic-deleted") brokers.topicDeleted(effect.topic);
-      else if (effect.kind === "topic-ended") brokers.topicEnded(effect.topic);
-      else sessions.happened(effect);
+      brokers.happened(effect);
+      if ("owner" in effect) sessions.happened(effect);
     },
     onApplied: (applied) => {
       submitter.applied(applied);

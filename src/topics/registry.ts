@@ -6,7 +6,7 @@
 import { limits } from "../limits.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Timing } from "../runtime/metrics.js";
-import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
+import type { Effect, StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { MessageStore, TopicSelection } from "../store/message-store.js";
 import { isWildcard } from "../topic-names/topic-name.js";
 import { TopicTrie } from "../topic-names/topic-trie.js";
@@ -85,6 +85,14 @@ export class TopicBrokers {
       emptied: (broker) => this.#remove(broker),
       onError: options.onError,
     };
+  }
+
+  /** Takes every effect of the state machine, and ignores those that are about sessions. */
+  happened(effect: Effect): void {
+    if (effect.kind === "append") this.publish(effect.messages);
+    else if (effect.kind === "topic-created") this.topicCreated(effect.topic);
+    else if (effect.kind === "topic-deleted") this.topicDeleted(effect.topic);
+    else if (effect.kind === "topic-ended") this.topicEnded(effect.topic);
   }
 
   /**

@@ -254,17 +254,12 @@ export class Life {
     if (!this.scope.alive) throw new Crashed();
     const { ledger } = this.#host.setting;
     const who = `node ${this.#host.id}`;
-    if (effect.kind === "append") {
-      for (const message of effect.messages) ledger.observe(who, message);
-      this.#brokers.publish(effect.messages);
-    } else if (effect.kind === "topic-created") this.#brokers.topicCreated(effect.topic);
-    else if (effect.kind === "topic-deleted") {
-      ledger.deleted(effect.topic);
-      this.#brokers.topicDeleted(effect.topic);
-    } else if (effect.kind === "topic-ended") {
+    if (effect.kind === "append") for (const message of effect.messages) ledger.observe(who, message);
+    else if (effect.kind === "topic-deleted") ledger.deleted(effect.topic);
+    else if (effect.kind === "topic-ended")
       ledger.ended(effect.topic, this.#host.setting.profile.topicEmptyMs);
-      this.#brokers.topicEnded(effect.topic);
-    } else this.#sessions.happened(effect);
+    this.#brokers.happened(effect);
+    if ("owner" in effect) this.#sessions.happened(effect);
   }
 
   #createBrokers(): TopicBrokers {

@@ -79,18 +79,11 @@ export abstract class ArrayBroker extends LocalBroker {
   protected carryOut(effects: readonly Effect[]): void {
     this.#accessEvents.notice(this.access);
     for (const effect of effects) {
-      if (effect.kind === "append") {
-        this.store.append(effect.messages);
-        this.brokers.publish(effect.messages);
-      } else if (effect.kind === "topic-created") {
-        this.brokers.topicCreated(effect.topic);
-      } else if (effect.kind === "topic-deleted") {
+      if (effect.kind === "append") this.store.append(effect.messages);
+      if (effect.kind === "topic-deleted" || effect.kind === "topic-ended")
         this.store.forget(effect.topic.id);
-        this.brokers.topicDeleted(effect.topic);
-      } else if (effect.kind === "topic-ended") {
-        this.store.forget(effect.topic.id);
-        this.brokers.topicEnded(effect.topic);
-      } else this.tellSession(effect);
+      this.brokers.happened(effect);
+      if ("owner" in effect) this.tellSession(effect);
     }
   }
 }
