@@ -62,7 +62,8 @@ describe("on a machine with IPv6", () => {
     ["127.0.0.2", "127.0.0.1"],
     ["::1", "127.0.0.1"],
   ])("--host %s is that address alone", async (host, other) => {
-    const node = await startTestNode({ host });
+    // A port that the system picks for one address may be another test's at the other.
+    const node = await startTestNode({ host, mqttPort: await freePort(), httpPort: await freePort() });
     expect([await accepts(node.mqttPort, host), await accepts(node.httpPort, host)]).toEqual([true, true]);
     expect([await accepts(node.mqttPort, other), await accepts(node.httpPort, other)]).toEqual([
       false,
