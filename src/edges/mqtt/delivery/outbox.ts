@@ -130,7 +130,7 @@ export class Outbox {
     const { ends, indexes } = encoded;
     let [taken, exchange] = [0, 0];
     while (taken < ends.length && this.isWritable) {
-      const end = endOfWrite(ends, taken, this.#stream.bytesMax);
+      const end = endOfWrite(ends, taken, this.#stream.roomAbove(this.#options.outlet.backlogBytes));
       exchange = this.#openShared(encoded, exchange, end);
       const blocked = indexes[exchange] ?? end;
       this.#writePart(encoded, taken, Math.min(blocked, end));

@@ -18,9 +18,14 @@ export class StreamWindow {
     this.#clock = clock;
   }
 
-  /** The limit both for the queue before a write and for one write. */
+  /** The limit for the queue before a write. */
   get bytesMax(): number {
     return this.#bytesMax;
+  }
+
+  /** The most bytes of the next write. The queue stays within twice its limit, and an empty one takes a large batch in one call. */
+  roomAbove(backlogBytes: number): number {
+    return 2 * this.#bytesMax - backlogBytes;
   }
 
   /** To be called after a write, and when the stream may have drained. */

@@ -1,5 +1,5 @@
 /** How much is under way to a client, by how quickly it takes it: an answer waits behind all of that. */
-import { beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test, vi } from "vitest";
 import { limits } from "../../../../src/limits.js";
 import { Line, type LineOptions } from "./support/line.js";
 import type { Peer } from "./support/peer.js";
@@ -89,6 +89,15 @@ test("at QoS 0 little waits in the stream of a client until it has drained quick
   expect(little).toBeLessThan(2 * limits.backlogBytesStart + PACKET_BYTES);
   expect(drain(10)).toBeGreaterThanOrEqual(limits.subscriberBufferBytesMax);
   expect(drain(10_000)).toBe(little);
+});
+
+test("a client that never lets its stream fill gets a batch of 100 KiB in one write", () => {
+  const peer = nodes.connect({ level: 4 });
+  peer.subscribe(options("a", 0));
+  const send = vi.spyOn(peer.wire, "send");
+  publish(400);
+  peer.receive();
+  expect(send.mock.calls.map(([bytes]) => bytes.length > 100 * KIB)).toEqual([true]);
 });
 
 describe("a client that takes its time, and not its line,", () => {
