@@ -118,8 +118,9 @@ export function createMetrics(): Metrics {
     new Counter({ name: `jangada_${name}_total`, help, labelNames, registers });
   const timing = (name: string, help: string): Histogram =>
     new Histogram({ name: `jangada_${name}_seconds`, help, buckets: LATENCY_BUCKETS, registers });
+  const readers = readersOf(registers);
   const sums = (name: string, help: string): ((edge: EdgeName) => Count) =>
-    sumsOf(`jangada_${name}_total`, help, registers);
+    sumsOf(readers.totals, name, help);
   const perEdge = {
     messagesIn: sums("messages_received", "Messages taken from publishers"),
     bytesIn: sums("message_received_bytes", "Payload bytes taken from publishers"),
@@ -154,7 +155,7 @@ export function createMetrics(): Metrics {
       "wall_clock_jumps",
       "How often this node's wall clock was set, by more than a second",
     ),
-    ...readersOf(registers),
+    ...readers,
     async values(name) {
       const metric = await registry.getSingleMetric(`jangada_${name}`)?.get();
       return metric?.values.map(({ value }) => value) ?? [];
@@ -173,17 +174,10 @@ class Sum implements Count {
 }
 
 /** A counter for each edge that is one addition. prom-client's hashes its labels at every count, twice for each subscriber in a flush. */
-function sumsOf(name: string, help: string, registers: Registry[]): (edge: EdgeName) => Count {
+function sumsOf(totals: Metrics["totals"], name: string, help: string): (edge: EdgeName) => Count {
   const sums = { mqtt: new Sum(), http: new Sum() };
-  new Counter({
-    name,
-    help,
-    labelNames: ["edge"],
-    registers,
-    collect() {
-      this.reset();
-      for (const [edge, { total }] of Object.entries(sums)) if (total !== null) this.labels(edge).inc(total);
-    },
+  totals(name, help, "edge", function* () {
+    for (const [edge, { total }] of Object.entries(sums)) if (total !== null) yield [edge, total];
   });
   return (edge) => sums[edge];
 }
