@@ -14,6 +14,7 @@ import type { ServeConfig } from "./config.js";
 import type { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
 import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
+import { raftLimits } from "./raft-limits.js";
 import { settleCopy } from "./replica/copied-directory.js";
 import { type DataDirectory, GROUP } from "./replica/data-directory.js";
 import type { DiskWatch } from "./replica/disk-watch.js";
@@ -46,9 +47,6 @@ import {
   type Group,
   type Upkeep,
 } from "./upkeep.js";
-
-/** Raft's clock: an election after half a second to a second without a leader, a heartbeat every tick. */
-const RAFT_TICKS = { tickMs: 50, electionTicks: 10, heartbeatTicks: 1 } as const;
 
 /** How often a starting node polls its conditions, and when it logs that it still waits. */
 const START_POLL_MS = 2;
@@ -242,15 +240,7 @@ function createRaft(
     group: GROUP,
     ticker: systemClock,
     random: systemRandom.unit,
-    limits: {
-      ...RAFT_TICKS,
-      messageBytesMax: limits.raftMessageBytesMax,
-      applyBytesMax: limits.raftApplyBytesMax,
-      uncommittedBytesMax: limits.submitBytesMax * 2,
-      inflightMessagesMax: limits.raftInflightMessagesMax,
-      snapshotLogBytes: parts.storage.snapshotLogBytes,
-      snapshotBytesPerSecondMax: limits.snapshotBytesPerSecondMax,
-    },
+    limits: raftLimits(config, parts.storage.snapshotLogBytes),
     onWarning: (facts, text) => logger.warn(facts, text),
     onFailed: lifecycle.fail,
     onLeader,

@@ -288,6 +288,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/config.ts",
       "src/lifecycle.ts",
       "src/peers.ts",
+      "src/raft-limits.ts",
       "src/replica/",
       "src/state-machine/behaviour.ts",
       "src/store/",
@@ -310,6 +311,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/store/message-store.ts",
     ],
   },
+  { files: "src/raft-limits.ts", may: [...COMMON, "cluster/node-options.ts", "src/config.ts"] },
   { files: "src/lifecycle.ts", may: [...COMMON, RUNTIME, "src/broker.ts"] },
   {
     files: "src/peers.ts",
