@@ -46,7 +46,8 @@ export interface ServeConfig {
   readonly connectionsMax: number;
   /** Topic filters of one MQTT client. */
   readonly subscriptionsMax: number;
-  readonly admissionsPerSecond: number;
+  /** `null` for no limit. */
+  readonly admissionsPerSecond: number | null;
   /** `host:port` that MQTT clients elsewhere are told of (Server Reference, MQTT 5.0, 4.13.1); `null`: where the node listens. */
   readonly mqttAdvertise: string | null;
   /** The longest that a session outlives its connection; 0xFFFFFFFF for ever. */

@@ -234,9 +234,9 @@ const behaviour = {
   },
   admissionsPerSecond: {
     name: "admission-rate",
-    kind: count(1, 1_000_000),
-    defaultValue: limits.admissionsPerSecond,
-    help: "MQTT connections let in each second while messages flow, a quarter as many with TLS; more lets a crowd in sooner and delays connected clients",
+    kind: optional(count(1, 1_000_000)),
+    defaultValue: null,
+    help: "the most MQTT connections let in each second, on the plain and on the TLS port each; the others wait",
   },
   mqttAdvertise: {
     name: "mqtt-advertise",

@@ -18,22 +18,12 @@ export const connectLimits = {
   handshakesMax: 1_024,
   /** MQTT: how long a closed connection may take to read its last bytes. */
   closeLingerMs: 1_000,
-  /** MQTT: plain connections let in while messages flow (`--admission-rate`). `connectionsMax` of them are in within a minute. */
-  admissionsPerSecond: 400,
-  /** MQTT: the TLS port's part of that pace. An encrypted connection takes several times the processor time and memory of a plain one. */
-  tlsAdmissionShare: 1 / 4,
-  /** MQTT: the time for answering a ClientHello that one turn of that pace covers. */
-  tlsAdmissionMs: 0.8,
-  /** MQTT: a connection that ends within this time does not count against that pace. */
-  briefConnectionMs: 10_000,
   /** For a PROXY header and a TLS handshake together, without the wait in the node's own queue. */
   tlsHandshakeMs: 5_000,
   /** When more connections than this are silent after their handshake, they have `tlsHandshakeMs` for their first byte. */
   tlsSilentMax: 32,
   /** The largest plain TLS record with its header (RFC 8446, 5.1). */
   tlsHelloBytesMax: 16 * KIB + 5,
-  /** The part of the time that goes to answering ClientHellos. The rest of each handshake and the login cost about as much again. */
-  tlsTimeShare: 0.25,
   /** After so long no further handshake begins in one turn of the event loop. */
   tlsTurnMsMax: 5,
   /** The life of a session ticket and of its key, which could decrypt the recorded TLS 1.2 sessions of that time. */

@@ -3,11 +3,9 @@ import { once } from "node:events";
 import { connect } from "node:net";
 import { PassThrough } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
-import { cachedDataVersionTag } from "node:v8";
 import { expect, it, onTestFinished, vi } from "vitest";
-import { createAdmissions } from "../../src/edges/listen/admission.js";
+import { Admission } from "../../src/edges/listen/admission.js";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
-import { limits } from "../../src/limits.js";
 import { silentLogger } from "../../src/runtime/logger.js";
 import { SparingLog } from "../../src/runtime/sparing-log.js";
 import { ManualClock } from "../support/manual-clock.js";
@@ -15,87 +13,58 @@ import { until } from "../support/until.js";
 import { startEdge } from "./support/edge.js";
 import { connectPacket, publishPacket, RawClient } from "./support/raw-client.js";
 
-function crowdOf(count: number, port: "plain" | "tls" = "plain") {
+function crowdOf(count: number, perSecond = 400) {
   const clock = new ManualClock();
-  let head = 0;
   const warn = vi.fn();
   const log = new SparingLog({ ...silentLogger, warn }, clock);
-  const perSecond = limits.admissionsPerSecond;
-  const admission = createAdmissions({ clock, log, head: () => head, perSecond })[port];
-  onTestFinished(() => admission.stop());
-  head += 1;
+  const admission = new Admission({ clock, log, perSecond });
   const entered: number[] = [];
   for (let nth = 0; nth < count; nth += 1) admission.add(() => entered.push(nth));
   /** Gives the number of connections that entered meanwhile. */
-  const pass = (ms: number, isFlowing: boolean): number => {
+  const pass = (ms: number): number => {
     const before = entered.length;
-    for (let left = ms; left > 0; left -= 1) {
-      if (isFlowing) head += 1;
-      clock.advance(1);
-    }
+    for (let left = ms; left > 0; left -= 1) clock.advance(1);
     return entered.length - before;
   };
   return { clock, admission, entered, pass, warn };
 }
 
-it("while messages flow, as many as a node takes enter within a minute: the oldest first, later the newest", () => {
-  const { entered, pass } = crowdOf(limits.connectionsMax);
-  expect(entered).toHaveLength(5);
-  pass(60_000, true);
-  expect(entered.slice(0, 200)).toEqual([...Array(200).keys()]);
-  expect(entered.slice(400).every((nth, at) => nth < (entered[399 + at] ?? 0))).toBe(true);
-  expect(new Set(entered).size).toBe(limits.connectionsMax);
+it("without a limit, clients enter while messages flow and no time passes", async () => {
+  const server = await startEdge({ clock: new ManualClock() });
+  const publisher = await RawClient.connected(server.port, "publisher");
+  publisher.send(publishPacket("a", "x", 1));
+  await publisher.expect("40 02 00 01");
+  const ids = Array.from({ length: 50 }, (_, nth) => `device-${nth}`);
+  const devices = await Promise.all(ids.map((id) => RawClient.connected(server.port, id)));
+  expect(server.edge.clientCount).toBe(51);
+  await Promise.all([publisher, ...devices].map((client) => client.leave()));
+  await server.close();
 });
 
-it.each([
-  ["a quick one costs one turn", 2_000, 0.5, 50],
-  ["a slow one costs more in a long line", 2_000, 11, 40],
-  ["a slow one costs one turn in a short line", 480, 11, 50],
-])("of handshakes, %s", (_, count, turns, expected) => {
-  const { admission, entered, pass } = crowdOf(count, "tls");
-  pass(6_800, true);
-  expect(count - entered.length > 100).toBe(count > 1_000);
-  admission.charge(turns * limits.tlsAdmissionMs);
-  expect(Math.abs(pass(500, true) - expected)).toBeLessThanOrEqual(1);
+it.each([1, 7, 400, 900])("with a limit of %i, as many enter in each second", (perSecond) => {
+  const { entered, pass } = crowdOf(4 * perSecond, perSecond);
+  expect(entered).toHaveLength(1 + Math.floor(perSecond / 10));
+  for (let second = 0; second < 3; second += 1)
+    expect(Math.abs(pass(1_000) - perSecond)).toBeLessThanOrEqual(1);
 });
 
-it.each([
-  ["plain", 400],
-  ["tls", 100],
-] as const)(
-  "the pace of the %s port rises from an eighth to %i a second, anew for each crowd",
-  (port, full) => {
-    const { admission, entered, pass } = crowdOf(8 * full, port);
-    const first = pass(500, true);
-    expect(Math.abs(first - full / 16)).toBeLessThan(1);
-    pass(5_500, true);
-    expect(Math.abs(pass(1_000, true) - full)).toBeLessThanOrEqual(1);
-    pass(15_000, true);
-    expect(entered).toHaveLength(8 * full);
-    for (let nth = 0; nth < full; nth += 1) admission.add(() => entered.push(nth));
-    expect(pass(500, true)).toBe(first);
-  },
-);
-
-it("the heap may grow further while a crowd waits", () => {
-  // The tag changes with V8's flags.
-  crowdOf(1_000).admission.stop();
-  const usual = cachedDataVersionTag();
-  const { pass } = crowdOf(1_000);
-  expect(cachedDataVersionTag()).not.toBe(usual);
-  pass(6_000, true);
-  expect(cachedDataVersionTag()).toBe(usual);
+it("the oldest goes first, and in a long wait the newest", () => {
+  const { entered, pass } = crowdOf(4_000);
+  pass(10_000);
+  expect(entered.slice(0, 1_200)).toEqual([...Array(1_200).keys()]);
+  expect(entered.slice(1_300).every((nth, at) => nth < (entered[1_299 + at] ?? 0))).toBe(true);
+  expect(new Set(entered).size).toBe(4_000);
 });
 
 it("a wait of over ten seconds is logged with its remedy", () => {
-  expect(crowdOf(2_800).warn).not.toHaveBeenCalled();
-  expect(crowdOf(2_900).warn.mock.calls).toEqual([
-    [{ waiting: 2_801, perSecond: 400 }, expect.stringContaining("--admission-rate")],
+  expect(crowdOf(4_000).warn).not.toHaveBeenCalled();
+  expect(crowdOf(4_100).warn.mock.calls).toEqual([
+    [{ waiting: 4_001, perSecond: 400 }, expect.stringContaining("--admission-rate")],
   ]);
 });
 
-it("TLS devices that give up after 10 s and dial again still get in at the full pace", () => {
-  const { clock, admission, pass } = crowdOf(0, "tls");
+it("devices that give up after 10 s and dial again still get in at the full pace", () => {
+  const { clock, admission, pass } = crowdOf(0, 100);
   const [patienceMs, handshakeMs] = [10_000, 300];
   let connected = 0;
   const dial = (): void => {
@@ -113,41 +82,25 @@ it("TLS devices that give up after 10 s and dial again still get in at the full 
   };
   for (let device = 0; device < 3_000; device += 1) {
     dial();
-    pass(3, true);
+    pass(3);
   }
-  pass(26_000, true);
+  pass(26_000);
   expect(connected).toBe(3_000);
 });
 
-it("a second after the last message they enter one a turn, without waiting", () => {
-  const { clock, entered, pass } = crowdOf(5_000);
-  pass(1_050, false);
-  const before = entered.length;
-  for (let turns = 0; turns < 1_000; turns += 1) clock.turn();
-  expect(entered).toHaveLength(before + 1_000);
-});
-
-it("a long turn is not made up for by a burst", () => {
+it("a long turn is made up for by a tenth of a second at most", () => {
   const { clock, entered } = crowdOf(1_000);
+  entered.length = 0;
   clock.spend(500);
   for (let turns = 0; turns < 100; turns += 1) clock.advance(0);
-  expect(entered).toHaveLength(10);
+  expect(entered).toHaveLength(41);
 });
 
-it.each([
-  [limits.briefConnectionMs, 105],
-  [limits.briefConnectionMs + 1, 5],
-])("after 100 connections of %i ms have ended, %i have entered", (livedMs, count) => {
-  const { admission, entered } = crowdOf(1_000);
-  for (let left = 0; left < 100; left += 1) admission.left(livedMs);
-  expect(entered).toHaveLength(count);
-});
-
-/** An edge on which messages flow, with no turn left and the next one due in a second. */
+/** An edge with no turn left, and the next one due in a second. */
 async function crowdedEdge(options = {}) {
   const clock = new ManualClock();
   const sockets = new SocketBudget(20);
-  const server = await startEdge({ clock, sockets, admissionsPerSecond: 8, ...options });
+  const server = await startEdge({ clock, sockets, admissionsPerSecond: 1, ...options });
   const publisher = await RawClient.connected(server.port, "publisher");
   let packetId = 0;
   const publish = async (): Promise<void> => {
@@ -156,12 +109,16 @@ async function crowdedEdge(options = {}) {
     await publisher.expect(`40 02 00 0${packetId}`);
   };
   await publish();
-  const others = await Promise.all([..."abcd"].map((id) => RawClient.connected(server.port, id)));
+  const others: RawClient[] = [];
+  for (const id of "abcd") {
+    clock.advance(1_000);
+    others.push(await RawClient.connected(server.port, id));
+  }
   return { clock, sockets, server, publish, clients: [publisher, ...others] };
 }
 
-it("a client waits for its turn, gets the turn of one that leaves, and is dropped by a stop", async () => {
-  const { clock, sockets, server, publish, clients } = await crowdedEdge();
+it("a client waits for its turn, and is dropped by a stop", async () => {
+  const { clock, sockets, server, publish } = await crowdedEdge();
   const waiting: RawClient[] = [];
   for (const id of ["first", "second", "third"]) {
     waiting.push(await RawClient.open(server.port));
@@ -172,7 +129,7 @@ it("a client waits for its turn, gets the turn of one that leaves, and is droppe
   expect(server.metrics.of("connections")).toBe(5);
   clock.advance(1_000);
   await waiting[0]?.expect("20 02 00 00");
-  await clients[1]?.leave();
+  clock.advance(1_000);
   await waiting[1]?.expect("20 02 00 00");
   const closed = server.close();
   await waiting[2]?.expectClosed();

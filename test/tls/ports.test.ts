@@ -61,7 +61,7 @@ test("networks hold their addresses in both spellings", () => {
   expect(addresses.filter(inNetworks(["10.0.0.0/24", "fd00::/8"]))).toEqual(addresses.slice(0, 3));
 });
 
-test("handshakes get their share of the time, a bounded part of a turn, and the edges take turns", async () => {
+test("handshakes take a bounded part of each turn without a pause, and the edges take turns", async () => {
   const clock = new ManualClock();
   const queue = new HandshakeQueue(clock);
   const begun: string[] = [];
@@ -70,14 +70,12 @@ test("handshakes get their share of the time, a bounded part of a turn, and the 
       begun.push(lane);
       clock.spend(1);
     });
-  for (const startMs = clock.monotonicMs(); clock.monotonicMs() - startMs < 100; await nextTurn())
-    clock.advance(1);
+  for (let turns = 1; turns <= 10; turns += 1) {
+    clock.turn();
+    await nextTurn();
+    expect(begun).toHaveLength(turns * limits.tlsTurnMsMax);
+  }
   expect(begun[1]).toBe("HTTP");
-  expect(Math.abs(begun.splice(0).length - 100 * limits.tlsTimeShare)).toBeLessThan(2);
-  clock.spend(1_000);
-  clock.advance(0);
-  await nextTurn();
-  expect(begun).toHaveLength(limits.tlsTurnMsMax + 1);
 });
 
 async function openPorts(socketsMax = 2, perSecond = 0) {
@@ -94,10 +92,7 @@ async function openPorts(socketsMax = 2, perSecond = 0) {
   const log = new SparingLog(shared.logger, clock);
   const ports = new Ports({
     ...shared,
-    // Messages always flow.
-    ...(perSecond > 0 && {
-      admissions: createAdmissions({ clock, log, head: () => performance.now(), perSecond }),
-    }),
+    ...(perSecond > 0 && { admissions: createAdmissions({ clock, log, perSecond }) }),
     name: "MQTT",
     host,
     sockets,
@@ -135,8 +130,8 @@ test("silent sockets count, get no TLS state, and are gone after five seconds", 
 });
 
 test("a ClientHello waits for its turn beyond the deadline, and one that was given up takes none", async () => {
-  // The first turn that is not saved up comes after six seconds.
-  const { clock, refused, service, dial } = await openPorts(99, 32 / 6);
+  // The second turn comes after six seconds.
+  const { clock, refused, service, dial } = await openPorts(99, 1 / 6);
   const queued = vi.spyOn(service.queue, "add").mockReturnValue(vi.fn());
   const hello = async (): Promise<Socket> => {
     const socket = dial();
@@ -147,39 +142,16 @@ test("a ClientHello waits for its turn beyond the deadline, and one that was giv
   };
   const heard = vi.spyOn(Admission.prototype, "add");
   onTestFinished(() => heard.mockRestore());
-  for (let saved = 0; saved < 5; saved += 1) await hello();
+  await hello();
   (await hello()).destroy();
   await eventually(() => expect(refused).toEqual(["tls_abandoned"]));
   await hello();
   clock.advance(5_900);
-  expect(queued).toHaveBeenCalledTimes(5);
+  expect(queued).toHaveBeenCalledTimes(1);
   clock.advance(200);
-  expect(queued).toHaveBeenCalledTimes(6);
+  expect(queued).toHaveBeenCalledTimes(2);
   clock.advance(10_000);
-  expect([queued.mock.calls.length, refused]).toEqual([6, ["tls_abandoned"]]);
-});
-
-test("the admission learns how long a handshake took", async () => {
-  const { clock, service, dial } = await openPorts(99, 400);
-  const queued = vi.spyOn(service.queue, "add");
-  vi.spyOn(service, "handshake").mockImplementation(() => clock.spend(3));
-  const charged = vi.spyOn(Admission.prototype, "charge");
-  onTestFinished(() => charged.mockRestore());
-  connectTls({ socket: dial(), host, ca: root.cert }).on("error", vi.fn());
-  await eventually(() => expect(queued).toHaveBeenCalled());
-  clock.turn();
-  await eventually(() => expect(charged).toHaveBeenCalledWith(3));
-});
-
-test("clients whose handshakes fail use up no turns", async () => {
-  const { clock, refused, dial } = await openPorts(99, 0.01);
-  for (let failed = 1; failed <= 8; failed += 1) {
-    connectTls({ socket: dial(), host }).on("error", vi.fn());
-    await eventually(() => {
-      clock.advance(5);
-      expect(refused).toHaveLength(failed);
-    });
-  }
+  expect([queued.mock.calls.length, refused]).toEqual([2, ["tls_abandoned"]]);
 });
 
 test("a crowd that is silent after its handshake is closed, and a client that has spoken stays", async () => {

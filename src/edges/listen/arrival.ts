@@ -20,7 +20,7 @@ export interface Destination {
   /** The answer to plain text on the TLS port. */
   readonly plainAnswer: Uint8Array | string;
   /** Without them, connections enter as they come. */
-  readonly admissions?: Admissions;
+  readonly admissions?: Admissions | undefined;
   accept(socket: Socket): void;
   /** Takes a paused socket. */
   acceptPlain(socket: Socket): void;
@@ -69,9 +69,7 @@ export class Arrival implements HandshakeListener {
     this.#handOver(socket, this.#to.accept);
   }
 
-  /** Gives its turn back, so that devices which fail in a loop do not keep the others out. */
   failed(code: string): void {
-    this.#to.admissions?.tls.left(0);
     this.#fail(handshakeFailure(code), code);
   }
 
@@ -146,8 +144,7 @@ export class Arrival implements HandshakeListener {
     this.#cancel?.();
     const admission = this.#to.admissions?.tls;
     const queue = (): void => {
-      const begin = (): void => this.#begin(tls, restMs);
-      this.#cancel = tls.queue.add(this.#to.name, begin, (costMs) => admission?.charge(costMs));
+      this.#cancel = tls.queue.add(this.#to.name, () => this.#begin(tls, restMs));
     };
     if (admission === undefined) queue();
     else this.#cancelAdmission = admission.add(queue);

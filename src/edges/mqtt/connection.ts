@@ -80,8 +80,6 @@ export class Connection {
   readonly context: EdgeContext;
   readonly address: string;
   readonly channel: Channel;
-  /** On the monotonic clock. */
-  readonly openedAtMs: number;
   readonly #stream: Duplex;
   readonly #framer: Framer;
   readonly #onGone: (connection: Connection) => void;
@@ -103,7 +101,6 @@ export class Connection {
     this.context = context;
     this.address = address;
     this.channel = channel;
-    this.openedAtMs = context.clock.monotonicMs();
     this.#stream = stream;
     this.#onGone = onGone;
     this.#handler = createHandler(this, stream);

@@ -43,8 +43,8 @@ export interface MqttEdgeOptions extends TransportOptions {
   readonly keepAliveSecondsMax: number;
   /** Topic filters of one client; `limits.subscriptionsMax` when it is left out. */
   readonly subscriptionsMax?: number;
-  /** `limits.admissionsPerSecond` when it is left out. */
-  readonly admissionsPerSecond?: number;
+  /** For each of the two ports; no limit when it is `null` or left out. */
+  readonly admissionsPerSecond?: number | null;
   /** Packet identifiers of deliveries; all 65,535 when it is left out. */
   readonly packetIds?: number;
   /** Topic filters that are refused, as they are written. */

@@ -42,15 +42,14 @@ export function createMqttEdge(options: MqttEdgeOptions): MqttEdge {
   return new MqttServer(options);
 }
 
-function admissionsOf({ clock, broker, refusalLog, admissionsPerSecond }: EdgeContext): Admissions {
-  const perSecond = admissionsPerSecond ?? limits.admissionsPerSecond;
-  return createAdmissions({ clock, log: refusalLog, head: () => broker.head, perSecond });
+function admissionsOf(context: EdgeContext): Admissions | undefined {
+  const { clock, refusalLog: log, admissionsPerSecond: perSecond = null } = context;
+  return perSecond === null ? undefined : createAdmissions({ clock, log, perSecond });
 }
 
 class MqttServer implements MqttEdge, SessionListener {
   readonly #context: EdgeContext;
   readonly #ports: Ports;
-  readonly #admissions: Admissions;
   readonly #connections = new Set<Connection>();
   readonly #pending: PendingConnects;
   #isAccepting = false;
@@ -100,7 +99,6 @@ class MqttServer implements MqttEdge, SessionListener {
       lostOpens: new LostOpens({ broker, clock, clients, closer }),
     };
     this.#pending = new PendingConnects(clock);
-    this.#admissions = admissionsOf(this.#context);
     broker.listenToSessions(this);
     options.gate.onChange((isTouched) => {
       for (const client of clients.all()) {
@@ -110,7 +108,7 @@ class MqttServer implements MqttEdge, SessionListener {
     this.#ports = new Ports({
       ...this.#context,
       name: "MQTT",
-      admissions: this.#admissions,
+      admissions: admissionsOf(this.#context),
       socketsMax: options.connectionsMax + limits.handshakesMax,
       tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },
       // No code of CONNACK says that TLS is needed, and each of them would mislead.
@@ -152,7 +150,15 @@ class MqttServer implements MqttEdge, SessionListener {
   }
 
   attach(stream: Duplex, address: string, channel: Channel = PLAIN): void {
-    this.#connect(stream, address, channel, this.#forget);
+    const context = this.#context;
+    if (this.#isFull()) {
+      context.metrics.refused("too_many_connections");
+      stream.destroy();
+      return;
+    }
+    context.metrics.connections.inc();
+    const [createHandler, onGone] = [this.#createHandshake, this.#forget];
+    this.#connections.add(new Connection({ context, stream, address, channel, createHandler, onGone }));
   }
 
   get clientCount(): number {
@@ -185,7 +191,7 @@ class MqttServer implements MqttEdge, SessionListener {
   #accept(socket: Socket): void {
     socket.once("data", (bytes: Buffer) => this.#ports.explain(socket, bytes));
     const address = `${socket.remoteAddress ?? "?"}:${socket.remotePort ?? "?"}`;
-    this.#connect(socket, address, channelOf(socket), this.#forgetAdmitted);
+    this.attach(socket, address, channelOf(socket));
   }
 
   #isFull(): boolean {
@@ -194,36 +200,12 @@ class MqttServer implements MqttEdge, SessionListener {
     );
   }
 
-  #connect(
-    stream: Duplex,
-    address: string,
-    channel: Channel,
-    onGone: (connection: Connection) => void,
-  ): void {
-    const context = this.#context;
-    if (this.#isFull()) {
-      context.metrics.refused("too_many_connections");
-      stream.destroy();
-      return;
-    }
-    context.metrics.connections.inc();
-    const createHandler = this.#createHandshake;
-    this.#connections.add(new Connection({ context, stream, address, channel, createHandler, onGone }));
-  }
-
   readonly #createHandshake = (connection: Connection, stream: Duplex): Handshake =>
     new Handshake(connection, stream, this.#pending);
 
   readonly #forget = (connection: Connection): void => {
     this.#connections.delete(connection);
     if (this.#connections.size === 0) this.#onAllClosed?.();
-  };
-
-  /** For the connections of this edge's own ports; those over WebSocket took no turn. */
-  readonly #forgetAdmitted = (connection: Connection): void => {
-    const admission = connection.channel.isEncrypted ? this.#admissions.tls : this.#admissions.plain;
-    admission.left(this.#context.clock.monotonicMs() - connection.openedAtMs);
-    this.#forget(connection);
   };
 
   #allClosed(): Promise<void> {
