@@ -6,7 +6,7 @@ import type { Settings } from "./bench/rounds.js";
 import { Options } from "./lib/options.js";
 import { runMain } from "./lib/support.js";
 
-const SIZES = ["subs", "windows", "bytes", "count", "devices", "connections", "clients", "duration"];
+const SIZES = ["subs", "windows", "bytes", "devices", "connections", "clients", "duration"];
 
 runMain(async () => {
   const given = new Options(["parts", "only", "rounds", "seconds", "old", ...SIZES], ["quick", "profile"]);

@@ -1,13 +1,11 @@
 /** The servers that are measured, each with its default configuration unless its start says otherwise. */
 import { mkdirSync, writeFileSync } from "node:fs";
-import { userInfo } from "node:os";
 import { basename, dirname, join } from "node:path";
 import { Child, type SpawnOptions } from "../lib/children.js";
 import { output, residentMib } from "../lib/machine.js";
 import { builtFile, findProgram } from "../lib/paths.js";
 import { type Address, parseAddress, type Server, type ServerOptions, startServer } from "../lib/server.js";
 import { accepts, freePort, removeDirectory, temporaryDirectory, waitUntil } from "../lib/support.js";
-import { type Certificate, tlsFlags, trusting } from "../lib/tls.js";
 import { describeProfiles } from "../profile.js";
 import { OLD, OURS } from "./report.js";
 import type { Settings } from "./rounds.js";
@@ -18,10 +16,7 @@ export const HOST = "127.0.0.1";
 const START_MS = 60_000;
 
 /** The contestants' names on the command line. */
-export const KEYS = [
-  ...(["jangada", "follower", "bare", "floor", "naive", "mosquitto", "mochi", "aedes"] as const),
-  ...(["etcd", "nats", "nats-always", "redis", "rabbitmq"] as const),
-];
+export const KEYS = ["jangada", "floor", "naive", "mosquitto", "mochi", "aedes", "nats", "redis"] as const;
 
 /** `Ends` tells a load how to reach the running servers. */
 export interface Contestant<Ends> {
@@ -153,31 +148,12 @@ export function builds<Ends>(
 interface Setup {
   /** To the server's core, which is the default. */
   readonly pinned?: boolean;
-  /** With a certificate, the addresses are those of the TLS ports. */
-  readonly certificate?: Certificate;
 }
 
-export function jangada(
-  settings: Settings,
-  { pinned = true, certificate }: Setup = {},
-  variant = "",
-): Contestant<Node>[] {
-  return builds(settings, variant, async (group, build) => {
-    const flags = certificate === undefined ? [] : tlsFlags(certificate);
-    const server = await group.serve({ ...build, flags, cpu: pinned ? SERVER_CPU : undefined });
-    if (certificate === undefined) return server;
-    return { http: trusting(server.https, certificate), mqtt: trusting(server.mqtts, certificate) };
-  });
-}
-
-/** Encrypted and plain, on one core and on all. */
-export function fourWays(settings: Settings, certificate: Certificate): Contestant<Node>[] {
-  return [
-    ...jangada(settings, { certificate }, ", TLS"),
-    ...jangada(settings, { certificate, pinned: false }, ", TLS, all cores"),
-    ...jangada(settings),
-    ...jangada(settings, { pinned: false }, ", all cores"),
-  ];
+export function jangada(settings: Settings, { pinned = true }: Setup = {}): Contestant<Node>[] {
+  return builds(settings, "", (group, build) =>
+    group.serve({ ...build, cpu: pinned ? SERVER_CPU : undefined }),
+  );
 }
 
 export const naive: Contestant<{ readonly http: Address }> = {
@@ -199,15 +175,9 @@ export const aedes: Contestant<Broker> = {
 };
 
 /** No persistence, no limits on queues: mosquitto at its fastest. */
-function mosquittoConfig(port: number, certificate?: Certificate): string {
-  // Started by root, mosquitto would change to a user that cannot read the key.
-  const tls =
-    certificate === undefined
-      ? []
-      : [`certfile ${certificate.cert}`, `keyfile ${certificate.key}`, `user ${userInfo().username}`];
+function mosquittoConfig(port: number): string {
   return [
     `listener ${port} 127.0.0.1`,
-    ...tls,
     "allow_anonymous true",
     "persistence false",
     "max_queued_messages 0",
@@ -217,16 +187,16 @@ function mosquittoConfig(port: number, certificate?: Certificate): string {
   ].join("\n");
 }
 
-export function mosquitto({ pinned = true, certificate }: Setup = {}): Contestant<Broker> {
+export function mosquitto({ pinned = true }: Setup = {}): Contestant<Broker> {
   return {
     key: "mosquitto",
-    name: certificate === undefined ? "mosquitto" : "mosquitto, TLS",
+    name: "mosquitto",
     ...installed("mosquitto", (path) => output(path, ["-h"])),
     async start(group) {
       const [file, port] = [join(group.directory(0), "mosquitto.conf"), await freePort()];
-      writeFileSync(file, mosquittoConfig(port, certificate));
+      writeFileSync(file, mosquittoConfig(port));
       await group.listen(port, "mosquitto", ["-c", file], { cpu: pinned ? SERVER_CPU : undefined });
-      return { mqtt: { host: HOST, port, caFile: certificate?.caFile } };
+      return { mqtt: { host: HOST, port } };
     },
   };
 }

@@ -9,12 +9,11 @@ import { MEASURED_BASE, WARM_UP_BASE } from "../lib/sequence.js";
 import type { Address } from "../lib/server.js";
 import { waitUntil } from "../lib/support.js";
 import { formatNumber } from "../lib/table.js";
-import { makeCertificate } from "../lib/tls.js";
 import { hasWrk, runWrk } from "../lib/wrk.js";
 import type { HttpLoadArgs, HttpLoadReport } from "../loaders/http-load.js";
 import type { SseDrainReport } from "../loaders/sse-drain.js";
-import { fourWays, jangada, LOAD_CPU, naive } from "./contestants.js";
-import { CPU, LATENCY } from "./report.js";
+import { jangada, LOAD_CPU, naive } from "./contestants.js";
+import { LATENCY } from "./report.js";
 import {
   type Contest,
   contestEach,
@@ -47,10 +46,7 @@ function publish(route: Route, base: number, measureMs: number): Promise<HttpLoa
     base,
     measureMs,
   };
-  // wrk would count its TLS handshakes in the measured time.
-  return hasWrk() && route.caFile === undefined
-    ? runWrk(args, LOAD_CPU)
-    : runLoader("http-load", args, LOAD_CPU);
+  return hasWrk() ? runWrk(args, LOAD_CPU) : runLoader("http-load", args, LOAD_CPU);
 }
 
 function fewestReceived(report: SseDrainReport): number {
@@ -143,17 +139,6 @@ export const http: Part = {
   run: (settings) =>
     contestEach(settings, {
       contestants: [...jangada(settings), naive],
-      works: worksOf(settings, [0, 50, 100, 500, 1000, 2000]),
-    }),
-};
-
-export const tlsSse: Part = {
-  title: "Event streams with TLS and on all cores",
-  columns: { deliveries: "deliveries/s", ...CPU },
-  note: "Load and proof are those of the HTTP publishes; over TLS they come from load/loaders/http-load.ts. Load CPU is that of the subscribers. A server on all cores shares one with the load.",
-  run: async (settings) =>
-    contestEach(settings, {
-      contestants: fourWays(settings, await makeCertificate()),
-      works: worksOf(settings, [2000]),
+      works: worksOf(settings, [50, 100, 500, 1000, 2000]),
     }),
 };

@@ -1,14 +1,13 @@
-/** MQTT beside other brokers: fan-out and one to one at QoS 0, many publishers at QoS 1, QoS 2 from end to end. */
+/** MQTT beside other brokers: fan-out at QoS 0, many publishers at QoS 1, QoS 2 from end to end. */
 import type { Account } from "../lib/accounts.js";
 import type { Address } from "../lib/server.js";
 import { formatNumber } from "../lib/table.js";
-import { makeCertificate } from "../lib/tls.js";
 import type { FanoutArgs, FanoutReport } from "../loaders/mqtt-fanout.js";
 import type { Qos2Args, Qos2Report } from "../loaders/mqtt-qos2.js";
 import type { PublishArgs, PublishReport } from "../loaders/publish.js";
-import { aedes, type Broker, builds, fourWays, jangada, LOAD_CPU, mochi, mosquitto } from "./contestants.js";
+import { aedes, type Broker, builds, jangada, LOAD_CPU, mochi, mosquitto } from "./contestants.js";
 import { CPU, LATENCY, type Row } from "./report.js";
-import { contest, contestEach, type Measure, type Part, runLoader, type Settings, timing } from "./rounds.js";
+import { contest, type Measure, type Part, runLoader, type Settings, timing } from "./rounds.js";
 import { leaderOf, startThree } from "./stores/jangada.js";
 import { at, judgeAnswers, NODES } from "./stores/store.js";
 
@@ -85,13 +84,6 @@ export const fanout: Part = {
   run: (settings) => besideBrokers(settings, "500 subscribers", fanningOut(settings, 500)),
 };
 
-export const qos0: Part = {
-  title: "MQTT from one client to another",
-  columns: fanout.columns,
-  note: `QoS 0, window ${formatNumber(WINDOW_MAX)}. Proof: the subscriber gets every message once.`,
-  run: (settings) => besideBrokers(settings, "1 subscriber", fanningOut(settings, 1)),
-};
-
 export const qos1: Part = {
   title: "MQTT at QoS 1",
   columns: { rate: "publishes/s", ...LATENCY, ...CPU },
@@ -99,27 +91,13 @@ export const qos1: Part = {
   run: (settings) => besideBrokers(settings, "50 publishers, window 20", manyPublishers(settings)),
 };
 
-export const tlsMqtt: Part = {
-  title: "MQTT fan-out with TLS and on all cores",
-  columns: fanout.columns,
-  note: "Load and proof are those of the MQTT fan-out. A server on all cores shares one with the load.",
-  async run(settings) {
-    const certificate = await makeCertificate();
-    const counts = settings.given.numbers("subs", [500]).filter((count) => count > 0);
-    return contestEach<Broker>(settings, {
-      contestants: [...fourWays(settings, certificate), mosquitto({ certificate })],
-      works: counts.map((count) => [`${formatNumber(count)} subscribers`, fanningOut(settings, count)]),
-    });
-  },
-};
-
 type Pair = Broker & { readonly subscriber?: Address };
 let exchanges = 0;
 
-function exchanging(settings: Settings, isClean: boolean, window: number): Measure<Pair> {
+function exchanging(settings: Settings, window: number): Measure<Pair> {
   return async ({ mqtt: publisher, subscriber = publisher }, group) => {
     const topic = `qos2-${exchanges++}`;
-    const args: Qos2Args = { ...timing(settings, group), publisher, subscriber, topic, isClean, window };
+    const args: Qos2Args = { ...timing(settings, group), publisher, subscriber, topic, window };
     const report = await runLoader<Qos2Report>("mqtt-qos2", args);
     return { ...report.figures, proof: judgeQos2(report) };
   };
@@ -138,13 +116,10 @@ export const qos2: Part = {
     });
     return contest<Pair>(settings, {
       contestants: [...ours, mosquitto({ pinned: false })],
-      warmUp: exchanging({ ...settings, seconds: 1.5 }, true, 100),
+      warmUp: exchanging({ ...settings, seconds: 1.5 }, 100),
       works: settings.given
-        .numbers("windows", [1, 100])
-        .flatMap((window) => [
-          [`kept sessions, window ${window}`, exchanging(settings, false, window)] as const,
-          [`clean sessions, window ${window}`, exchanging(settings, true, window)] as const,
-        ]),
+        .numbers("windows", [100])
+        .map((window) => [`kept sessions, window ${window}`, exchanging(settings, window)]),
     });
   },
 };

@@ -3,29 +3,22 @@ import { canPin } from "../lib/children.js";
 import { setDeadline, temporaryIsMemory } from "../lib/support.js";
 import { renderText } from "../lib/table.js";
 import { grants, logins } from "./access.js";
-import { cluster, single } from "./durable.js";
-import { http, tlsSse } from "./http.js";
-import { connections, rest } from "./idle.js";
+import { cluster } from "./durable.js";
+import { http } from "./http.js";
 import { liveApp } from "./live-app.js";
-import { fanout, qos0, qos1, qos2, tlsMqtt } from "./mqtt.js";
+import { fanout, qos1, qos2 } from "./mqtt.js";
 import { newOverOld, type Row, tableOf } from "./report.js";
 import type { Settings } from "./rounds.js";
 import { steady } from "./steady.js";
 
 export const PARTS = {
-  single,
-  cluster,
-  rest,
-  steady,
-  connections,
   http,
-  "mqtt-fanout": fanout,
-  "mqtt-qos0": qos0,
-  "mqtt-qos1": qos1,
-  "mqtt-qos2": qos2,
-  "tls-mqtt": tlsMqtt,
-  "tls-sse": tlsSse,
   "live-app": liveApp,
+  steady,
+  "mqtt-fanout": fanout,
+  "mqtt-qos1": qos1,
+  cluster,
+  "mqtt-qos2": qos2,
   grants,
   logins,
 };

@@ -11,15 +11,11 @@ const unit =
 const FIGURES = {
   rate: [unit(""), 1],
   deliveries: [unit(""), 1],
-  subscribes: [unit(""), 1],
   p50: [formatMs, -1],
   p99: [formatMs, -1],
   cpuEach: [(value: number): string => `${value < 10 ? value.toFixed(2) : formatNumber(value)} µs`, -1],
   core: [(share: number): string => `${(share * 100).toFixed(2)}%`, -1],
-  wakeUps: [unit(""), -1],
   memory: [unit(" MiB"), -1],
-  connected: [unit(" KiB"), -1],
-  subscribed: [unit(" KiB"), -1],
   serverCpu: [formatPercent, 0],
   loadCpu: [formatPercent, 0],
 } as const;

@@ -22,21 +22,6 @@ export function renderText(table: Table): string {
   return [table.title, renderLine(head), rule, ...rest.map(renderLine), ...(table.notes ?? [])].join("\n");
 }
 
-/** The last table that `renderText` printed among these lines. */
-export function lastTableIn(lines: readonly string[]): Table | undefined {
-  const at = lines.findLastIndex((line) => /^-+( {2}-+)+$/.test(line));
-  if (at < 2) return undefined;
-  const [title = "", head = "", rule = "", ...body] = lines.slice(at - 2, [...lines, ""].indexOf("", at));
-  const spans = [...rule.matchAll(/-+/g)].map(
-    ({ index, 0: dashes }) => [index, index + dashes.length] as const,
-  );
-  const cellsOf = (line: string): string[] => spans.map((span) => line.slice(...span).trim());
-  const isNote = (line: string): boolean =>
-    line.endsWith(".") || spans.some(([, end]) => line.slice(end, end + 2).trim() !== "");
-  const rows = body.filter((line) => !isNote(line)).map(cellsOf);
-  return { title, columns: cellsOf(head), rows, notes: body.filter(isNote) };
-}
-
 export function renderMarkdown(table: Table): string {
   const line = (cells: readonly string[]): string =>
     `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |`;

@@ -1,9 +1,7 @@
 /**
- * Many idle connections: opened as fast as the server takes them, held, and then subscribed each to a topic of its own.
+ * Many idle connections: opened as fast as the server takes them, and held.
  *
  *   connect {host, port, count, accounts} -> connects a second
- *   subscribe -> subscribes a second
- *   closed -> the number of closed connections
  *   drop
  */
 import type { Account } from "../lib/accounts.js";
@@ -21,8 +19,7 @@ interface ConnectArgs extends Address {
 /** Requests under way at a time. */
 const WIDTH = 200;
 const held: MqttSocket[] = [];
-let closed = 0;
-const onClose = (): number => closed++;
+const onClose = (): void => undefined;
 
 async function rateOf(count: number, task: (at: number) => Promise<void>): Promise<number> {
   const startedAt = performance.now();
@@ -37,8 +34,6 @@ serveCommands({
         await connectMqtt({ host, port, clientId: `connection-${at}`, account: accounts?.[at], onClose }),
       );
     }),
-  subscribe: () => rateOf(held.length, async (at) => held[at]?.subscribe(`connections/${at}/state`, 1)),
-  closed: () => closed,
   drop: () => {
     // A reset leaves no port in TIME_WAIT, which would slow the next connections down.
     for (const { socket } of held.splice(0)) socket.resetAndDestroy();

@@ -100,7 +100,7 @@ class Fanout {
   }
 
   async #openSubscriber(at: number): Promise<void> {
-    const { host, port, caFile, topic, samples, account } = this.#args;
+    const { host, port, topic, samples, account } = this.#args;
     const sampled = at < samples;
     const tally = new SequenceTally();
     if (sampled) {
@@ -110,7 +110,6 @@ class Fanout {
     await openMqttDrain({
       host,
       port,
-      caFile,
       account,
       clientId: `fanout-${at}`,
       filter: topic,

@@ -27,7 +27,6 @@ export interface Qos2Args extends Timing {
   readonly subscriber: Address;
   readonly topic: string;
   /** Sessions that end with their connections, or that outlive them. */
-  readonly isClean: boolean;
   readonly window: number;
   readonly payloadBytes: number;
 }
@@ -77,10 +76,10 @@ class Exchange {
   }
 
   async open(): Promise<void> {
-    const { publisher, subscriber, topic, isClean } = this.#args;
+    const { publisher, subscriber, topic } = this.#args;
     const sessionOf = (role: string) => ({
       clientId: `${topic}-${role}`,
-      isClean,
+      isClean: false,
       onClose: (): void => {
         this.failure ??= `the ${role}'s connection closed`;
         this.#publishing = false;

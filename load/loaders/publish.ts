@@ -10,19 +10,13 @@ import { type Metered, meter, type Timing } from "../lib/meter.js";
 import { WARM_UP_BASE } from "../lib/sequence.js";
 import { LatencyHistogram } from "../lib/statistics.js";
 import { waitUntil } from "../lib/support.js";
-import { openAmqp } from "../wires/amqp.js";
-import { openEtcd } from "../wires/etcd.js";
 import { openMqtt } from "../wires/mqtt.js";
 import { openNats } from "../wires/nats.js";
-import { openRedis } from "../wires/redis.js";
 import type { OpenWire, Wire, WireArgs } from "../wires/wire.js";
 
 const WIRES = {
   mqtt: openMqtt,
   nats: openNats,
-  etcd: openEtcd,
-  amqp: openAmqp,
-  redis: openRedis,
 } as const satisfies Record<string, OpenWire>;
 
 export type Protocol = keyof typeof WIRES;

@@ -80,24 +80,22 @@ export async function startThree(group: Group, build: Build): Promise<readonly S
   return Promise.all(starting);
 }
 
-/** `role` is that of the publisher's node. */
-export function jangadaStore(settings: Settings, role: "alone" | "leader" | "follower"): Contestant<Store>[] {
-  const start = async (group: Group, build: Build): Promise<Store> => {
-    const servers = role === "alone" ? [await group.serve(build)] : await startThree(group, build);
+/** Three nodes, with the publisher on the leader. */
+export function jangadaStore(settings: Settings): Contestant<Store>[] {
+  return builds(settings, "", async (group, build) => {
+    const servers = await startThree(group, build);
     let leader = 0;
     return {
       protocol: "mqtt",
       async route() {
         leader = await leaderOf(servers);
-        return at(servers, role === "follower" ? (leader + 1) % NODES : leader).mqtt;
+        return at(servers, leader).mqtt;
       },
       async prove(channel, acknowledged) {
         const proof = await prove(servers, channel, acknowledged);
-        // The row would be named wrongly.
+        // The figures would be those of a follower.
         return proof === "ok" && (await leaderOf(servers)) !== leader ? "THE LEADER CHANGED" : proof;
       },
     };
-  };
-  if (role !== "follower") return builds(settings, "", start);
-  return builds(settings, ", on a follower", start).map((one) => ({ ...one, key: "follower" }));
+  });
 }

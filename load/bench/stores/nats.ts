@@ -1,4 +1,4 @@
-/** NATS JetStream: a stream of three replicas in files, as it comes or with every write synced. */
+/** NATS JetStream: a stream of three replicas in files, with every write synced. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Address } from "../../lib/server.js";
@@ -24,17 +24,16 @@ interface NodeOptions {
   readonly routePort: number;
   readonly routes: readonly number[];
   readonly directory: string;
-  readonly syncAlways: boolean;
 }
 
-function configOf({ name, port, routePort, routes, directory, syncAlways }: NodeOptions): string {
+function configOf({ name, port, routePort, routes, directory }: NodeOptions): string {
   return [
     `server_name: ${name}`,
     `listen: "${HOST}:${port}"`,
     "jetstream {",
     `  store_dir: "${join(directory, "store")}"`,
     `  max_file_store: ${64 * GIB}`,
-    ...(syncAlways ? ["  sync_interval: always"] : []),
+    "  sync_interval: always",
     "}",
     "cluster {",
     "  name: bench",
@@ -77,23 +76,23 @@ async function prove(node: Address, channel: string, acknowledged: number): Prom
   return proof;
 }
 
-async function startThree(group: Group, syncAlways: boolean): Promise<readonly Address[]> {
+async function startThree(group: Group): Promise<readonly Address[]> {
   const ports = await freePorts(2 * NODES);
   const [clients, routes] = [ports.slice(0, NODES), ports.slice(NODES)];
   for (const [index, port] of clients.entries()) {
     const directory = group.directory(index);
     const file = join(directory, "nats.conf");
     const routePort = at(routes, index);
-    writeFileSync(file, configOf({ name: `n${index}`, port, routePort, routes, directory, syncAlways }));
+    writeFileSync(file, configOf({ name: `n${index}`, port, routePort, routes, directory }));
     await group.spawn("nats-server", ["-c", file]);
   }
   return clients.map((port) => ({ host: HOST, port }));
 }
 
-export function nats(syncAlways: boolean): Contestant<Store> {
+export function nats(): Contestant<Store> {
   const program = installed("nats-server");
   const start = async (group: Group): Promise<Store> => {
-    const nodes = await startThree(group, syncAlways);
+    const nodes = await startThree(group);
     // JetStream takes streams once its own group has a leader, and leaves earlier requests unanswered.
     await group.until(() => Promise.race([createStream(at(nodes, 0), "first"), delay(1_000)]).then(Boolean));
     return {
@@ -102,7 +101,6 @@ export function nats(syncAlways: boolean): Contestant<Store> {
       prove: (channel, acknowledged) => prove(at(nodes, 0), channel, acknowledged),
     };
   };
-  if (!syncAlways) return { key: "nats", name: "NATS, default", ...program, start };
   const tooOld = / 2\.\d\./.test(program.version ?? "") ? { missing: "needs nats-server 2.10" } : {};
-  return { key: "nats-always", name: "NATS, sync always", ...program, ...tooOld, start };
+  return { key: "nats", name: "NATS, sync always", ...program, ...tooOld, start };
 }

@@ -1,13 +1,11 @@
-/** From samples to verdicts: proofs, rounds, tables, targets and the chart. */
+/** From samples to verdicts: proofs, rounds, tables and the chart. */
 import { expect, it } from "vitest";
 import { chartOf } from "../../../load/bench/chart.js";
 import { judgeQos2 } from "../../../load/bench/mqtt.js";
 import { isProved, newOverOld, proofOf, type Row, tableOf } from "../../../load/bench/report.js";
 import { contest } from "../../../load/bench/rounds.js";
 import { judgeAnswers, judgeStored } from "../../../load/bench/stores/store.js";
-import { targetTable } from "../../../load/bench/targets.js";
 import { PacedTally } from "../../../load/lib/paced-tally.js";
-import { lastTableIn, renderText } from "../../../load/lib/table.js";
 
 const work = "100 B, window 1";
 const row = (name: string, values: number[], proof = "ok"): Row => ({
@@ -20,15 +18,6 @@ const row = (name: string, values: number[], proof = "ok"): Row => ({
     proof: at === 1 ? proof : "ok",
   })),
 });
-const table = {
-  title: "T",
-  columns: ["", "b  c"],
-  rows: [
-    ["one, two", ""],
-    ["x", "1 ms / 2 ms"],
-  ],
-  notes: ["A note."],
-};
 
 it.each([
   [{}, "ok"],
@@ -70,7 +59,7 @@ it("a missing or failing peer is named, and the others go on", async () => {
     { rounds: 2, keys: [] },
     {
       contestants: [
-        { key: "etcd", name: "etcd", start: () => Promise.reject(new Error("no leader")) },
+        { key: "nats", name: "NATS", start: () => Promise.reject(new Error("no leader")) },
         { key: "mochi", name: "mochi", missing: "not installed", start },
         { key: "jangada", name: "jangada", start },
       ],
@@ -110,21 +99,6 @@ it.each([
     row("old build", [95, 105]),
   ]);
   expect(rows.map((cells) => cells.at(-1))).toEqual(verdicts);
-});
-
-it.each([
-  [row("jangada", [2, 2]), "fb81f78", ["met", "met"]],
-  [row("jangada", [3, 3]), "e20cf82", ["not met", "not measured"]],
-  [row("jangada", [1, 1], "LOST"), "fb81f78", ["not met: no proof", "not met: no proof"]],
-])("a target needs its figure, its peer and its proof (%#)", (ours, commit, verdicts) => {
-  const rows = [ours, row("etcd", [2]), { ...row("old build", [4]), version: `old build ${commit}` }];
-  const judged = targetTable(new Map([["cluster", { rows, table, isProved: true }]]));
-  expect(judged.rows.slice(0, 3).map((cells) => cells.at(-1))).toEqual([...verdicts, "not measured"]);
-});
-
-it("a printed table is read back", () => {
-  expect(lastTableIn(`progress\n\n${renderText(table)}\n\nlater`.split("\n"))).toEqual(table);
-  expect(lastTableIn(["no leader"])).toBeUndefined();
 });
 
 it("the chart draws to scale from zero, and names a failure", () => {
