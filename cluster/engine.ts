@@ -1,7 +1,7 @@
 /**
  * Loads the consensus engine (etcd's Raft in its TypeScript port), corrects its entry sizes and its source of randomness, and
  * converts between its classes and the values of types.ts. Only raft-core.ts, which lists the engine rules, and its parts
- * log-sender.ts and own-removal.ts import this file.
+ * election-clock.ts, log-sender.ts and own-removal.ts import this file.
  */
 import engineChanges from "@coaty/consensus.raft/ported/confchange/confchange.js";
 import type engineLogger from "@coaty/consensus.raft/ported/logger.js";

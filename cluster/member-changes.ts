@@ -19,6 +19,8 @@ export interface MetPeer {
 export interface MemberChangesOptions {
   readonly id: NodeId;
   readonly calls: Calls;
+  /** The election timeout; a long one extends the deadline of a request. */
+  readonly electionMs?: number;
   readonly membership: Membership;
   readonly status: () => CoreStatus;
   readonly lastIndex: () => LogIndex;
@@ -187,8 +189,8 @@ export class MemberChanges {
     params: CallParams,
     here: (params: CallParams) => Promise<{ readonly params?: CallParams }>,
   ): Promise<{ readonly params: CallParams }> {
-    const { status, calls, monotonicMs, after } = this.#options;
-    const deadlineMs = monotonicMs() + PATIENCE_MS;
+    const { status, calls, monotonicMs, after, electionMs = 0 } = this.#options;
+    const deadlineMs = monotonicMs() + Math.max(PATIENCE_MS, 5 * electionMs);
     for (;;) {
       const { role, leaderId } = status();
       try {

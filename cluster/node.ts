@@ -68,9 +68,11 @@ export class RaftNode {
     const send = (to: NodeId, frame: PeerFrame): void => transport.send(to, frame);
     this.calls = new Calls({ group, send, after, lastCall: Math.floor(options.random() * FIRST_CALL_MAX) });
     const shared = { id, calls: this.calls, snapshots, status, isAlive, after, monotonicMs, onWarning };
-    this.#reads = new Reads({ ...shared, readIndex: (context) => this.#core.readIndex(context) });
+    const electionMs = limits.electionTicks * limits.tickMs;
+    this.#reads = new Reads({ ...shared, electionMs, readIndex: (context) => this.#core.readIndex(context) });
     this.#changes = new MemberChanges({
       ...shared,
+      electionMs,
       membership: this.#membership,
       lastIndex: () => options.log.lastIndex(),
       propose: (change) => this.#core.proposeChange(change),
@@ -110,8 +112,8 @@ export class RaftNode {
     });
     this.room = this.#createRoom();
     transport.onFrame((from, frame) => this.#receive(from, frame));
-    transport.onUnreachable((member) => {
-      this.#core.reportUnreachable(member);
+    transport.onUnreachable((member, hasHungUp) => {
+      this.#core.reportUnreachable(member, hasHungUp);
       this.#sender.unreachable(member);
     });
   }

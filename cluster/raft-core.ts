@@ -34,6 +34,7 @@ import {
   type SnapshotMeta,
   type Term,
 } from "./base/types.js";
+import { ElectionClock } from "./election-clock.js";
 import {
   checkChange,
   createEngine,
@@ -116,6 +117,7 @@ const NO_PROGRESS: ReadonlyMap<NodeId, MemberProgress> = new Map();
 export class RaftCore {
   readonly #options: CoreOptions;
   #loaded: { readonly engine: Engine; readonly storage: LogStorage } | null = null;
+  readonly #electionClock = new ElectionClock();
   #logSender: LogSender | null = null;
   #ownRemoval: OwnRemoval | null = null;
   #loadedHardState = EMPTY_HARD_STATE;
@@ -207,7 +209,7 @@ export class RaftCore {
 
   tick(): void {
     this.#logSender?.release();
-    this.#input((engine) => engine.tick());
+    this.#input((engine) => this.#electionClock.tick(engine));
   }
 
   /** Takes any message of a peer but a snapshot offer, which the Ready loop passes to `step`. */
@@ -230,8 +232,11 @@ export class RaftCore {
     this.#input((engine) => engine.transferLeader(peer));
   }
 
-  reportUnreachable(peer: NodeId): void {
-    this.#input((engine) => engine.reportUnreachable(peer));
+  reportUnreachable(peer: NodeId, hasHungUp = false): void {
+    this.#input((engine) => {
+      engine.reportUnreachable(peer);
+      if (hasHungUp) this.#electionClock.hungUp(engine, peer);
+    });
   }
 
   /** Lets the leader resume replication to a peer that was offered a snapshot (engine rule 4). */

@@ -13,6 +13,8 @@ import type { CoreStatus } from "./raft-core.js";
 export interface ReadsOptions {
   readonly id: NodeId;
   readonly calls: Calls;
+  /** The election timeout; a long one extends the deadline of a request. */
+  readonly electionMs?: number;
   readonly status: () => CoreStatus;
   /** Asks the core under a context; the answer comes through `confirmed`. */
   readonly readIndex: (context: string) => void;
@@ -25,6 +27,11 @@ const ATTEMPT_MS = 500;
 const PATIENCE_MS = 5_000;
 const PAUSE_MS = 20;
 const METHOD = "read-index";
+
+/** An election begins within two timeouts, and again within two more after a split vote. */
+function patienceMs({ electionMs = 0 }: ReadsOptions): number {
+  return Math.max(PATIENCE_MS, 5 * electionMs);
+}
 
 interface Question {
   readonly resolve: (index: LogIndex) => void;
@@ -56,7 +63,7 @@ export class Reads {
     });
     if (this.#applied >= index) return;
     await new Promise<void>((resolve, reject) => {
-      const cancel = this.#options.after(PATIENCE_MS, () => {
+      const cancel = this.#options.after(patienceMs(this.#options), () => {
         this.#waiting = this.#waiting.filter((other) => other !== waiting);
         reject(noLeader());
       });
@@ -105,7 +112,7 @@ export class Reads {
 
   async #ask(): Promise<LogIndex> {
     const { status, calls, monotonicMs, after } = this.#options;
-    const deadlineMs = monotonicMs() + PATIENCE_MS;
+    const deadlineMs = monotonicMs() + patienceMs(this.#options);
     while (monotonicMs() < deadlineMs) {
       const { role, leaderId } = status();
       try {

@@ -30,11 +30,14 @@ export class Lifecycle {
   readonly #since: string;
   readonly #startedMs: number;
   readonly #clock: Clock;
+  readonly #leaderlessMsMax: number;
   /** Since when no leader is known; `null` while one is. */
   #leaderlessSinceMs: number | null;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, electionTimeoutMs: number = limits.electionTimeoutMs) {
     this.#clock = clock;
+    // After a split vote the next attempt comes within two timeouts.
+    this.#leaderlessMsMax = Math.max(limits.leaderlessMsMax, 2 * electionTimeoutMs);
     this.#since = new Date(clock.nowMs()).toISOString();
     this.#startedMs = clock.monotonicMs();
     this.#leaderlessSinceMs = clock.monotonicMs();
@@ -90,6 +93,6 @@ export class Lifecycle {
   /** Commands wait out an election, but not a lost majority. */
   #isLeaderless(): boolean {
     const since = this.#leaderlessSinceMs;
-    return since !== null && this.#clock.monotonicMs() - since > limits.leaderlessMsMax;
+    return since !== null && this.#clock.monotonicMs() - since > this.#leaderlessMsMax;
   }
 }

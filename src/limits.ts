@@ -45,10 +45,12 @@ export const limits = Object.freeze({
   submitCommandsMax: 100_000,
   /** How long a caller waits for its command to be applied: several elections fit in. */
   submitPatienceMs: 10_000,
-  /** How long there may be no leader before commands are refused at once and readiness says so: an election fits in. */
+  /** `--election-timeout`, as in etcd. It outlasts the longest turns of a node that takes a crowd. */
+  electionTimeoutMs: 1_000,
+  /** How long there may be no leader before commands are refused at once and readiness says so; at least two election timeouts. */
   leaderlessMsMax: 2_000,
 
-  /** A node that has been silent for a second plus this time is declared gone, and its clients count as disconnected. */
+  /** A node that has been silent for an election timeout, at least a second, plus this time is declared gone, and its clients count as disconnected. */
   nodeGoneAfterMs: 1_000,
 
   /** Connections by edge (`--max-connections`). */

@@ -104,7 +104,7 @@ async function startInDirectory(
   local: LocalSecretFile,
   tls: TlsService | null,
 ): Promise<RunningNode> {
-  const lifecycle = new Lifecycle(systemClock);
+  const lifecycle = new Lifecycle(systemClock, config.electionTimeoutMs);
   void stopAsked?.then(() => lifecycle.stopAsked());
   const metrics = createMetrics();
   tls?.register(metrics);

@@ -8,6 +8,7 @@ import type { NodeView, Origin } from "../cluster/node-options.js";
 import type { PeerIdentity, RefusalCode } from "../cluster/transport/handshake.js";
 import { TcpTransport } from "../cluster/transport/tcp-transport.js";
 import type { PeerView, Transport } from "../cluster/transport/transport.js";
+import { timingsFor } from "../cluster/transport/transport-options.js";
 import type { JoinTicket, NewMember } from "./cluster-control.js";
 import { joinPeer, peerSettings } from "./config/peer-address.js";
 import { readClusterSecret } from "./config/secret-file.js";
@@ -71,6 +72,7 @@ export function createPeerSide(
     onMet: admission.meet,
     onRefused: admission.refused,
     ticker: systemClock,
+    timings: timingsFor(config.electionTimeoutMs),
     random: systemRandom.unit,
     onWarning: (facts, text) => logger.warn(facts, text),
   });

@@ -3,12 +3,14 @@ import type { RaftNodeOptions } from "../cluster/node-options.js";
 import type { ServeConfig } from "./config.js";
 import { limits } from "./limits.js";
 
-/** Raft's clock: an election after half a second to a second without a leader, a heartbeat every tick. */
-const RAFT_TICKS = { tickMs: 50, electionTicks: 10, heartbeatTicks: 1 } as const;
+/** A heartbeat leaves with every tick whatever the election timeout, so members may differ in that setting while it is changed. */
+const TICK_MS = 50;
 
-export function raftLimits(_config: ServeConfig, snapshotLogBytes: number): RaftNodeOptions["limits"] {
+export function raftLimits(config: ServeConfig, snapshotLogBytes: number): RaftNodeOptions["limits"] {
   return {
-    ...RAFT_TICKS,
+    tickMs: TICK_MS,
+    electionTicks: Math.ceil(config.electionTimeoutMs / TICK_MS),
+    heartbeatTicks: 1,
     messageBytesMax: limits.raftMessageBytesMax,
     applyBytesMax: limits.raftApplyBytesMax,
     uncommittedBytesMax: limits.submitBytesMax * 2,

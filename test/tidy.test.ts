@@ -77,6 +77,7 @@ describe("imports", () => {
     expect(importersOf(everything, "@coaty/consensus.raft")).toEqual(["cluster/engine.ts"]);
     const users = core.filter(({ imports }) => imports.some(({ target }) => target === "cluster/engine.ts"));
     expect(users.map(({ path }) => path)).toEqual([
+      "cluster/election-clock.ts",
       "cluster/log-sender.ts",
       "cluster/own-removal.ts",
       "cluster/raft-core.ts",

@@ -52,7 +52,7 @@ export interface PeerLinkOptions {
   readonly random: () => number;
   readonly timings: TransportTimings;
   /** Frames to the peer may have been lost. */
-  readonly onUnreachable: () => void;
+  readonly onUnreachable: (hasHungUp: boolean) => void;
   readonly onHeard: () => void;
   readonly onMet: (peer: PeerIdentity) => void;
   readonly onRefused: (code: RefusalCode, text: string) => void;
@@ -253,10 +253,12 @@ export class PeerLink {
 
   /** The attempt failed or the connection is lost: drops the queue and tries again later. */
   #lost(wasUp: boolean): void {
-    const { onUnreachable, ticker } = this.#options;
+    const { onUnreachable, ticker, nowMs, timings } = this.#options;
+    // Otherwise this side gave the link up for its silence.
+    const hasHungUp = wasUp && nowMs() - this.#heardMs < timings.silenceMs;
     this.#wasThere = wasUp;
     this.#fullIsTold = false;
-    if (this.#queue.clear() || wasUp) onUnreachable();
+    if (this.#queue.clear() || wasUp) onUnreachable(hasHungUp);
     this.#cancelRetry = ticker.after(this.#retryDelayMs(), () => this.#dial());
     this.#failures += 1;
   }
@@ -310,6 +312,6 @@ export class PeerLink {
     this.#fullIsTold = true;
     const { peer, lane, onWarning, onUnreachable } = this.#options;
     if (this.#isUp) onWarning({ peer, lane }, "a lane to a peer is full: frames are dropped");
-    onUnreachable();
+    onUnreachable(false);
   }
 }

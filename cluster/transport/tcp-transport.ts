@@ -41,7 +41,7 @@ export class TcpTransport implements Transport {
   readonly #refusals = new Map<NodeId, RefusalCode>();
   readonly #closing = new Set<Promise<void>>();
   #receiver: (from: NodeId, frame: PeerFrame) => void = () => undefined;
-  #unreachable: (peer: NodeId) => void = () => undefined;
+  #unreachable: (peer: NodeId, hasHungUp: boolean) => void = () => undefined;
   #address: string | null = null;
   #isRunning = false;
   #isStopped = false;
@@ -96,7 +96,7 @@ export class TcpTransport implements Transport {
     this.#receiver = receiver;
   }
 
-  onUnreachable(listener: (peer: NodeId) => void): void {
+  onUnreachable(listener: (peer: NodeId, hasHungUp: boolean) => void): void {
     this.#unreachable = listener;
   }
 
@@ -179,7 +179,7 @@ export class TcpTransport implements Transport {
       timings: this.#timings,
       self: () => this.#self(),
       nowMs: () => this.#nowMs(),
-      onUnreachable: () => this.#tellUnreachable(id),
+      onUnreachable: (hasHungUp: boolean) => this.#tellUnreachable(id, hasHungUp),
       onHeard: () => this.#heardMs.set(id, this.#nowMs()),
       onMet: (met: PeerIdentity) => {
         this.#refusals.delete(id);
@@ -219,9 +219,9 @@ export class TcpTransport implements Transport {
   }
 
   /** Deferred, so that the listener never runs inside `send`. */
-  #tellUnreachable(peer: NodeId): void {
+  #tellUnreachable(peer: NodeId, hasHungUp = false): void {
     queueMicrotask(() => {
-      if (this.#isRunning) this.#unreachable(peer);
+      if (this.#isRunning) this.#unreachable(peer, hasHungUp);
     });
   }
 

@@ -49,6 +49,17 @@ export const DEFAULT_TIMINGS: TransportTimings = Object.freeze({
   refusedMaxMs: 2_000,
 });
 
+/** A pause that does not cost a leader its place must not cost a member its links, or its clients their sessions. */
+export function timingsFor(electionTimeoutMs: number): Partial<TransportTimings> {
+  const { silenceMs, acceptedSilenceMs, connectMs } = DEFAULT_TIMINGS;
+  const factor = Math.max(1, electionTimeoutMs / silenceMs);
+  return {
+    silenceMs: factor * silenceMs,
+    acceptedSilenceMs: factor * acceptedSilenceMs,
+    connectMs: factor * connectMs,
+  };
+}
+
 /**
  * Bytes that may wait in a lane. Control: thousands of heartbeats, none is worth more. Entries: several appends of the largest kind in
  * flight beside forwarded proposals. Bulk: a few chunks of a snapshot, which are asked for one by one.

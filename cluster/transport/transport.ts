@@ -53,7 +53,7 @@ export interface PeerView {
   readonly id: NodeId;
   /** Each `host:port` at which the peer is dialled. */
   readonly addresses: readonly string[];
-  /** The peer was heard within the last second. */
+  /** The peer was heard within the last election timeout, or the last second if that is longer. */
   readonly isAlive: boolean;
 }
 
@@ -65,8 +65,11 @@ export interface Transport {
   send(to: NodeId, frame: PeerFrame): void;
   /** Sets the one receiver of frames for this node; `from` is the authenticated sender. Called once, before `start`. */
   onFrame(receiver: (from: NodeId, frame: PeerFrame) => void): void;
-  /** Sets the listener for unreachable peers. Called once, before `start`. */
-  onUnreachable(listener: (peer: NodeId) => void): void;
+  /**
+   * Sets the listener for unreachable peers. Called once, before `start`. `hasHungUp` is true when the other side closed a working link, as
+   * the operating system does for a process that has ended.
+   */
+  onUnreachable(listener: (peer: NodeId, hasHungUp?: boolean) => void): void;
   /**
    * Sets the peers, each with its possible `host:port`s, the likeliest first; this node's own id is ignored. Links to former
    * peers are closed, the others kept.

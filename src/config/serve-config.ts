@@ -23,6 +23,7 @@ export interface ServeConfig {
   readonly peerHost: string | null;
   readonly peerPort: number | null;
   readonly peerAdvertise: string | null;
+  readonly electionTimeoutMs: number;
   /** Read by secret-file.ts. */
   readonly clusterSecretFile: string | null;
   readonly dataDir: string;

@@ -186,6 +186,12 @@ const cluster = {
     defaultValue: null,
     help: "what other nodes dial, where it is not the address listened on",
   },
+  electionTimeoutMs: {
+    name: "election-timeout",
+    kind: duration(250, 10_000),
+    defaultValue: limits.electionTimeoutMs,
+    help: "how long the leader may be silent before another is elected; more bears longer pauses of a node, less resumes writes sooner",
+  },
   clusterSecretFile: {
     name: "cluster-secret-file",
     kind: optional(path("PATH")),

@@ -49,7 +49,7 @@ export class SimTransport implements Transport {
   readonly #accepted = new Map<NodeId, SimTransport>();
   readonly #heardMs = new Map<NodeId, number>();
   #receiver: (from: NodeId, frame: PeerFrame) => void = () => undefined;
-  #unreachable: (peer: NodeId) => void = () => undefined;
+  #unreachable: (peer: NodeId, hasHungUp?: boolean) => void = () => undefined;
   #attempts = 0;
 
   constructor(network: SimNetwork, id: NodeId, scope: Scope, door: Door) {
@@ -72,7 +72,7 @@ export class SimTransport implements Transport {
     this.#receiver = receiver;
   }
 
-  onUnreachable(listener: (peer: NodeId) => void): void {
+  onUnreachable(listener: (peer: NodeId, hasHungUp?: boolean) => void): void {
     this.#unreachable = listener;
   }
 
@@ -161,7 +161,8 @@ export class SimTransport implements Transport {
       } else if (nowMs - link.sinceMs > this.#ticks(SILENCE_TICKS)) this.#down(link, 0);
     } else if (link.state === "dialling" && nowMs - link.sinceMs > this.#ticks(ATTEMPT_TICKS))
       this.#down(link, 0);
-    if (link.state === "down" && link.sinceMs === nowMs) this.#unreachable(peer);
+    if (link.state === "down" && link.sinceMs === nowMs)
+      this.#unreachable(peer, acceptor !== null && !acceptor.#takes(this));
   }
 
   #down(link: Link, pauseMs: number): void {

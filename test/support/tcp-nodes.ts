@@ -11,6 +11,7 @@ export interface TestPeer {
   readonly transport: TcpTransport;
   readonly received: { readonly from: string; readonly frame: PeerFrame }[];
   readonly unreachable: string[];
+  readonly hungUp: string[];
   readonly met: PeerIdentity[];
   readonly refused: { readonly peer: string; readonly code: RefusalCode; readonly text: string }[];
   readonly warnings: string[];
@@ -21,6 +22,7 @@ export function makePeer(id: string, other: Partial<TcpTransportOptions> = {}): 
   const peer: Omit<TestPeer, "transport"> = {
     received: [],
     unreachable: [],
+    hungUp: [],
     met: [],
     refused: [],
     warnings: [],
@@ -41,7 +43,10 @@ export function makePeer(id: string, other: Partial<TcpTransportOptions> = {}): 
     ...other,
   });
   transport.onFrame((from, frame) => peer.received.push({ from, frame }));
-  transport.onUnreachable((unreached) => peer.unreachable.push(unreached));
+  transport.onUnreachable((unreached, hasHungUp) => {
+    peer.unreachable.push(unreached);
+    if (hasHungUp) peer.hungUp.push(unreached);
+  });
   return { ...peer, transport };
 }
 

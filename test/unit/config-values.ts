@@ -7,6 +7,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   initialCluster: ["1=127.0.0.1:7001", [{ id: "1", peer: "127.0.0.1:7001" }]],
   joinUrl: ["http://127.0.0.1:8081", "http://127.0.0.1:8081"],
   isLearner: ["true", true],
+  electionTimeoutMs: ["3s", 3_000],
   peerHost: ["127.0.0.8", "127.0.0.8"],
   peerPort: ["7009", 7009],
   peerAdvertise: ["[::1]:7001", "[::1]:7001"],

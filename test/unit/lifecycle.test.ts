@@ -83,3 +83,11 @@ test("a node that is told to stop ends its start, and nothing once it serves", a
   other.stopAsked();
   expect(other.phase).toBe("serving");
 });
+
+test("a long election timeout lengthens the wait for a leader", () => {
+  const patient = new Lifecycle(clock, 5_000);
+  clock.advance(10_000);
+  expect(patient.refusal()).toBeNull();
+  clock.advance(1);
+  expect(patient.refusal()).toBe("no_leader");
+});

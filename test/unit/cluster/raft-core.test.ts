@@ -92,3 +92,52 @@ test("a follower answers entries and a repeated commit notice, but not the first
     messages: [accepted, accepted, { index: 3, reject: true }],
   });
 });
+
+async function follower(): Promise<RaftCore> {
+  const core = await loadedCore(["1", "2", "3"]);
+  core.open();
+  core.receive(HEARTBEAT);
+  return core;
+}
+
+function ticksUntilCampaign(core: RaftCore): number {
+  let ticks = 0;
+  for (; core.leaderId !== ""; ticks += 1) core.tick();
+  return ticks;
+}
+
+test.each([
+  ["its leader hung up", "3", true, 3],
+  ["its leader is silent", "3", false, 10],
+  ["another follower hung up", "2", true, 10],
+])("the ticks until a follower campaigns when %s", async (_, peer, hasHungUp, ticks) => {
+  const core = await follower();
+  core.reportUnreachable(peer, hasHungUp);
+  expect(ticksUntilCampaign(core)).toBe(ticks);
+});
+
+test("a leader that hung up and goes on keeps its follower, and later has the whole timeout again", async () => {
+  const core = await follower();
+  core.reportUnreachable("3", true);
+  for (let ticks = 0; ticks < 20; ticks += 1) {
+    core.tick();
+    expect(core.leaderId).toBe("3");
+    core.receive(HEARTBEAT);
+  }
+  expect(ticksUntilCampaign(core)).toBe(10);
+});
+
+test("the successor of a leader that hung up has the whole timeout", async () => {
+  const core = await follower();
+  core.reportUnreachable("3", true);
+  core.receive({ ...HEARTBEAT, from: "2", term: 3 });
+  expect(ticksUntilCampaign(core)).toBe(10);
+});
+
+test("after a hang-up a campaign without a result is repeated as soon", async () => {
+  const core = await follower();
+  core.reportUnreachable("3", true);
+  for (let ticks = 0; ticks < 5; ticks += 1) core.tick();
+  const preVotes = core.ready().messages.filter(({ kind, to }) => kind === 17 && to === "2");
+  expect(preVotes).toHaveLength(2);
+});

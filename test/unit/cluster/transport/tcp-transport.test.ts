@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
 import { afterEach, describe, expect, test } from "vitest";
 import type { PeerFrame, RaftFrame } from "../../../../cluster/transport/transport.js";
-import type { Ticker } from "../../../../cluster/transport/transport-options.js";
+import { type Ticker, timingsFor } from "../../../../cluster/transport/transport-options.js";
 import { freePort } from "../../../../load/lib/support.js";
 import { systemClock } from "../../../../src/runtime/clock.js";
 import { addressOf, makePeer, pause, startPair, type TestPeer } from "../../../support/tcp-nodes.js";
@@ -99,6 +99,19 @@ describe("two nodes over TCP", () => {
     for (let i = 0; i < 1_000; i += 1) one.transport.send("2", heartbeat(i));
     await pause(50);
     expect(one.unreachable.length - told).toBeLessThanOrEqual(1);
+    expect(one.hungUp).toEqual([]);
+  });
+
+  test("are told when the other side closes a working link, and not of the failed dials after it", async () => {
+    const [one, two] = [makePeer("1", { timings: timingsFor(10_000) }), makePeer("2")];
+    await pairOf(one, two);
+    await until(() => one.met.length === 6);
+    await two.transport.stop();
+    await until(() => {
+      one.transport.send("2", heartbeat(1));
+      return one.hungUp.length >= 3 && one.unreachable.length > 4;
+    });
+    expect(one.hungUp).toEqual(["2", "2", "2"]);
   });
 
   test("a slow network full of bulk holds up no heartbeat and is not taken for a dead one", async () => {
