@@ -21,12 +21,22 @@ export interface MemberDisk {
   readonly totalBytes: number;
 }
 
+/** The state machine's account of a member's memory. Replication only carries it to the peers. */
+export interface MemberMemory {
+  readonly limitBytes: number;
+  /** As of `appliedIndex`. */
+  readonly stateBytes: number;
+  readonly clientBytes: number;
+  readonly appliedIndex: LogIndex;
+}
+
 /** The bounds on free space: a paused member resumes above the first, pauses at the second, or at the last if a quorum needs it. */
 export type Floor = "resume" | "pause" | "last";
 
 /** Port: this member's disk, and the state machine's data on it. */
 export interface Space {
   disk(): MemberDisk;
+  memory?(): MemberMemory;
   /** Free bytes above a floor; negative below it. */
   bytesAbove(floor: Floor): number;
   /** The bytes that the log may keep while room is tight, otherwise `null`. */
@@ -81,6 +91,7 @@ const MSG = { append: 3, heartbeatResponse: 9, timeoutNow: 14, preVote: 17 } as 
 export class Room {
   readonly #options: RoomOptions;
   readonly #reports = new Map<NodeId, Report>();
+  readonly #memories = new Map<NodeId, MemberMemory>();
   /** Admitted entries that are not applied yet, and so not all on the disk. */
   #admitted: { readonly index: LogIndex; readonly bytes: number }[] = [];
   /** The size of the append or snapshot that did not fit; `null` while appends are taken. */
@@ -102,6 +113,9 @@ export class Room {
       const report = reportOf(params);
       if (report === null) return {};
       this.#reports.set(from, report);
+      const memory = memoryOf(params);
+      if (memory === null) this.#memories.delete(from);
+      else this.#memories.set(from, memory);
       this.#count();
       if (report.wantsSnapshot && options.core.isLeader && this.#isDue("refresh")) options.refreshSnapshot();
       return {};
@@ -116,6 +130,11 @@ export class Room {
   /** Full disks leave no majority with room: the remaining room must be kept for deletions. */
   get isGroupFull(): boolean {
     return this.#isGroupFull;
+  }
+
+  /** Of the peers whose release reports it. A dead member stays, without clients: it must be able to return. */
+  get memories(): ReadonlyMap<NodeId, MemberMemory> {
+    return this.#memories;
   }
 
   /** This member's disk, and those of the live peers that report theirs. */
@@ -304,13 +323,26 @@ export class Room {
     this.#told = news;
     const snapshotBytes = space.snapshotBytes();
     const report = { ...disk, applied: core.applied, snapshotBytes, dropsAppends, wantsSnapshot };
-    for (const peer of [...members().voters, ...members().learners]) {
+    const memory = space.memory?.();
+    const peers = [...members().voters, ...members().learners];
+    for (const [peer, known] of this.#memories) {
+      if (!peers.includes(peer)) this.#memories.delete(peer);
+      else if (!isAlive(peer)) this.#memories.set(peer, { ...known, clientBytes: 0 });
+    }
+    for (const peer of peers) {
       // A peer that returns may have another disk, or another release.
       if (!isAlive(peer)) this.#reports.delete(peer);
       else if (peer !== id)
-        calls.call(peer, METHOD, report, { timeoutMs: TIMEOUT_MS }).catch(() => undefined);
+        calls.call(peer, METHOD, { ...report, memory }, { timeoutMs: TIMEOUT_MS }).catch(() => undefined);
     }
   }
+}
+
+function memoryOf(params: unknown): MemberMemory | null {
+  const { limitBytes, stateBytes, clientBytes, appliedIndex } = fieldsOf(fieldsOf(params)["memory"]);
+  if (!isCount(limitBytes) || !isCount(stateBytes) || !isCount(clientBytes) || !isCount(appliedIndex))
+    return null;
+  return { limitBytes, stateBytes, clientBytes, appliedIndex };
 }
 
 /** `null` for a malformed report. */

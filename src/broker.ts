@@ -97,7 +97,7 @@ export type AccessListener = (isTouched: (login: Login) => boolean) => void;
 export interface Broker {
   /**
    * Submits a command. `done` is called exactly once: when this node has applied it, or at once with `failed` and `overloaded`,
-   * `disk_full`, `not_ready` or `shutting_down` when it was not taken. Several `done` calls of one log entry come in one go,
+   * `disk_full`, `memory_full`, `not_ready` or `shutting_down` when it was not taken. Several `done` calls of one log entry come in one go,
    * synchronously: an edge that answers many of them should gather its bytes until the next tick.
    */
   submit(command: Command, done: (result: CommandResult) => void): void;
@@ -106,6 +106,9 @@ export interface Broker {
   readonly saturated: boolean;
   /** Calls `listener` once, when the node is not saturated any more. */
   onceDrained(listener: () => void): void;
+
+  /** False while the node has no memory for another event stream, or a filter that is not replicated. */
+  readonly takesClients: boolean;
 
   topic(name: string): TopicView | undefined;
   /** Topics whose name starts with `prefix`, ordered by name, after the name `after`, `limit` at most. */

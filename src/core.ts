@@ -6,14 +6,13 @@ import { setTimeout as wait } from "node:timers/promises";
 import { ClusterError } from "../cluster/base/errors.js";
 import type { SegmentLog } from "../cluster/log/segment-log.js";
 import { RaftNode } from "../cluster/node.js";
-import type { RefusalCode } from "../cluster/transport/handshake.js";
 import type { Transport } from "../cluster/transport/transport.js";
 import type { GenesisCommand } from "./commands/command.js";
 import type { LogClock } from "./commands/log-clock.js";
 import type { ServeConfig } from "./config.js";
 import type { Lifecycle } from "./lifecycle.js";
 import { limits } from "./limits.js";
-import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
+import { awaitedMembers, createPeerSide, handleRefusal, type PeerSide } from "./peers.js";
 import { raftLimits } from "./raft-limits.js";
 import { settleCopy } from "./replica/copied-directory.js";
 import { type DataDirectory, GROUP } from "./replica/data-directory.js";
@@ -23,6 +22,7 @@ import { EventIds } from "./replica/event-id.js";
 import { GroupControl } from "./replica/group-control.js";
 import type { Housekeeping } from "./replica/housekeeping.js";
 import { LocalBroker } from "./replica/local-broker.js";
+import type { MemoryWatch } from "./replica/memory-watch.js";
 import type { Presence } from "./replica/presence.js";
 import { Replica } from "./replica/replica.js";
 import { createStorage, roomRefusal, type Storage, spaceOf } from "./replica/storage.js";
@@ -31,6 +31,7 @@ import type { Timekeeper } from "./replica/timekeeper.js";
 import { topicsBefore, topicsOf } from "./replica/topic-directory.js";
 import { keepAlive, systemClock } from "./runtime/clock.js";
 import { everyStep } from "./runtime/every-step.js";
+import { givenMemory } from "./runtime/given-memory.js";
 import type { Logger } from "./runtime/logger.js";
 import type { Metrics } from "./runtime/metrics.js";
 import { systemRandom } from "./runtime/random.js";
@@ -41,6 +42,7 @@ import { TopicBrokers } from "./topics/registry.js";
 import {
   createHousekeeping,
   createLogClock,
+  createMemoryWatch,
   createPresence,
   createTimekeeper,
   createUpkeep,
@@ -62,6 +64,7 @@ export interface Core {
   readonly submitter: Submitter;
   readonly brokers: TopicBrokers;
   readonly disk: DiskWatch;
+  readonly memory: MemoryWatch;
   readonly housekeeping: Housekeeping;
   readonly broker: LocalBroker;
   readonly cluster: GroupControl;
@@ -101,6 +104,8 @@ export async function startCore(parts: CoreParts): Promise<Core> {
       submitter.applied(applied);
       for (const task of [timekeeper, presence, housekeeping]) task.applied();
     },
+    memory: givenMemory(),
+    watched: () => ({ owner: sessions.owner, topics: brokers.exactTopics() }),
     onRestored: (before) => {
       const { incarnation, sequence } = replica.machine.lastProposalOf(config.nodeId);
       submitter.restored(incarnation, sequence);
@@ -119,7 +124,8 @@ export async function startCore(parts: CoreParts): Promise<Core> {
     meet: (peer) => raft.meet(peer),
     refused: (peer, code, text) => handleRefusal(raft, logger, { peer, code, text }),
   });
-  const raft: RaftNode = createRaft(parts, { storage, replica, transport: peers.transport }, (leaderId) => {
+  const memory = createMemoryWatch(parts, replica, () => raft);
+  const raft: RaftNode = createRaft(parts, { ...peers, storage, replica, memory }, (leaderId) => {
     lifecycle.leaderIs(leaderId);
     upkeep.catchUp.wake();
     metrics.leaderChanges.inc();
@@ -133,8 +139,7 @@ export async function startCore(parts: CoreParts): Promise<Core> {
   const timekeeper = createTimekeeper(parts, group);
   const upkeep = createUpkeep(parts, group, store);
   const housekeeping = createHousekeeping(parts, group, storage);
-  const half = { replica, store, raft, log, submitter, brokers, disk };
-  const made = { ...half, housekeeping, presence, clock, timekeeper, upkeep };
+  const made = { ...group, store, log, brokers, disk, memory, housekeeping, presence, timekeeper, upkeep };
   try {
     await replica.open();
     await disk.start(systemClock);
@@ -223,7 +228,7 @@ function createSubmitter(
 
 function createRaft(
   { config, logger, directory, metrics, lifecycle }: CoreParts,
-  parts: { storage: Storage; replica: Replica; transport: Transport },
+  parts: { storage: Storage; replica: Replica; memory: MemoryWatch; transport: Transport },
   onLeader: (leaderId: string) => void,
 ): RaftNode {
   return new RaftNode({
@@ -232,7 +237,10 @@ function createRaft(
     isRestored: directory.restoredFrom !== "",
     log: parts.storage.log,
     snapshots: parts.storage.snapshots,
-    space: spaceOf(parts.storage, parts.replica, { logger, lifecycle }),
+    space: {
+      ...spaceOf(parts.storage, parts.replica, { logger, lifecycle }),
+      memory: () => parts.memory.report(),
+    },
     machine: parts.replica,
     behaviour: NEWEST_BEHAVIOUR,
     groupBehaviour: () => parts.replica.machine.behaviour,
@@ -257,16 +265,6 @@ function createRaft(
       logger.info({ index }, "a snapshot from a peer took the place of this node's state");
     },
   });
-}
-
-/** A permanent refusal stops the node; any other is logged. */
-function handleRefusal(
-  raft: RaftNode,
-  logger: Logger,
-  { peer, code, text }: { readonly peer: string; readonly code: RefusalCode; readonly text: string },
-): void {
-  if (code === "member_removed" || code === "member_wiped") raft.expelled(code, text);
-  else logger[code === "member_unknown" ? "info" : "warn"]({ peer, code }, text);
 }
 
 /** Where the port is chosen by the system, the node has to listen before it can say where it is. */
@@ -364,7 +362,10 @@ async function caughtUp(raft: RaftNode, lifecycle: Lifecycle): Promise<void> {
 
 function createBroker(
   { config, lifecycle }: CoreParts,
-  parts: Pick<Core, "replica" | "store" | "brokers" | "submitter" | "cluster" | "presence" | "clock"> & {
+  parts: Pick<
+    Core,
+    "replica" | "store" | "brokers" | "submitter" | "cluster" | "presence" | "clock" | "memory"
+  > & {
     readonly sessions: SessionEvents;
   },
 ): LocalBroker {

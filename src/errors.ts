@@ -57,6 +57,8 @@ export const ERROR_CODES = {
   not_ready: "the node cannot serve yet; retry after the Retry-After seconds",
   overloaded: "too much is waiting to be committed; retry after the Retry-After seconds",
   disk_full: "the disk is full; writes are refused until there is room",
+  memory_full:
+    "the memory is full: new topics, retained messages, sessions and subscriptions are refused; delete some, or give the node more memory",
   shutting_down: "the node is stopping; use another node or retry",
   internal: "the node failed to do this; its log says why",
 } as const;
@@ -89,6 +91,10 @@ export class ConfigError extends Error {
 }
 
 export { assertInvariant, FatalError } from "../common/errors.js";
+
+/** The detail of `memory_full` for a connection, a stream or a filter that only this node would hold. */
+export const NO_MEMORY_FOR_CLIENTS =
+  "this node has no memory for more clients or subscriptions: use another node, delete topics or sessions over HTTP, or give it more memory";
 
 /** The reason that a paused member gives for serving no clients. */
 export const PAUSED =

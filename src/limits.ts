@@ -13,6 +13,7 @@ import { readingLimits } from "./limits/reading.js";
 import { stateLimits } from "./limits/state.js";
 
 export { type DiskBounds, diskBounds } from "./limits/disk.js";
+export * from "./limits/memory.js";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;

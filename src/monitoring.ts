@@ -3,7 +3,7 @@ import type { Core, CoreParts } from "./core.js";
 import type { Edge } from "./edges/edge.js";
 import type { TlsService } from "./edges/listen/tls-service.js";
 import type { SocketBudget } from "./edges/socket-budget.js";
-import { limits } from "./limits.js";
+import { CLIENT_COSTS, limits } from "./limits.js";
 import { nodeCeiling, stateCeilings } from "./overview/ceilings.js";
 import { registerLagGauge } from "./overview/lag-gauge.js";
 import { Meters, STEP_MS } from "./overview/meters.js";
@@ -30,6 +30,7 @@ export function startMonitoring(
   front: Front,
 ): { readonly meters: Meters; readonly overview: Overview; readonly stop: Cancel } {
   const { metrics } = parts;
+  core.memory.clientBytes = () => clientBytes(front);
   const meters = new Meters(clock);
   const lagsAt = question(core, "lags", shapes.lags, async () => [...(await overview.lags.ofConnections())]);
   const overview: Overview = new Overview({
@@ -41,6 +42,7 @@ export function startMonitoring(
     selection: (filters) => core.brokers.selection(filters),
     status: () => core.broker.status(),
     disks: () => core.raft.room.disks(),
+    memories: () => core.memory.uses(),
     clients: () => front.edges.flatMap((edge) => edge.clients()),
     clientCount: () => front.edges.reduce((sum, edge) => sum + edge.clientCount, 0),
     ownProblems: ({ lost }) => ownProblems(parts, core, front, lost),
@@ -50,6 +52,16 @@ export function startMonitoring(
   core.brokers.onPublish = (messages) => meters.applied(messages);
   registerLagGauge(metrics, overview.lags, clock);
   return { meters, overview, stop: clock.every(STEP_MS, () => void overview.step()) };
+}
+
+/** On a node with a certificate every socket counts as one with TLS. */
+function clientBytes({ sockets, usage, tls }: Front): number {
+  const { socket, tlsSocket, client, filter } = CLIENT_COSTS;
+  return (
+    sockets.open * (tls === null ? socket : tlsSocket) +
+    usage.connections * client +
+    usage.subscriptions * filter
+  );
 }
 
 /**

@@ -2,8 +2,10 @@
  * Creates the transport to the peers, and decides whether the node founds a group or joins one. A node without a peer port
  * is a group of one.
  */
+
 import { createHash } from "node:crypto";
 import { EMPTY_CONF_STATE, type Member, type NodeId } from "../cluster/base/types.js";
+import type { RaftNode } from "../cluster/node.js";
 import type { NodeView, Origin } from "../cluster/node-options.js";
 import type { PeerIdentity, RefusalCode } from "../cluster/transport/handshake.js";
 import { TcpTransport } from "../cluster/transport/tcp-transport.js";
@@ -222,4 +224,14 @@ export function awaitedMembers(
     return `${named(silent)} (the cluster needs a majority of its voters; if that is lost for good, see jangada recover in docs/recovery.md)`;
   if (leaderId !== "" || peers.length === 0) return "its own log to be applied";
   return `a leader among this node and ${named(peers)} (each must be able to connect to the others)`;
+}
+
+/** A permanent refusal stops the node; any other is logged. */
+export function handleRefusal(
+  raft: Pick<RaftNode, "expelled">,
+  logger: Logger,
+  { peer, code, text }: { readonly peer: string; readonly code: RefusalCode; readonly text: string },
+): void {
+  if (code === "member_removed" || code === "member_wiped") raft.expelled(code, text);
+  else logger[code === "member_unknown" ? "info" : "warn"]({ peer, code }, text);
 }

@@ -1,16 +1,17 @@
 /**
  * Wires the periodic tasks: the log's clock and its keeper, presence of nodes, retention, behaviour upgrades, the end of
- * empty topics.
+ * empty topics; and the watch over memory.
  */
 
 import type { RaftNode } from "../cluster/node.js";
 import { LogClock } from "./commands/log-clock.js";
 import type { ServeConfig } from "./config.js";
 import type { Lifecycle } from "./lifecycle.js";
-import { limits } from "./limits.js";
+import { limits, memoryLimitOf } from "./limits.js";
 import { BehaviourKeeper } from "./replica/behaviour-keeper.js";
 import { CatchUpWatch } from "./replica/catch-up-watch.js";
 import { Housekeeping } from "./replica/housekeeping.js";
+import { MemoryWatch } from "./replica/memory-watch.js";
 import { Presence } from "./replica/presence.js";
 import type { Replica } from "./replica/replica.js";
 import type { Storage } from "./replica/storage.js";
@@ -18,6 +19,7 @@ import type { Submitter } from "./replica/submitter.js";
 import { Timekeeper } from "./replica/timekeeper.js";
 import { TopicKeeper } from "./replica/topic-keeper.js";
 import { systemClock, systemUptimeMs } from "./runtime/clock.js";
+import { givenMemory } from "./runtime/given-memory.js";
 import type { Logger } from "./runtime/logger.js";
 import type { Metrics } from "./runtime/metrics.js";
 import { NEWEST_BEHAVIOUR } from "./state-machine/behaviour.js";
@@ -47,6 +49,20 @@ export function createLogClock({ logger, metrics }: UpkeepParts, replica: Replic
       metrics.wallClockJumps.inc();
       logger.warn({ jumpMs }, "this node's wall clock was set: the log's time does not jump with it");
     },
+  });
+}
+
+export function createMemoryWatch(
+  { config, logger }: UpkeepParts,
+  replica: Replica,
+  raft: () => RaftNode,
+): MemoryWatch {
+  return new MemoryWatch({
+    nodeId: config.nodeId,
+    limitBytes: memoryLimitOf(givenMemory()),
+    machine: () => replica.machine,
+    peers: () => raft().room.memories,
+    logger,
   });
 }
 

@@ -6,6 +6,7 @@ import { limits } from "../limits.js";
 import { GROUP } from "../replica/data-directory.js";
 import { EventIds } from "../replica/event-id.js";
 import { Replica } from "../replica/replica.js";
+import { givenMemory } from "../runtime/given-memory.js";
 import type { Machine } from "../state-machine/machine.js";
 import { LmdbStateStore } from "../store/lmdb-state-store.js";
 import { SegmentStore } from "../store/segment-store.js";
@@ -37,6 +38,7 @@ export async function withReplica<Result>(
   const replica = new Replica({
     stateStore: new LmdbStateStore({ dir }),
     messageStore: new SegmentStore({ dir, segmentBytes: limits.messageSegmentBytes }),
+    memory: givenMemory(),
     onEffect: ignore,
     onApplied: ignore,
     onBroken: ignore,

@@ -1,7 +1,6 @@
 /** The checks of this machine for `jangada doctor`. Each gives findings: good, a warning, or an obstacle. */
 import { mkdtemp, rm, stat, writeFile } from "node:fs/promises";
 import { createServer } from "node:net";
-import { totalmem } from "node:os";
 import { dirname, join, resolve } from "node:path";
 import { asError } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
@@ -9,7 +8,9 @@ import { plainHost } from "../config/hosts.js";
 import { peerSettings } from "../config/peer-address.js";
 import { approximateBytes } from "../config/units.js";
 import type { ServeConfig } from "../config.js";
+import { type GivenMemory, memoryLimitOf } from "../limits.js";
 import { openDataDirectory } from "../replica/data-directory.js";
+import { givenMemory } from "../runtime/given-memory.js";
 import { openFilesMax, socketsWithin } from "../runtime/open-files.js";
 import { diskSpace } from "../store/file-system.js";
 
@@ -37,13 +38,18 @@ const program: Examination = async () => {
   return [isNew ? good(text) : bad(`${text}: ${NODE_MIN.join(".")} or newer is needed`)];
 };
 
-const memory: Examination = async () => {
-  const bytes = totalmem();
-  const text = `${approximateBytes(bytes)} of memory`;
-  return [
-    bytes < MEMORY_BYTES_MIN ? warning(`${text}: a node with some thousand clients takes more`) : good(text),
-  ];
-};
+const memory: Examination = async () => [memoryFinding(givenMemory())];
+
+export function memoryFinding(given: GivenMemory): Finding {
+  const { totalBytes, heapBytes } = given;
+  const room = approximateBytes(memoryLimitOf(given));
+  const text = `${approximateBytes(totalBytes)} of memory, a heap of ${approximateBytes(heapBytes)}: ${room} for state and clients`;
+  if (heapBytes > totalBytes)
+    return warning(`${text}; garbage may get the node killed: lower --max-old-space-size to half the memory`);
+  return totalBytes < MEMORY_BYTES_MIN
+    ? warning(`${text}; a node with some thousand clients takes more`)
+    : good(text);
+}
 
 const ports: Examination = async (config) => {
   const peer = peerSettings(config);

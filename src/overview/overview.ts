@@ -1,5 +1,6 @@
 /** Puts the overview together from the reports of all members. Without a request it only samples, once a step. */
 import type { NodeStatus } from "../broker.js";
+import type { MemoryUse } from "../limits.js";
 import { History, type HistorySources } from "./history.js";
 import { type LagSources, Lags, NO_LAG } from "./lags.js";
 import { type Metered, STEP_MS } from "./meters.js";
@@ -9,6 +10,7 @@ import {
   diskProblems,
   floodProblems,
   memberProblems,
+  memoryProblems,
   returnProblems,
   slowProblems,
   USER_LIMIT,
@@ -18,6 +20,7 @@ import { type ClientRow, clientKey, type NodeReport, type OverviewReport, type P
 export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
   readonly disks: () => ReadonlyMap<string, DiskUse>;
+  readonly memories: () => readonly MemoryUse[];
   /** The problems that only this node can see. */
   readonly ownProblems: (history: History) => Iterable<Problem>;
   /** A member's `nodeReport`, this node's too; `null` without an answer. */
@@ -51,7 +54,7 @@ export class Overview {
     mayRead: (topic: string) => boolean,
     isAdmin: boolean,
   ): Promise<OverviewReport> {
-    const { clock, disks, reportAt } = this.#sources;
+    const { clock, disks, memories, reportAt } = this.#sources;
     const status = this.#sources.status();
     const answers = await Promise.all(status.members.map(({ id }) => reportAt(id)));
     const reports = answers.filter((report) => report !== null);
@@ -62,6 +65,7 @@ export class Overview {
     const problems = [
       ...memberProblems(status),
       ...diskProblems(disks()),
+      ...memoryProblems(memories()),
       ...reports.flatMap((report) => report.problems),
       ...floodProblems(reports),
       ...slowProblems(slow, shares),

@@ -2,11 +2,11 @@
 import { formatBytes, formatNumber, formatSpan, quoted } from "../../clients/format.js";
 import { ANONYMOUS } from "../access/model.js";
 import type { NodeStatus } from "../broker.js";
-import { limits } from "../limits.js";
+import { limits, type MemoryUse } from "../limits.js";
 import type { EarlyTopic } from "../replica/retention-report.js";
 import type { ClientRow, Lag, NodeReport, Problem } from "./report.js";
 
-/** The part of a ceiling or a disk above which its use is a problem. */
+/** The part of a ceiling, a disk or the memory above which its use is a problem. */
 const HIGH = 0.8;
 /** A flood is at least one of these a second, and so many times the average of all other clients. */
 const FLOOD = { messagesIn: 500, bytesIn: 5 * 1024 * 1024, times: 10 };
@@ -102,6 +102,21 @@ export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Pro
     } else if (used > HIGH) {
       const cause = `The disk of node ${node} is ${percent(used)} full (${free}).`;
       yield problem("disk_low", false, { node, cause, remedy });
+    }
+  }
+}
+
+export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<Problem> {
+  for (const { node, usedBytes, limitBytes } of uses) {
+    const use = `state and clients take ${formatBytes(usedBytes)} of ${formatBytes(limitBytes)}`;
+    const remedy =
+      "Delete unused topics (`jangada topics delete --prefix PREFIX`) or sessions (`jangada sessions rm CLIENT-ID`), or restart the node with more memory (`--max-old-space-size` in `NODE_OPTIONS`, and the container's limit).";
+    if (usedBytes >= limitBytes) {
+      const cause = `The memory of node ${node} is full (${use}), so new topics, retained messages and kept sessions are refused.`;
+      yield problem("memory_full", true, { node, cause, remedy });
+    } else if (usedBytes > HIGH * limitBytes) {
+      const cause = `The memory of node ${node} is ${percent(usedBytes / limitBytes)} full (${use}).`;
+      yield problem("memory_low", false, { node, cause, remedy });
     }
   }
 }

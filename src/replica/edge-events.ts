@@ -13,6 +13,7 @@ import {
 } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/session-view.js";
+import type { Remnant } from "./remnant.js";
 
 export class AccessEvents {
   readonly #listeners: AccessListener[] = [];
@@ -44,14 +45,18 @@ export class SessionEvents {
     this.#incarnation = incarnation;
   }
 
+  /** This process. */
+  get owner(): SessionOwner {
+    return { node: this.#nodeId, incarnation: this.#incarnation() };
+  }
+
   listen(listener: SessionListener): void {
     this.#listener = listener;
   }
 
   /** A snapshot replaced the state `before`: reports the effects that the skipped entries had on this process's connections. */
-  restored(before: Machine, now: Machine): void {
-    const owner = { node: this.#nodeId, incarnation: this.#incarnation() };
-    for (const effect of skippedEffects(before, now, owner)) this.#tell(effect);
+  restored(before: Remnant, now: Machine): void {
+    for (const effect of skippedEffects(before, now, this.owner)) this.#tell(effect);
   }
 
   happened(effect: SessionEffect): void {
@@ -66,7 +71,7 @@ export class SessionEvents {
 }
 
 /** Derives the effects on one process's connections from two states. Shared messages of QoS 0 leave no state and are lost. */
-function skippedEffects(before: Machine, now: Machine, owner: SessionOwner): readonly SessionEffect[] {
+function skippedEffects(before: Remnant, now: Machine, owner: SessionOwner): readonly SessionEffect[] {
   return before.sessionsAt(owner).flatMap((session): SessionEffect[] => {
     const { number, epoch, clientId } = session;
     const present = now.session(number);

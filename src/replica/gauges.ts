@@ -7,6 +7,7 @@ import type { MessageStore } from "../store/message-store.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { DiskWatch } from "./disk-watch.js";
 import type { Housekeeping } from "./housekeeping.js";
+import type { MemoryWatch } from "./memory-watch.js";
 import type { Replica } from "./replica.js";
 import type { Submitter } from "./submitter.js";
 
@@ -14,6 +15,7 @@ export interface GaugeSources {
   readonly raft: RaftNode;
   readonly housekeeping: Housekeeping;
   readonly disk: DiskWatch;
+  readonly memory: MemoryWatch;
   readonly logBytes: () => number;
   readonly replica: Replica;
   readonly store: MessageStore;
@@ -58,6 +60,7 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   metrics.gauge("topics", "Topics", () => replica.machine.topicCount);
   metrics.gauge("retained_messages", "Retained messages", () => replica.machine.retainedCount);
   registerDiskGauges(metrics, sources);
+  registerMemoryGauges(metrics, sources.memory);
   registerSessionGauges(metrics, () => replica.machine);
   metrics.gauge("topic_brokers", "Topic brokers at work", () => brokers.stats().brokers);
   metrics.gauge("subscriptions", "Running subscriptions", () => brokers.stats().subscriptions);
@@ -124,6 +127,26 @@ function registerDiskGauges(metrics: Metrics, { disk, raft, housekeeping }: Gaug
   );
   metrics.gauge("disk_paused", "1 while this member is behind for lack of room", () =>
     Number(raft.room.isPaused),
+  );
+}
+
+function registerMemoryGauges(metrics: Metrics, memory: MemoryWatch): void {
+  metrics.gauges("memory_used_bytes", "Memory that counts against the limit, by its holder", "by", () => {
+    const { stateBytes, clientBytes } = memory.report();
+    return Object.entries({ state: stateBytes, clients: clientBytes });
+  });
+  metrics.gauge(
+    "memory_limit_bytes",
+    "Memory of state and clients at which this node is full",
+    () => memory.report().limitBytes,
+  );
+  metrics.gauge(
+    "memory_full",
+    "1 while this node's memory is full, so that no member takes new topics or kept sessions",
+    () => {
+      const [{ usedBytes, limitBytes }] = memory.uses();
+      return Number(usedBytes >= limitBytes);
+    },
   );
 }
 

@@ -22,6 +22,7 @@ import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
 import type { SessionEvents } from "./edge-events.js";
 import type { EventIds } from "./event-id.js";
+import type { MemoryWatch } from "./memory-watch.js";
 import type { Presence } from "./presence.js";
 import type { Replica } from "./replica.js";
 import type { Done, Submitter } from "./submitter.js";
@@ -31,6 +32,8 @@ export interface LocalBrokerOptions {
   readonly store: Pick<MessageStore, "lastPosition" | "read" | "readRecent" | "stats" | "trimmedThrough">;
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
   readonly submitter: Pick<Submitter, "submit" | "saturated" | "onceDrained">;
+  /** Without it nothing is refused for lack of memory. */
+  readonly memory?: Pick<MemoryWatch, "admit" | "takesClients">;
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly presence: Pick<Presence, "otherNode">;
   /** Throws while the stream has no identity yet; readiness keeps the edges away until then. */
@@ -56,7 +59,15 @@ export class LocalBroker implements Broker {
     // An older member could not read the entry.
     else if (command.kind === "change-access" && this.behaviour < ACCESS_SINCE)
       done({ kind: "failed", code: "upgrade_pending" });
-    else this.#options.submitter.submit(command, done);
+    else {
+      const { memory, submitter } = this.#options;
+      const admitted = memory === undefined ? done : memory.admit(command, done);
+      if (admitted !== null) submitter.submit(command, admitted);
+    }
+  }
+
+  get takesClients(): boolean {
+    return this.#options.memory?.takesClients ?? true;
   }
 
   get saturated(): boolean {

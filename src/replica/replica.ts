@@ -9,12 +9,14 @@ import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/st
 import { asError } from "../../common/errors.js";
 import { decodeEnvelope } from "../commands/codec/decode.js";
 import { assertInvariant, FatalError } from "../errors.js";
-import { limits } from "../limits.js";
+import { canHold, type GivenMemory, limits } from "../limits.js";
 import type { Applied, Effect } from "../state-machine/effects.js";
-import { Machine } from "../state-machine/machine.js";
+import { tooLittleMemory } from "../state-machine/footprint.js";
+import { Machine, type StateRecord } from "../state-machine/machine.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { StateStore } from "../store/state-store.js";
 import { AccessEvents } from "./edge-events.js";
+import { type Remnant, remnantOf, type Watched } from "./remnant.js";
 import { readStateFile, STATE_FILE, writeStateFile } from "./state-file.js";
 
 export interface ReplicaOptions {
@@ -24,7 +26,11 @@ export interface ReplicaOptions {
   readonly onEffect: (effect: Effect) => void;
   readonly onApplied: (applied: Applied) => void;
   /** A snapshot replaced the state `before`. The entries in between produced no effects on this node. */
-  readonly onRestored?: (before: Machine) => void;
+  readonly onRestored?: (before: Remnant) => void;
+  /** The parts of `before` that `onRestored` asks about. */
+  readonly watched?: () => Watched;
+  /** A state that does not fit stops the node with `memory_too_small`, before V8 aborts it. */
+  readonly memory?: GivenMemory;
   /** Free bytes of an almost full disk, otherwise `null`. Snapshots are then replaced sooner. */
   readonly diskLeftBytes?: () => number | null;
   /** The size of a message segment, if it is not the default. */
@@ -63,7 +69,7 @@ export class Replica implements StateMachine {
     this.#machine = Machine.load([]);
   }
 
-  /** Loads the last checkpoint. Throws `directory_locked`, `store_corrupt`, `store_version`. */
+  /** Loads the last checkpoint. Throws `directory_locked`, `store_corrupt`, `store_version`, `memory_too_small`. */
   async open(): Promise<void> {
     await this.#options.stateStore.open();
     this.#load();
@@ -178,7 +184,6 @@ export class Replica implements StateMachine {
   restore(source: SnapshotSource): Promise<void> {
     return this.#inTurn(async () => {
       const { stateStore, messageStore } = this.#options;
-      const before = this.#machine;
       const files = source.files.filter((file) => file.name !== STATE_FILE);
       await messageStore.replace(
         files,
@@ -186,6 +191,7 @@ export class Replica implements StateMachine {
         (name, path) => source.linkTo(name, path),
       );
       await stateStore.replace(readStateFile(source));
+      const before = this.#dropMachine();
       this.#load();
       if (this.#durableIndex !== source.meta.index) {
         throw new ClusterError(
@@ -227,19 +233,31 @@ export class Replica implements StateMachine {
       this.#options.onApplied(applied);
     }
     this.#dirty = true;
+    const { memory } = this.#options;
+    if (memory !== undefined && !canHold(memory, machine.size)) throw tooLittleMemory(memory, machine.size);
+  }
+
+  /** The old state and the new one might not fit into memory together. */
+  #dropMachine(): Remnant {
+    const remnant = remnantOf(this.#machine, this.#options.watched?.());
+    this.#machine = new Machine();
+    return remnant;
   }
 
   #load(): void {
-    const records: { readonly key: string; readonly value: Uint8Array }[] = [];
+    const { stateStore, memory } = this.#options;
     let stored: StoredMark = EMPTY_MARK;
-    for (const record of this.#options.stateStore.load()) {
-      if (record.key === MARK_KEY) stored = JSON.parse(DECODER.decode(record.value));
-      else records.push(record);
+    // One at a time: all records together take more memory than the state.
+    function* records(): Iterable<StateRecord> {
+      for (const record of stateStore.load()) {
+        if (record.key === MARK_KEY) stored = JSON.parse(DECODER.decode(record.value));
+        else yield record;
+      }
     }
+    this.#machine = Machine.load(records(), {}, memory);
     const { isHollow = false, ...mark } = stored;
     this.#mark = mark;
     this.#isHollow = isHollow;
-    this.#machine = Machine.load(records);
     this.#durableIndex = this.#machine.appliedIndex;
     this.accessEvents.notice(this.#machine.access);
   }

@@ -2,6 +2,7 @@
 import type { TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { TopicDirectory } from "../topics/topic-selection.js";
+import type { Remnant } from "./remnant.js";
 
 /** `machine` is a getter because a snapshot replaces the machine. */
 export function topicsOf(machine: () => Machine): TopicDirectory {
@@ -17,7 +18,7 @@ export function topicsOf(machine: () => Machine): TopicDirectory {
 }
 
 /** The topics from before a snapshot, without those that may have ended by themselves since: their subscribers wait for the name to come back. */
-export function topicsBefore(before: Machine, now: Machine): Pick<TopicDirectory, "byName"> {
+export function topicsBefore(before: Remnant, now: Machine): Pick<TopicDirectory, "byName"> {
   return {
     byName(name) {
       const topic = before.topicByName(name);

@@ -12,9 +12,6 @@ export class Account {
   readonly user: string;
   /** As of the user's latest action. */
   limits: UserLimits;
-  /** MQTT connections and event streams, and their filters. The edges count them up and down. */
-  connections = 0;
-  subscriptions = 0;
   /** Publishes that had to wait, and refusals by any limit. */
   slowed = 0;
   refused = 0;
@@ -22,11 +19,33 @@ export class Account {
   /** Monotonic time at which the publishes so far are paid for at the user's rates. */
   #paidAtMs = 0;
   #revision = 0;
+  #connections = 0;
+  #subscriptions = 0;
 
   constructor(usage: Usage, user: string, limits: UserLimits) {
     this.#usage = usage;
     this.user = user;
     this.limits = limits;
+  }
+
+  /** MQTT connections and event streams. The edges count them up and down. */
+  get connections(): number {
+    return this.#connections;
+  }
+
+  set connections(count: number) {
+    this.#usage.connections += count - this.#connections;
+    this.#connections = count;
+  }
+
+  /** The filters of those connections. */
+  get subscriptions(): number {
+    return this.#subscriptions;
+  }
+
+  set subscriptions(count: number) {
+    this.#usage.subscriptions += count - this.#subscriptions;
+    this.#subscriptions = count;
   }
 
   /** A wait that an earlier rate caused ends with that rate. */
@@ -90,6 +109,8 @@ export class Usage {
   /** Totals of all accounts, including forgotten ones. */
   slowed = 0;
   refused = 0;
+  connections = 0;
+  subscriptions = 0;
   readonly #accounts = new Map<string, Account>();
   #sweepAt = ACCOUNTS_KEPT;
 

@@ -3,6 +3,7 @@
  * the log's time and are forgotten oldest first, alike on every node.
  */
 import type { Published } from "./effects.js";
+import { COSTS, keyCost } from "./footprint.js";
 import type { RecordBatch } from "./record-batch.js";
 import { encodeIdempotency, type IdempotencyRecord, recordKey } from "./records.js";
 
@@ -17,6 +18,7 @@ export class IdempotencyTable {
   /** Topic id to key to number. */
   readonly #byTopic = new Map<number, Map<string, number>>();
   #nextNumber = 1;
+  #keyBytes = 0;
   /** No entry has a lower number. */
   #oldest = 1;
   /** Entries from here on are in no checkpoint yet. */
@@ -31,6 +33,16 @@ export class IdempotencyTable {
 
   get size(): number {
     return this.#byNumber.size;
+  }
+
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return this.#keyBytes + COSTS.keysOfTopic * this.#byTopic.size;
+  }
+
+  /** Whether a new key takes the place of the oldest. */
+  get isFull(): boolean {
+    return this.#byNumber.size >= this.#keysMax;
   }
 
   /** The number that the next entry gets; set once, before anything is loaded. */
@@ -105,6 +117,7 @@ export class IdempotencyTable {
 
   #add(number: number, entry: IdempotencyRecord): void {
     this.#byNumber.set(number, entry);
+    this.#keyBytes += keyCost(entry);
     const ofTopic = this.#byTopic.get(entry.topicId);
     if (ofTopic === undefined) this.#byTopic.set(entry.topicId, new Map([[entry.key, number]]));
     else ofTopic.set(entry.key, number);
@@ -124,6 +137,7 @@ export class IdempotencyTable {
     const entry = this.#byNumber.get(number);
     if (entry === undefined) return;
     this.#byNumber.delete(number);
+    this.#keyBytes -= keyCost(entry);
     const ofTopic = this.#byTopic.get(entry.topicId);
     ofTopic?.delete(entry.key);
     if (ofTopic?.size === 0) this.#byTopic.delete(entry.topicId);

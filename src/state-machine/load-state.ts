@@ -1,6 +1,17 @@
 /** Rebuilds the state from the records of a checkpoint or snapshot. Inconsistent records stop the node. */
 import { ownedCopy } from "../commands/codec/owned-copy.js";
+import { canHold, type GivenMemory, type StateSize } from "../limits.js";
 import { NEWEST_BEHAVIOUR, unknownBehaviour } from "./behaviour.js";
+import {
+  COSTS,
+  keyCost,
+  retainedCost,
+  retainedOutside,
+  sessionCost,
+  subscriptionsCost,
+  tooLittleMemory,
+  willCost,
+} from "./footprint.js";
 import { NODE_PREFIX, ORIGIN_PREFIX } from "./nodes.js";
 import {
   corrupt,
@@ -15,6 +26,7 @@ import {
   type RetainedRecord,
   type StateRecord,
 } from "./records.js";
+import { RetainedMessage } from "./retained-message.js";
 import {
   decodeNode,
   decodeProgress,
@@ -22,6 +34,7 @@ import {
   type LoadedSession,
   type ProgressRecord,
 } from "./session-records.js";
+import { willBytesOf } from "./sessions.js";
 import type { Waiting } from "./shared-backlog.js";
 import type { SharedGroup } from "./shared-group.js";
 import {
@@ -32,7 +45,7 @@ import {
   parseShareKey,
   SHARE_PREFIX,
 } from "./shared-records.js";
-import type { State } from "./state.js";
+import { State } from "./state.js";
 
 /** A record that is loaded after all topics, in sorted order. */
 interface Numbered<Value> {
@@ -40,32 +53,88 @@ interface Numbered<Value> {
   readonly value: Value;
 }
 
+/** Records that are counted together once the state is known to be too large. */
+const COUNTED_AT_ONCE = 1_000;
+
 /**
- * Fills an empty state from records in any order; keys that are not the machine's are passed over. Returns the applied index.
- * Throws `FatalError` `store_corrupt`, or `store_version` when a newer release wrote them.
+ * Fills an empty state from records in any order; keys that are not the machine's are passed over. Returns the applied index. Throws
+ * `FatalError` `store_corrupt`, `store_version` when a newer release wrote them, or `memory_too_small` before they have filled the `memory`.
  */
-export function loadState(state: State, records: Iterable<StateRecord>): number {
-  let meta: Meta | null = null;
-  const retained: Numbered<RetainedRecord>[] = [];
-  const idempotency: Numbered<IdempotencyRecord>[] = [];
-  const past: StateRecord[] = [];
-  const sessions = new SessionLoader(state);
-  const shares = new SharedLoader(state);
-  let seen = 0;
-  for (const record of records) {
+export function loadState(state: State, records: Iterable<StateRecord>, memory?: GivenMemory): number {
+  const parts = new Parts(state);
+  const rest = records[Symbol.iterator]();
+  for (const record of { [Symbol.iterator]: () => rest }) {
+    parts.take(record);
+    if (memory !== undefined && !canHold(memory, parts)) throw tooLittleMemory(memory, sizeWith(parts, rest));
+  }
+  return parts.count === 0 ? 0 : finish(state, parts, memory);
+}
+
+/** The decoded records that have to wait for others. It keeps no view: the store may use a value's bytes again for the next record. */
+class Parts implements StateSize {
+  meta: Meta | null = null;
+  readonly retained: RetainedMessage[] = [];
+  readonly idempotency: Numbered<IdempotencyRecord>[] = [];
+  readonly past: StateRecord[] = [];
+  readonly sessions: SessionLoader;
+  readonly shares: SharedLoader;
+  count = 0;
+  outsideBytes = 0;
+  readonly #state: State;
+  #waitingBytes = 0;
+
+  constructor(state: State) {
+    this.#state = state;
+    this.sessions = new SessionLoader(state);
+    this.shares = new SharedLoader(state);
+  }
+
+  /** No more than the finished state will count. */
+  get memoryBytes(): number {
+    return this.#state.memoryBytes + this.#waitingBytes + this.sessions.memoryBytes;
+  }
+
+  take(record: StateRecord): void {
     const { key, value } = record;
-    if (key === META_KEY) meta = decodeMeta(value);
+    const state = this.#state;
+    if (key === META_KEY) this.meta = decodeMeta(value);
     else if (key.startsWith("t/")) state.topics.load(record);
-    else if (key.startsWith("e/")) past.push({ key, value: ownedCopy(value) });
-    else if (key.startsWith("r/")) retained.push({ number: numberOf("r", key), value: ownedRetained(value) });
-    else if (key.startsWith("i/"))
-      idempotency.push({ number: numberOf("i", key), value: decodeIdempotency(value) });
+    else if (key.startsWith("e/")) this.past.push({ key, value: ownedCopy(value) });
+    else if (key.startsWith("r/")) this.#takeRetained(numberOf("r", key), decodeRetained(value));
+    else if (key.startsWith("i/")) this.#takeKey(numberOf("i", key), decodeIdempotency(value));
     else if (key.startsWith(ORIGIN_PREFIX)) {
       state.origins.load(key.slice(ORIGIN_PREFIX.length), decodeOrigin(value));
-    } else if (!sessions.take(record) && !shares.take(record) && !state.accessRecords.take(record)) continue;
-    seen += 1;
+    } else if (!this.sessions.take(record) && !this.shares.take(record) && !state.accessRecords.take(record))
+      return;
+    this.count += 1;
   }
-  if (seen === 0) return 0;
+
+  #takeRetained(id: number, record: RetainedRecord): void {
+    this.retained.push(new RetainedMessage({ id, name: "" }, record));
+    this.#waitingBytes += retainedCost(record) + COSTS.leaf;
+    this.outsideBytes += retainedOutside(record);
+  }
+
+  #takeKey(number: number, value: IdempotencyRecord): void {
+    this.idempotency.push({ number, value });
+    this.#waitingBytes += keyCost(value);
+  }
+}
+
+/** Adds the size of the remaining records, without keeping them. */
+function sizeWith({ memoryBytes, outsideBytes }: StateSize, rest: Iterator<StateRecord>): StateSize {
+  const size = { memoryBytes, outsideBytes };
+  for (let next = rest.next(); next.done !== true; ) {
+    const parts = new Parts(new State({}));
+    for (; next.done !== true && parts.count < COUNTED_AT_ONCE; next = rest.next()) parts.take(next.value);
+    size.memoryBytes += parts.memoryBytes;
+    size.outsideBytes += parts.outsideBytes;
+  }
+  return size;
+}
+
+function finish(state: State, parts: Parts, memory: GivenMemory | undefined): number {
+  const { meta, past, retained, idempotency, sessions, shares } = parts;
   if (meta === null) throw corrupt("its first record is missing");
   if (meta.behaviour > NEWEST_BEHAVIOUR) throw unknownBehaviour("store_version", meta.behaviour);
   if (meta.nextPosition === 0) throw corrupt("positions begin at 1");
@@ -79,25 +148,24 @@ export function loadState(state: State, records: Iterable<StateRecord>): number 
   state.idempotency.nextNumber = meta.nextIdempotencyNumber;
   past.sort((a, b) => (a.key < b.key ? -1 : 1));
   for (const record of past) state.pastTopics.load(record);
-  loadRetained(state, retained);
+  loadRetained(state, retained, memory);
   loadIdempotency(state, idempotency);
   sessions.finish(meta);
   shares.finish();
   return meta.appliedIndex;
 }
 
-/** The store may use the bytes of `value` again once the next record is asked for. */
-function ownedRetained(value: Uint8Array): RetainedRecord {
-  return decodeRetained(ownedCopy(value));
-}
-
-function loadRetained(state: State, records: Numbered<RetainedRecord>[]): void {
-  records.sort((a, b) => a.value.position - b.value.position);
-  for (const { number, value } of records) {
-    const topic = state.topics.byId(number);
-    if (topic === undefined) throw corrupt(`a retained message of topic ${number}, which does not exist`);
-    if (value.position >= state.nextPosition) throw corrupt("a retained message is newer than the state");
-    state.retained.load(topic.ref, value);
+function loadRetained(state: State, messages: RetainedMessage[], memory: GivenMemory | undefined): void {
+  messages.sort((a, b) => a.position - b.position);
+  for (const message of messages) {
+    const { id } = message.topic;
+    const topic = state.topics.byId(id);
+    if (topic === undefined) throw corrupt(`a retained message of topic ${id}, which does not exist`);
+    if (message.position >= state.nextPosition) throw corrupt("a retained message is newer than the state");
+    message.topic = topic.ref;
+    state.retained.load(message);
+    // Only now is the tree of names built.
+    if (memory !== undefined && !canHold(memory, state)) throw tooLittleMemory(memory, state);
   }
 }
 
@@ -114,6 +182,8 @@ function loadIdempotency(state: State, records: Numbered<IdempotencyRecord>[]): 
 
 /** Collects sessions until their progress and their nodes have been read too. */
 class SessionLoader {
+  /** Of the sessions that wait, without the bodies of their wills, which lie outside the heap. */
+  memoryBytes = 0;
   readonly #state: State;
   readonly #sessions: LoadedSession[] = [];
   readonly #progress = new Map<number, ProgressRecord>();
@@ -124,7 +194,7 @@ class SessionLoader {
 
   /** Returns false unless the record is a session, its progress or a node. */
   take({ key, value }: StateRecord): boolean {
-    if (key.startsWith("s/")) this.#sessions.push(decodeSession(numberOf("s", key), value));
+    if (key.startsWith("s/")) this.#takeSession(decodeSession(numberOf("s", key), value));
     else if (key.startsWith("p/")) this.#progress.set(numberOf("p", key), decodeProgress(value));
     else if (key.startsWith(NODE_PREFIX)) {
       this.#state.nodes.load(key.slice(NODE_PREFIX.length), decodeNode(value));
@@ -144,6 +214,13 @@ class SessionLoader {
     }
     sessions.nextNumber = meta.nextSessionNumber;
     this.#state.nextSource = meta.nextSource;
+  }
+
+  #takeSession(loaded: LoadedSession): void {
+    const { clientId, subscriptions, will } = loaded.session;
+    this.#sessions.push(loaded);
+    this.memoryBytes +=
+      sessionCost(clientId) + subscriptionsCost(subscriptions) + willCost(will) - willBytesOf(will);
   }
 
   #add({ session, node }: LoadedSession): void {

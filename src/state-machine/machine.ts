@@ -5,31 +5,27 @@
 import type { AccessRules } from "../access/rules.js";
 import type { Command, Envelope } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
-import { applyChangeAccess } from "./access-commands.js";
+import type { GivenMemory, StateSize } from "../limits.js";
+import { applyCommand } from "./apply-command.js";
 import {
   type Applied,
   type CommandResult,
-  DONE,
   EffectList,
   type SessionOwner,
   type StoredMessage,
 } from "./effects.js";
+import { type Growth, growthOf } from "./growth.js";
 import { RecordSetHash } from "./hash.js";
 import { leaveCluster } from "./leave-cluster.js";
 import { loadState } from "./load-state.js";
-import { applyAdopt, applyGenesis, applyNodeDown, applyNodeUp } from "./node-commands.js";
 import type { NodeUp } from "./nodes.js";
-import { applyProgress, applyRelease } from "./progress-commands.js";
-import { applyPublish } from "./publish.js";
 import { RecordBatch, type StateChange } from "./record-batch.js";
 import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records.js";
-import { applyClose, applyDisplace, applyOpen } from "./session-commands.js";
 import { runDue } from "./session-lifecycle.js";
 import type { Session } from "./session-view.js";
 import type { ShareView } from "./shared-groups.js";
 import { type MachineOptions, State } from "./state.js";
-import { applySubscribe, applyUnsubscribe } from "./subscription-commands.js";
-import { applyCreate, applyDelete, applyEndTopics, applyUpdate, mayEnd } from "./topic-commands.js";
+import { mayEnd } from "./topic-commands.js";
 import type { Topic } from "./topics.js";
 
 export type { NodeUp } from "./nodes.js";
@@ -75,11 +71,11 @@ export class Machine {
 
   /**
    * Builds a machine from its records; no records give an empty one. Foreign keys are skipped and values are copied. Throws
-   * `FatalError` `store_corrupt`, or `store_version` for records of a newer release.
+   * `FatalError` `store_corrupt`, `store_version` for records of a newer release, or `memory_too_small`.
    */
-  static load(records: Iterable<StateRecord>, options: MachineOptions = {}): Machine {
+  static load(records: Iterable<StateRecord>, options: MachineOptions = {}, memory?: GivenMemory): Machine {
     const machine = new Machine(options);
-    machine.#appliedIndex = loadState(machine.#state, records);
+    machine.#appliedIndex = loadState(machine.#state, records, memory);
     machine.#takenIndex = machine.#appliedIndex;
     return machine;
   }
@@ -129,6 +125,15 @@ export class Machine {
 
   get retainedBytes(): number {
     return this.#state.retained.bytes;
+  }
+
+  /** See footprint.ts. */
+  get size(): StateSize {
+    return this.#state;
+  }
+
+  growthOf(command: Command): Growth | null {
+    return growthOf(this.#state, command);
   }
 
   get idempotencyKeyCount(): number {
@@ -332,52 +337,5 @@ export class Machine {
       behaviour,
     });
     out.put(META_KEY);
-  }
-}
-
-/** A refused command gives a `failed` result and does not throw. */
-function applyCommand(
-  state: State,
-  command: Command,
-  envelope: Envelope,
-  effects: EffectList,
-): CommandResult {
-  switch (command.kind) {
-    case "publish":
-      return applyPublish(state, command, effects);
-    case "create-topic":
-      return applyCreate(state, command, effects);
-    case "update-topic":
-      return applyUpdate(state, command);
-    case "delete-topic":
-      return applyDelete(state, command, effects);
-    case "genesis":
-      return applyGenesis(state, command);
-    case "open-session":
-      return applyOpen(state, command, envelope, effects);
-    case "close-session":
-      return applyClose(state, command, effects);
-    case "displace-session":
-      return applyDisplace(state, command, effects);
-    case "subscribe":
-      return applySubscribe(state, command);
-    case "unsubscribe":
-      return applyUnsubscribe(state, command);
-    case "release":
-      return applyRelease(state, command);
-    case "progress":
-      return applyProgress(state, command);
-    case "node-up":
-      return applyNodeUp(state, command, envelope, effects);
-    case "node-down":
-      return applyNodeDown(state, command, effects);
-    case "change-access":
-      return applyChangeAccess(state, command, effects);
-    case "tick":
-      return DONE;
-    case "adopt-behaviour":
-      return applyAdopt(state, command);
-    case "end-topics":
-      return applyEndTopics(state, command, effects);
   }
 }

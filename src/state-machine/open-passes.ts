@@ -7,6 +7,7 @@ import { limits } from "../limits.js";
 import { filterMatches } from "../topic-names/topic-name.js";
 import type { PassProgress } from "./delivery-progress.js";
 import { clientNumberOf, type StoredMessage } from "./effects.js";
+import { passCost } from "./footprint.js";
 import { CHANGED_PROGRESS, type SessionState } from "./session-state.js";
 import type { Sessions } from "./sessions.js";
 
@@ -19,15 +20,21 @@ export class OpenPasses {
   readonly #sessions: Sessions;
   /** Sorted by source number and therefore by `asOf`, since both only grow. */
   #oldestFirst: OpenPass[] = [];
+  #memoryBytes = 0;
 
   constructor(sessions: Sessions) {
     this.#sessions = sessions;
   }
 
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return this.#memoryBytes;
+  }
+
   /** The pass must be newer than all others. */
   begin(session: SessionState, pass: PassProgress): void {
     session.passes = [...session.passes, pass];
-    this.#oldestFirst.push({ session, pass });
+    this.#add(session, pass);
     this.#sessions.touch(session, CHANGED_PROGRESS);
   }
 
@@ -43,7 +50,7 @@ export class OpenPasses {
 
   /** Adds the passes of a loaded session; `loaded` sorts them afterwards. */
   load(session: SessionState): void {
-    for (const pass of session.passes) this.#oldestFirst.push({ session, pass });
+    for (const pass of session.passes) this.#add(session, pass);
   }
 
   loaded(): void {
@@ -65,9 +72,16 @@ export class OpenPasses {
     }
   }
 
+  #add(session: SessionState, pass: PassProgress): void {
+    this.#oldestFirst.push({ session, pass });
+    this.#memoryBytes += passCost(pass);
+  }
+
   #forget(pass: PassProgress): void {
     const index = firstIndex(this.#oldestFirst, (open) => open.pass.source >= pass.source);
-    if (this.#oldestFirst[index]?.pass === pass) this.#oldestFirst.splice(index, 1);
+    if (this.#oldestFirst[index]?.pass !== pass) return;
+    this.#oldestFirst.splice(index, 1);
+    this.#memoryBytes -= passCost(pass);
   }
 }
 

@@ -2,6 +2,7 @@
  * Topics that ended. They are remembered so that a returning name never reuses an offset and a returning reader learns of the gap.
  * Only the latest are kept by name; older ones fold into one highest offset and position, which bounds the memory.
  */
+import { COSTS, textCost } from "./footprint.js";
 import type { RecordBatch } from "./record-batch.js";
 import { decodePast, encodePast, numberOf, recordKey, type StateRecord } from "./records.js";
 import { TopicTree } from "./topic-tree.js";
@@ -14,7 +15,7 @@ export interface PastTopic {
   readonly newestPosition: number;
 }
 
-/** Ended topics kept by name, about 300 bytes each. The number decides results, so it must be equal on all nodes. */
+/** Ended topics kept by name, about 350 bytes each. The number decides results, so it must be equal on all nodes. */
 export const PAST_TOPICS_MAX = 10_000;
 
 /** Number of the record that stands for all that are forgotten. */
@@ -28,7 +29,13 @@ export class PastTopics {
   readonly #tree = new TopicTree();
   #forgotten = NOTHING;
   #lastNumber = 0;
+  #bytes = 0;
   readonly #changed = new Set<number>();
+
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return this.#bytes + this.#tree.memoryBytes;
+  }
 
   /** Nothing of the topics that were forgotten is above this position. */
   get forgottenThrough(): number {
@@ -80,7 +87,8 @@ export class PastTopics {
     this.#lastNumber = number;
     this.#byNumber.set(number, past);
     this.#numbers.set(past.name, number);
-    this.#tree.add(past.name, number);
+    this.#tree.add({ id: number, name: past.name });
+    this.#bytes += COSTS.pastTopic + textCost(past.name);
   }
 
   #remove(number: number): PastTopic {
@@ -88,6 +96,7 @@ export class PastTopics {
     this.#byNumber.delete(number);
     this.#numbers.delete(past.name);
     this.#tree.remove(past.name);
+    this.#bytes -= COSTS.pastTopic + textCost(past.name);
     this.#changed.add(number);
     return past;
   }

@@ -13,13 +13,11 @@ import {
   type Published,
   type StoredMessage,
 } from "./effects.js";
-import type { IdempotencyRecord } from "./records.js";
+import { type IdempotencyRecord, NO_RETENTION } from "./records.js";
 import { CHANGED_PROGRESS } from "./session-state.js";
 import { connectedSession, type State } from "./state.js";
 import { createTopic } from "./topic-commands.js";
 import type { TopicState } from "./topics.js";
-
-const NO_RETENTION = Object.freeze({});
 
 export function applyPublish(state: State, command: PublishCommand, effects: EffectList): CommandResult {
   const { receipt } = command;
@@ -73,7 +71,7 @@ function repeated(topic: string, first: IdempotencyRecord, digest: string): Comm
 }
 
 /** Only the last retained message of a command can become the topic's retained message. */
-function lastRetained(messages: readonly OutgoingMessage[]): OutgoingMessage | undefined {
+export function lastRetained(messages: readonly OutgoingMessage[]): OutgoingMessage | undefined {
   for (let i = messages.length - 1; i >= 0; i -= 1) {
     const message = messages[i];
     if (message?.retain) return message;

@@ -172,6 +172,15 @@ export interface TopicRecord {
   readonly isNamed: boolean;
 }
 
+/** Most topics have no settings and share this. */
+export const NO_RETENTION: Retention = Object.freeze({});
+
+/** Without the fields that are not set, so that equal settings are equal objects. */
+export function retentionOf(ageMs: number | undefined, bytes: number | undefined): Retention {
+  if (ageMs === undefined) return bytes === undefined ? NO_RETENTION : Object.freeze({ bytes });
+  return Object.freeze(bytes === undefined ? { ageMs } : { ageMs, bytes });
+}
+
 const TOPIC_AGE = 1;
 const TOPIC_BYTES = 2;
 const TOPIC_NAMED = 4;
@@ -202,10 +211,10 @@ export function decodeTopic(value: Uint8Array): TopicRecord {
   const createdAtMs = reader.varint();
   const nextOffset = reader.varint();
   const newestPosition = reader.varint();
-  const ageMs = (flags & TOPIC_AGE) !== 0 ? { ageMs: reader.varint() } : {};
-  const bytes = (flags & TOPIC_BYTES) !== 0 ? { bytes: reader.varint() } : {};
+  const ageMs = (flags & TOPIC_AGE) !== 0 ? reader.varint() : undefined;
+  const bytes = (flags & TOPIC_BYTES) !== 0 ? reader.varint() : undefined;
   reader.end();
-  const retention = Object.freeze({ ...ageMs, ...bytes });
+  const retention = retentionOf(ageMs, bytes);
   return { name, createdAtMs, retention, nextOffset, newestPosition, isNamed };
 }
 

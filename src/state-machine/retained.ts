@@ -2,12 +2,12 @@
  * The retained message of each topic: the last one in log order (MQTT 3.1.1, 3.3.1.3), until another takes its place or an
  * empty payload deletes it. An expired one is left out of answers, and goes when its room is needed.
  */
-import { ownedCopy } from "../commands/codec/owned-copy.js";
-import { NO_PROPERTIES } from "../commands/command.js";
 import { type Due, DueTimes } from "./due-times.js";
-import { bodyBytes, type StoredMessage, type TopicRef } from "./effects.js";
+import { bodyBytes, type StoredMessage } from "./effects.js";
+import { retainedCost, retainedOutside, type Sized, treeCostMax } from "./footprint.js";
 import type { RecordBatch } from "./record-batch.js";
-import { encodeRetained, type RetainedRecord, recordKey } from "./records.js";
+import { encodeRetained, recordKey } from "./records.js";
+import { RetainedMessage } from "./retained-message.js";
 import { TopicTree } from "./topic-tree.js";
 
 /** The expiry of a message, which may have been replaced by then. */
@@ -29,10 +29,12 @@ export class RetainedMessages {
   readonly #ceiling: () => RetainedCeiling;
   readonly #onGone: (message: StoredMessage) => void;
   /** By topic id. A new message is always inserted last, so iteration is in position order. */
-  readonly #byTopic = new Map<number, StoredMessage>();
+  readonly #byTopic = new Map<number, RetainedMessage>();
   /** The topics that have a retained message. */
   readonly #topics = new TopicTree();
   #bytes = 0;
+  #memoryBytes = 0;
+  #outsideBytes = 0;
   readonly #expiring = new DueTimes<Expiring>();
   readonly #changed = new Set<number>();
 
@@ -50,6 +52,29 @@ export class RetainedMessages {
   /** Bytes of payloads and properties. */
   get bytes(): number {
     return this.#bytes;
+  }
+
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return this.#memoryBytes + this.#topics.memoryBytes;
+  }
+
+  /** The part of `memoryBytes` that lies outside the heap. */
+  get outsideBytes(): number {
+    return this.#outsideBytes;
+  }
+
+  /** The most that `memoryBytes` grows when the message is retained. `topicId` is missing for a topic that does not exist yet. */
+  growthBy(topicId: number | undefined, name: string, message: Sized): number {
+    if (message.payload.byteLength === 0) return 0;
+    const present = topicId === undefined ? undefined : this.#byTopic.get(topicId);
+    if (present === undefined) return retainedCost(message) + treeCostMax(name);
+    return Math.max(0, retainedCost(message) - retainedCost(present.sized));
+  }
+
+  has(topicId: number, nowMs: number): boolean {
+    const message = this.#byTopic.get(topicId);
+    return message !== undefined && isAlive(message, nowMs);
   }
 
   /**
@@ -74,7 +99,8 @@ export class RetainedMessages {
     if (present === undefined) {
       return this.#byTopic.size < ceiling.messages && this.#bytes + bytes <= ceiling.bytes;
     }
-    const presentBytes = bodyBytes(present);
+    const { payload, properties } = present.sized;
+    const presentBytes = payload.byteLength + properties.byteLength;
     return bytes <= presentBytes || this.#bytes - presentBytes + bytes <= ceiling.bytes;
   }
 
@@ -88,29 +114,25 @@ export class RetainedMessages {
       this.delete(id);
       return;
     }
-    this.#drop(id);
-    // A view would hold the whole log entry in memory for as long as the message is retained.
-    const { payload, properties } = message;
-    this.#add({
-      ...message,
-      publisher,
-      payload: ownedCopy(payload),
-      properties: properties.byteLength === 0 ? NO_PROPERTIES : ownedCopy(properties),
-    });
+    if (this.#drop(id) === undefined) this.#topics.add(message.topic);
+    this.#add(new RetainedMessage(message.topic, message, publisher));
     this.#changed.add(id);
   }
 
   delete(topicId: number): void {
-    if (this.#drop(topicId)) this.#changed.add(topicId);
+    const present = this.#drop(topicId);
+    if (present === undefined) return;
+    this.#topics.remove(present.topic.name);
+    this.#changed.add(topicId);
   }
 
   /** The topic's retained message, unless there is none or it is expired. */
   get(topicId: number, nowMs: number): StoredMessage | undefined {
     const message = this.#byTopic.get(topicId);
-    return message !== undefined && isAlive(message, nowMs) ? message : undefined;
+    return message !== undefined && isAlive(message, nowMs) ? message.plain() : undefined;
   }
 
-  /** The unexpired messages that match one of the filters, in position order. */
+  /** The unexpired messages that match one of the filters, in position order. Their payloads are getters, so a long list copies none. */
   matching(filters: readonly string[], nowMs: number): StoredMessage[] {
     const ids = new Set<number>();
     for (const filter of filters) this.#topics.find(filter, ids);
@@ -134,15 +156,21 @@ export class RetainedMessages {
     for (const message of this.#byTopic.values()) writeRetained(out, message);
   }
 
-  /** Records must be loaded in position order. Their bytes are not copied. */
-  load(topic: TopicRef, record: RetainedRecord): void {
-    this.#add({ ...record, topic, retain: true });
+  /** Messages must be loaded in position order. */
+  load(message: RetainedMessage): void {
+    this.#topics.add(message.topic);
+    this.#add(message);
   }
 
-  #add(message: StoredMessage): void {
+  #count({ sized }: RetainedMessage, sign: 1 | -1): void {
+    this.#bytes += sign * (sized.payload.byteLength + sized.properties.byteLength);
+    this.#memoryBytes += sign * retainedCost(sized);
+    this.#outsideBytes += sign * retainedOutside(sized);
+  }
+
+  #add(message: RetainedMessage): void {
     this.#byTopic.set(message.topic.id, message);
-    this.#topics.add(message.topic.name, message.topic.id);
-    this.#bytes += bodyBytes(message);
+    this.#count(message, 1);
     if (message.expiresAtMs === 0) return;
     this.#expiring.changed(expiringOf(message));
     this.#expiring.tidy(this.#allExpiring(), this.#byTopic.size);
@@ -163,14 +191,14 @@ export class RetainedMessages {
     for (const message of this.#byTopic.values()) if (message.expiresAtMs !== 0) yield expiringOf(message);
   }
 
-  #drop(topicId: number): boolean {
+  /** Leaves the name in the tree, where a replacement needs it. */
+  #drop(topicId: number): RetainedMessage | undefined {
     const present = this.#byTopic.get(topicId);
-    if (present === undefined) return false;
+    if (present === undefined) return undefined;
     this.#byTopic.delete(topicId);
-    this.#topics.remove(present.topic.name);
-    this.#bytes -= bodyBytes(present);
+    this.#count(present, -1);
     this.#onGone(present);
-    return true;
+    return present;
   }
 }
 

@@ -1,7 +1,6 @@
 /** Opening and closing sessions, including the takeover of a client id from an earlier connection. */
 
 import { type Login, OPEN_LOGIN } from "../access/model.js";
-import { ownedCopy } from "../commands/codec/owned-copy.js";
 import type {
   CloseSessionCommand,
   DisplaceSessionCommand,
@@ -12,7 +11,7 @@ import { LISTINGS_SINCE } from "./behaviour.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList } from "./effects.js";
 import { nodeOf } from "./node-commands.js";
 import { displace, endConnection, endSession, replaceConnection, settle } from "./session-lifecycle.js";
-import { CHANGED_SESSION, type SessionState } from "./session-state.js";
+import { CHANGED_SESSION, ownedWill, type SessionState } from "./session-state.js";
 import { willBytesOf } from "./sessions.js";
 import { connectedSession, type State } from "./state.js";
 import { fitToRights } from "./subscription-commands.js";
@@ -53,7 +52,7 @@ export function applyOpen(
   session.openedAt = state.head;
   state.sessions.setOwner(session, node.owner);
   node.sessions.add(session);
-  state.sessions.setWill(session, ownedWill(command.will));
+  state.sessions.setWill(session, command.will && ownedWill(command.will));
   state.sessions.touch(session, CHANGED_SESSION);
   state.shares.online(session);
   return { kind: "opened", session: session.number, epoch: session.epoch, present: present !== undefined };
@@ -121,10 +120,4 @@ export function applyDisplace(
   if (command.forget) endSession(state, session, effects);
   else if (wasConnected) endConnection(state, session, effects);
   return DONE;
-}
-
-/** A view would hold the whole log entry in memory for as long as the client is connected. */
-function ownedWill(will: OpenSessionCommand["will"]): OpenSessionCommand["will"] {
-  if (will === null) return null;
-  return Object.freeze({ ...will, payload: ownedCopy(will.payload), properties: ownedCopy(will.properties) });
 }

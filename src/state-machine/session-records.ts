@@ -18,7 +18,6 @@ import { readLogin, writeLogin } from "../commands/codec/access.js";
 import type { ByteReader } from "../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../commands/codec/byte-writer.js";
 import { readExchange, writeExchange } from "../commands/codec/open-exchange.js";
-import { ownedCopy } from "../commands/codec/owned-copy.js";
 import type { OpenExchange, SubscriptionOptions, Will } from "../commands/command.js";
 import { DeliveryProgress, PassProgress } from "./delivery-progress.js";
 import {
@@ -28,7 +27,7 @@ import {
   RECORD_VERSION_GONE,
   RECORD_VERSION_LISTED,
 } from "./records.js";
-import { SessionState } from "./session-state.js";
+import { ownedWill, SessionState } from "./session-state.js";
 import { StoredSubscription, termsOf } from "./subscription.js";
 
 const SESSION_KEPT = 1;
@@ -115,15 +114,15 @@ function encodeWill(writer: ByteWriter, will: Will): void {
 
 function decodeWill(reader: ByteReader): Will {
   const flags = flagsOf(reader, 7);
-  return Object.freeze({
+  return ownedWill({
     qos: qosOf(reader, flags & 3),
     retain: (flags & 4) !== 0,
     topic: reader.text(),
     contentType: reader.sharedText(),
     expirySeconds: reader.varint(),
     delaySeconds: reader.varint(),
-    properties: ownedCopy(reader.blob()),
-    payload: ownedCopy(reader.blob()),
+    properties: reader.blob(),
+    payload: reader.blob(),
   });
 }
 

@@ -3,7 +3,8 @@
  * `Sessions.touch`.
  */
 import { type Login, OPEN_LOGIN } from "../access/model.js";
-import { type OpenExchange, SESSION_NEVER_EXPIRES, type Will } from "../commands/command.js";
+import { ownedCopy } from "../commands/codec/owned-copy.js";
+import { NO_PROPERTIES, type OpenExchange, SESSION_NEVER_EXPIRES, type Will } from "../commands/command.js";
 import { DeliveryProgress, type PassProgress } from "./delivery-progress.js";
 import type { SessionOwner, SharedItem } from "./effects.js";
 import type { Session } from "./session-view.js";
@@ -18,6 +19,14 @@ export const CHANGED_SESSION = 1;
 export const CHANGED_PROGRESS = 2;
 export const IS_STORED = 4;
 export const IS_OVER = 8;
+
+/** A view would hold the whole log entry in memory for as long as the client is connected. */
+export function ownedWill(will: Will): Will {
+  const { topic, contentType, qos, retain, expirySeconds, delaySeconds } = will;
+  const payload = ownedCopy(will.payload);
+  const properties = will.properties.byteLength === 0 ? NO_PROPERTIES : ownedCopy(will.properties);
+  return Object.freeze({ topic, payload, contentType, qos, retain, properties, expirySeconds, delaySeconds });
+}
 
 export class SessionState implements Session {
   readonly number: number;
@@ -34,6 +43,8 @@ export class SessionState implements Session {
   /** When the will is published unless the client returns; 0 while connected or without a will. */
   willAtMs = 0;
   subscriptions: readonly StoredSubscription[] = NONE;
+  /** Their cost as it was counted: their terms change in place. */
+  subscriptionsBytes = 0;
   live: DeliveryProgress;
   passes: readonly PassProgress[] = NONE;
   /** Includes shares that the session has left while it still holds their messages. */

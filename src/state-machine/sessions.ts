@@ -6,15 +6,17 @@
 import { firstIndex } from "../../common/search.js";
 import type { Will } from "../commands/command.js";
 import { DueTimes } from "./due-times.js";
+import { sessionCost, subscriptionsCost, willCost } from "./footprint.js";
 import type { RecordBatch } from "./record-batch.js";
 import { corrupt, recordKey } from "./records.js";
 import { encodeProgress, encodeSession } from "./session-records.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, IS_OVER, IS_STORED, SessionState } from "./session-state.js";
+import type { StoredSubscription } from "./subscription.js";
 
 export class Sessions {
   readonly #byNumber = new Map<number, SessionState>();
   readonly #byClientId = new Map<string, SessionState>();
-  /** Sorted by number. Ended sessions stay until they are more than half of the array. */
+  /** Sorted by number. Ended sessions stay until they are a fifth of the array. */
   #ordered: SessionState[] = [];
   #nextNumber = 1;
   #changed: SessionState[] = [];
@@ -23,6 +25,7 @@ export class Sessions {
   #connected = 0;
   #subscriptions = 0;
   #willBytes = 0;
+  #memoryBytes = 0;
 
   get size(): number {
     return this.#byNumber.size;
@@ -40,6 +43,11 @@ export class Sessions {
   /** The sum of `willBytesOf` over all sessions. */
   get willBytes(): number {
     return this.#willBytes;
+  }
+
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return this.#memoryBytes;
   }
 
   /** The number that the next session gets; set once, after the sessions are loaded. */
@@ -86,6 +94,7 @@ export class Sessions {
 
   delete(session: SessionState): void {
     this.setWill(session, null);
+    this.#memoryBytes -= costOf(session);
     this.countSubscriptions(-standing(session));
     if (session.owner !== null) this.#connected -= 1;
     session.endsAtMs = 0;
@@ -94,7 +103,7 @@ export class Sessions {
     this.#byNumber.delete(session.number);
     this.#byClientId.delete(session.clientId);
     if ((session.marks & IS_STORED) !== 0) this.#ended.push(session);
-    if (this.#ordered.length > 2 * this.#byNumber.size + 64) this.#ordered = [...this.all()];
+    if (this.#ordered.length > 1.25 * this.#byNumber.size + 64) this.#ordered = [...this.all()];
   }
 
   setOwner(session: SessionState, owner: SessionState["owner"]): void {
@@ -104,7 +113,16 @@ export class Sessions {
 
   setWill(session: SessionState, will: Will | null): void {
     this.#willBytes += willBytesOf(will) - willBytesOf(session.will);
+    this.#memoryBytes += willCost(will) - willCost(session.will);
     session.will = will;
+  }
+
+  setSubscriptions(session: SessionState, subscriptions: readonly StoredSubscription[]): void {
+    const bytes = subscriptionsCost(subscriptions);
+    this.#memoryBytes += bytes - session.subscriptionsBytes;
+    session.subscriptionsBytes = bytes;
+    // An array that grew by filtering has room for 17 elements; its copy has none to spare.
+    session.subscriptions = subscriptions.slice();
   }
 
   /** Adjusts the number of subscriptions in force. */
@@ -160,6 +178,7 @@ export class Sessions {
     if (this.#byClientId.has(session.clientId))
       throw corrupt(`two sessions of one client id, ${session.number}`);
     session.marks = IS_STORED;
+    session.subscriptionsBytes = subscriptionsCost(session.subscriptions);
     this.#add(session);
     if (session.owner !== null) this.#connected += 1;
     this.#subscriptions += standing(session);
@@ -171,12 +190,17 @@ export class Sessions {
     this.#byNumber.set(session.number, session);
     this.#byClientId.set(session.clientId, session);
     this.#ordered.push(session);
+    this.#memoryBytes += costOf(session);
   }
 }
 
 /** A will's size for the limit on all wills. */
 export function willBytesOf(will: Will | null): number {
   return will === null ? 0 : will.payload.byteLength + will.properties.byteLength;
+}
+
+function costOf({ clientId, subscriptionsBytes, will }: SessionState): number {
+  return sessionCost(clientId) + subscriptionsBytes + willCost(will);
 }
 
 function standing(session: SessionState): number {

@@ -4,7 +4,8 @@
  */
 import type { SubscriptionOptions } from "../commands/command.js";
 import { TopicTrie } from "../topic-names/topic-trie.js";
-import type { EffectList, StoredMessage } from "./effects.js";
+import type { EffectList, StoredMessage, TopicRef } from "./effects.js";
+import { COSTS } from "./footprint.js";
 import type { RecordBatch } from "./record-batch.js";
 import type { SessionState } from "./session-state.js";
 import type { SessionSubscription } from "./session-view.js";
@@ -44,6 +45,21 @@ export class SharedGroups {
 
   get size(): number {
     return this.#byNumber.size;
+  }
+
+  /** See footprint.ts. Members count with their subscriptions. */
+  get memoryBytes(): number {
+    const { held, waiting } = this.#tally;
+    return COSTS.share * this.size + COSTS.sharedMessage * (held + waiting);
+  }
+
+  has(share: string, filter: string): boolean {
+    return this.#byKey.has(keyOf(share, filter));
+  }
+
+  /** How many shares get the messages of a topic. */
+  countFor(topic: TopicRef): number {
+    return this.#byNumber.size === 0 ? 0 : this.#groupsOf(topic).length;
   }
 
   get byNumber(): ReadonlyMap<number, ShareView> {
@@ -116,7 +132,7 @@ export class SharedGroups {
   /** Offers an appended message to every matching group. */
   assign(message: StoredMessage, effects: EffectList): void {
     if (this.#byNumber.size === 0) return;
-    for (const group of this.#groupsOf(message)) {
+    for (const group of this.#groupsOf(message.topic)) {
       this.#changed.add(group);
       group.offer(message, effects);
     }
@@ -224,7 +240,7 @@ export class SharedGroups {
     this.#byTopic.clear();
   }
 
-  #groupsOf({ topic }: StoredMessage): readonly SharedGroup[] {
+  #groupsOf(topic: TopicRef): readonly SharedGroup[] {
     const known = this.#byTopic.get(topic.id);
     if (known !== undefined) return known;
     const found = [...this.#byFilter.match(topic.name)].sort((a, b) => a.number - b.number);

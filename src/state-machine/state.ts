@@ -3,6 +3,7 @@ import { AccessRules } from "../access/rules.js";
 import { limits } from "../limits.js";
 import { AccessRecords } from "./access-records.js";
 import { ROOM_SINCE } from "./behaviour.js";
+import { COSTS } from "./footprint.js";
 import { IdempotencyTable } from "./idempotency.js";
 import { Nodes, Origins } from "./nodes.js";
 import { OpenPasses } from "./open-passes.js";
@@ -88,6 +89,20 @@ export class State {
   /** Position of the newest message; 0 before the first. */
   get head(): number {
     return this.nextPosition - 1;
+  }
+
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    const { topics, pastTopics, retained, idempotency, sessions, passes, shares, access } = this;
+    const ofTopics =
+      topics.memoryBytes + pastTopics.memoryBytes + retained.memoryBytes + idempotency.memoryBytes;
+    const ofSessions = sessions.memoryBytes + passes.memoryBytes + shares.memoryBytes;
+    return ofTopics + ofSessions + COSTS.accessRule * access.size;
+  }
+
+  /** The part of `memoryBytes` that lies outside the heap. */
+  get outsideBytes(): number {
+    return this.retained.outsideBytes + this.sessions.willBytes;
   }
 
   takeSource(): number {

@@ -67,7 +67,10 @@ export function forgetPassed(state: State, session: SessionState): void {
   const { through } = session.live;
   const isPassed = ({ end }: StoredSubscription): boolean => end !== 0 && end <= through;
   if (!session.subscriptions.some(isPassed)) return;
-  session.subscriptions = session.subscriptions.filter((it) => !isPassed(it));
+  state.sessions.setSubscriptions(
+    session,
+    session.subscriptions.filter((it) => !isPassed(it)),
+  );
   state.sessions.touch(session, CHANGED_SESSION);
 }
 
@@ -169,7 +172,10 @@ class SubscriptionChange {
       sessions.touch(session, CHANGED_PROGRESS);
     }
     sessions.countSubscriptions(this.#standing.size - this.#stoodBefore);
-    session.subscriptions = this.#records.filter(({ until }) => until > live.through);
+    sessions.setSubscriptions(
+      session,
+      this.#records.filter(({ until }) => until > live.through),
+    );
     sessions.touch(session, CHANGED_SESSION);
   }
 
@@ -268,7 +274,7 @@ class SubscriptionChange {
     const { retained, topics, timeMs } = this.#state;
     if (isWildcard(filter)) return retained.count > 0;
     const topic = topics.byName(filter);
-    return topic !== undefined && retained.get(topic.id, timeMs) !== undefined;
+    return topic !== undefined && retained.has(topic.id, timeMs);
   }
 
   #addPass(): void {
@@ -277,6 +283,6 @@ class SubscriptionChange {
   }
 }
 
-function keyOf(filter: string, share: string): string {
+export function keyOf(filter: string, share: string): string {
   return `${share}/${filter}`;
 }

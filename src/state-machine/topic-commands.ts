@@ -9,6 +9,7 @@ import type {
 import { isTopicName } from "../topic-names/topic-name.js";
 import { ENDING_TOPICS_SINCE } from "./behaviour.js";
 import { type CommandResult, DONE, type EffectList } from "./effects.js";
+import { retentionOf } from "./records.js";
 import type { State } from "./state.js";
 import type { Topic, TopicState } from "./topics.js";
 
@@ -73,14 +74,6 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
   return DONE;
 }
 
-/** Without the fields that are not set, so that equal settings are equal objects. */
-function retentionOf(ageMs: number | undefined, bytes: number | undefined): Retention {
-  return Object.freeze({
-    ...(ageMs === undefined ? {} : { ageMs }),
-    ...(bytes === undefined ? {} : { bytes }),
-  });
-}
-
 /**
  * Whether a topic may end once its messages are gone: it was not requested by name and has no settings, retained message or
  * idempotency key. A topic that never had a message was created by name, or by a subscription under the first release.
@@ -88,7 +81,7 @@ function retentionOf(ageMs: number | undefined, bytes: number | undefined): Rete
 export function mayEnd(state: State, { id, isNamed, retention, newestPosition }: Topic): boolean {
   if (state.behaviour < ENDING_TOPICS_SINCE || isNamed || newestPosition === 0) return false;
   if (retention.ageMs !== undefined || retention.bytes !== undefined) return false;
-  return state.retained.get(id, state.timeMs) === undefined && !state.idempotency.hasKeysOf(id);
+  return !state.retained.has(id, state.timeMs) && !state.idempotency.hasKeysOf(id);
 }
 
 /**

@@ -1,75 +1,129 @@
 /**
  * Topics by the levels of their names, so that a filter visits only its matches. Otherwise each subscription to one device would
- * scan all retained messages.
+ * scan all retained messages. The tree branches only as far as two names share their levels: a branch costs four times a leaf.
  */
+import { filterMatches } from "../topic-names/topic-name.js";
+import type { TopicRef } from "./effects.js";
+import { COSTS } from "./footprint.js";
 
-interface Branch {
-  /** `null` where no topic ends. */
-  topicId: number | null;
-  /** By level; `null` for none. */
-  children: Map<string, Branch> | null;
+/** Holds two topics or more, unless it is the root. */
+class Branch {
+  /** The topic whose name ends here. */
+  here: TopicRef | null = null;
+  /** By level. A topic stands for all its remaining levels. */
+  readonly children = new Map<string, Branch | TopicRef>();
 }
 
 export class TopicTree {
-  readonly #root: Branch = { topicId: null, children: null };
+  readonly #root = new Branch();
+  #bytes = 0;
 
-  add(name: string, topicId: number): void {
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return this.#bytes;
+  }
+
+  /** Takes the place of a topic of the same name. */
+  add(topic: TopicRef): void {
     let branch = this.#root;
-    for (const level of name.split("/")) {
-      branch.children ??= new Map();
-      let child = branch.children.get(level);
-      if (child === undefined) {
-        child = { topicId: null, children: null };
-        branch.children.set(level, child);
+    for (const [depth, level] of topic.name.split("/").entries()) {
+      const child = branch.children.get(level);
+      if (child instanceof Branch) branch = child;
+      else if (child === undefined || child.name === topic.name) {
+        if (child === undefined) this.#bytes += COSTS.leaf;
+        branch.children.set(level, topic);
+        return;
+      } else {
+        const fork = forkAbove(child, depth + 1);
+        this.#bytes += COSTS.branch;
+        branch.children.set(level, fork);
+        branch = fork;
       }
-      branch = child;
     }
-    branch.topicId = topicId;
+    if (branch.here === null) this.#bytes += COSTS.leaf;
+    branch.here = topic;
   }
 
   remove(name: string): void {
-    const path: (readonly [parent: Branch, level: string])[] = [];
-    let branch = this.#root;
-    for (const level of name.split("/")) {
-      const child = branch.children?.get(level);
-      if (child === undefined) return;
-      path.push([branch, level]);
-      branch = child;
-    }
-    branch.topicId = null;
-    for (const [parent, level] of path.reverse()) {
-      const child = parent.children?.get(level);
-      if (child === undefined || child.topicId !== null || child.children !== null) return;
-      parent.children?.delete(level);
-      if (parent.children?.size === 0) parent.children = null;
-    }
+    this.#remove(this.#root, name, name.split("/"), 0);
   }
 
   /** Puts the ids of topics that a valid filter matches (MQTT 3.1.1, 4.7) into `found`. */
   find(filter: string, found: Set<number>): void {
-    collect(this.#root, filter.split("/"), 0, found);
+    collect(this.#root, { filter, levels: filter.split("/"), found }, 0);
+  }
+
+  #remove(branch: Branch, name: string, levels: readonly string[], depth: number): void {
+    const level = levels[depth];
+    if (level === undefined) {
+      if (branch.here !== null) this.#bytes -= COSTS.leaf;
+      branch.here = null;
+      return;
+    }
+    const child = branch.children.get(level);
+    if (child instanceof Branch) {
+      this.#remove(child, name, levels, depth + 1);
+      const last = onlyTopicOf(child);
+      if (last === null) return;
+      branch.children.set(level, last);
+      this.#bytes -= COSTS.branch;
+    } else if (child?.name === name) {
+      branch.children.delete(level);
+      this.#bytes -= COSTS.leaf;
+    }
   }
 }
 
-function collect(branch: Branch, levels: readonly string[], at: number, found: Set<number>): void {
-  const level = levels[at];
-  // "sport/#" matches "sport" too (4.7.1.2).
-  if ((level === undefined || level === "#") && branch.topicId !== null) found.add(branch.topicId);
-  if (level === undefined || branch.children === null) return;
-  if (level !== "#" && level !== "+") {
-    const child = branch.children.get(level);
-    if (child !== undefined) collect(child, levels, at + 1, found);
+/** A branch that holds the topic, whose levels from `depth` on are below it. */
+function forkAbove(topic: TopicRef, depth: number): Branch {
+  const fork = new Branch();
+  const level = topic.name.split("/")[depth];
+  if (level === undefined) fork.here = topic;
+  else fork.children.set(level, topic);
+  return fork;
+}
+
+function onlyTopicOf({ here, children }: Branch): TopicRef | null {
+  if (children.size === 0) return here;
+  if (children.size > 1 || here !== null) return null;
+  const [child = null] = children.values();
+  return child instanceof Branch ? null : child;
+}
+
+interface Search {
+  readonly filter: string;
+  readonly levels: readonly string[];
+  readonly found: Set<number>;
+}
+
+function collect(slot: Branch | TopicRef, search: Search, depth: number): void {
+  const { filter, levels, found } = search;
+  if (!(slot instanceof Branch)) {
+    if (filterMatches(filter, slot.name)) found.add(slot.id);
     return;
   }
-  for (const [name, child] of branch.children) {
+  const level = levels[depth];
+  // "sport/#" matches "sport" too (4.7.1.2).
+  if ((level === undefined || level === "#") && slot.here !== null) found.add(slot.here.id);
+  if (level === undefined) return;
+  if (level !== "#" && level !== "+") {
+    const child = slot.children.get(level);
+    if (child !== undefined) collect(child, search, depth + 1);
+    return;
+  }
+  for (const [name, child] of slot.children) {
     // MQTT-4.7.2-1.
-    if (at === 0 && name.startsWith("$")) continue;
+    if (depth === 0 && name.startsWith("$")) continue;
     if (level === "#") collectAll(child, found);
-    else collect(child, levels, at + 1, found);
+    else collect(child, search, depth + 1);
   }
 }
 
-function collectAll({ topicId, children }: Branch, found: Set<number>): void {
-  if (topicId !== null) found.add(topicId);
-  if (children !== null) for (const child of children.values()) collectAll(child, found);
+function collectAll(slot: Branch | TopicRef, found: Set<number>): void {
+  if (!(slot instanceof Branch)) {
+    found.add(slot.id);
+    return;
+  }
+  if (slot.here !== null) found.add(slot.here.id);
+  for (const child of slot.children.values()) collectAll(child, found);
 }

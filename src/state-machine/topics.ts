@@ -5,6 +5,7 @@
 import { firstIndex } from "../../common/search.js";
 import type { Retention } from "../commands/command.js";
 import type { TopicRef } from "./effects.js";
+import { topicCost } from "./footprint.js";
 import type { RecordBatch } from "./record-batch.js";
 import { corrupt, decodeTopic, encodeTopic, numberOf, recordKey, type StateRecord } from "./records.js";
 
@@ -38,11 +39,17 @@ export class Topics {
   readonly #byId = new Map<number, TopicState>();
   readonly #list = new TopicList();
   #nextId = 1;
+  #memoryBytes = 0;
   #changed: TopicState[] = [];
   #deleted: number[] = [];
 
   get size(): number {
     return this.#byName.size;
+  }
+
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return this.#memoryBytes;
   }
 
   /** The id that the next topic gets; set once, after the topics are loaded. */
@@ -89,6 +96,7 @@ export class Topics {
     this.#byName.delete(topic.name);
     this.#byId.delete(topic.id);
     this.#list.remove(topic);
+    this.#memoryBytes -= topicCost(topic.name);
     this.#deleted.push(topic.id);
   }
 
@@ -125,6 +133,7 @@ export class Topics {
     this.#byName.set(topic.name, topic);
     this.#byId.set(topic.id, topic);
     this.#list.add(topic);
+    this.#memoryBytes += topicCost(topic.name);
   }
 }
 
@@ -143,7 +152,7 @@ function topicState(id: number, fields: Omit<Topic, "id" | "ref">): TopicState {
 export class TopicList {
   #sorted: Topic[] = [];
   readonly #added = new Set<Topic>();
-  /** Only topics from `#sorted`, so the set stays bounded on a node that never lists topics. */
+  /** Only topics from `#sorted`. They leave it when they are a quarter, or deleting would free no memory until the next listing. */
   readonly #removed = new Set<Topic>();
 
   add(topic: Topic): void {
@@ -151,7 +160,9 @@ export class TopicList {
   }
 
   remove(topic: Topic): void {
-    if (!this.#added.delete(topic)) this.#removed.add(topic);
+    if (this.#added.delete(topic)) return;
+    this.#removed.add(topic);
+    if (this.#removed.size > this.#sorted.length / 4) this.#dropRemoved();
   }
 
   /** At most `limit` topics whose name starts with `prefix` and is greater than `after`, by UTF-16 code units. */
@@ -170,13 +181,15 @@ export class TopicList {
   }
 
   #settle(): void {
-    if (this.#added.size === 0 && this.#removed.size === 0) return;
+    if (this.#removed.size > 0) this.#dropRemoved();
+    if (this.#added.size === 0) return;
     const added = [...this.#added].sort((a, b) => (a.name < b.name ? -1 : 1));
-    this.#sorted = merge(
-      this.#sorted.filter((topic) => !this.#removed.has(topic)),
-      added,
-    );
+    this.#sorted = merge(this.#sorted, added);
     this.#added.clear();
+  }
+
+  #dropRemoved(): void {
+    this.#sorted = this.#sorted.filter((topic) => !this.#removed.has(topic));
     this.#removed.clear();
   }
 }

@@ -154,6 +154,11 @@ export class TopicBrokers {
     });
   }
 
+  /** The names about which `restored` asks. */
+  *exactTopics(): Iterable<string> {
+    for (const { filters } of this.#byKey.values()) if (filters.exactTopic !== null) yield filters.exactTopic;
+  }
+
   /** Starts a subscription. No call to its sink comes before this returns. */
   subscribe(request: SubscribeRequest): Subscription {
     const head = this.#flusher.presentHead();

@@ -96,6 +96,7 @@ export class Life {
         this.#presence.applied();
         this.#housekeeping.applied();
       },
+      watched: () => ({ owner: this.#sessions.owner, topics: this.#brokers.exactTopics() }),
       onRestored: (before) => {
         const { incarnation, sequence } = this.replica.machine.lastProposalOf(host.id);
         this.#submitter.restored(incarnation, sequence);

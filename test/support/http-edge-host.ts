@@ -52,6 +52,7 @@ export async function startHttpHost(
     status: () => broker.status(),
     clients: () => edge.clients(),
     clientCount: () => edge.clientCount,
+    memories: () => [],
     disks: () => new Map(),
     ownProblems: () => [],
     connectionsAt: async () => null,

@@ -311,7 +311,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/store/message-store.ts",
     ],
   },
-  { files: "src/raft-limits.ts", may: [...COMMON, "cluster/node-options.ts", "src/config.ts"] },
+  { files: "src/raft-limits.ts", may: [...COMMON, RUNTIME, "cluster/node-options.ts", "src/config.ts"] },
   { files: "src/lifecycle.ts", may: [...COMMON, RUNTIME, "src/broker.ts"] },
   {
     files: "src/peers.ts",

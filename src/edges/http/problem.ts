@@ -52,6 +52,7 @@ export const STATUS_BY_CODE = {
   not_ready: 503,
   overloaded: 503,
   disk_full: 507,
+  memory_full: 507,
   shutting_down: 503,
   internal: 500,
 } as const satisfies Record<ErrorCode, number>;

@@ -162,6 +162,7 @@ export const WRITES = [
   "no_leader",
   "overloaded",
   "disk_full",
+  "memory_full",
   "shutting_down",
   "outcome_unknown",
 ] as const;

@@ -5,7 +5,7 @@
  */
 import type { IncomingMessage } from "node:http";
 import type { FastifyInstance, FastifyReply, FastifyRequest } from "fastify";
-import { JangadaError } from "../../errors.js";
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../errors.js";
 import { limits } from "../../limits.js";
 import { isTopicFilter, isTopicName, isWildcard } from "../../topic-names/topic-name.js";
 import { FilterSet } from "../../topics/filter-set.js";
@@ -151,6 +151,7 @@ export function addStreamRoutes(app: FastifyInstance, context: HttpContext, stre
     });
     if (request.method === "HEAD") return reply.headers({ ...positionHeader(context), ...head }).send();
     await assertTopicsExist(context, plan.filters);
+    if (!context.broker.takesClients) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
     // The reply is still unsent, so a failure here can be answered with a problem.
     await guard.admit(request.raw, (login) => {
       const headers = { ...context.cors.headersFor(request.headers.origin), ...positionHeader(context) };

@@ -226,7 +226,7 @@ export class Publisher {
    */
   #shouldResend(type: AckType, code: RefusalCode): boolean {
     if (this.#client.level === LEVEL_3_1_1)
-      return isTransient(code) || code === "disk_full" || code === "internal";
+      return isTransient(code) || code === "disk_full" || code === "memory_full" || code === "internal";
     const isFull = type === PacketType.Pubrec && (this.#committedReceipts?.size ?? 0) >= limits.unreleasedMax;
     return isTransient(code) && !isFull;
   }

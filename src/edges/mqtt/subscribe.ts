@@ -4,7 +4,7 @@
  */
 import { isUnreadable, narrowedBytes } from "../../access/rights.js";
 import type { SubscriptionOptions } from "../../commands/command.js";
-import { ERROR_CODES } from "../../errors.js";
+import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../../errors.js";
 import { limits } from "../../limits.js";
 import type { Account } from "../../security/usage.js";
 import type { CommandResult } from "../../state-machine/effects.js";
@@ -27,6 +27,7 @@ const NO_ROOM = {
   too_many_subscriptions:
     "the client has as many filters as it may: use wildcards, or raise --max-subscriptions",
   quota_exceeded: ERROR_CODES.quota_exceeded,
+  memory_full: NO_MEMORY_FOR_CLIENTS,
 } as const;
 
 /** A subscription that the group has to commit, and its place in SUBACK. */
@@ -50,7 +51,8 @@ export function handleSubscribe(client: Client, bytes: Buffer, start: number, en
       return refused(client, "not_authorized", filter);
     const isLocal = !client.session.isKept && share === "";
     const existed = isLocal && client.subscriptions.has(filter);
-    const lack = existed ? null : quota.take(options);
+    const hasMemory = !isLocal || client.context.broker.takesClients;
+    const lack = existed ? null : hasMemory ? quota.take(options) : "memory_full";
     if (lack !== null) return refused(client, lack, nameOf(options), NO_ROOM[lack]);
     if (isLocal) {
       client.subscriptions.add(options);

@@ -86,14 +86,23 @@ describe("retained messages", () => {
     expect(Math.max(...numbers)).toBeLessThan(2 ** 49);
   });
 
+  it("give back every byte value of a small payload", () => {
+    const driver = new Driver();
+    const payload = Uint8Array.from({ length: 256 }, (_, byte) => byte);
+    driver.apply(retain("a", "", { payload }));
+    driver.checkpoint();
+    driver.restart();
+    expect([...driver.machine.retained("a", START_MS)!.payload]).toEqual([...payload]);
+  });
+
   it("hold no more memory than their payload and their properties", () => {
     const driver = new Driver();
     const entry = Buffer.alloc(100_000, "x");
-    driver.apply(retain("a", "", { payload: entry.subarray(10, 20), properties: entry.subarray(30, 33) }));
+    driver.apply(retain("a", "", { payload: entry.subarray(0, 600), properties: entry.subarray(0, 3) }));
     const { payload, properties } = driver.machine.retained("a", START_MS)!;
-    expect([payload.buffer.byteLength, properties.buffer.byteLength]).toEqual([10, 3]);
+    expect([payload.buffer.byteLength, properties.buffer.byteLength]).toEqual([600, 3]);
     entry.fill("y");
-    expect(Buffer.from(payload).toString()).toBe("x".repeat(10));
+    expect(Buffer.from(payload).toString()).toBe("x".repeat(600));
     expect(Buffer.from(properties).toString()).toBe("xxx");
   });
 });

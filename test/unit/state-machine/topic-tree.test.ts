@@ -24,11 +24,14 @@ it("finds the same topics as a look at each", () => {
         const tree = new TopicTree();
         const names = new Map<string, number>();
         for (const [id, { name, isAdded }] of changes.entries()) {
-          if (isAdded) tree.add(name, id);
+          if (isAdded) tree.add({ id, name });
           else tree.remove(name);
           if (isAdded) names.set(name, id);
           else names.delete(name);
         }
+        const afresh = new TopicTree();
+        for (const [name, id] of names) afresh.add({ id, name });
+        expect(tree.memoryBytes).toBe(afresh.memoryBytes);
         const found = new Set<number>();
         for (const one of filters) tree.find(one, found);
         const matching = [...names].filter(([text]) => filters.some((one) => filterMatches(one, text)));

@@ -110,6 +110,7 @@ const MEANINGS: Partial<Record<RefusalCode, readonly Reason[]>> = {
   too_many_subscriptions: [Reason.QuotaExceeded],
   retained_full: [Reason.QuotaExceeded],
   disk_full: [Reason.QuotaExceeded],
+  memory_full: [Reason.QuotaExceeded],
   overloaded: [Reason.ServerBusy, Reason.QuotaExceeded],
   no_leader: [Reason.ServerUnavailable, Reason.ServerBusy],
   not_ready: [Reason.ServerUnavailable, Reason.ServerBusy],

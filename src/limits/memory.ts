@@ -1,0 +1,77 @@
+/** How much of a node's memory its state and its clients may take. The costs of the state are in state-machine/footprint.ts. */
+const KIB = 1024;
+const MIB = 1024 * KIB;
+
+/** The memory that a process was given. */
+export interface GivenMemory {
+  /** V8's limit for long-lived objects, which `--max-old-space-size` sets. */
+  readonly heapBytes: number;
+  /** The container's limit, or else the machine's memory. */
+  readonly totalBytes: number;
+}
+
+export interface StateSize {
+  readonly memoryBytes: number;
+  /** The part of it that lies outside the heap. */
+  readonly outsideBytes: number;
+}
+
+export interface MemoryUse {
+  readonly node: string;
+  /** By the state and the member's clients. */
+  readonly usedBytes: number;
+  readonly limitBytes: number;
+}
+
+/** An idle node with its caches full: in the heap, and as a process. */
+const BASE_HEAP_BYTES = 48 * MIB;
+const BASE_TOTAL_BYTES = 128 * MIB;
+/** The rest of the heap is for `ALLOWANCES`, checkpoints, listings and the collector. */
+const HEAP_SHARE = 0.65;
+/** Installing a snapshot holds the payloads twice, and the heap has garbage. */
+const TOTAL_SHARE = 0.4;
+/** A state that needs more of the heap than this cannot be served. Above `HEAP_SHARE` with all allowances. */
+const HELD_SHARE = 0.9;
+
+/**
+ * The multiples of the limit up to which each kind of growth is taken. Clients must get into a full node, to go on with their work or to delete.
+ * The session of a connection comes last: it is replicated, and one member's crowd must not keep clients out of the others.
+ */
+export const ALLOWANCES = Object.freeze({ lasting: 1, passing: 1.1, connection: 1.2, session: 1.25 });
+/** A further part of the limit for commands that are not applied yet. */
+export const IN_FLIGHT_SHARE = 0.05;
+
+/** What a client takes on the node that serves it. A TLS socket's memory is outside the heap, and is weighted by `TOTAL_SHARE`. */
+export const CLIENT_COSTS = Object.freeze({
+  socket: 3 * KIB,
+  tlsSocket: 24 * KIB,
+  client: 5 * KIB,
+  filter: 1 * KIB,
+});
+
+/** The bytes of state and clients at which a node is full. */
+export function memoryLimitOf({ heapBytes, totalBytes }: GivenMemory): number {
+  const heap = HEAP_SHARE * beyond(BASE_HEAP_BYTES, heapBytes);
+  return Math.floor(Math.min(heap, TOTAL_SHARE * beyond(BASE_TOTAL_BYTES, totalBytes)));
+}
+
+/** A process too small for the base never fills its caches either. */
+function beyond(baseBytes: number, bytes: number): number {
+  return Math.max(bytes - baseBytes, bytes / 8);
+}
+
+export function canHold(given: GivenMemory, { memoryBytes, outsideBytes }: StateSize): boolean {
+  return (
+    memoryBytes - outsideBytes <= HELD_SHARE * beyond(BASE_HEAP_BYTES, given.heapBytes) &&
+    memoryBytes <= beyond(BASE_TOTAL_BYTES, given.totalBytes)
+  );
+}
+
+/** The memory in which a state leaves room to grow. */
+export function memoryFor({ memoryBytes }: StateSize): GivenMemory {
+  const wantedBytes = ALLOWANCES.session * memoryBytes;
+  return {
+    heapBytes: wantedBytes / HEAP_SHARE + BASE_HEAP_BYTES,
+    totalBytes: wantedBytes / TOTAL_SHARE + BASE_TOTAL_BYTES,
+  };
+}

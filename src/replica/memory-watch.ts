@@ -1,0 +1,115 @@
+/**
+ * Refuses commands and clients for which a member has no memory. Every member holds the whole state, so the fullest decides. The refusal is
+ * made before a command is submitted: the members' memory differs, and the state machine must decide alike on all of them.
+ */
+import type { MemberMemory } from "../../cluster/room.js";
+import type { Command } from "../commands/command.js";
+import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../errors.js";
+import { ALLOWANCES, IN_FLIGHT_SHARE, type MemoryUse } from "../limits.js";
+import type { Logger } from "../runtime/logger.js";
+import type { Growth } from "../state-machine/growth.js";
+import type { Machine } from "../state-machine/machine.js";
+import type { Done } from "./submitter.js";
+
+export interface MemoryWatchOptions {
+  readonly nodeId: string;
+  readonly limitBytes: number;
+  /** A getter because a snapshot replaces the machine. */
+  readonly machine: () => Pick<Machine, "size" | "growthOf" | "appliedIndex">;
+  /** See `Room.memories`. */
+  readonly peers: () => ReadonlyMap<string, MemberMemory>;
+  readonly logger: Logger;
+}
+
+/** The log tells of room again below this part of the limit, so that a node at its limit does not fill it. */
+const CALM_SHARE = 0.95;
+
+export class MemoryWatch {
+  /** The memory of this node's clients; set when the edges exist. */
+  clientBytes: () => number = () => 0;
+  readonly #options: MemoryWatchOptions;
+  /** The growth of commands that are submitted and not answered. */
+  #bookedBytes = 0;
+  #hasWarned = false;
+
+  constructor(options: MemoryWatchOptions) {
+    this.#options = options;
+  }
+
+  /** For the peers. */
+  report(): MemberMemory {
+    const { limitBytes, machine } = this.#options;
+    const { size, appliedIndex } = machine();
+    return { limitBytes, stateBytes: size.memoryBytes, clientBytes: this.clientBytes(), appliedIndex };
+  }
+
+  /** This node first, then the members that have reported. */
+  uses(): readonly [own: MemoryUse, ...peers: MemoryUse[]] {
+    const { nodeId, peers } = this.#options;
+    const own = this.report();
+    const useOf = (node: string, member: MemberMemory): MemoryUse => {
+      // A node that lags has not seen the latest growth; an older report has not seen the latest deletions.
+      const { stateBytes } = member.appliedIndex > own.appliedIndex ? member : own;
+      return { node, usedBytes: stateBytes + member.clientBytes, limitBytes: member.limitBytes };
+    };
+    return [useOf(nodeId, own), ...Array.from(peers(), ([node, member]) => useOf(node, member))];
+  }
+
+  /** Whether this node takes another connection, stream or filter. */
+  get takesClients(): boolean {
+    const { limitBytes, machine } = this.#options;
+    return machine().size.memoryBytes + this.clientBytes() < ALLOWANCES.connection * limitBytes;
+  }
+
+  /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
+  admit(command: Command, done: Done): Done | null {
+    if (command.kind === "open-session" && !this.takesClients) {
+      done({ kind: "failed", code: "memory_full", detail: NO_MEMORY_FOR_CLIENTS });
+      return null;
+    }
+    const growth = this.#options.machine().growthOf(command);
+    return growth === null ? done : this.#book(growth, done);
+  }
+
+  #book({ kind, bytes }: Growth, done: Done): Done | null {
+    const uses = this.uses();
+    const fullest = uses.reduce((one, other) => (shareOf(other) > shareOf(one) ? other : one));
+    const isFull = shareOf(fullest) >= ALLOWANCES[kind];
+    this.#tell(fullest, isFull);
+    if (isFull) {
+      done({
+        kind: "failed",
+        code: "memory_full",
+        detail: `node ${fullest.node}: ${ERROR_CODES.memory_full}`,
+      });
+      return null;
+    }
+    // Every member may have as much in flight as this one. A caller that retries finds out whether there was room.
+    const inFlightBytes = uses.length * this.#bookedBytes;
+    const most = ALLOWANCES[kind] + IN_FLIGHT_SHARE;
+    if (uses.some(({ usedBytes, limitBytes }) => usedBytes + inFlightBytes > most * limitBytes)) {
+      done({ kind: "failed", code: "overloaded" });
+      return null;
+    }
+    this.#bookedBytes += bytes;
+    return (result) => {
+      this.#bookedBytes -= bytes;
+      done(result);
+    };
+  }
+
+  #tell(fullest: MemoryUse, isRefused: boolean): void {
+    const { logger } = this.#options;
+    if (isRefused && !this.#hasWarned) {
+      this.#hasWarned = true;
+      logger.error({ code: "memory_full", ...fullest }, ERROR_CODES.memory_full);
+    } else if (this.#hasWarned && shareOf(fullest) < CALM_SHARE) {
+      this.#hasWarned = false;
+      logger.info({ ...fullest }, "there is room in memory again");
+    }
+  }
+}
+
+export function shareOf({ usedBytes, limitBytes }: MemoryUse): number {
+  return usedBytes / limitBytes;
+}

@@ -1,0 +1,121 @@
+/**
+ * The memory that the parts of the state take on a node, in bytes. It is counted instead of read from the heap, so garbage plays no part,
+ * a deletion counts at once, and the cost of a command is known before it is committed. It decides no result of a command.
+ *
+ * The figures are those of V8 on 64 bits, with hash tables a third empty. test/unit/state-machine/footprint.test.ts compares them with the heap.
+ */
+import type { SubscriptionOptions, Will } from "../commands/command.js";
+import { FatalError } from "../errors.js";
+import { type GivenMemory, memoryFor, type StateSize } from "../limits.js";
+
+export const COSTS = Object.freeze({
+  /** 290 in the machine, the rest in the message store's tables. */
+  topic: 500,
+  retained: 170,
+  /** The entry among the deadlines. */
+  expiry: 150,
+  /** A body above `INLINE_BYTES_MAX`, or a will's. */
+  buffer: 200,
+  /** Of a `TopicTree`: a name, and a level at which names part. */
+  leaf: 70,
+  branch: 290,
+  pastTopic: 220,
+  key: 200,
+  /** The table of a topic's idempotency keys. */
+  keysOfTopic: 230,
+  session: 480,
+  subscription: 70,
+  /** An unfinished pass over retained messages, and each of its filters. */
+  pass: 400,
+  passFilter: 100,
+  share: 2_500,
+  member: 700,
+  sharedMessage: 100,
+  accessRule: 300,
+});
+
+/** A retained payload up to this size is kept as a string, which needs no buffer of its own. */
+export const INLINE_BYTES_MAX = 512;
+
+const WIDE = /[\u0100-\uffff]/;
+
+export function textCost(text: string): number {
+  return text === "" ? 0 : 20 + (WIDE.test(text) ? 2 : 1) * text.length;
+}
+
+export function topicCost(name: string): number {
+  return COSTS.topic + textCost(name);
+}
+
+/** The parts of a message that decide its cost. */
+export interface Sized {
+  readonly payload: { readonly byteLength: number };
+  readonly properties: Uint8Array;
+  readonly contentType: string;
+  readonly expiresAtMs: number;
+}
+
+type Body = Omit<Sized, "expiresAtMs">;
+
+/** Without its place in the tree of names. */
+export function retainedCost(message: Sized): number {
+  return (
+    COSTS.retained + bodyCost(message, INLINE_BYTES_MAX) + (message.expiresAtMs === 0 ? 0 : COSTS.expiry)
+  );
+}
+
+/** The part of `retainedCost` that lies outside the heap. */
+export function retainedOutside({ payload, properties }: Body): number {
+  return (payload.byteLength > INLINE_BYTES_MAX ? payload.byteLength : 0) + properties.byteLength;
+}
+
+/** The most that a name adds to a `TopicTree`. */
+export function treeCostMax(name: string): number {
+  return COSTS.leaf + COSTS.branch * name.split("/").length;
+}
+
+/** Includes the topic and the retained message that it may become, because nothing can refuse a will once it is due. */
+export function willCost(will: Will | null): number {
+  if (will === null) return 0;
+  const retained = will.retain ? COSTS.retained + COSTS.leaf + COSTS.branch : 0;
+  return topicCost(will.topic) + bodyCost(will, 0) + retained;
+}
+
+export function sessionCost(clientId: string): number {
+  return COSTS.session + textCost(clientId);
+}
+
+export function subscriptionsCost(subscriptions: readonly SubscriptionOptions[]): number {
+  let bytes = 0;
+  for (const { filter, share, subscriptionId, within } of subscriptions) {
+    bytes += COSTS.subscription + textCost(filter);
+    // Such terms are seldom shared with other subscriptions.
+    if (subscriptionId !== 0 || within !== undefined) bytes += COSTS.subscription;
+    if (share !== "") bytes += COSTS.member + textCost(share);
+    if (within !== undefined) for (const part of within) bytes += textCost(part);
+  }
+  return bytes;
+}
+
+export function passCost({ subscriptions }: { readonly subscriptions: readonly unknown[] }): number {
+  return COSTS.pass + COSTS.passFilter * subscriptions.length;
+}
+
+export function keyCost({ key, digest }: { readonly key: string; readonly digest: string }): number {
+  return COSTS.key + textCost(key) + textCost(digest);
+}
+
+function bodyCost({ payload, properties, contentType }: Body, inlineBytesMax: number): number {
+  const buffers = Number(payload.byteLength > inlineBytesMax) + Number(properties.byteLength > 0);
+  return 20 + payload.byteLength + properties.byteLength + buffers * COSTS.buffer + textCost(contentType);
+}
+
+export function tooLittleMemory(given: GivenMemory, size: StateSize): FatalError {
+  const mib = (bytes: number): number => Math.ceil(bytes / 2 ** 20);
+  const wanted = memoryFor(size);
+  return new FatalError(
+    "memory_too_small",
+    `the state needs at least ${mib(size.memoryBytes)} MiB, too much for a heap of ${mib(given.heapBytes)} MiB in ${mib(given.totalBytes)} MiB of memory; ` +
+      `nothing is lost: give the node at least ${mib(wanted.totalBytes)} MiB, and start it with NODE_OPTIONS=--max-old-space-size=${mib(wanted.heapBytes)}`,
+  );
+}

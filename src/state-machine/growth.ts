@@ -1,0 +1,83 @@
+/** The memory that a command would add to the state as it is now, for the node that submits it. See footprint.ts. */
+import { addsRule } from "../access/check.js";
+import type { Command, OpenSessionCommand, PublishCommand, SubscribeCommand } from "../commands/command.js";
+import { COSTS, keyCost, sessionCost, subscriptionsCost, topicCost, willCost } from "./footprint.js";
+import { lastRetained } from "./publish.js";
+import type { State } from "./state.js";
+import { keyOf } from "./subscription-commands.js";
+
+export interface Growth {
+  /**
+   * "lasting" stays until it is deleted. "passing" goes by itself: idempotency keys and the messages of shares. "session" comes with a
+   * connection: a session that is not kept, or a will.
+   */
+  readonly kind: "lasting" | "passing" | "session";
+  readonly bytes: number;
+}
+
+/** `null` for a command that adds nothing. Every publish asks, and the usual one costs a look-up. */
+export function growthOf(state: State, command: Command): Growth | null {
+  switch (command.kind) {
+    case "publish":
+      return ofPublish(state, command);
+    case "create-topic":
+      return state.topics.byName(command.topic) === undefined
+        ? growth("lasting", topicCost(command.topic))
+        : null;
+    case "open-session":
+      return ofOpen(state, command);
+    case "subscribe":
+      return ofSubscribe(state, command);
+    case "change-access":
+      // An operator may need a user or a grant in order to delete.
+      return growth("passing", COSTS.accessRule * command.changes.filter(addsRule).length);
+    default:
+      return null;
+  }
+}
+
+function growth(kind: Growth["kind"], bytes: number): Growth | null {
+  return bytes > 0 ? { kind, bytes } : null;
+}
+
+function ofPublish(state: State, command: PublishCommand): Growth | null {
+  const { topic: name, messages, idempotency } = command;
+  const topic = state.topics.byName(name);
+  if (topic === undefined && !command.autoCreate) return null;
+  let passing =
+    topic === undefined ? 0 : COSTS.sharedMessage * messages.length * state.shares.countFor(topic.ref);
+  if (idempotency !== null) {
+    if (topic !== undefined && state.idempotency.find(topic.id, idempotency.key, state.timeMs)) return null;
+    if (!state.idempotency.isFull) passing += keyCost(idempotency);
+  }
+  const retained = lastRetained(messages);
+  const lasting =
+    (topic === undefined ? topicCost(name) : 0) +
+    (retained === undefined ? 0 : state.retained.growthBy(topic?.id, name, retained));
+  return growth(lasting > 0 ? "lasting" : "passing", lasting + passing);
+}
+
+function ofOpen(state: State, { clientId, expirySeconds, will }: OpenSessionCommand): Growth | null {
+  const known = state.sessions.byClientId(clientId);
+  const bytes = (known === undefined ? sessionCost(clientId) : 0) + willCost(will);
+  const isNewlyKept = expirySeconds > 0 && known?.isKept !== true;
+  if (isNewlyKept) return { kind: "lasting", bytes };
+  // A client that came and went with ever new wills would otherwise fill the allowance for connections with topics.
+  const leavesTopic = will !== null && !known?.isKept && state.topics.byName(will.topic) === undefined;
+  return growth(leavesTopic ? "lasting" : "session", bytes - willCost(known?.will ?? null));
+}
+
+/** Many clients repeat their filters at each connection, which adds nothing. */
+function ofSubscribe(state: State, command: SubscribeCommand): Growth | null {
+  const session = state.sessions.byNumber(command.session);
+  if (session === undefined) return null;
+  const standing = new Set(
+    session.subscriptions.filter((it) => it.stands).map((it) => keyOf(it.filter, it.share)),
+  );
+  const added = command.subscriptions.filter(({ filter, share }) => !standing.has(keyOf(filter, share)));
+  const shares = added.filter(({ filter, share }) => share !== "" && !state.shares.has(share, filter));
+  return growth(
+    session.isKept ? "lasting" : "session",
+    subscriptionsCost(added) + COSTS.share * shares.length,
+  );
+}
