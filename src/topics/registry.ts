@@ -14,7 +14,7 @@ import { CatchUp, type CatchUpOptions } from "./catch-up.js";
 import type { FilterSet } from "./filter-set.js";
 import { type Fanout, LiveSubscription, Slices } from "./live-subscription.js";
 import type { SubscribeRequest, Subscription } from "./subscriber.js";
-import { Flusher, type FlusherOptions, TopicBroker } from "./topic-broker.js";
+import { FEW_READERS, Flusher, type FlusherOptions, TopicBroker } from "./topic-broker.js";
 import {
   matcherOf,
   PresentTopics,
@@ -108,14 +108,17 @@ export class TopicBrokers {
     if (this.#byKey.size === 0) return;
     this.#flusher.scheduler.published();
     this.#catchUp.scheduler.published();
+    const nowMs = this.#flusher.options.clock.monotonicMs();
     let topicId = -1;
-    let brokers: readonly TopicBroker[] = [];
+    let brokers = NONE;
+    let isForMany = false;
     for (const message of messages) {
       if (message.topic.id !== topicId) {
         topicId = message.topic.id;
         brokers = this.#matching(message.topic.name);
+        isForMany = hasManyReaders(brokers);
       }
-      for (const broker of brokers) broker.enqueue(message);
+      for (const broker of brokers) broker.enqueue(message, isForMany, nowMs);
     }
   }
 
@@ -178,7 +181,7 @@ export class TopicBrokers {
     if (this.#flusher.isActive) this.#flusher.scheduler.request();
     else {
       this.#flusher.now(() => {
-        this.#flusher.flush();
+        this.#flusher.flushAll();
         this.#catchUp.turn();
       });
     }
@@ -203,7 +206,7 @@ export class TopicBrokers {
 
   /** Ends every subscription without calling its sink. */
   stop(): void {
-    this.#flusher.scheduler.stop();
+    this.#flusher.stop();
     this.#catchUp.scheduler.stop();
     for (const broker of [...this.#byKey.values()]) {
       for (const subscription of [...broker.members]) subscription.close();
@@ -265,4 +268,13 @@ export class TopicBrokers {
     if (isWildcard(filter)) this.#byTopic.clear();
     else this.#byTopic.delete(filter);
   }
+}
+
+function hasManyReaders(brokers: readonly TopicBroker[]): boolean {
+  let readers = 0;
+  for (const { members } of brokers) {
+    readers += members.size;
+    if (readers > FEW_READERS) return true;
+  }
+  return false;
 }

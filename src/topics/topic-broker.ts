@@ -1,7 +1,7 @@
 /**
- * From queue to batch. A `TopicBroker` queues the messages of one filter set; the `Flusher` has it flush at the pace of
- * a `FlushScheduler`. A flush turns the queue into one batch, hands it to every live subscription and keeps it for
- * subscribers that are behind. The ranges of successive batches touch.
+ * From queue to batch. A `TopicBroker` queues the messages of one filter set; the `Flusher` has it flush at once, or at the
+ * pace of a `FlushScheduler` where that saves writes. A flush turns the queue into one batch, hands it to every live
+ * subscription and keeps it for subscribers that are behind. The ranges of successive batches touch.
  */
 
 import type { Cancel, Clock } from "../runtime/clock.js";
@@ -17,6 +17,9 @@ import { DeliveryBatch } from "./subscriber.js";
 /** Shared by all empty queues: most are empty, and hold a single message when they are flushed. */
 const NOTHING: StoredMessage[] = [];
 
+/** For so few subscribers, a wait that saves writes or a kept batch that saves encodings costs more than it gains. */
+export const FEW_READERS = 8;
+
 export class TopicBroker {
   readonly filters: FilterSet;
   readonly kept = new KeptBatches();
@@ -30,7 +33,10 @@ export class TopicBroker {
   #flushedThrough: number;
   #queue = NOTHING;
   #queueBytes = 0;
-  #queuedSinceMs = 0;
+  /** When the queue got its first message; while it is empty, when the last flush ended. */
+  #sinceMs = Number.NEGATIVE_INFINITY;
+  /** The queue waits for the paced turn. */
+  #isPaced = false;
   /** During a flush, the position before its first message. */
   #flushingAbove: number | null = null;
 
@@ -73,17 +79,26 @@ export class TopicBroker {
     return first === undefined ? this.#flusher.publishedThrough : first.position - 1;
   }
 
-  enqueue(message: StoredMessage): void {
+  /**
+   * `isForMany`: more than `FEW_READERS` get the message, from this broker and others. It then waits for a fuller flush,
+   * unless the last flush is so long ago that no further message is likely to join it.
+   */
+  enqueue(message: StoredMessage, isForMany: boolean, nowMs: number): void {
     const flusher = this.#flusher;
-    if (this.#queue.length === 0) {
-      this.#queuedSinceMs = flusher.options.clock.monotonicMs();
-      flusher.queued(this);
-    }
     const wasFull = this.#isFull;
-    if (this.#queue.length === 0) this.#queue = [message];
-    else this.#queue.push(message);
+    if (this.#queue.length === 0) {
+      this.#isPaced = isForMany && nowMs - this.#sinceMs < flusher.options.limits.flushDelayMsMax;
+      this.#sinceMs = nowMs;
+      this.#queue = [message];
+      if (this.#isPaced) flusher.flushPaced(this);
+      else flusher.flushPromptly(this);
+    } else {
+      this.#queue.push(message);
+      if (this.#isPaced && !isForMany) flusher.flushPromptly(this);
+      this.#isPaced &&= isForMany;
+    }
     this.#queueBytes += bodyBytes(message);
-    if (!wasFull && this.#isFull) flusher.mustFlush(this);
+    if (this.#isPaced && !wasFull && this.#isFull) flusher.flushFull(this);
   }
 
   /** Delivers the queue to the live subscribers. A reentrant call does nothing. */
@@ -94,13 +109,16 @@ export class TopicBroker {
     const { clock, limits, metrics } = this.#flusher.options;
     const isLarge = this.#queueBytes > 2 * limits.flushBytesMax || queue.length > 2 * limits.flushMessagesMax;
     const wasLive = this.live.size > 0;
+    const queuedSinceMs = this.#sinceMs;
     this.#queue = NOTHING;
     this.#queueBytes = 0;
     this.#flushingAbove = first.position - 1;
     if (isLarge) this.#handOverInParts(queue);
     else this.#handOver(queue, this.#flusher.publishedThrough);
     this.#flushingAbove = null;
-    if (wasLive) metrics.deliverySeconds.observe((clock.monotonicMs() - this.#queuedSinceMs) / 1000);
+    const nowMs = clock.monotonicMs();
+    if (this.#queue.length === 0) this.#sinceMs = nowMs;
+    if (wasLive) metrics.deliverySeconds.observe((nowMs - queuedSinceMs) / 1000);
   }
 
   /** Messages up to `position` came with a snapshot, past the queue: subscribers read them from the store. */
@@ -148,7 +166,8 @@ export class TopicBroker {
     const batch = new DeliveryBatch(this.filters, messages, this.#flushedThrough, through);
     this.#flushedThrough = through;
     for (const subscription of this.live) subscription.take(batch);
-    this.kept.add(batch, 0, this.#flusher.recent);
+    const { size } = this.members;
+    if (size > FEW_READERS || size > this.live.size) this.kept.add(batch, 0, this.#flusher.recent);
   }
 }
 
@@ -179,8 +198,11 @@ export class Flusher {
   /** A turn is running, so a call may come from within a sink. */
   isActive = false;
   #head = 0;
-  #queued = new Set<TopicBroker>();
-  #full = new Set<TopicBroker>();
+  /** By the turn that they wait for. A broker may be listed again, or be empty by then. */
+  readonly #paced: TopicBroker[] = [];
+  readonly #full: TopicBroker[] = [];
+  readonly #prompt: TopicBroker[] = [];
+  #cancelPrompt: Cancel | null = null;
 
   constructor(options: FlusherOptions) {
     const { clock, limits } = options;
@@ -190,8 +212,8 @@ export class Flusher {
       clock,
       delayMsMax: limits.flushDelayMsMax,
       restFactor: REST_FACTOR,
-      turn: () => this.run(() => this.flush()),
-      urgentTurn: () => this.run(() => this.#flushFull()),
+      turn: () => this.run(() => flushEach(this.#paced)),
+      urgentTurn: () => this.run(() => flushEach(this.#full)),
     });
   }
 
@@ -212,22 +234,32 @@ export class Flusher {
     return this.#head;
   }
 
-  /** The broker's queue has got its first message. */
-  queued(broker: TopicBroker): void {
-    this.#queued.add(broker);
+  /** Flushes the broker after the scheduler's rest. */
+  flushPaced(broker: TopicBroker): void {
+    this.#paced.push(broker);
     this.scheduler.request();
   }
 
-  /** The broker's queue is full. */
-  mustFlush(broker: TopicBroker): void {
-    this.#full.add(broker);
+  /** Flushes a broker whose queue is full: without a rest, but the time counts towards the next one. */
+  flushFull(broker: TopicBroker): void {
+    this.#full.push(broker);
     this.scheduler.requestUrgent();
   }
 
-  flush(): void {
-    const queued = this.#queued;
-    this.#queued = new Set();
-    for (const broker of queued) broker.flush();
+  /** Flushes the broker at the end of this turn of the event loop. */
+  flushPromptly(broker: TopicBroker): void {
+    this.#prompt.push(broker);
+    this.#cancelPrompt ??= this.options.clock.soon(this.#promptTurn);
+  }
+
+  flushAll(): void {
+    flushEach(this.#prompt);
+    flushEach(this.#paced);
+  }
+
+  stop(): void {
+    this.scheduler.stop();
+    this.#cancelPrompt?.();
   }
 
   /** Runs a task that calls sinks at once: within the current turn, or as an extra one. */
@@ -250,14 +282,15 @@ export class Flusher {
     }
   }
 
-  #flushFull(): void {
-    const full = this.#full;
-    this.#full = new Set();
-    for (const broker of full) {
-      this.#queued.delete(broker);
-      broker.flush();
-    }
-  }
+  readonly #promptTurn = (): void => {
+    this.#cancelPrompt = null;
+    this.run(() => flushEach(this.#prompt));
+  };
+}
+
+/** Empties the list first, because a sink may cause a broker to be listed again. */
+function flushEach(brokers: TopicBroker[]): void {
+  for (const broker of brokers.splice(0)) broker.flush();
 }
 
 /** Shorter waits get no timer, because timers have a resolution of one millisecond. */

@@ -119,7 +119,7 @@ describe("catching up", () => {
     bench.publish(["b", "a", "a", "a"]);
     await bench.settle();
     // Drives the batch that was flushed out of memory.
-    subscribe(bench, "large");
+    subscribe(bench, "large").sink.room = 0;
     bench.publish(["large"], 7_000);
     await bench.settle();
     bench.store.trim(bench.topics.get("a")!.id, 5);

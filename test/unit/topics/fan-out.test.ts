@@ -1,6 +1,24 @@
 /** What live subscribers may rely on, told one case at a time; no-gap-no-repeat.test.ts tries all of it at once. */
 import { describe, expect, test } from "vitest";
+import { FEW_READERS } from "../../../src/topics/topic-broker.js";
 import { Bench, filterSet, RecordingSink, subscribe } from "./fan-out-bench.js";
+
+/** Subscribes more than a few readers, and returns the sink of one. */
+function crowd(bench: Bench, filter: string): RecordingSink {
+  for (let reader = 0; reader < FEW_READERS; reader += 1) subscribe(bench, filter);
+  return subscribe(bench, filter).sink;
+}
+
+/** Two slow flushes in a row, after which the scheduler rests. */
+function keepBusy(bench: Bench, topics: string[], sinks: RecordingSink[]): void {
+  sinks[0]!.within = () => bench.clock.spend(10);
+  for (let flush = 0; flush < 2; flush += 1) {
+    bench.publish(topics);
+    bench.clock.turn();
+  }
+  sinks[0]!.within = () => undefined;
+  for (const sink of sinks) sink.log.length = 0;
+}
 
 describe("live", () => {
   test("gets what is published after it came, a batch a flush", () => {
@@ -69,19 +87,43 @@ describe("live", () => {
     ["properties", 1, 59],
   ])("a queue that is full of %s does not wait for its turn, and flushes alone", (_, payload, properties) => {
     const bench = new Bench({ flushBytesMax: 100 });
-    const [slow, a, b] = [new RecordingSink(), new RecordingSink(), new RecordingSink()];
-    slow.within = () => bench.clock.spend(10);
-    subscribe(bench, "slow", null, slow);
-    subscribe(bench, "a", null, a);
-    subscribe(bench, "b", null, b);
-    bench.publish(["slow"]);
-    bench.clock.turn();
+    const [a, b] = [crowd(bench, "a"), crowd(bench, "b")];
+    keepBusy(bench, ["a", "b"], [a, b]);
     bench.publish(["a", "b"], payload, properties);
     bench.publish(["a"], payload, properties);
     bench.clock.turn();
-    expect([a.log, b.log]).toEqual([[[2, 4]], []]);
+    expect([a.log, b.log]).toEqual([[[5, 7]], []]);
     bench.clock.advance(50);
-    expect([a.log, b.log]).toEqual([[[2, 4]], [[3]]]);
+    expect([a.log, b.log]).toEqual([[[5, 7]], [[6]]]);
+  });
+
+  test("while messages for many readers wait, one for few readers leaves at once, and so does the first in a long time", () => {
+    const bench = new Bench();
+    const [busy, quiet] = [crowd(bench, "busy"), crowd(bench, "quiet")];
+    const { sink: lone } = subscribe(bench, "lone");
+    keepBusy(bench, ["busy", "lone"], [busy, lone]);
+    bench.publish(["busy", "lone", "quiet"]);
+    bench.clock.turn();
+    bench.publish(["busy", "lone"]);
+    bench.clock.turn();
+    expect([busy.log, lone.log, quiet.log]).toEqual([[], [[6], [9]], [[7]]]);
+    bench.clock.advance(50);
+    expect(busy.log).toEqual([[5, 8]]);
+  });
+
+  test("the readers of a message count together, whatever else they follow", () => {
+    const bench = new Bench();
+    const sinks = Array.from(
+      { length: FEW_READERS + 1 },
+      (_, nth) => subscribe(bench, ["all", `own/${nth}`]).sink,
+    );
+    keepBusy(bench, ["all"], sinks);
+    bench.publish(["all"]);
+    bench.publish(["own/0"]);
+    bench.clock.turn();
+    expect([sinks[0]!.log, sinks[1]!.log]).toEqual([[[3, 4]], []]);
+    bench.clock.advance(50);
+    expect(sinks[1]!.log).toEqual([[3]]);
   });
 
   test("says how long messages waited", () => {
