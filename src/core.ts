@@ -2,7 +2,7 @@
  * Wires everything behind the edges together: stores, state machine, Raft and its peers, the submitter, the topic brokers.
  * Nothing is decided here.
  */
-import { setTimeout as wait } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import { ClusterError } from "../cluster/base/errors.js";
 import type { SegmentLog } from "../cluster/log/segment-log.js";
 import { RaftNode } from "../cluster/node.js";
@@ -114,6 +114,7 @@ export async function startCore(parts: CoreParts): Promise<Core> {
     },
     diskLeftBytes: () => disk.leftBytes,
     segmentBytes: storage.messageSegmentBytes,
+    slices: { records: limits.checkpointSliceRecords, pause: nextTurn },
     onBroken: lifecycle.fail,
   });
   const sessions = new SessionEvents(config.nodeId, () => directory.incarnation);

@@ -72,8 +72,15 @@ export const limits = Object.freeze({
   messageSegmentBytes: 64 * MIB,
   /** A snapshot is taken when the log has grown this much since the last. */
   snapshotLogBytes: 128 * MIB,
-  /** Applied state is made durable by itself this often, so that a restart replays little. */
+  /** How often a node asks whether a checkpoint is due. */
   checkpointPeriodMs: 500,
+  /**
+   * Under traffic a checkpoint waits for one of these. The log bounds the replay at a restart to about a second. The records bound
+   * the one step that cannot be spread over turns, their handing over to LMDB, to about 10 ms.
+   */
+  checkpointAt: { logBytes: 16 * MIB, records: 25_000, ageMs: 30_000 },
+  /** Records that a checkpoint handles in one turn of the event loop: about a millisecond of work. */
+  checkpointSliceRecords: 256,
 
   /** Default retention: a day, and 1 GiB on the node. */
   retentionAgeMs: 24 * HOUR_MS,

@@ -106,6 +106,7 @@ export function createHousekeeping(
     store,
     clock,
     checkpointPeriodMs: limits.checkpointPeriodMs,
+    checkpointAt: limits.checkpointAt,
     retentionPeriodMs: limits.retentionPeriodMs,
     retention: {
       ageMs: config.retentionAgeMs,

@@ -18,11 +18,13 @@ export interface SessionLoss {
 }
 
 export interface HousekeepingOptions {
-  readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint">;
+  readonly replica: Pick<Replica, "machine" | "checkpoint" | "atCheckpoint" | "replayBytes">;
   readonly store: Pick<MessageStore, "retain" | "rewrite" | "wantsRound" | "held" | "bytes">;
   /** `nowMs` is the log's time, so all nodes agree on a message's age. */
   readonly clock: Clock;
   readonly checkpointPeriodMs: number;
+  /** Under traffic a checkpoint waits until one of these is reached; see `limits`. */
+  readonly checkpointAt: { readonly logBytes: number; readonly records: number; readonly ageMs: number };
   readonly retentionPeriodMs: number;
   /** `ageMs` is each topic's default. `bytes` limits all topics together; lagging sessions may hold `heldBytes` more. */
   readonly retention: { readonly ageMs: number; readonly bytes: number; readonly heldBytes: number };
@@ -52,6 +54,7 @@ export class Housekeeping {
   #timer: RestingTimer | null = null;
   #cancelRounds: Cancel = () => undefined;
   #idlePeriods = 0;
+  #checkpointAtMs = 0;
   #running: Promise<void> = Promise.resolve();
 
   constructor(options: HousekeepingOptions) {
@@ -63,7 +66,11 @@ export class Housekeeping {
     const { clock, store, checkpointPeriodMs, retentionPeriodMs } = this.#options;
     await this.#inTurn(() => this.#retain());
     const isUrgent = (): boolean => store.wantsRound || this.#options.isEager?.() === true;
-    const checkpoint = this.#oneAtATime(() => this.#options.replica.checkpoint());
+    this.#checkpointAtMs = clock.monotonicMs();
+    const checkpoint = this.#oneAtATime(() => {
+      this.#checkpointAtMs = clock.monotonicMs();
+      return this.#options.replica.checkpoint();
+    });
     const round = this.#oneAtATime(() => this.#roundUnlessTooSoon());
     this.#cancelRounds = clock.every(retentionPeriodMs, round);
     this.#timer = new RestingTimer({
@@ -71,7 +78,7 @@ export class Housekeeping {
       periodMs: checkpointPeriodMs,
       task: () => {
         this.#idlePeriods += 1;
-        checkpoint();
+        if (isUrgent() || this.#isCheckpointDue()) checkpoint();
         if (isUrgent()) round();
       },
       restMs: () => (this.#idlePeriods < IDLE_PERIODS || isUrgent() ? 0 : IDLE_PERIODS * checkpointPeriodMs),
@@ -107,6 +114,17 @@ export class Housekeeping {
       const { freedBytes, writtenBytes } = await this.#rewrite(roomBytes, 0);
       return { freedBytes: droppedBytes + freedBytes, writtenBytes };
     });
+  }
+
+  /** The log holds everything, so a checkpoint only shortens a restart. It costs least when the traffic has ended. */
+  #isCheckpointDue(): boolean {
+    const { replica, clock, checkpointAt } = this.#options;
+    return (
+      this.#idlePeriods >= IDLE_PERIODS ||
+      replica.replayBytes >= checkpointAt.logBytes ||
+      replica.machine.changedCount >= checkpointAt.records ||
+      clock.monotonicMs() - this.#checkpointAtMs >= checkpointAt.ageMs
+    );
   }
 
   #inTurn<Result>(round: () => Promise<Result>): Promise<Result> {

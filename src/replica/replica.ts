@@ -12,7 +12,7 @@ import { assertInvariant, FatalError } from "../errors.js";
 import { canHold, type GivenMemory, limits } from "../limits.js";
 import type { Applied, Effect } from "../state-machine/effects.js";
 import { tooLittleMemory } from "../state-machine/footprint.js";
-import { Machine, type StateRecord } from "../state-machine/machine.js";
+import { Machine, type StateChange, type StateRecord } from "../state-machine/machine.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { StateStore } from "../store/state-store.js";
 import { AccessEvents } from "./edge-events.js";
@@ -35,6 +35,8 @@ export interface ReplicaOptions {
   readonly diskLeftBytes?: () => number | null;
   /** The size of a message segment, if it is not the default. */
   readonly segmentBytes?: number;
+  /** A checkpoint encodes about `records` at a time, and lets other work run during `pause`. Without this it encodes all at once. */
+  readonly slices?: { readonly records: number; readonly pause: () => Promise<void> };
   /** A checkpoint could not be written: the node must stop. Called once. */
   readonly onBroken: (error: Error) => void;
 }
@@ -44,6 +46,9 @@ type StoredMark = StoreMark & { readonly isHollow?: boolean };
 /** The store's mark lives beside the machine's records; no record of the machine has this key. */
 const MARK_KEY = "mark";
 const EMPTY_MARK: StoreMark = { segment: 0, bytes: 0, position: 0 };
+/** Replaying an entry takes about as long as this many more bytes of small messages. */
+const ENTRY_BYTES = 256;
+const SLICES_TO_DOUBLE = 32;
 const ENCODER = new TextEncoder();
 const DECODER = new TextDecoder();
 
@@ -56,6 +61,7 @@ export class Replica implements StateMachine {
   #isHollow = false;
   /** Applied since the last checkpoint began. */
   #dirty = false;
+  #replayBytes = 0;
   /**
    * Set when a checkpoint failed or an entry was only half applied. No checkpoint may follow: it would lack changes, or
    * store a state that is ahead of the messages.
@@ -87,6 +93,11 @@ export class Replica implements StateMachine {
 
   get appliedIndex(): number {
     return this.#machine.appliedIndex;
+  }
+
+  /** The work of a restart now, in bytes of log. */
+  get replayBytes(): number {
+    return this.#replayBytes;
   }
 
   /** The messages were shed: the state must not be served or copied until a peer's snapshot has replaced it. */
@@ -223,6 +234,7 @@ export class Replica implements StateMachine {
   #apply(entries: readonly CommittedEntry[]): void {
     const machine = this.#machine;
     for (const { index, data } of entries) {
+      this.#replayBytes += ENTRY_BYTES + data.byteLength;
       if (data.byteLength === 0) {
         machine.skip(index);
         continue;
@@ -287,8 +299,8 @@ export class Replica implements StateMachine {
   }
 
   /**
-   * The changes and the mark are taken synchronously, so both belong to the same entry. The messages are on disk before
-   * the transaction that refers to them.
+   * The last changes and the mark are taken synchronously, so both belong to the same entry. The messages are on disk
+   * before the transaction that refers to them.
    */
   async #checkpoint(): Promise<void> {
     if (this.#broken !== null) throw this.#broken;
@@ -303,10 +315,20 @@ export class Replica implements StateMachine {
   }
 
   async #writeCheckpoint(): Promise<void> {
+    const { stateStore, messageStore, slices } = this.#options;
+    const changes: StateChange[] = [];
+    const records = slices?.records ?? Number.POSITIVE_INFINITY;
+    // Slices grow, so that they overtake the entries that are applied in between.
+    for (let slice = 0; ; slice += 1) {
+      const part = this.#machine.takeSomeChanges(records * (1 + slice / SLICES_TO_DOUBLE));
+      for (const change of part.changes) changes.push(change);
+      if (part.isLast) break;
+      await slices?.pause();
+      if (this.#broken !== null) throw this.#broken;
+    }
     this.#dirty = false;
-    const { stateStore, messageStore } = this.#options;
+    this.#replayBytes = 0;
     const index = this.#machine.appliedIndex;
-    const changes = this.#machine.takeChanges();
     const mark = await messageStore.sync();
     assertInvariant(mark.position <= messageStore.lastPosition, "the store's mark is beyond its messages");
     const stored: StoredMark = this.#isHollow ? { ...mark, isHollow: true } : mark;

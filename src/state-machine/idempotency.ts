@@ -24,7 +24,7 @@ export class IdempotencyTable {
   /** Entries from here on are in no checkpoint yet. */
   #firstUnwritten = 1;
   /** Entries that are in a checkpoint and are gone since. */
-  #forgotten: number[] = [];
+  readonly #forgotten: number[] = [];
 
   constructor(keysMax: number, ageMs: number) {
     this.#keysMax = keysMax;
@@ -94,15 +94,20 @@ export class IdempotencyTable {
     for (const number of [...numbers.values()]) this.#forget(number);
   }
 
+  /** About how many records `writeChanges` has to write. */
+  get changedCount(): number {
+    return this.#forgotten.length + this.#nextNumber - this.#firstUnwritten;
+  }
+
   writeChanges(out: RecordBatch): void {
-    for (const number of this.#forgotten) out.remove(recordKey("i", number));
+    out.drain(this.#forgotten, (number) => out.remove(recordKey("i", number)));
     this.#skipHoles();
-    for (let number = Math.max(this.#firstUnwritten, this.#oldest); number < this.#nextNumber; number += 1) {
+    let number = Math.max(this.#firstUnwritten, this.#oldest);
+    for (; number < this.#nextNumber && !out.isFull; number += 1) {
       const entry = this.#byNumber.get(number);
       if (entry !== undefined) writeEntry(out, number, entry);
     }
-    this.#forgotten = [];
-    this.#firstUnwritten = this.#nextNumber;
+    this.#firstUnwritten = number;
   }
 
   writeAll(out: RecordBatch): void {

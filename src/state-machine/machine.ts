@@ -277,17 +277,38 @@ export class Machine {
     return this.#state.retained.matching(filters, nowMs);
   }
 
+  /** About how many records `takeChanges` would give. */
+  get changedCount(): number {
+    const { topics, sessions, retained, idempotency } = this.#state;
+    return topics.changedCount + sessions.changedCount + retained.changedCount + idempotency.changedCount;
+  }
+
   /**
    * The records changed since the last call, one for each key, to be stored in one transaction. Each change is returned only once,
    * so a caller that fails to store it must stop or add it to the next transaction.
    */
   takeChanges(): readonly StateChange[] {
-    if (this.#takenIndex === this.#appliedIndex) return NOTHING;
-    this.#takenIndex = this.#appliedIndex;
+    return this.takeSomeChanges(Number.POSITIVE_INFINITY).changes;
+  }
+
+  /**
+   * `takeChanges` in parts of about `recordsMax` records, between which entries may be applied: a record that changes again comes
+   * again. All parts up to one that `isLast` make one transaction, in their order, with the state as of that last call.
+   */
+  takeSomeChanges(recordsMax: number): {
+    readonly changes: readonly StateChange[];
+    readonly isLast: boolean;
+  } {
+    if (this.#takenIndex === this.#appliedIndex) return { changes: NOTHING, isLast: true };
     const out = new RecordBatch();
+    out.recordsMax = recordsMax;
     this.#writeMeta(out, this.#appliedIndex);
-    for (const part of this.#storedParts()) part.writeChanges(out);
-    return out.take();
+    for (const part of this.#storedParts()) {
+      part.writeChanges(out);
+      if (out.isFull) return { changes: out.take(), isLast: false };
+    }
+    this.#takenIndex = this.#appliedIndex;
+    return { changes: out.take(), isLast: true };
   }
 
   /**

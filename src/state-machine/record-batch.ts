@@ -10,6 +10,8 @@ export interface StateChange {
 }
 
 const CAPACITY_HINT = 16 * 1024;
+/** Copying this many bytes takes about as long as encoding a small record. */
+const BYTES_OF_A_RECORD = 1024;
 
 export class RecordBatch {
   /** Where the next record's value is written, before `put` gives it its key. */
@@ -20,6 +22,8 @@ export class RecordBatch {
   /** Where each record begins; -1 for a deletion. */
   #starts: number[] = [];
   #written = 0;
+  /** Writers of many records stop at this number, and keep the rest for another batch. */
+  recordsMax = Number.POSITIVE_INFINITY;
 
   /** `onChunk` receives the collected records whenever they reach `chunkBytes`. */
   constructor(
@@ -28,6 +32,22 @@ export class RecordBatch {
   ) {
     this.#chunkBytes = chunkBytes;
     this.#onChunk = onChunk;
+  }
+
+  /** Large records fill the batch sooner. */
+  get isFull(): boolean {
+    return this.#keys.length + this.#written / BYTES_OF_A_RECORD >= this.recordsMax;
+  }
+
+  /** Takes items from the front of the list and writes their records, until the batch is full. */
+  drain<Item>(items: Item[], write: (item: Item) => void): void {
+    let taken = 0;
+    for (const item of items) {
+      if (this.isFull) break;
+      write(item);
+      taken += 1;
+    }
+    items.splice(0, taken);
   }
 
   /** Ends a record: the bytes written since the last `put` are the value of `key`. */

@@ -143,13 +143,19 @@ export class RetainedMessages {
     return found.filter((message) => isAlive(message, nowMs));
   }
 
+  /** About how many records `writeChanges` has to write. */
+  get changedCount(): number {
+    return this.#changed.size;
+  }
+
   writeChanges(out: RecordBatch): void {
     for (const topicId of this.#changed) {
+      if (out.isFull) return;
+      this.#changed.delete(topicId);
       const message = this.#byTopic.get(topicId);
       if (message === undefined) out.remove(recordKey("r", topicId));
       else writeRetained(out, message);
     }
-    this.#changed.clear();
   }
 
   writeAll(out: RecordBatch): void {

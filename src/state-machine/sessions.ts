@@ -19,8 +19,8 @@ export class Sessions {
   /** Sorted by number. Ended sessions stay until they are a fifth of the array. */
   #ordered: SessionState[] = [];
   #nextNumber = 1;
-  #changed: SessionState[] = [];
-  #ended: SessionState[] = [];
+  readonly #changed: SessionState[] = [];
+  readonly #ended: SessionState[] = [];
   readonly #due = new DueTimes<SessionState>();
   #connected = 0;
   #subscriptions = 0;
@@ -150,20 +150,23 @@ export class Sessions {
     session.marks |= what;
   }
 
+  /** About how many records `writeChanges` has to write. */
+  get changedCount(): number {
+    return this.#ended.length + this.#changed.length;
+  }
+
   writeChanges(out: RecordBatch): void {
-    for (const { number, isKept } of this.#ended) {
+    out.drain(this.#ended, ({ number, isKept }) => {
       out.remove(recordKey("s", number));
       if (isKept) out.remove(recordKey("p", number));
-    }
-    for (const session of this.#changed) {
+    });
+    out.drain(this.#changed, (session) => {
       if (!session.isOver) {
         if ((session.marks & CHANGED_SESSION) !== 0) writeSession(out, session);
         if ((session.marks & CHANGED_PROGRESS) !== 0) writeProgress(out, session);
       }
       session.marks = (session.marks & IS_OVER) | IS_STORED;
-    }
-    this.#ended = [];
-    this.#changed = [];
+    });
   }
 
   writeAll(out: RecordBatch): void {

@@ -40,8 +40,8 @@ export class Topics {
   readonly #list = new TopicList();
   #nextId = 1;
   #memoryBytes = 0;
-  #changed: TopicState[] = [];
-  #deleted: number[] = [];
+  readonly #changed: TopicState[] = [];
+  readonly #deleted: number[] = [];
 
   get size(): number {
     return this.#byName.size;
@@ -107,14 +107,17 @@ export class Topics {
     this.#changed.push(topic);
   }
 
+  /** About how many records `writeChanges` has to write. */
+  get changedCount(): number {
+    return this.#deleted.length + this.#changed.length;
+  }
+
   writeChanges(out: RecordBatch): void {
-    for (const id of this.#deleted) out.remove(recordKey("t", id));
-    for (const topic of this.#changed) {
+    out.drain(this.#deleted, (id) => out.remove(recordKey("t", id)));
+    out.drain(this.#changed, (topic) => {
       topic.changed = false;
       if (this.#byId.get(topic.id) === topic) writeTopic(out, topic);
-    }
-    this.#deleted = [];
-    this.#changed = [];
+    });
   }
 
   writeAll(out: RecordBatch): void {

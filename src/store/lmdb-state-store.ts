@@ -9,7 +9,8 @@
  *   is one commit at a time.)
  * - `batch` gathers its puts and removes in memory and hands them to the write thread as one transaction, all or nothing. It must
  *   not throw halfway (the changes gathered so far would be written), so keys are checked before. The write thread reads values
- *   until the commit ends, so it gets copies.
+ *   until the commit ends, so it gets copies. A transaction that stays open over several turns of the event loop is no option:
+ *   `process.exit` would wait for its thread for ever.
  * - The map starts small and LMDB grows it and the file by itself, also under read transactions that are held.
  * - `keyEncoding: "binary"`: keys are our UTF-8 bytes, ordered by byte, NUL and all (the default encoding is another order). With
  *   `encoding: "binary"` a value that is read is a copy outside the map.
@@ -31,13 +32,8 @@ import { assertInvariant, FatalError, JangadaError } from "../errors.js";
 import { isFull } from "./file-system.js";
 import { checkLmdbFile } from "./lmdb-file.js";
 import { corrupt } from "./segment-format.js";
-import {
-  checkChanges,
-  firstChunk,
-  type StateChange,
-  type StateStore,
-  type StateView,
-} from "./state-store.js";
+import { CRC_BYTES, StateBatch, SUM_KEY, storedCrc } from "./state-batch.js";
+import { firstChunk, type StateChange, type StateStore, type StateView } from "./state-store.js";
 import { StateSum } from "./state-sum.js";
 
 interface Entry {
@@ -54,11 +50,8 @@ type Environment = RootDatabase<Uint8Array, Uint8Array>;
 
 /** The lowest key: lmdb-js would otherwise leave out keys that begin with control characters. */
 const FIRST_KEY = Buffer.from([0]);
-/** The key of the `StateSum`. It is invalid UTF-8, so it sorts after every key of the state and equals none. */
-const SUM_KEY = Buffer.from([0xff, 0xff]);
 /** A marker file: the store must have a sum. Stores of earlier releases have neither. */
 const SUMMED = "summed";
-const CRC_BYTES = 4;
 
 /** A read transaction with several users; ends with the last. */
 class SharedView {
@@ -85,7 +78,8 @@ export class LmdbStateStore implements StateStore {
   #environment: Environment | null = null;
   /** While a commit is under way: the state before it, as LMDB shows the new one a little before the promise says so. */
   #settled: SharedView | null = null;
-  #busy = false;
+  /** The commit that is under way. */
+  #running: Promise<void> | null = null;
   /** The sum as of the last commit; `null` in a store of an earlier release. */
   #sum: StateSum | null = null;
   #isMarked = false;
@@ -122,12 +116,16 @@ export class LmdbStateStore implements StateStore {
   }
 
   async commit(changes: readonly StateChange[]): Promise<void> {
-    checkChanges(changes);
     const environment = this.#env;
-    await this.#transaction((settled) => {
-      const sum = this.#sum?.copy() ?? this.#counted(environment, settled);
-      const crcs = checksums(environment, changes, sum, settled);
-      return [sum, environment.batch(() => putAll(environment, changes, crcs, sum))];
+    await this.#transaction(async (transaction) => {
+      const sum = this.#sum?.copy() ?? this.#counted(environment, transaction);
+      const batch = new StateBatch(sum, (key) => environment.get(key, { transaction }));
+      for (const change of changes) {
+        batch.add(change);
+        if (batch.endsSlice()) await nextTurn();
+      }
+      await environment.batch(() => batch.writeTo(environment));
+      return sum;
     });
   }
 
@@ -146,23 +144,20 @@ export class LmdbStateStore implements StateStore {
 
   async replace(chunks: AsyncIterable<readonly Entry[]>): Promise<void> {
     const environment = this.#env;
-    const all: Entry[] = [];
-    for await (const chunk of chunks) {
-      checkChanges(chunk);
-      for (const entry of chunk) all.push(entry);
-    }
-    await this.#transaction(() => {
-      const sum = new StateSum();
-      const crcs = checksums(environment, all, sum, null);
-      const batch = environment.batch(() => {
+    const sum = new StateSum();
+    const batch = new StateBatch(sum, () => undefined);
+    for await (const chunk of chunks) for (const entry of chunk) batch.add(entry);
+    await this.#transaction(async () => {
+      await environment.batch(() => {
         void environment.clearAsync();
-        putAll(environment, all, crcs, sum);
+        batch.writeTo(environment);
       });
-      return [sum, batch];
+      return sum;
     });
   }
 
   async close(): Promise<void> {
+    await this.#running?.catch(() => undefined);
     const environment = this.#environment;
     this.#environment = null;
     await environment?.close();
@@ -248,94 +243,32 @@ export class LmdbStateStore implements StateStore {
   }
 
   /** `write` gives the sum after its batch. */
-  async #transaction(write: (settled: Transaction) => readonly [StateSum, Promise<boolean>]): Promise<void> {
-    assertInvariant(!this.#busy, "one transaction of the state store at a time");
-    this.#busy = true;
+  async #transaction(write: (settled: Transaction) => Promise<StateSum>): Promise<void> {
+    assertInvariant(this.#running === null, "one transaction of the state store at a time");
     const settled = latest(this.#env);
     this.#settled = settled;
+    this.#running = this.#durably(write(settled.transaction)).finally(() => {
+      this.#running = null;
+      this.#settled = null;
+      settled.release();
+    });
+    await this.#running;
+  }
+
+  async #durably(written: Promise<StateSum>): Promise<void> {
     try {
-      const [sum, written] = write(settled.transaction);
-      await written;
+      const sum = await written;
       if (process.platform === "darwin") await flush(this.#env);
       this.#sum = sum;
       if (!this.#isMarked) await this.#mark();
     } catch (error) {
       throw await failure(await reasonOf(error), "cannot write", this.#path);
-    } finally {
-      this.#busy = false;
-      this.#settled = null;
-      settled.release();
     }
   }
 }
 
 /** Permissions of the data file; lmdb-js knows the option, its types do not. */
 const FILE_MODE: { readonly permissionsMode: number } = { permissionsMode: 0o600 };
-
-/**
- * Returns each change's checksum (`null` for a removal) and updates `sum`. `settled` has the previous values, or is `null` when all
- * are replaced. Reading may throw, so this runs before the batch begins.
- */
-function checksums(
-  environment: Environment,
-  changes: readonly StateChange[],
-  sum: StateSum,
-  settled: Transaction | null,
-): readonly (number | null)[] {
-  const changed = new Map<string, number | null>();
-  return changes.map(({ key, value }) => {
-    const keyBytes = Buffer.from(key);
-    const before = changed.has(key) ? changed.get(key) : crcBefore(environment, keyBytes, settled);
-    if (before !== undefined && before !== null) sum.remove(before);
-    const crc = value === null ? null : crc32(value, crc32(keyBytes));
-    if (crc !== null) sum.add(crc);
-    changed.set(key, crc);
-    return crc;
-  });
-}
-
-/**
- * Hands changes and their sum over to the batch. A value is stored with a CRC of key and value behind it, as LMDB has no checksums; all of a
- * transaction's values are in one buffer, as lmdb-js looks up the address of each that it meets.
- */
-function putAll(
-  environment: Environment,
-  changes: readonly StateChange[],
-  crcs: readonly (number | null)[],
-  sum: StateSum,
-): void {
-  const bytes = Buffer.allocUnsafeSlow(
-    changes.reduce((total, { value }) => total + (value === null ? 0 : value.length + CRC_BYTES), 0),
-  );
-  let at = 0;
-  for (const [place, { key, value }] of changes.entries()) {
-    const keyBytes = Buffer.from(key);
-    // The batch's own promise stands for those of its parts.
-    if (value === null) {
-      void environment.remove(keyBytes);
-      continue;
-    }
-    bytes.set(value, at);
-    const end = at + value.length;
-    bytes.writeUInt32LE(crcs[place] ?? 0, end);
-    void environment.put(keyBytes, bytes.subarray(at, end + CRC_BYTES));
-    at = end + CRC_BYTES;
-  }
-  void environment.put(SUM_KEY, sum.encode());
-}
-
-/** The checksum stored with the value that a key had. */
-function crcBefore(environment: Environment, key: Buffer, settled: Transaction | null): number | null {
-  if (settled === null) return null;
-  const value = environment.get(key, { transaction: settled });
-  return value === undefined ? null : storedCrc(value);
-}
-
-/** The checksum at the end of a stored value; `null` when the value is too short. */
-function storedCrc(value: Uint8Array): number | null {
-  const at = value.length - CRC_BYTES;
-  return at < 0 ? null : new DataView(value.buffer, value.byteOffset, value.byteLength).getUint32(at, true);
-}
 
 async function isThere(path: string): Promise<boolean> {
   return access(path).then(

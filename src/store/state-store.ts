@@ -36,12 +36,10 @@ const CHUNK_ENTRIES_MAX = 500;
 const CHUNK_BYTES_MAX = 256 * 1024;
 
 /** Keys are 1 to 511 bytes of well-formed UTF-8: anything else would come back as another key, or not at all. */
-export function checkChanges(changes: readonly { readonly key: string }[]): void {
-  for (const { key } of changes) {
-    const bytes = Buffer.byteLength(key);
-    assertInvariant(bytes > 0 && bytes <= KEY_BYTES_MAX, "a key of the state has 1 to 511 bytes");
-    assertInvariant(key.isWellFormed(), "a key of the state is well-formed");
-  }
+export function checkKey(key: string): void {
+  const bytes = Buffer.byteLength(key);
+  assertInvariant(bytes > 0 && bytes <= KEY_BYTES_MAX, "a key of the state has 1 to 511 bytes");
+  assertInvariant(key.isWellFormed(), "a key of the state is well-formed");
 }
 
 /** The first entries of a run: at least one if there is one, then as many as make a chunk. */

@@ -50,11 +50,9 @@ export class StateSum {
   }
 
   #change(crc: number, sign: 1 | -1): void {
-    const [count = 0, first = 0, second = 0] = this.#words;
-    this.#words.set([
-      count + sign,
-      first + sign * spread(crc, 0x85eb_ca6b),
-      second + sign * spread(crc, 0xc2b2_ae35),
-    ]);
+    const words = this.#words;
+    words[0] = (words[0] ?? 0) + sign;
+    words[1] = (words[1] ?? 0) + sign * spread(crc, 0x85eb_ca6b);
+    words[2] = (words[2] ?? 0) + sign * spread(crc, 0xc2b2_ae35);
   }
 }

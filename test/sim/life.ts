@@ -105,6 +105,8 @@ export class Life {
       },
       // Every snapshot that would free anything is taken.
       diskLeftBytes: () => Number.POSITIVE_INFINITY,
+      // So small that entries are applied within most checkpoints.
+      slices: { records: 4, pause: () => new Promise((resolve) => host.clock.after(1, resolve)) },
       onBroken: (error) => this.#fail(error),
     });
     this.#logClock = createSimLogClock(host.clock, this.replica);
@@ -127,6 +129,7 @@ export class Life {
       store: this.store,
       clock: this.#logClock,
       checkpointPeriodMs: profile.checkpointPeriodMs,
+      checkpointAt: { logBytes: 20_000, records: 50, ageMs: 2 * profile.checkpointPeriodMs },
       retentionPeriodMs: profile.retentionPeriodMs,
       retention: { ageMs: profile.retentionAgeMs, bytes: profile.retentionBytes, heldBytes: PLENTY },
       onSessionLoss: (loss) => host.setting.world.fail(`sessions lose ${JSON.stringify(loss)}`),

@@ -4,7 +4,7 @@
  */
 import { assertInvariant } from "../../src/errors.js";
 import {
-  checkChanges,
+  checkKey,
   firstChunk,
   type StateChange,
   type StateStore,
@@ -42,7 +42,7 @@ export class MemoryStateStore implements StateStore {
   }
 
   commit(changes: readonly StateChange[]): Promise<void> {
-    checkChanges(changes);
+    for (const { key } of changes) checkKey(key);
     return this.#transaction(async () => {
       const entries = new Map(this.#image.entries);
       for (const { key, value } of changes) {
@@ -72,7 +72,7 @@ export class MemoryStateStore implements StateStore {
     return this.#transaction(async () => {
       const entries = new Map<string, Uint8Array>();
       for await (const chunk of chunks) {
-        checkChanges(chunk);
+        for (const { key } of chunk) checkKey(key);
         for (const { key, value } of chunk) entries.set(key, value.slice());
       }
       return entries;

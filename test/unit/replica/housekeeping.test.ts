@@ -20,9 +20,12 @@ class Home {
     lost: new Map(),
   });
   readonly housekeeping: Housekeeping;
+  checkpoints = 0;
+  replayBytes = 0;
 
   constructor() {
     const { driver } = this;
+    const home = this;
     const store = new MemoryMessageStore();
     store.retain = (policy) => {
       this.rounds.push(policy);
@@ -33,12 +36,20 @@ class Home {
         get machine() {
           return driver.machine;
         },
-        checkpoint: async () => undefined,
+        get replayBytes() {
+          return home.replayBytes;
+        },
+        checkpoint: async () => {
+          this.checkpoints += 1;
+          this.replayBytes = 0;
+          driver.machine.takeChanges();
+        },
         atCheckpoint: async (work) => work(await store.sync()),
       },
       store,
       clock: this.clock,
       checkpointPeriodMs: 500,
+      checkpointAt: { logBytes: 1_000, records: 3, ageMs: 30_000 },
       retentionPeriodMs: 10_000,
       retention: { ageMs: 60_000, bytes: 1_000, heldBytes: 2_000 },
       onSessionLoss: (loss) => this.losses.push(loss),
@@ -54,6 +65,29 @@ class Home {
     }
   }
 }
+
+it("under traffic a checkpoint waits for enough log, enough records or its age, and follows the end of the traffic", async () => {
+  const home = new Home();
+  const busyFor = async (seconds: number) => {
+    for (let i = 0; i < seconds; i += 1) {
+      home.housekeeping.applied();
+      await home.pass(1);
+    }
+    return home.checkpoints;
+  };
+  await home.housekeeping.start();
+  expect(await busyFor(29)).toBe(0);
+  expect(await busyFor(1)).toBe(1);
+  home.replayBytes = 999;
+  home.driver.apply(publishOf("a", "x"), publishOf("b", "x"), publishOf("b", "x"));
+  expect(await busyFor(2)).toBe(1);
+  home.replayBytes = 1_000;
+  expect(await busyFor(2)).toBe(2);
+  home.driver.apply(publishOf("a", "x"), publishOf("b", "x"), publishOf("c", "x"));
+  expect(await busyFor(2)).toBe(3);
+  await home.pass(1);
+  expect(home.checkpoints).toBe(4);
+});
 
 it("retention has a round at the start and one every period; after a long one it rests ten times as long", async () => {
   const home = new Home();

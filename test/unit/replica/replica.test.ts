@@ -25,7 +25,7 @@ beforeEach(() => {
   onDisplaced = () => undefined;
 });
 
-async function start(): Promise<Replica> {
+async function start(pause = async () => undefined): Promise<Replica> {
   const stateStore = new MemoryStateStore(disk.state);
   const messageStore = new MemoryMessageStore(disk.messages);
   stateStore.close = async () => void closed.push("state");
@@ -37,6 +37,7 @@ async function start(): Promise<Replica> {
       if (kind === "session-displaced") onDisplaced();
     },
     onApplied: () => undefined,
+    slices: { records: 2, pause },
     onBroken: () => undefined,
   });
   await replica.open();
@@ -72,4 +73,24 @@ it("an entry that was applied half is not made durable, and is applied whole aft
   expect([again.appliedIndex, again.machine.head]).toEqual([1, 1]);
   again.apply([bad]);
   expect(again.machine.head).toBe(2);
+});
+
+it("a checkpoint lets entries be applied between its slices, and stores the state as of its last one", async () => {
+  const topics = Array.from({ length: 40 }, (_, nth) => `t/${nth}`);
+  let index = 1;
+  const replica = await start(async () => {
+    index += 1;
+    // More records change in each pause than the first slices take; some were taken already.
+    const [deleted = "", ...others] = topics.slice(index % 30, (index % 30) + 4);
+    const publishes = others.map((topic) => publishOf(topic, "y"));
+    replica.apply([
+      entry(index, ...publishes, { kind: "delete-topic", topic: deleted }, open(`c${index % 3}`)),
+    ]);
+  });
+  replica.apply([entry(1, ...topics.map((topic) => publishOf(topic, "x")))]);
+  await replica.checkpoint();
+  expect(index).toBeGreaterThan(10);
+  expect([replica.durableIndex, replica.replayBytes, replica.machine.changedCount]).toEqual([index, 0, 0]);
+  const again = await start();
+  expect([again.appliedIndex, again.machine.stateHash()]).toEqual([index, replica.machine.stateHash()]);
 });
