@@ -1,11 +1,13 @@
 /**
  * The newest entries, kept in memory so that a read near the head of the log never touches the disk. A contiguous run that
- * ends at the log's last entry (or is empty), bounded by bytes.
+ * ends at the log's last entry (or is empty), bounded by bytes and by number.
  */
 import type { Entry, LogIndex } from "../base/types.js";
 
 /** Approximate memory of an entry besides its payload, so that many small entries are bounded too. */
 const ENTRY_OVERHEAD_BYTES = 128;
+/** Small entries are objects that outlive the young generation; a member that lags further is served from disk. */
+const ENTRIES_MAX = 4_096;
 /** Evicted slots are removed once there are this many and they fill half of the array. */
 const SLACK_MAX = 1024;
 
@@ -30,6 +32,7 @@ export class RecentEntries {
     this.#entries.push(entry);
     this.#bytes += entry.data.byteLength + ENTRY_OVERHEAD_BYTES;
     while (this.#bytes > this.#bytesMax && this.#head < this.#entries.length) this.#letGoOfOldest();
+    if (this.#entries.length - this.#head > ENTRIES_MAX) this.#letGoOfOldest();
   }
 
   /** Forgets entry `from` and all after it. */

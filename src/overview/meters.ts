@@ -29,8 +29,10 @@ export class Meter {
 
   /** Forgets the previous step. False when no count is left. */
   step(): boolean {
-    this.received(-this.#oldMessagesIn, -this.#oldBytesIn);
-    this.sent(-this.#oldMessagesOut, -this.#oldBytesOut);
+    this.messagesIn -= this.#oldMessagesIn;
+    this.bytesIn -= this.#oldBytesIn;
+    this.messagesOut -= this.#oldMessagesOut;
+    this.bytesOut -= this.#oldBytesOut;
     this.#oldMessagesIn = this.messagesIn;
     this.#oldBytesIn = this.bytesIn;
     this.#oldMessagesOut = this.messagesOut;

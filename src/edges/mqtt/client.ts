@@ -83,6 +83,7 @@ export class Client implements PacketHandler, ConnectedClient, Watched {
   readonly #connectedAtMs: number;
   /** Made for the first publish of a user with rate limits. */
   #pacer: Pacer | null = null;
+  #resumesLater = false;
   #isPumpAsked = false;
   #isDisplaced = false;
   #isEnded = false;
@@ -116,6 +117,21 @@ export class Client implements PacketHandler, ConnectedClient, Watched {
       if (this.#isEnded) this.#delivery.close();
     }
     return this.#delivery;
+  }
+
+  /** Once, after CONNACK. A session with nothing to go on with gets its delivery when it subscribes. */
+  resume(session: Session): void {
+    const { subscriptions, shared, passes, live, listed } = session;
+    const open = passes.length + live.received.length + (listed?.length ?? 0);
+    if (subscriptions.length + shared.length + open > 0) this.delivery.resume(session);
+    else this.#resumesLater = session.isKept;
+  }
+
+  /** A delivery that resumed after the commit would take the new subscriptions for those of an earlier connection. */
+  beforeSubscribe(): void {
+    const session = this.context.broker.session(this.session.number);
+    if (this.#resumesLater && session?.epoch === this.session.epoch) this.delivery.resume(session);
+    this.#resumesLater = false;
   }
 
   get edge(): "mqtt" {

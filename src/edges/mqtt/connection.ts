@@ -91,7 +91,7 @@ export class Connection {
   #hasInputEnded = false;
   #holds = 0;
   /** Written at the end of the chunk, or by the next flush. */
-  #replies: Buffer[] = [];
+  #replies: Buffer[] | null = null;
   #isReading = false;
   #isFlushAsked = false;
   /** Answers written since the stream was last empty. */
@@ -135,7 +135,7 @@ export class Connection {
   /** Writes an answer, together with the others of the same chunk or the same turn. */
   reply(bytes: Buffer): void {
     if (!this.#isOpen) return;
-    this.#replies.push(bytes);
+    this.#addReply(bytes);
     if (!this.#isReading) this.wake();
   }
 
@@ -208,7 +208,7 @@ export class Connection {
     this.#isClosing = true;
     this.#framer.stop();
     this.#handler.ended();
-    if (lastPacket !== null) this.#replies.push(lastPacket);
+    if (lastPacket !== null) this.#addReply(lastPacket);
     this.#writeReplies();
     this.#isOpen = false;
     this.#stream.end();
@@ -292,12 +292,17 @@ export class Connection {
     this.#writeReplies();
   }
 
+  #addReply(bytes: Buffer): void {
+    if (this.#replies === null) this.#replies = [bytes];
+    else this.#replies.push(bytes);
+  }
+
   /** Pauses reading when the client leaves too many replies unread. */
   #writeReplies(): void {
-    const [first] = this.#replies;
-    if (first === undefined) return;
-    const bytes = this.#replies.length === 1 ? first : Buffer.concat(this.#replies);
-    this.#replies = [];
+    const replies = this.#replies;
+    if (replies === null) return;
+    const bytes = (replies.length === 1 ? replies[0] : undefined) ?? Buffer.concat(replies);
+    this.#replies = null;
     if (this.#stream.destroyed) return;
     this.context.traffic.bytesOut += bytes.length;
     if (!this.#stream.write(bytes)) this.#replyBytes += bytes.length;

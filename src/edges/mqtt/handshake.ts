@@ -231,8 +231,7 @@ function accept(accepted: Accepted): void {
   }
   connection.reply(connack);
   client.subscriptions.count();
-  if (session.isKept || session.subscriptions.length + session.shared.length > 0)
-    client.delivery.resume(session);
+  client.resume(session);
   if (session.subscriptions.some(isSysFilter)) client.subscriptions.watchSys([]);
   connection.release(Hold.Opening);
   connection.idle();

@@ -9,7 +9,7 @@ import {
   encodeAckWithReasonString,
   writeAck,
 } from "./packets/acknowledgement.js";
-import { PacketType, type ProtocolLevel } from "./packets/protocol.js";
+import type { ProtocolLevel } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
 
 /** The facts needed to refuse and log a message. */
@@ -49,31 +49,23 @@ export interface Settled {
   readonly bytes: number;
 }
 
-const OPEN = 0;
-/** Published, and counted. */
-const PUBLISHED = 1;
-/** Acknowledged, but no new message was published. */
-const ANSWERED = 2;
-/** Not answered. */
-const REFUSED = 3;
+/** "answered": acknowledged, but no new message was published. "refused": not answered. */
+type Outcome = "open" | "published" | "answered" | "refused";
 
-/** Typed arrays of up to 64 bytes need no allocation outside the heap. */
-const FIRST_SLOTS = 8;
+/** A packet in a list that is linked from the oldest to the newest, so that an idle client holds nothing. */
+interface Waiting extends ReceivedMessage {
+  outcome: Outcome;
+  /** `null` for plain success. */
+  answer: PublishAnswer | null;
+  next: Waiting | null;
+}
 
 export class PublishWindow {
   readonly #options: PublishWindowOptions;
-  /** Ring of the packets from `#flushed` to `#opened`; a power of two long. */
-  #packetIds = new Uint16Array(0);
-  /** An `AckType` for each packet, or 0 at QoS 0. */
-  #types = new Uint8Array(0);
-  #payloadBytes = new Uint32Array(0);
-  #outcomes = new Uint8Array(0);
-  /** Answers that are not plain success, by sequence. */
-  #answers: Map<number, PublishAnswer> | null = null;
-  /** Running totals of packets added and flushed. */
-  #opened = 0;
-  #flushed = 0;
-  #openBytes = 0;
+  #oldest: Waiting | null = null;
+  #newest: Waiting | null = null;
+  #packets = 0;
+  #payloadBytes = 0;
 
   constructor(options: PublishWindowOptions) {
     this.#options = options;
@@ -81,19 +73,19 @@ export class PublishWindow {
 
   /** Nothing waits for commit. */
   get isEmpty(): boolean {
-    return this.#opened === this.#flushed;
+    return this.#packets === 0;
   }
 
   /** Past a ceiling: the client should not be read. */
   get isFull(): boolean {
     const { publishesMax, bytesMax } = this.#options;
-    return this.#opened - this.#flushed >= publishesMax || this.#openBytes >= bytesMax;
+    return this.#packets >= publishesMax || this.#payloadBytes >= bytesMax;
   }
 
   /** At most half full: reading may resume. */
   get hasRoom(): boolean {
     const { publishesMax, bytesMax } = this.#options;
-    return this.#opened - this.#flushed <= publishesMax / 2 && this.#openBytes <= bytesMax / 2;
+    return this.#packets <= publishesMax / 2 && this.#payloadBytes <= bytesMax / 2;
   }
 
   /** Adds a packet to be answered with `type` (0 at QoS 0). Returns the callback for its command. PUBREL has no topic. */
@@ -103,101 +95,76 @@ export class PublishWindow {
     payloadBytes: number,
     topic = "",
   ): (result: CommandResult) => void {
-    const sequence = this.#take(type, packetId, payloadBytes);
-    return (result) => this.#settle(sequence, topic, result);
+    const packet = this.#add(type, packetId, payloadBytes, topic);
+    return (result) => this.#settle(packet, result);
   }
 
   /** Adds a packet that needs no commit; its answer still waits for the earlier ones. */
   answer(type: AckType, packetId: number, answer: PublishAnswer | null = null): void {
-    const sequence = this.#take(type, packetId, 0);
-    this.#outcomes[sequence & (this.#packetIds.length - 1)] = ANSWERED;
-    if (answer !== null) this.#keepAnswer(sequence, answer);
+    const packet = this.#add(type, packetId, 0, "");
+    packet.outcome = "answered";
+    packet.answer = answer;
     this.#options.onSettled();
   }
 
   /** Removes the settled packets before the oldest open one. */
   flush(): Settled {
-    const mask = this.#packetIds.length - 1;
-    const from = this.#flushed;
-    let to = from;
+    const first = this.#oldest;
+    let packet = first;
     let acknowledged = 0;
     let messages = 0;
     let bytes = 0;
-    for (; to < this.#opened && this.#outcomes[to & mask] !== OPEN; to += 1) {
-      const payloadBytes = this.#payloadBytes[to & mask] ?? 0;
-      const type = this.#types[to & mask];
-      this.#openBytes -= payloadBytes;
-      if (type !== 0 && this.#outcomes[to & mask] !== REFUSED) acknowledged += 1;
-      if (this.#outcomes[to & mask] !== PUBLISHED) continue;
+    for (; packet !== null && packet.outcome !== "open"; packet = packet.next) {
+      this.#packets -= 1;
+      this.#payloadBytes -= packet.payloadBytes;
+      if (packet.type !== 0 && packet.outcome !== "refused") acknowledged += 1;
+      if (packet.outcome !== "published") continue;
       messages += 1;
-      bytes += payloadBytes;
+      bytes += packet.payloadBytes;
     }
-    const acknowledgements = acknowledged === 0 ? null : this.#acknowledgements(from, to, acknowledged);
-    this.#flushed = to;
+    this.#oldest = packet;
+    if (packet === null) this.#newest = null;
+    const acknowledgements = acknowledged === 0 ? null : this.#acknowledgements(first, acknowledged);
     return { acknowledgements, messages, bytes };
   }
 
-  #take(type: AckType | 0, packetId: number, payloadBytes: number): number {
-    if (this.#opened - this.#flushed === this.#packetIds.length) this.#grow();
-    const sequence = this.#opened;
-    const slot = sequence & (this.#packetIds.length - 1);
-    this.#packetIds[slot] = packetId;
-    this.#types[slot] = type;
-    this.#payloadBytes[slot] = payloadBytes;
-    this.#outcomes[slot] = OPEN;
-    this.#opened += 1;
-    this.#openBytes += payloadBytes;
-    return sequence;
+  #add(type: AckType | 0, packetId: number, payloadBytes: number, topic: string): Waiting {
+    const packet: Waiting = {
+      type,
+      packetId,
+      topic,
+      payloadBytes,
+      outcome: "open",
+      answer: null,
+      next: null,
+    };
+    if (this.#newest === null) this.#oldest = packet;
+    else this.#newest.next = packet;
+    this.#newest = packet;
+    this.#packets += 1;
+    this.#payloadBytes += payloadBytes;
+    return packet;
   }
 
-  #settle(sequence: number, topic: string, result: CommandResult): void {
-    const slot = sequence & (this.#packetIds.length - 1);
+  #settle(packet: Waiting, result: CommandResult): void {
     if (result.kind === "failed") {
-      const message = {
-        type: this.#typeAt(slot),
-        packetId: this.#packetIds[slot] ?? 0,
-        topic,
-        payloadBytes: this.#payloadBytes[slot] ?? 0,
-      };
-      const answer = this.#options.onFailed(message, result);
-      this.#outcomes[slot] = answer === null ? REFUSED : ANSWERED;
-      if (answer !== null) this.#keepAnswer(sequence, answer);
-    } else {
-      const isNew = result.kind === "published" && !result.replayed;
-      this.#outcomes[slot] = isNew ? PUBLISHED : ANSWERED;
-    }
+      const { type, packetId, topic, payloadBytes } = packet;
+      packet.answer = this.#options.onFailed({ type, packetId, topic, payloadBytes }, result);
+      packet.outcome = packet.answer === null ? "refused" : "answered";
+    } else packet.outcome = result.kind === "published" && !result.replayed ? "published" : "answered";
     this.#options.onSettled();
   }
 
-  #keepAnswer(sequence: number, answer: PublishAnswer): void {
-    this.#answers ??= new Map();
-    this.#answers.set(sequence, answer);
-  }
-
-  /** `undefined` for plain success. */
-  #takeAnswer(sequence: number): PublishAnswer | undefined {
-    const answers = this.#answers;
-    const answer = answers?.get(sequence);
-    if (answer === undefined) return undefined;
-    answers?.delete(sequence);
-    if (answers?.size === 0) this.#answers = null;
-    return answer;
-  }
-
-  /** Encodes the `count` answers of the packets in `[from, to)`. */
-  #acknowledgements(from: number, to: number, count: number): Buffer {
-    const mask = this.#packetIds.length - 1;
+  /** Encodes the `count` answers of the packets from `first` up to the oldest that still waits. */
+  #acknowledgements(first: Waiting | null, count: number): Buffer {
     const { level } = this.#options;
     const parts: Buffer[] = [];
     let bytes = Buffer.allocUnsafe(count * ACK_BYTES_MAX);
     let at = 0;
-    for (let sequence = from; sequence < to; sequence += 1) {
-      const slot = sequence & mask;
-      const type = this.#typeAt(slot);
-      if (type === 0 || this.#outcomes[slot] === REFUSED) continue;
-      const packetId = this.#packetIds[slot] ?? 0;
-      const answer = this.#takeAnswer(sequence);
-      if (answer === undefined || answer.reasonString === "") {
+    for (let packet = first; packet !== null && packet !== this.#oldest; packet = packet.next) {
+      const { type, packetId, outcome, answer } = packet;
+      if (type === 0 || outcome === "refused") continue;
+      if (answer === null || answer.reasonString === "") {
         at = writeAck(bytes, at, level, type, packetId, answer?.reason ?? Reason.Success);
         continue;
       }
@@ -210,32 +177,5 @@ export class PublishWindow {
     }
     const rest = bytes.subarray(0, at);
     return parts.length === 0 ? rest : Buffer.concat([...parts, rest]);
-  }
-
-  #typeAt(slot: number): AckType | 0 {
-    const type = this.#types[slot];
-    const isOne = type === PacketType.Puback || type === PacketType.Pubrec || type === PacketType.Pubcomp;
-    return isOne ? type : 0;
-  }
-
-  #grow(): void {
-    const before = this.#packetIds.length;
-    const length = Math.max(FIRST_SLOTS, 2 * before);
-    const packetIds = new Uint16Array(length);
-    const types = new Uint8Array(length);
-    const payloadBytes = new Uint32Array(length);
-    const outcomes = new Uint8Array(length);
-    for (let sequence = this.#flushed; sequence < this.#opened; sequence += 1) {
-      const from = sequence & (before - 1);
-      const to = sequence & (length - 1);
-      packetIds[to] = this.#packetIds[from] ?? 0;
-      types[to] = this.#types[from] ?? 0;
-      payloadBytes[to] = this.#payloadBytes[from] ?? 0;
-      outcomes[to] = this.#outcomes[from] ?? OPEN;
-    }
-    this.#packetIds = packetIds;
-    this.#types = types;
-    this.#payloadBytes = payloadBytes;
-    this.#outcomes = outcomes;
   }
 }

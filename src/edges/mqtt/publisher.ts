@@ -32,6 +32,7 @@ const ACK_OVERHEAD_BYTES = 16;
 export class Publisher {
   readonly #client: Client;
   readonly #window: PublishWindow;
+  #lastTopic = "";
   /** Topics by alias, `null` for a topic that takes no publishes. Made on first use. */
   #aliases: Map<number, string | null> | null = null;
   /** Packet identifiers of QoS 2 that arrived on this connection and await PUBREL. Made on first use. */
@@ -124,7 +125,11 @@ export class Publisher {
   /** A packet with both a name and an alias defines the alias (3.3.2.3.4). `null` for a topic that takes no publishes. */
   #topicOf({ topicAlias: alias, topicStart, topicEnd }: PublishPacket, bytes: Buffer): string | null {
     const { topics } = this.#client.context;
-    if (alias === 0) return topics.read(bytes, topicStart, topicEnd);
+    if (alias === 0) {
+      const topic = topics.read(bytes, topicStart, topicEnd, this.#lastTopic);
+      this.#lastTopic = topic ?? "";
+      return topic;
+    }
     this.#aliases ??= new Map();
     const isNamed = topicStart !== topicEnd;
     const topic = isNamed ? topics.read(bytes, topicStart, topicEnd) : this.#aliases.get(alias);

@@ -127,6 +127,7 @@ function subscribe(
   const { context, session, connection, level } = client;
   const { number, epoch } = session;
   const subscriptions = replicated.map(({ options }) => options);
+  client.beforeSubscribe();
   client.subscriptions.awaitAnswer();
   client.subscriptions.filtersAsked += replicated.length;
   context.broker.submit({ kind: "subscribe", session: number, epoch, subscriptions }, (result) => {

@@ -52,3 +52,10 @@ it("answers as if it remembered nothing", () => {
     { numRuns: 2_000 },
   );
 });
+
+it("does not take the Latin-1 bytes of a known name for that name", () => {
+  const cache = new TopicCache();
+  expect(() => cache.read(Buffer.from("praça", "latin1"), 0, 5, "praça")).toThrow("not UTF-8");
+  expect(() => cache.read(Buffer.alloc(0), 0, 0, "")).toThrow("without a topic name");
+  expect(cache.read(Buffer.from("a/c"), 0, 3, "a/b")).toBe("a/c");
+});

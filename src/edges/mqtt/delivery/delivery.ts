@@ -29,7 +29,7 @@ import { SharedSource } from "./shared-source.js";
 const NEVER = Number.POSITIVE_INFINITY;
 const NONE = -1;
 
-/** A session that is not kept and has no replicated subscription needs no `resume`, and no delivery before it subscribes. */
+/** A session without subscriptions and open exchanges needs no delivery before it subscribes; unless it is kept, no `resume` either. */
 export class Delivery implements Pump, LiveOwner {
   /** Takes the client's acknowledgements. `pump` is to be called when their chunk is read. */
   readonly exchanges: Exchanges;
@@ -67,7 +67,7 @@ export class Delivery implements Pump, LiveOwner {
     return this.#live.isBehind;
   }
 
-  /** Once, when CONNACK was written: goes on from the replicated state of the session. */
+  /** Once, after CONNACK and before any SUBSCRIBE is submitted: goes on from the replicated state of the session. */
   resume(session: Session): void {
     this.#subscriptions = session.subscriptions;
     if (session.isKept) {

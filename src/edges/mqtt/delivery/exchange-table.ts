@@ -1,6 +1,6 @@
 /**
- * The open QoS 1 and 2 exchanges of a client, by packet identifier (MQTT-2.2.1-4). The low bits of the identifier select a slot in typed
- * arrays, so a message allocates nothing. Collisions are rare, because open identifiers are close together; they go into the map `#aside`.
+ * The open QoS 1 and 2 exchanges of a client, by packet identifier (MQTT-2.2.1-4). The low bits of the identifier select a slot in one array
+ * of numbers, so a message allocates nothing. Collisions are rare, because open identifiers are close together; they go into the map `#aside`.
  */
 import type { OpenExchange } from "../../../commands/command.js";
 import { LIVE } from "./progress.js";
@@ -22,37 +22,36 @@ export const Stage = {
 } as const;
 export type Stage = (typeof Stage)[keyof typeof Stage];
 
-function isInWindow(stage: Stage): boolean {
-  return stage < Stage.Done;
-}
+const SLOTS_MIN = 2;
 
-const SLOTS_MIN = 16;
+/** The fields of a slot. Identifier 0 marks a free one; the bytes are those of the PUBLISH, until it is acknowledged. */
+const ID = 0;
+const POSITION = 1;
+const STAGE = 2;
+const BYTES = 3;
+const FIELDS = 4;
 
 /** An exchange in `#aside` has the slot number `ASIDE + id`. */
 const ASIDE = 0x1_0000;
 
 /** Shared by all tables that have had no exchange yet. */
-const NO_IDS = new Uint16Array(0);
-const NO_POSITIONS = new Float64Array(0);
-const NO_STAGES = new Uint8Array(0);
-const NO_BYTES = new Uint32Array(0);
+const NO_SLOTS: number[] = [];
 const NONE_ASIDE = new Map<number, { position: number; stage: Stage; bytes: number }>();
+const NONE_OPEN: ReadonlyMap<number, readonly OpenExchange[]> = new Map();
 const NO_DETAILS = new Map<number, OpenExchange>();
 
 export class ExchangeTable {
   readonly #windowMax: number;
-  /** Parallel arrays; id 0 marks a free slot. */
-  #ids = NO_IDS;
-  #positions = NO_POSITIONS;
-  #stages = NO_STAGES;
-  /** The size of each PUBLISH, until it is acknowledged. */
-  #bytes = NO_BYTES;
+  /** Not a typed array, which has a fixed cost of several times a small table. */
+  #slots = NO_SLOTS;
   #mask = -1;
   #aside = NONE_ASIDE;
   /** By id, as they were opened; live messages that went as shared bytes have none. */
   #details = NO_DETAILS;
   #size = 0;
   #inWindow = 0;
+  /** Exchanges at the stage `Done`. */
+  #done = 0;
   #unackedBytes = 0;
   /** The largest size since the table was last empty. */
   #sizePeak = 0;
@@ -87,15 +86,15 @@ export class ExchangeTable {
 
   /** Like `open`, without details: for a live message whose PUBLISH is sent now. */
   openLive(id: number, position: number, stage: Stage, bytes: number): boolean {
-    if (this.#size > this.#mask) this.#resize(Math.max(SLOTS_MIN, 2 * this.#ids.length));
+    if (this.#size > this.#mask) this.#resize(Math.max(SLOTS_MIN, 2 * (this.#mask + 1)));
     const slot = id & this.#mask;
-    const taken = this.#ids[slot];
+    const taken = this.#slots[FIELDS * slot + ID];
     if (taken === id || (this.#aside.size > 0 && this.#aside.has(id))) return false;
     if (taken === 0) this.#put(slot, id, position, stage, bytes);
     else this.#putAside(id, position, stage, bytes);
     this.#unackedBytes += bytes;
     this.#size += 1;
-    if (isInWindow(stage)) this.#inWindow += 1;
+    this.#count(stage, 1);
     if (this.#size > this.#sizePeak) this.#sizePeak = this.#size;
     return true;
   }
@@ -104,7 +103,7 @@ export class ExchangeTable {
   find(id: number): number {
     if (id === 0 || this.#size === 0) return -1;
     const slot = id & this.#mask;
-    if (this.#ids[slot] === id) return slot;
+    if (this.#slots[FIELDS * slot + ID] === id) return slot;
     return this.#aside.size > 0 && this.#aside.has(id) ? ASIDE + id : -1;
   }
 
@@ -114,12 +113,13 @@ export class ExchangeTable {
     this.advance(slot, this.#details.get(id)?.qos ?? Stage.AwaitsPuback);
     this.#unackedBytes += bytes;
     const aside = slot < ASIDE ? undefined : this.#aside.get(id);
-    if (aside === undefined) this.#bytes[slot] = bytes;
+    if (aside === undefined) this.#slots[FIELDS * slot + BYTES] = bytes;
     else aside.bytes = bytes;
   }
 
   /** The exchanges that are not over. */
   openBySource(): ReadonlyMap<number, readonly OpenExchange[]> {
+    if (this.#size === this.#done) return NONE_OPEN;
     const bySource = new Map<number, OpenExchange[]>();
     const add = (slot: number): void => {
       if (this.stageAt(slot) === Stage.Done) return;
@@ -128,17 +128,21 @@ export class ExchangeTable {
       if (others === undefined) bySource.set(exchange.source, [exchange]);
       else others.push(exchange);
     };
-    for (let slot = 0; slot <= this.#mask; slot += 1) if (this.#ids[slot] !== 0) add(slot);
+    for (let slot = 0; slot <= this.#mask; slot += 1) if (this.#slots[FIELDS * slot + ID] !== 0) add(slot);
     for (const id of this.#aside.keys()) add(ASIDE + id);
     return bySource;
   }
 
   stageAt(slot: number): Stage {
-    return (slot < ASIDE ? this.#stages[slot] : this.#aside.get(slot - ASIDE)?.stage) as Stage;
+    return (
+      slot < ASIDE ? this.#slots[FIELDS * slot + STAGE] : this.#aside.get(slot - ASIDE)?.stage
+    ) as Stage;
   }
 
   positionAt(slot: number): number {
-    return (slot < ASIDE ? this.#positions[slot] : this.#aside.get(slot - ASIDE)?.position) ?? 0;
+    return (
+      (slot < ASIDE ? this.#slots[FIELDS * slot + POSITION] : this.#aside.get(slot - ASIDE)?.position) ?? 0
+    );
   }
 
   sourceAt(slot: number): number {
@@ -148,9 +152,10 @@ export class ExchangeTable {
   /** The next step of an exchange; `Done` makes room in the window. */
   advance(slot: number, stage: Stage): void {
     this.#heard(slot);
-    this.#inWindow += Number(isInWindow(stage)) - Number(isInWindow(this.stageAt(slot)));
+    this.#count(this.stageAt(slot), -1);
+    this.#count(stage, 1);
     if (slot < ASIDE) {
-      this.#stages[slot] = stage;
+      this.#slots[FIELDS * slot + STAGE] = stage;
       return;
     }
     const aside = this.#aside.get(slot - ASIDE);
@@ -159,21 +164,26 @@ export class ExchangeTable {
 
   /** Ends an exchange: its identifier is free. */
   remove(slot: number): void {
-    if (isInWindow(this.stageAt(slot))) this.#inWindow -= 1;
+    this.#count(this.stageAt(slot), -1);
     this.#heard(slot);
     if (this.#details.size > 0) this.#details.delete(this.#idAt(slot));
-    if (slot < ASIDE) this.#ids[slot] = 0;
+    if (slot < ASIDE) this.#slots[FIELDS * slot + ID] = 0;
     else this.#aside.delete(slot - ASIDE);
     this.#size -= 1;
     if (this.#size === 0) this.#emptied();
+  }
+
+  #count(stage: Stage, more: 1 | -1): void {
+    if (stage < Stage.Done) this.#inWindow += more;
+    else if (stage === Stage.Done) this.#done += more;
   }
 
   /** Stops counting the PUBLISH as unacknowledged. */
   #heard(slot: number): void {
     const aside = slot < ASIDE ? undefined : this.#aside.get(slot - ASIDE);
     if (aside === undefined) {
-      this.#unackedBytes -= this.#bytes[slot] ?? 0;
-      this.#bytes[slot] = 0;
+      this.#unackedBytes -= this.#slots[FIELDS * slot + BYTES] ?? 0;
+      this.#slots[FIELDS * slot + BYTES] = 0;
     } else {
       this.#unackedBytes -= aside.bytes;
       aside.bytes = 0;
@@ -181,7 +191,7 @@ export class ExchangeTable {
   }
 
   #idAt(slot: number): number {
-    return slot < ASIDE ? (this.#ids[slot] ?? 0) : slot - ASIDE;
+    return slot < ASIDE ? (this.#slots[FIELDS * slot + ID] ?? 0) : slot - ASIDE;
   }
 
   #putAside(id: number, position: number, stage: Stage, bytes: number): void {
@@ -207,35 +217,39 @@ export class ExchangeTable {
   }
 
   #put(slot: number, id: number, position: number, stage: number, bytes: number): void {
-    this.#ids[slot] = id;
-    this.#positions[slot] = position;
-    this.#stages[slot] = stage;
-    this.#bytes[slot] = bytes;
+    this.#slots[FIELDS * slot + ID] = id;
+    this.#slots[FIELDS * slot + POSITION] = position;
+    this.#slots[FIELDS * slot + STAGE] = stage;
+    this.#slots[FIELDS * slot + BYTES] = bytes;
   }
 
   /** Shrinks the arrays step by step after a burst. */
   #emptied(): void {
-    if (this.#ids.length > SLOTS_MIN && 8 * this.#sizePeak < this.#ids.length) {
-      this.#resize(this.#ids.length / 2);
-    }
+    const slots = this.#mask + 1;
+    if (slots > SLOTS_MIN && 8 * this.#sizePeak < slots) this.#resize(slots / 2);
     this.#sizePeak = 0;
     this.#aside = NONE_ASIDE;
     this.#details = NO_DETAILS;
   }
 
   #resize(slots: number): void {
-    const [ids, positions, stages, bytes] = [this.#ids, this.#positions, this.#stages, this.#bytes];
-    this.#ids = new Uint16Array(slots);
-    this.#positions = new Float64Array(slots);
-    this.#stages = new Uint8Array(slots);
-    this.#bytes = new Uint32Array(slots);
+    const before = this.#slots;
+    this.#slots = new Array<number>(FIELDS * slots).fill(0);
     this.#mask = slots - 1;
-    for (const [slot, id] of ids.entries()) {
-      if (id !== 0) this.#put(id & this.#mask, id, positions[slot] ?? 0, stages[slot] ?? 0, bytes[slot] ?? 0);
+    for (let at = 0; at < before.length; at += FIELDS) {
+      const id = before[at + ID] ?? 0;
+      if (id === 0) continue;
+      this.#put(
+        id & this.#mask,
+        id,
+        before[at + POSITION] ?? 0,
+        before[at + STAGE] ?? 0,
+        before[at + BYTES] ?? 0,
+      );
     }
     for (const [id, { position, stage, bytes: own }] of this.#aside) {
       const slot = id & this.#mask;
-      if (this.#ids[slot] !== 0) continue;
+      if (this.#slots[FIELDS * slot + ID] !== 0) continue;
       this.#put(slot, id, position, stage, own);
       this.#aside.delete(id);
     }

@@ -128,7 +128,8 @@ export class Outbox {
   /** Writes live messages as all subscribers get them, until a window is full or an identifier is taken. Returns how many went. */
   writeShared(encoded: EncodedPublishes): number {
     const { ends, indexes } = encoded;
-    let [taken, exchange] = [0, 0];
+    let taken = 0;
+    let exchange = 0;
     while (taken < ends.length && this.isWritable) {
       const end = endOfWrite(ends, taken, this.#stream.roomAbove(this.#options.outlet.backlogBytes));
       exchange = this.#openShared(encoded, exchange, end);
@@ -217,7 +218,7 @@ export class Outbox {
     const start = ends[from - 1] ?? 0;
     const end = ends[to - 1] ?? 0;
     if (end - start === bytes.length) this.#write(bytes, packets);
-    else this.#write(bytes.subarray(start, end), packetsIn(ends.subarray(from, to), start));
+    else this.#write(bytes.subarray(start, end), packetsIn(ends.slice(from, to), start));
   }
 
   #writeGathered(): void {

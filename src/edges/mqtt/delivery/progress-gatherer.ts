@@ -31,9 +31,9 @@ const UNDER_WAY_MAX = 4;
 const ENTRIES_MAX = 1_024;
 const POSITIONS_MAX = 16_384;
 
-/** Idle sessions report a few at a time, 20,000 in a minute: each is a record that the next checkpoint writes without a pause. */
-const SWEEP_STEP = 16;
-const SWEEP_STEP_MS = 50;
+/** Idle sessions report a few at a time, 20,000 in about a minute: each step is a commit, and each report a record of a checkpoint. */
+const SWEEP_STEP = 64;
+const SWEEP_STEP_MS = 200;
 
 export class ProgressGatherer {
   readonly #options: ProgressGathererOptions;

@@ -289,9 +289,7 @@ export class Progress {
     const received = this.#received.filter(isAbove);
     const done = this.#done.filter(isAbove);
     let entry: SessionProgress = { session: number, epoch, source, through, sentThrough, received, done };
-    const touchesListed =
-      this.#reading === null || [...this.#received, ...this.#done].some((it) => it <= listedThrough);
-    if (this.#listingsAsked > 0 || (this.#hasListed && touchesListed)) {
+    if (this.#listingsAsked > 0 || (this.#hasListed && this.#touchesListed(listedThrough))) {
       // A share takes its messages of QoS 1 back when the connection ends.
       const exchanges = open.filter(({ position, qos }) =>
         this.#reading === null ? qos === 2 : position <= listedThrough,
@@ -323,7 +321,7 @@ export class Progress {
       this.#listedThrough = entry.listing.through;
       this.#hasListed = entry.listing.exchanges.length > 0;
     }
-    if (this.#reading === null) return;
+    if (this.#reading === null || this.#doneInState.length + entry.done.length === 0) return;
     this.#doneInState = [...this.#doneInState, ...entry.done].filter((position) => position > this.committed);
   }
 
@@ -332,9 +330,14 @@ export class Progress {
     return !this.#hasUnreported && this.#through >= (this.#reading?.end ?? 0);
   }
 
+  #touchesListed(listedThrough: number): boolean {
+    return this.#reading === null || [...this.#received, ...this.#done].some((it) => it <= listedThrough);
+  }
+
   #hasManyDoneAbove(through: number): boolean {
-    const news = this.#done.filter((position) => position > through);
-    return this.#doneInState.length + news.length > LISTING_SHARE * limits.unsettledMax;
+    let done = this.#doneInState.length;
+    for (const position of this.#done) if (position > through) done += 1;
+    return done > LISTING_SHARE * limits.unsettledMax;
   }
 
   get #hasUnreported(): boolean {

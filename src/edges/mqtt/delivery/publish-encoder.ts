@@ -6,22 +6,22 @@ import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { FilterSet, Match } from "../../../topics/filter-set.js";
 import type { BatchEncoder } from "../../../topics/subscriber.js";
 import { PACKET_IDS, packetIdOf } from "./packet-id.js";
-import { type AliasUse, PublishPacket, TextFields } from "./publish-packet.js";
+import { type AliasUse, PublishPacket } from "./publish-packet.js";
 
 /** A batch in wire form. */
 export interface EncodedPublishes {
   /** All packets one after the other, in the messages' order. */
   readonly bytes: Buffer;
   /** `ends[i]`: where the packet of message `i` ends; as `ends[i - 1]` for a message that is left out. */
-  readonly ends: Uint32Array;
+  readonly ends: readonly number[];
   /** How many packets there are, and the size of the largest. */
   readonly packets: number;
   readonly packetBytesMax: number;
   /** Of the packets of QoS 1 and 2, in order: index of the message, position, packet identifier, QoS. */
-  readonly indexes: Uint32Array;
-  readonly positions: Float64Array;
-  readonly ids: Uint16Array;
-  readonly qos: Uint8Array;
+  readonly indexes: readonly number[];
+  readonly positions: readonly number[];
+  readonly ids: readonly number[];
+  readonly qos: readonly number[];
   /** A message needs a copy for each subscription with an identifier, so these bytes cannot be used. */
   readonly hasCopies: boolean;
   /** The time at which an encoded expiry interval becomes wrong, or a message expires. */
@@ -40,14 +40,13 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
   readonly #level: 4 | 5;
   readonly #nowMs: () => number;
   readonly #packetIds: number;
-  readonly #texts = new TextFields();
   readonly #packet: PublishPacket;
 
   constructor(level: 4 | 5, nowMs: () => number, packetIds = PACKET_IDS) {
     this.#packetIds = packetIds;
     this.#level = level;
     this.#nowMs = nowMs;
-    this.#packet = new PublishPacket(level, this.#texts);
+    this.#packet = new PublishPacket(level);
   }
 
   /**
@@ -55,22 +54,17 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
    * MQTT-3.3.1-9). Expired messages (MQTT-3.3.2-5) and those that do not match are left out.
    */
   encode(messages: readonly StoredMessage[], filters: FilterSet): EncodedPublishes {
-    const nowMs = this.#nowMs();
-    const encoded = new Encoding(messages.length, this.#bytesMax(messages, filters));
+    const encoded = new Encoding(this.#bytesMax(messages, filters));
     const packet = this.#packet;
-    for (const [index, message] of messages.entries()) {
+    for (const message of messages) {
+      const nowMs = this.#nowMsFor(message);
       const match = isExpired(message, nowMs) ? null : matchOf(filters, message);
       if (match === null) {
-        encoded.leaveOut(index);
+        encoded.leaveOut();
         continue;
       }
       packet.plan(message, match, message.retain && match.retainAsPublished, nowMs);
-      encoded.add(
-        index,
-        message,
-        packet,
-        packet.qos === 0 ? 0 : packetIdOf(message.position, this.#packetIds),
-      );
+      encoded.add(message, packet, packet.qos === 0 ? 0 : packetIdOf(message.position, this.#packetIds));
       if (match.copies !== undefined) encoded.hasCopies = true;
       if (message.expiresAtMs !== 0) encoded.expires(this.#staleAtMs(message, nowMs));
     }
@@ -94,9 +88,9 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
       packets: packetsIn(ends),
       packetBytesMax: encoded.packetBytesMax,
       indexes: encoded.indexes.slice(first, last).map((index) => index - from),
-      positions: encoded.positions.subarray(first, last),
-      ids: encoded.ids.subarray(first, last),
-      qos: encoded.qos.subarray(first, last),
+      positions: encoded.positions.slice(first, last),
+      ids: encoded.ids.slice(first, last),
+      qos: encoded.qos.slice(first, last),
       hasCopies: encoded.hasCopies,
       staleAtMs: encoded.staleAtMs,
     };
@@ -110,10 +104,15 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
     alias: AliasUse | null,
     packetId: number,
   ): Buffer {
-    const bytes = Buffer.allocUnsafe(
-      this.#packet.plan(message, match, retain, this.#nowMs(), alias) - message.payload.length,
-    );
-    return bytes.subarray(0, this.#packet.writeHead(bytes, 0, packetId));
+    const length = this.#packet.plan(message, match, retain, this.#nowMsFor(message), alias);
+    const bytes = Buffer.allocUnsafe(length - message.payload.length);
+    this.#packet.writeHead(bytes, 0, packetId);
+    return bytes;
+  }
+
+  /** Spares the clock for a message that never expires. */
+  #nowMsFor({ expiresAtMs }: StoredMessage): number {
+    return expiresAtMs === 0 ? 0 : this.#nowMs();
   }
 
   #bytesMax(messages: readonly StoredMessage[], filters: FilterSet): number {
@@ -135,82 +134,54 @@ function matchOf(filters: FilterSet, { topic, publisher }: StoredMessage): Match
   return filters.knownMatchOf(topic.name, publisher);
 }
 
-/** Builds `EncodedPublishes`. The exchange arrays are made on first use, since a batch of QoS 0 needs none. */
-class Encoding {
+/** Plain arrays, because making a typed one costs more than encoding a message, and most batches have one message. */
+class Encoding implements EncodedPublishes {
+  bytes: Buffer;
+  readonly ends: number[] = [];
+  packets = 0;
+  packetBytesMax = 0;
+  readonly indexes: number[] = [];
+  readonly positions: number[] = [];
+  readonly ids: number[] = [];
+  readonly qos: number[] = [];
   hasCopies = false;
-  readonly #bytes: Buffer;
-  readonly #ends: Uint32Array;
-  #exchanges: Pick<EncodedPublishes, "indexes" | "positions" | "ids" | "qos"> = NO_EXCHANGES;
-  #exchangeCount = 0;
-  #packets = 0;
-  #packetBytesMax = 0;
-  #staleAtMs = Number.POSITIVE_INFINITY;
+  staleAtMs = Number.POSITIVE_INFINITY;
   #at = 0;
 
-  constructor(messages: number, bytesMax: number) {
-    this.#bytes = Buffer.allocUnsafe(bytesMax);
-    this.#ends = new Uint32Array(messages);
+  constructor(bytesMax: number) {
+    this.bytes = Buffer.allocUnsafe(bytesMax);
   }
 
-  leaveOut(index: number): void {
-    this.#ends[index] = this.#at;
+  leaveOut(): void {
+    this.ends.push(this.#at);
   }
 
-  add(index: number, { position }: StoredMessage, packet: PublishPacket, packetId: number): void {
-    const end = packet.write(this.#bytes, this.#at, packetId);
-    this.#packetBytesMax = Math.max(this.#packetBytesMax, end - this.#at);
-    this.#packets += 1;
+  add({ position }: StoredMessage, packet: PublishPacket, packetId: number): void {
+    const end = packet.write(this.bytes, this.#at, packetId);
+    this.packetBytesMax = Math.max(this.packetBytesMax, end - this.#at);
+    this.packets += 1;
     this.#at = end;
-    this.#ends[index] = end;
-    if (packet.qos > 0) this.#addExchange(index, position, packet.qos, packetId);
+    if (packet.qos > 0) {
+      this.indexes.push(this.ends.length);
+      this.positions.push(position);
+      this.ids.push(packetId);
+      this.qos.push(packet.qos);
+    }
+    this.ends.push(end);
   }
 
   expires(staleAtMs: number): void {
-    this.#staleAtMs = Math.min(this.#staleAtMs, staleAtMs);
+    this.staleAtMs = Math.min(this.staleAtMs, staleAtMs);
   }
 
   finish(): EncodedPublishes {
-    const { indexes, positions, ids, qos } = this.#exchanges;
-    const count = this.#exchangeCount;
-    const isFull = count === indexes.length;
-    return {
-      bytes: this.#bytes.subarray(0, this.#at),
-      ends: this.#ends,
-      packets: this.#packets,
-      packetBytesMax: this.#packetBytesMax,
-      indexes: isFull ? indexes : indexes.subarray(0, count),
-      positions: isFull ? positions : positions.subarray(0, count),
-      ids: isFull ? ids : ids.subarray(0, count),
-      qos: isFull ? qos : qos.subarray(0, count),
-      hasCopies: this.hasCopies,
-      staleAtMs: this.#staleAtMs,
-    };
-  }
-
-  #addExchange(index: number, position: number, qos: number, packetId: number): void {
-    if (this.#exchangeCount === 0) this.#exchanges = exchangeArrays(this.#ends.length);
-    const at = this.#exchangeCount;
-    this.#exchangeCount += 1;
-    this.#exchanges.indexes[at] = index;
-    this.#exchanges.positions[at] = position;
-    this.#exchanges.ids[at] = packetId;
-    this.#exchanges.qos[at] = qos;
+    if (this.#at < this.bytes.length) this.bytes = this.bytes.subarray(0, this.#at);
+    return this;
   }
 }
-
-function exchangeArrays(length: number): Pick<EncodedPublishes, "indexes" | "positions" | "ids" | "qos"> {
-  return {
-    indexes: new Uint32Array(length),
-    positions: new Float64Array(length),
-    ids: new Uint16Array(length),
-    qos: new Uint8Array(length),
-  };
-}
-
-const NO_EXCHANGES = exchangeArrays(0);
 
 /** How many packets end in `ends`, the first of which begins at `start`: a message that is left out ends where the one before it does. */
-export function packetsIn(ends: Uint32Array, start = 0): number {
+export function packetsIn(ends: readonly number[], start = 0): number {
   let packets = 0;
   let before = start;
   for (const end of ends) {
@@ -221,13 +192,13 @@ export function packetsIn(ends: Uint32Array, start = 0): number {
 }
 
 /** The message up to which packets from `from` on go into one write: all, or as many as make `bytesMax`. */
-export function endOfWrite(ends: Uint32Array, from: number, bytesMax: number): number {
+export function endOfWrite(ends: readonly number[], from: number, bytesMax: number): number {
   const full = (ends[from - 1] ?? 0) + bytesMax;
   return (ends.at(-1) ?? 0) <= full ? ends.length : Math.min(ends.length, lowerBound(ends, full) + 1);
 }
 
 /** Index of the first that is not below `value`. */
-function lowerBound(ascending: Uint32Array, value: number): number {
+function lowerBound(ascending: readonly number[], value: number): number {
   let low = 0;
   let high = ascending.length;
   while (low < high) {

@@ -12,32 +12,14 @@ const CONTENT_TYPE = 0x03;
 const SUBSCRIPTION_IDENTIFIER = 0x0b;
 const TOPIC_ALIAS = 0x23;
 
-/** First byte and at most four of remaining length. */
-const FIXED_HEADER_BYTES_MAX = 5;
 const PACKET_ID_BYTES = 2;
 const EXPIRY_BYTES = 5;
 const ALIAS_BYTES = 3;
 
-const EMPTY_TOPIC = Buffer.alloc(2);
+const TEXT_LENGTH_BYTES = 2;
+/** Up to this length a loop copies ASCII faster than a call into Node. */
+const SHORT_TEXT_MAX = 48;
 const NO_IDS: readonly number[] = [];
-
-/** A cache of length-prefixed strings, cleared when full. */
-export class TextFields {
-  readonly #known = new Map<string, Buffer>();
-
-  of(text: string): Buffer {
-    const known = this.#known.get(text);
-    if (known !== undefined) return known;
-    const bytes = Buffer.allocUnsafe(2 + Buffer.byteLength(text));
-    bytes.writeUInt16BE(bytes.length - 2, 0);
-    bytes.write(text, 2, "utf8");
-    if (this.#known.size === TEXTS_KEPT_MAX) this.#known.clear();
-    this.#known.set(text, bytes);
-    return bytes;
-  }
-}
-
-const TEXTS_KEPT_MAX = 4_096;
 
 /** A topic alias in a packet (MQTT 5.0, 3.3.2.3.4). */
 export interface AliasUse {
@@ -49,28 +31,28 @@ export interface AliasUse {
 /** Reused for every packet: `plan` sets the fields, `write` encodes them. */
 export class PublishPacket {
   readonly #level: 4 | 5;
-  readonly #texts: TextFields;
   #message: StoredMessage | null = null;
   #flags = 0;
   #qos: 0 | 1 | 2 = 0;
-  #topic: Buffer = EMPTY_TOPIC;
+  #topic = "";
+  /** Of the texts, in UTF-8. */
+  #topicBytes = 0;
+  #contentTypeBytes = 0;
   #alias = 0;
-  #contentType: Buffer | null = null;
   #expirySeconds = 0;
   #subscriptionIds = NO_IDS;
   #propertyBytes = 0;
   #remaining = 0;
 
-  constructor(level: 4 | 5, texts: TextFields) {
+  constructor(level: 4 | 5) {
     this.#level = level;
-    this.#texts = texts;
   }
 
   get qos(): 0 | 1 | 2 {
     return this.#qos;
   }
 
-  /** Returns an upper bound on the packet's length. The message must not have expired. */
+  /** Returns the packet's length. The message must not have expired. */
   plan(
     message: StoredMessage,
     match: Match,
@@ -81,14 +63,17 @@ export class PublishPacket {
     this.#message = message;
     this.#qos = qosOf(message, match);
     this.#flags = PUBLISH | (this.#qos << 1) | (retain ? RETAIN : 0);
-    this.#topic = alias?.isKnown === true ? EMPTY_TOPIC : this.#texts.of(message.topic.name);
+    const topic = alias?.isKnown === true ? "" : message.topic.name;
+    if (topic !== this.#topic) this.#topicBytes = Buffer.byteLength(topic);
+    this.#topic = topic;
     this.#alias = alias?.alias ?? 0;
-    this.#remaining = this.#topic.length + (this.#qos > 0 ? PACKET_ID_BYTES : 0) + message.payload.length;
+    this.#remaining =
+      TEXT_LENGTH_BYTES + this.#topicBytes + (this.#qos > 0 ? PACKET_ID_BYTES : 0) + message.payload.length;
     if (this.#level === 5) {
       this.#propertyBytes = this.#planProperties(message, match, nowMs);
       this.#remaining += varintBytes(this.#propertyBytes) + this.#propertyBytes;
     }
-    return FIXED_HEADER_BYTES_MAX + this.#remaining;
+    return 1 + varintBytes(this.#remaining) + this.#remaining;
   }
 
   /** Writes the planned packet and returns its end. */
@@ -105,8 +90,7 @@ export class PublishPacket {
     if (message === null) return start;
     bytes[start] = this.#flags;
     let at = writeVarint(bytes, start + 1, this.#remaining);
-    bytes.set(this.#topic, at);
-    at += this.#topic.length;
+    at = writeText(bytes, at, this.#topic, this.#topicBytes);
     if (this.#qos > 0) {
       bytes[at] = packetId >> 8;
       bytes[at + 1] = packetId & 255;
@@ -116,19 +100,19 @@ export class PublishPacket {
   }
 
   #planProperties(message: StoredMessage, match: Match, nowMs: number): number {
-    this.#contentType = message.contentType === "" ? null : this.#texts.of(message.contentType);
+    this.#contentTypeBytes = message.contentType === "" ? 0 : Buffer.byteLength(message.contentType);
     // Rounded up, because 0 would mean expired.
     this.#expirySeconds = message.expiresAtMs === 0 ? 0 : Math.ceil((message.expiresAtMs - nowMs) / 1000);
     this.#subscriptionIds = match.subscriptionIds;
     let bytes = message.properties.length;
-    if (this.#contentType !== null) bytes += 1 + this.#contentType.length;
+    if (this.#contentTypeBytes > 0) bytes += 1 + TEXT_LENGTH_BYTES + this.#contentTypeBytes;
     if (this.#expirySeconds > 0) bytes += EXPIRY_BYTES;
     if (this.#alias !== 0) bytes += ALIAS_BYTES;
     for (const id of this.#subscriptionIds) bytes += 1 + varintBytes(id);
     return bytes;
   }
 
-  #writeProperties({ properties }: StoredMessage, bytes: Buffer, start: number): number {
+  #writeProperties({ contentType, properties }: StoredMessage, bytes: Buffer, start: number): number {
     let at = writeVarint(bytes, start, this.#propertyBytes);
     if (this.#propertyBytes === 0) return at;
     if (this.#expirySeconds > 0) {
@@ -141,10 +125,9 @@ export class PublishPacket {
       bytes.writeUInt16BE(this.#alias, at + 1);
       at += ALIAS_BYTES;
     }
-    if (this.#contentType !== null) {
+    if (this.#contentTypeBytes > 0) {
       bytes[at] = CONTENT_TYPE;
-      bytes.set(this.#contentType, at + 1);
-      at += 1 + this.#contentType.length;
+      at = writeText(bytes, at + 1, contentType, this.#contentTypeBytes);
     }
     for (const id of this.#subscriptionIds) {
       bytes[at] = SUBSCRIPTION_IDENTIFIER;
@@ -164,6 +147,16 @@ export function qosOf(message: StoredMessage, match: Match): 0 | 1 | 2 {
 export function markDuplicate(packet: Buffer): Buffer {
   packet[0] = (packet[0] ?? PUBLISH) | DUP;
   return packet;
+}
+
+/** UTF-8 Encoded String (MQTT 5.0, 1.5.4) of `length` bytes. */
+function writeText(bytes: Buffer, start: number, text: string, length: number): number {
+  const at = start + TEXT_LENGTH_BYTES;
+  bytes[start] = length >> 8;
+  bytes[start + 1] = length & 255;
+  if (length !== text.length || length > SHORT_TEXT_MAX) bytes.write(text, at, "utf8");
+  else for (let i = 0; i < length; i += 1) bytes[at + i] = text.charCodeAt(i);
+  return at + length;
 }
 
 /** Variable Byte Integer (MQTT 5.0, 1.5.5). */

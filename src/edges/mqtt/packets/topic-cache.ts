@@ -10,36 +10,34 @@ import { PacketRefused } from "./refusal.js";
 /** Slots; a power of two. Two topics that share a slot displace each other. */
 const SLOTS = 4_096;
 
-interface CachedTopic {
-  readonly bytes: Buffer;
-  readonly name: string;
-}
-
 export class TopicCache {
-  readonly #slots: (CachedTopic | undefined)[] = new Array<CachedTopic | undefined>(SLOTS).fill(undefined);
+  /** Only names in ASCII are found again: their characters are their bytes. */
+  readonly #slots = new Array<string>(SLOTS).fill("");
 
   /**
    * The topic name in `bytes[start, end)`; `null` if it is well-formed but takes no publishes (too long, too deep, `$`). Throws
    * `PacketRefused` for a name that is not UTF-8 (MQTT-1.5.3-1), is empty (MQTT-4.7.3-1), or has a control character (1.5.3) or a wildcard
-   * (MQTT-3.3.2-2).
+   * (MQTT-3.3.2-2). `likely` is an earlier result, such as the client's last topic: a fleet has more topics than there are slots.
    */
-  read(bytes: Buffer, start: number, end: number): string | null {
+  read(bytes: Buffer, start: number, end: number, likely = ""): string | null {
+    if (isSame(likely, bytes, start, end)) return likely;
     let hash = end - start;
     for (let i = start; i < end; i += 1) hash = (Math.imul(hash, 31) + byteAt(bytes, i)) | 0;
     const slot = (hash ^ (hash >>> 15)) & (SLOTS - 1);
-    const cached = this.#slots[slot];
-    if (cached !== undefined && isSame(cached.bytes, bytes, start, end)) return cached.name;
+    const cached = this.#slots[slot] ?? "";
+    if (isSame(cached, bytes, start, end)) return cached;
     const name = decodeTopic(bytes.subarray(start, end));
     if (!isTopicName(name)) return null;
-    this.#slots[slot] = { bytes: Buffer.from(bytes.subarray(start, end)), name };
+    this.#slots[slot] = name;
     return name;
   }
 }
 
-function isSame(known: Buffer, bytes: Buffer, start: number, end: number): boolean {
-  if (known.length !== end - start) return false;
+function isSame(known: string, bytes: Buffer, start: number, end: number): boolean {
+  if (known.length !== end - start || known === "") return false;
   for (let i = 0; i < known.length; i += 1) {
-    if (known[i] !== bytes[start + i]) return false;
+    const unit = known.charCodeAt(i);
+    if (unit >= 0x80 || unit !== bytes[start + i]) return false;
   }
   return true;
 }
