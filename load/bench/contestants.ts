@@ -1,6 +1,7 @@
 /** The servers that are measured, each with its default configuration unless its start says otherwise. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
+import { CENTRIFUGO_SECRET } from "../fleet/stream-clients.js";
 import { Child, type SpawnOptions } from "../lib/children.js";
 import { output, residentMib } from "../lib/machine.js";
 import { builtFile, findProgram } from "../lib/paths.js";
@@ -13,10 +14,22 @@ import type { Settings } from "./rounds.js";
 export const SERVER_CPU = 0;
 export const LOAD_CPU = 1;
 export const HOST = "127.0.0.1";
+const FLOOR_LOG_BYTES = 16 * 1024 * 1024;
 const START_MS = 60_000;
 
 /** The contestants' names on the command line. */
-export const KEYS = ["jangada", "floor", "naive", "mosquitto", "mochi", "aedes", "nats", "redis"] as const;
+export const KEYS = [
+  "jangada",
+  "three",
+  "floor",
+  "naive",
+  "mosquitto",
+  "mochi",
+  "aedes",
+  "centrifugo",
+  "nats",
+  "redis",
+] as const;
 
 /** `Ends` tells a load how to reach the running servers. */
 export interface Contestant<Ends> {
@@ -164,8 +177,13 @@ export const naive: Contestant<{ readonly http: Address }> = {
 
 export const floor: Contestant<Broker> = {
   key: "floor",
-  name: "Node's floor",
-  start: async (group) => ({ mqtt: parseAddress((await group.script("peers/floor.js"))["mqtt"]) }),
+  name: "floor",
+  async start(group) {
+    // Written beforehand, so that a write changes no metadata.
+    const log = join(group.directory(0), "log");
+    writeFileSync(log, Buffer.alloc(FLOOR_LOG_BYTES), { flush: true });
+    return { mqtt: parseAddress((await group.script("peers/floor.js", { FLOOR_LOG: log }, {}))["mqtt"]) };
+  },
 };
 
 export const aedes: Contestant<Broker> = {
@@ -175,43 +193,75 @@ export const aedes: Contestant<Broker> = {
 };
 
 /** No persistence, no limits on queues: mosquitto at its fastest. */
-function mosquittoConfig(port: number): string {
+function mosquittoConfig(port: number, noDelay: boolean): string {
   return [
     `listener ${port} 127.0.0.1`,
     "allow_anonymous true",
     "persistence false",
     "max_queued_messages 0",
     "max_inflight_messages 0",
+    `set_tcp_nodelay ${noDelay}`,
     "log_dest none",
     "",
   ].join("\n");
 }
 
-export function mosquitto({ pinned = true }: Setup = {}): Contestant<Broker> {
+/** `noDelay` turns Nagle's algorithm off, which suits a load that measures latency. */
+export function mosquitto({
+  pinned = true,
+  noDelay = false,
+}: Setup & { readonly noDelay?: boolean } = {}): Contestant<Broker> {
   return {
     key: "mosquitto",
     name: "mosquitto",
     ...installed("mosquitto", (path) => output(path, ["-h"])),
     async start(group) {
       const [file, port] = [join(group.directory(0), "mosquitto.conf"), await freePort()];
-      writeFileSync(file, mosquittoConfig(port));
+      writeFileSync(file, mosquittoConfig(port, noDelay));
       await group.listen(port, "mosquitto", ["-c", file], { cpu: pinned ? SERVER_CPU : undefined });
       return { mqtt: { host: HOST, port } };
     },
   };
 }
 
-/** The command of mochi-mqtt/server. It has no flag for its version, which Go reads from the file. */
-export function mochi(): Contestant<Broker> {
+/** A program from `go install` does not know its version, which Go reads from the file. */
+const goVersion = (path: string): string => output("go", ["version", "-m", path]).split("\tmod\t")[1] ?? "";
+
+/** The command of mochi-mqtt/server. */
+export function mochi({ pinned = true }: Setup = {}): Contestant<Broker> {
   return {
     key: "mochi",
     name: "mochi",
-    ...installed("mochi", (path) => output("go", ["version", "-m", path]).split("\tmod\t")[1] ?? ""),
+    ...installed("mochi", goVersion),
     async start(group) {
       const port = await freePort();
       const flags = ["-tcp", `${HOST}:${port}`, "-ws", `${HOST}:0`, "-info", `${HOST}:0`];
-      await group.listen(port, "mochi", flags, { cpu: SERVER_CPU });
+      await group.listen(port, "mochi", flags, { cpu: pinned ? SERVER_CPU : undefined });
       return { mqtt: { host: HOST, port } };
+    },
+  };
+}
+
+/** With event streams that can resume from a history in memory. It sends no usage statistics. */
+export function centrifugo(): Contestant<Address> {
+  return {
+    key: "centrifugo",
+    name: "Centrifugo",
+    ...installed("centrifugo", goVersion),
+    async start(group) {
+      const [file, port] = [join(group.directory(0), "centrifugo.json"), await freePort()];
+      const config = {
+        http_server: { address: HOST, port },
+        usage_stats: { disabled: true },
+        log: { level: "error" },
+        http_api: { key: CENTRIFUGO_SECRET },
+        client: { token: { hmac_secret_key: CENTRIFUGO_SECRET } },
+        uni_sse: { enabled: true },
+        channel: { without_namespace: { history_size: 100, history_ttl: "300s", force_recovery: true } },
+      };
+      writeFileSync(file, JSON.stringify(config));
+      await group.listen(port, "centrifugo", ["--config", file]);
+      return { host: HOST, port };
     },
   };
 }

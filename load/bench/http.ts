@@ -90,12 +90,12 @@ export function judgeSamples(report: SseDrainReport, answered: number): string {
   return faults.length === 0 ? "ok" : faults.join(", ");
 }
 
-export function streaming({ seconds }: Settings, count: number): Measure<Site> {
+export function streaming({ seconds }: Settings, count: number, warmUpMs = WARM_UP_MS): Measure<Site> {
   return (site, group) =>
     withLoader("sse-drain", LOAD_CPU, async (drain) => {
       const received = async (): Promise<number> => fewestReceived(await drain.ask("report"));
       await drain.ask("connect", { ...site.stream, count, samples: SAMPLES }, MARGIN_MS);
-      await publish(site.publish, WARM_UP_BASE, WARM_UP_MS);
+      await publish(site.publish, WARM_UP_BASE, warmUpMs);
       await settle(drain);
       await drain.ask("begin", { base: MEASURED_BASE });
       const [server, subscribers] = [cpuMeter(group.pids), cpuMeter([drain.child.pid])];

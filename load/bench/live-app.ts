@@ -4,8 +4,11 @@ import { freePort } from "../lib/support.js";
 import { formatNumber } from "../lib/table.js";
 import { builds, type Contestant, type Group, HOST, installed, SERVER_CPU } from "./contestants.js";
 import { type Site, streaming } from "./http.js";
-import { LATENCY } from "./report.js";
-import { contestEach, type Part } from "./rounds.js";
+import { LATENCY, type Row } from "./report.js";
+import { contest, type Part } from "./rounds.js";
+
+/** V8 has compiled the hot code of two Node processes on one core after some eight seconds of load, three of which have passed. */
+const WARM_MS = 5_000;
 
 async function startApp(group: Group, file: string, env: Record<string, string> = {}): Promise<Site> {
   const { app, events, path = "" } = await group.script(`demo/${file}`, env);
@@ -22,8 +25,8 @@ async function startWithRedis(group: Group): Promise<Site> {
 export const liveApp: Part = {
   title: "The live app",
   columns: { rate: "requests/s", ...LATENCY, serverCpu: "server CPU", memory: "memory" },
-  note: "[One app, three ways](../docs/demo.md). The app shares its core with its broker. Load and proof are those of the HTTP publishes.",
-  run(settings) {
+  note: '[One app, three ways](../docs/demo.md). The app shares its core with its broker. A row measures after one second of load, while V8 still compiles; "warm" is the same processes five seconds after that. Load and proof are those of the HTTP publishes.',
+  async run(settings) {
     const contestants: Contestant<Site>[] = [
       ...builds(settings, "", async (group, build) => {
         const { http, mqtt } = await group.serve({ ...build, cpu: SERVER_CPU });
@@ -33,10 +36,14 @@ export const liveApp: Part = {
       { key: "redis", name: "Redis", ...installed("redis-server"), start: startWithRedis },
       { key: "naive", name: "Node alone", start: (group) => startApp(group, "monolith.js") },
     ];
-    const counts = settings.given.numbers("connections", [50, 1000]);
-    const works = counts.map(
-      (count) => [`${formatNumber(count)} browsers`, streaming(settings, count)] as const,
-    );
-    return contestEach(settings, { contestants, works });
+    const rows: Row[] = [];
+    for (const [at, count] of settings.given.numbers("connections", [50, 1000]).entries()) {
+      const work = `${formatNumber(count)} browsers`;
+      const warm = at === 0 ? [[`${work}, warm`, streaming(settings, count, WARM_MS)] as const] : [];
+      rows.push(
+        ...(await contest(settings, { contestants, works: [[work, streaming(settings, count)], ...warm] })),
+      );
+    }
+    return rows;
   },
 };

@@ -4,6 +4,7 @@ import { setDeadline, temporaryIsMemory } from "../lib/support.js";
 import { renderText } from "../lib/table.js";
 import { grants, logins } from "./access.js";
 import { cluster } from "./durable.js";
+import { broadcast, pairs, share, streams } from "./fleet.js";
 import { http } from "./http.js";
 import { liveApp } from "./live-app.js";
 import { fanout, qos1, qos2 } from "./mqtt.js";
@@ -12,6 +13,10 @@ import type { Settings } from "./rounds.js";
 import { steady } from "./steady.js";
 
 export const PARTS = {
+  pairs,
+  share,
+  broadcast,
+  streams,
   http,
   "live-app": liveApp,
   steady,

@@ -16,6 +16,8 @@ const FIGURES = {
   cpuEach: [(value: number): string => `${value < 10 ? value.toFixed(2) : formatNumber(value)} µs`, -1],
   core: [(share: number): string => `${(share * 100).toFixed(2)}%`, -1],
   memory: [unit(" MiB"), -1],
+  processor: [(share: number): string => `${formatNumber(share * 100)}%`, -1],
+  entry: [(seconds: number): string => `${seconds.toFixed(2)} s`, -1],
   serverCpu: [formatPercent, 0],
   loadCpu: [formatPercent, 0],
 } as const;
@@ -81,10 +83,36 @@ export function describeSample(sample: Sample): string {
   return [...known.map((one) => `${one} ${formatFigure(one, sample[one] ?? 0)}`), sample.proof].join(", ");
 }
 
-export function tableOf(
-  { title, columns, note }: { title: string; columns: Columns; note: string },
-  rows: readonly Row[],
-): Table {
+interface Layout {
+  readonly title: string;
+  readonly columns: Columns;
+  readonly note: string;
+  readonly hasAllRatios?: boolean;
+}
+
+/** A peer's figures are compared with this build's first row, those of the old build with the row that was started alike. */
+function cellsWithRatios(columns: Columns, rows: readonly Row[], row: Row): string[] {
+  const rival = row.name.startsWith(OLD) ? row.name.replace(OLD, OURS) : OURS;
+  const ours = rows.find(({ work, name }) => work === row.work && name === rival);
+  const cellOf = (figure: Figure): string => {
+    const value = medianOf(row, figure);
+    const ratio = medianOf(ours, figure) / value;
+    const hasRatio = !row.name.startsWith(OURS) && FIGURES[figure][1] !== 0 && Number.isFinite(ratio);
+    return formatFigure(figure, value) + (hasRatio ? ` (${formatRatio(ratio)})` : "");
+  };
+  return [row.work, row.name, ...figuresOf(columns).map(cellOf), proofOf(row)];
+}
+
+export function tableOf({ title, columns, note, hasAllRatios }: Layout, rows: readonly Row[]): Table {
+  if (hasAllRatios) {
+    const cells = rows.map((row) => cellsWithRatios(columns, rows, row));
+    return {
+      title,
+      columns: ["work", "server", ...Object.values(columns), "proof"],
+      rows: cells,
+      notes: [note],
+    };
+  }
   const [first = "rate", ...others] = figuresOf(columns);
   const [heading = "", ...headings] = Object.values(columns);
   const cellsOf = (row: Row): string[] => {

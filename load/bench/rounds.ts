@@ -10,6 +10,8 @@ export interface Settings {
   readonly seconds: number;
   /** The program of another build, measured beside this one. */
   readonly old: string | undefined;
+  /** For the results page, which has the other build only where it decides something. */
+  readonly isPage?: boolean;
   /** The contestants to measure; empty for all. */
   readonly keys: readonly string[];
   /** For the options that only one part has. */
@@ -20,6 +22,10 @@ export interface Settings {
 export interface Part {
   readonly title: string;
   readonly columns: Columns;
+  /** A ratio beside every figure, in place of ratio and spread of the first. */
+  readonly hasAllRatios?: boolean;
+  /** For a part that has one long run in place of rounds: its seconds, unless `--duration` gives them. */
+  readonly duration?: number;
   /** The load, and the meaning of its proof. */
   readonly note: string;
   run(settings: Settings): Promise<Row[]>;

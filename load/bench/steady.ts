@@ -9,6 +9,7 @@ import type { Point, Row, Sample } from "./report.js";
 import { contest, MARGIN_MS, type Measure, PAYLOAD_BYTES, type Part, withLoader } from "./rounds.js";
 
 const REAL_CLIENTS_MAX = 100;
+const DURATION_SECONDS = 30;
 const STRETCHES = 3;
 const lacking = missingPrograms("mosquitto_pub", "mosquitto_sub", "setpriv");
 const topicsFor = (clients: number): number => (clients < 100 ? 1 : 32);
@@ -59,6 +60,7 @@ function inStretches({ series: whole = [], proof }: Sample): Sample[] {
 export const steady: Part = {
   title: "Steady load",
   columns: { core: "share of a core", memory: "memory" },
+  duration: DURATION_SECONDS,
   note: [
     "So many publishers and subscribers, on all cores; each publisher sends a message a second at QoS 0. The thirds of one run stand for rounds.",
     lacking.length === 0
@@ -70,7 +72,7 @@ export const steady: Part = {
   async run(settings) {
     const { given, keys } = settings;
     const sizes = given.numbers("clients", [0, 1, 50, 100, 1000]);
-    const seconds = given.number("duration", 60, STRETCHES);
+    const seconds = given.number("duration", DURATION_SECONDS, STRETCHES);
     const contestants = [...jangada(settings, { pinned: false }), mosquitto({ pinned: false })];
     const isLight = (clients: number): boolean => clients <= REAL_CLIENTS_MAX;
     const measure = (clients: number): Promise<Row[]> => {

@@ -28,7 +28,7 @@ function text(value: string): Buffer {
   return Buffer.concat([Buffer.from([bytes.length >> 8, bytes.length & 255]), bytes]);
 }
 
-function packet(firstByte: number, ...parts: readonly Buffer[]): Buffer {
+export function packet(firstByte: number, ...parts: readonly Buffer[]): Buffer {
   const length = parts.reduce((sum, part) => sum + part.length, 0);
   return Buffer.concat([Buffer.from([firstByte, ...lengthBytes(length)]), ...parts]);
 }

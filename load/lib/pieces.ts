@@ -1,7 +1,9 @@
 /** Splits a byte stream into frames, and keeps the remainder of a chunk for the next. */
 
+const NOTHING = Buffer.alloc(0);
+
 export class Pieces {
-  #rest: Buffer = Buffer.alloc(0);
+  #rest: Buffer = NOTHING;
 
   /**
    * Takes the next bytes. `take` handles the frame at `at` and gives where it ends, or -1 when it is not complete. The remainder is
@@ -15,6 +17,6 @@ export class Pieces {
       if (end < 0) break;
       at = end;
     }
-    this.#rest = at === data.length ? Buffer.alloc(0) : Buffer.from(data.subarray(at));
+    this.#rest = at === data.length ? NOTHING : Buffer.from(data.subarray(at));
   }
 }

@@ -7,6 +7,8 @@ export interface Address {
   readonly port: number;
   /** For a TLS port: the file of the CA that the client trusts. */
   readonly caFile?: string | undefined;
+  /** For a plain port: the address to connect from. */
+  readonly localAddress?: string | undefined;
 }
 
 export interface Server {

@@ -48,8 +48,8 @@ interface DialOptions {
 }
 
 /** Connects, with TLS where the address has a CA. */
-export function dial({ host, port, caFile }: Address, options: DialOptions = {}): Socket {
-  if (caFile === undefined) return connect({ host, port, noDelay: true, ...options });
+export function dial({ host, port, caFile, localAddress }: Address, options: DialOptions = {}): Socket {
+  if (caFile === undefined) return connect({ host, port, localAddress, noDelay: true, ...options });
   const secureContext =
     contexts.get(caFile) ?? createSecureContext({ ca: readFileSync(caFile), ecdhCurve: GROUP });
   contexts.set(caFile, secureContext);

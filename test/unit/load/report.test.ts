@@ -101,6 +101,24 @@ it.each([
   expect(rows.map((cells) => cells.at(-1))).toEqual(verdicts);
 });
 
+it("a fleet's table has a ratio beside each figure of a peer, and compares the old build with its like", () => {
+  const rows = [
+    row("jangada", [6]),
+    row("floor", [2]),
+    row("jangada, three nodes", [4]),
+    row("old build, three nodes", [8]),
+    { work, name: "mochi", samples: [], failure: "not installed" },
+  ];
+  const layout = { title: "", note: "", columns: { p50: "p50", cpuEach: "each" }, hasAllRatios: true };
+  expect(tableOf(layout, rows).rows.map((cells) => cells.slice(2))).toEqual([
+    ["6.00 ms", "6.00 µs", "ok"],
+    ["2.00 ms (3.00x)", "2.00 µs (3.00x)", "ok"],
+    ["4.00 ms", "4.00 µs", "ok"],
+    ["8.00 ms (0.50x)", "8.00 µs (0.50x)", "ok"],
+    ["-", "-", "not installed"],
+  ]);
+});
+
 it("the chart draws to scale from zero, and names a failure", () => {
   const series = [30, 60].map((second) => ({ second, core: 0, memory: second }));
   const svg = chartOf([{ work, name: "jangada", samples: [{ series, proof: "a < b" }] }], "");
