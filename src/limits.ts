@@ -56,8 +56,8 @@ export const limits = Object.freeze({
 
   /** Connections by edge (`--max-connections`). */
   connectionsMax: 20_000,
-  /** Connections that the operating system queues while the event loop is busy; further clients retry after a second. */
-  acceptBacklog: 4_096,
+  /** Connections that the operating system may queue; it has a cap of its own. Further clients retry after a second or more. */
+  acceptBacklog: 65_535,
 
   /** Payload bytes of one append to a peer, and appends in flight to one peer. */
   raftMessageBytesMax: 1 * MIB,

@@ -16,6 +16,8 @@ export const connectLimits = {
   clientIdBytesMax: 256,
   /** MQTT: sockets beyond `connectionsMax` that may wait for a CONNECT, to be told why they are refused. */
   handshakesMax: 1_024,
+  /** MQTT: no new connection is read while so many sessions wait for their commit. Those that an election holds up are applied in one turn. */
+  sessionsOpeningMax: 512,
   /** MQTT: how long a closed connection may take to read its last bytes. */
   closeLingerMs: 1_000,
   /** For a PROXY header and a TLS handshake together, without the wait in the node's own queue. */

@@ -10,6 +10,8 @@ const TURN_MS = 5;
 export class TurnBudget {
   readonly #clock: Clock;
   #waiting: (() => void)[] = [];
+  /** Older than `#waiting`, and reversed: `shift` copies a long array each time. */
+  #due: (() => void)[] = [];
   #spentMs = 0;
   #isTurnAsked = false;
 
@@ -20,12 +22,13 @@ export class TurnBudget {
   /** Runs `task` at once if this turn has time left and the queue is empty; otherwise queues it. */
   run(task: () => void): void {
     this.#waiting.push(task);
-    if (this.#waiting.length === 1) this.#serve();
+    if (this.#waiting.length + this.#due.length === 1) this.#serve();
   }
 
   #serve(): void {
     while (this.#spentMs < TURN_MS) {
-      const task = this.#waiting.shift();
+      if (this.#due.length === 0) [this.#due, this.#waiting] = [this.#waiting.reverse(), this.#due];
+      const task = this.#due.pop();
       if (task === undefined) break;
       const startMs = this.#clock.monotonicMs();
       task();
@@ -36,7 +39,7 @@ export class TurnBudget {
     this.#clock.soon(() => {
       this.#isTurnAsked = false;
       this.#spentMs = 0;
-      if (this.#waiting.length > 0) this.#serve();
+      this.#serve();
     });
   }
 }

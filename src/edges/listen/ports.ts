@@ -5,7 +5,7 @@ import { plainHost } from "../../config/hosts.js";
 import { inNetworks } from "../../config/networks.js";
 import { FatalError } from "../../errors.js";
 import { limits } from "../../limits.js";
-import type { Clock } from "../../runtime/clock.js";
+import { type Clock, systemClock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import { listenOnSecondLoopback } from "../../runtime/loopback.js";
 import type { EdgeMetrics } from "../../runtime/metrics.js";
@@ -13,6 +13,7 @@ import { SparingLog } from "../../runtime/sparing-log.js";
 import type { SocketBudget } from "../socket-budget.js";
 import { Arrival, type Destination } from "./arrival.js";
 import { FAILURES, type Failure, misdirectionOf } from "./failures.js";
+import { Intake } from "./intake.js";
 import type { TlsService } from "./tls-service.js";
 
 /** Settings that the edges pass through. */
@@ -33,6 +34,13 @@ export interface PortsOptions
   /** For both ports together. */
   readonly socketsMax: number;
   readonly tcp?: ServerOpts;
+  /** While this is true, accepted sockets are not read yet. */
+  readonly isBusy?: () => boolean;
+}
+
+interface Accepted {
+  readonly socket: Socket;
+  readonly tls: TlsService | null;
 }
 
 export interface Bound {
@@ -47,6 +55,7 @@ export class Ports {
   readonly #destination: Destination;
   readonly #isProxy: ((address: string) => boolean) | null;
   readonly #log: SparingLog;
+  readonly #intake: Intake<Accepted>;
   readonly #servers: Server[] = [];
   #secure: Bound | null = null;
   #open = 0;
@@ -57,6 +66,8 @@ export class Ports {
     this.#options = options;
     this.#isProxy = proxyProtocolFrom.length === 0 ? null : inNetworks(proxyProtocolFrom);
     this.#log = new SparingLog(options.logger, options.clock);
+    // It follows the turns in which Node accepts, which are those of the real event loop under any clock.
+    this.#intake = new Intake(systemClock, (accepted) => this.#begin(accepted), options.isBusy);
     this.#destination = {
       ...options,
       arriving: new Set(),
@@ -92,6 +103,7 @@ export class Ports {
     this.#closed ??= Promise.all(this.#servers.map((server) => new Promise((done) => server.close(done))));
     this.#options.admissions?.plain.stop();
     this.#options.admissions?.tls.stop();
+    for (const { socket } of this.#intake.clear()) socket.destroy();
     for (const socket of this.#destination.arriving) socket.destroy();
     return this.#closed;
   }
@@ -111,7 +123,7 @@ export class Ports {
     const { logger, tcp } = this.#options;
     const name = this.#options.name + (tls === null ? "" : "S");
     // Half open: a client that has sent its last byte still gets its answers.
-    const options = { allowHalfOpen: true, noDelay: true, ...tcp };
+    const options = { allowHalfOpen: true, noDelay: true, pauseOnConnect: true, ...tcp };
     const create = (): Server => createServer(options, (socket) => this.#accept(socket, tls));
     const [first, second] = [create(), create()];
     this.#servers.push(first, second);
@@ -127,7 +139,7 @@ export class Ports {
   }
 
   #accept(socket: Socket, tls: TlsService | null): void {
-    const { metrics, sockets, socketsMax, admissions } = this.#options;
+    const { metrics, sockets, socketsMax } = this.#options;
     if (this.#open >= socketsMax || !sockets.take()) {
       metrics.refused("too_many_connections");
       socket.destroy();
@@ -135,9 +147,14 @@ export class Ports {
     }
     this.#open += 1;
     socket.on("close", this.#release);
+    this.#intake.add({ socket, tls });
+  }
+
+  #begin({ socket, tls }: Accepted): void {
+    const { admissions } = this.#options;
     const isFromProxy = this.#isProxy?.(socket.remoteAddress ?? "") ?? false;
     if (tls === null && !isFromProxy && (admissions?.plain.takeTurn() ?? true)) this.#acceptPlain(socket);
-    else new Arrival(socket, this.#destination, tls, isFromProxy);
+    else new Arrival(socket.resume(), this.#destination, tls, isFromProxy);
   }
 
   #acceptPlain(socket: Socket): void {

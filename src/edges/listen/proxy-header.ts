@@ -31,7 +31,9 @@ export function readProxyHeader(bytes: Buffer): Reading {
 }
 
 export function hasProxySignature(bytes: Buffer): boolean {
-  return [V1_START, V2_START].some((start) => start.equals(bytes.subarray(0, start.length)));
+  return [V1_START, V2_START].some(
+    (start) => start[0] === bytes[0] && start.equals(bytes.subarray(0, start.length)),
+  );
 }
 
 function readV1(bytes: Buffer): Reading {

@@ -89,6 +89,11 @@ export class ClientRegistry {
     return client?.session.epoch === epoch ? client : undefined;
   }
 
+  /** Connections whose session waits for its commit. */
+  get opening(): number {
+    return this.#opening;
+  }
+
   /** Reserves a place while a session is opened; false when the node is full. A takeover always succeeds. */
   reserve(id: string, clientsMax: number): boolean {
     if (!this.#byId.has(id) && this.#byId.size + this.#opening >= clientsMax) return false;

@@ -109,6 +109,7 @@ class MqttServer implements MqttEdge, SessionListener {
       ...this.#context,
       name: "MQTT",
       admissions: admissionsOf(this.#context),
+      isBusy: () => clients.opening >= limits.sessionsOpeningMax,
       socketsMax: options.connectionsMax + limits.handshakesMax,
       tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },
       // No code of CONNACK says that TLS is needed, and each of them would mislead.
