@@ -11,6 +11,7 @@ const APART = [
   "test/unit/rest.test.ts",
   // Measure the memory of their process.
   "test/fuzz/**/*.test.ts",
+  "test/unit/state-machine/footprint.test.ts",
   "test/unit/topic-names/topic-trie.test.ts",
   // Count the sockets of their process.
   "test/unit/cluster/transport/tcp-transport.test.ts",

@@ -30,7 +30,9 @@ export const COSTS = Object.freeze({
   passFilter: 100,
   share: 2_500,
   member: 700,
-  sharedMessage: 100,
+  /** A message that a member holds, and one that waits. */
+  sharedHeld: 100,
+  sharedWaiting: 70,
   accessRule: 300,
 });
 

@@ -45,7 +45,7 @@ function ofPublish(state: State, command: PublishCommand): Growth | null {
   const topic = state.topics.byName(name);
   if (topic === undefined && !command.autoCreate) return null;
   let passing =
-    topic === undefined ? 0 : COSTS.sharedMessage * messages.length * state.shares.countFor(topic.ref);
+    topic === undefined ? 0 : COSTS.sharedHeld * messages.length * state.shares.countFor(topic.ref);
   if (idempotency !== null) {
     if (topic !== undefined && state.idempotency.find(topic.id, idempotency.key, state.timeMs)) return null;
     if (!state.idempotency.isFull) passing += keyCost(idempotency);

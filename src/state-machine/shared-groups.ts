@@ -50,7 +50,7 @@ export class SharedGroups {
   /** See footprint.ts. Members count with their subscriptions. */
   get memoryBytes(): number {
     const { held, waiting } = this.#tally;
-    return COSTS.share * this.size + COSTS.sharedMessage * (held + waiting);
+    return COSTS.share * this.size + COSTS.sharedHeld * held + COSTS.sharedWaiting * waiting;
   }
 
   has(share: string, filter: string): boolean {

@@ -1,0 +1,178 @@
+/** The counted memory of the state, against the heap after a collection. */
+import { describe, expect, it } from "vitest";
+import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
+import {
+  type Command,
+  NO_PROPERTIES,
+  type OutgoingMessage,
+  SESSION_NEVER_EXPIRES,
+  type Will,
+} from "../../../src/commands/command.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { GrowingIndex } from "../../../src/store/segment-index.js";
+import { TopicTable } from "../../../src/store/topic-table.js";
+import { collect } from "../../support/garbage.js";
+import { Driver, START_MS } from "./driver.js";
+
+/** Hash tables are a third empty at this size. */
+const COUNT = 11_000;
+const MESSAGE: OutgoingMessage = {
+  payload: new Uint8Array(32),
+  contentType: "",
+  qos: 1,
+  retain: false,
+  expiresAtMs: 0,
+  properties: NO_PROPERTIES,
+};
+
+function publish(topic: string, more: Partial<OutgoingMessage> = {}, key = ""): Command {
+  const idempotency = key === "" ? null : { key, digest: key.padEnd(64, "0") };
+  const messages = [{ ...MESSAGE, ...more }];
+  return { kind: "publish", topic, messages, autoCreate: true, idempotency, publisher: 0, receipt: null };
+}
+
+function open(n: number, will: Will | null = null): Command {
+  return {
+    kind: "open-session",
+    clientId: `device-${n}`,
+    cleanStart: false,
+    expirySeconds: SESSION_NEVER_EXPIRES,
+    will,
+  };
+}
+
+function subscribe(n: number, filters: readonly string[], share = ""): Command {
+  const terms = {
+    share,
+    qos: 1,
+    noLocal: false,
+    retainAsPublished: false,
+    retainHandling: 0,
+    subscriptionId: 0,
+  } as const;
+  return {
+    kind: "subscribe",
+    session: n + 1,
+    epoch: 1,
+    subscriptions: filters.map((filter) => ({ ...terms, filter })),
+  };
+}
+
+const name = (n: number): string => `fleet/device-${n}/state`;
+const willOf = (n: number): Will => ({
+  ...MESSAGE,
+  topic: name(n),
+  retain: true,
+  expirySeconds: 0,
+  delaySeconds: 0,
+});
+const close = (n: number): Command => ({
+  kind: "close-session",
+  session: n + 1,
+  epoch: 1,
+  withWill: true,
+  expirySeconds: null,
+  sentThrough: 0,
+});
+
+const LOADS: Record<string, (n: number) => Command[]> = {
+  topics: (n) => [publish(name(n))],
+  "long names": (n) => [publish(name(n).padEnd(300, "語"))],
+  "retained messages": (n) => [publish(name(n), { retain: true })],
+  "retained messages in pairs": (n) => [publish(`fleet/${n >> 1}/a/b/${n & 1}`, { retain: true })],
+  "large retained messages that expire": (n) => [
+    publish(name(n), {
+      retain: true,
+      payload: new Uint8Array(600),
+      properties: Uint8Array.of(1, 1),
+      expiresAtMs: 2 * START_MS,
+    }),
+  ],
+  "idempotency keys": (n) => [publish("one", {}, `key-${n}`)],
+  "a key for each topic": (n) => [publish(name(n), {}, `key-${n}`)],
+  sessions: (n) => [open(n)],
+  "sessions of ten subscriptions": (n) => [
+    open(n),
+    subscribe(
+      n,
+      Array.from({ length: 10 }, (_, at) => `${name(n)}/${at}`),
+    ),
+  ],
+  "unfinished passes": (n) => [publish("one", { retain: true }), open(n), subscribe(n, ["#"])],
+  "wills that were published": (n) => [open(n, willOf(n)), close(n)],
+  shares: (n) => (n % 10 === 0 ? [open(n), subscribe(n, [name(n)], "workers")] : [open(n)]),
+  "members of a share": (n) => (n % 10 === 0 ? [open(n), subscribe(n, ["jobs"], "workers")] : [open(n)]),
+  "messages of a share": (n) =>
+    n === 0 ? [open(0), subscribe(0, ["jobs"], "workers")] : Array(9).fill(publish("jobs")),
+};
+
+function started(): Driver {
+  const driver = new Driver();
+  driver.apply({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR });
+  return driver;
+}
+
+/** As they come from the log: with texts of their own. */
+function decoded(commands: readonly Command[]): readonly Command[] {
+  const encoder = new EnvelopeEncoder();
+  encoder.begin("1", 1);
+  for (const command of commands) encoder.add(command);
+  return decodeEnvelope(encoder.finish(1, START_MS)).commands;
+}
+
+function heapBytes(): number {
+  collect();
+  return process.memoryUsage().heapUsed;
+}
+
+/** The machine, and the message store's tables of its topics. */
+function filled(load: (n: number) => Command[]): { machine: Machine; stores: unknown } {
+  const driver = started();
+  for (let from = 0; from < COUNT; from += 500)
+    driver.apply(...decoded(Array.from({ length: 500 }, (_, at) => load(from + at)).flat()));
+  const { machine } = driver;
+  machine.takeChanges();
+  const table = new TopicTable((id) => machine.topicById(id)?.ref, 0);
+  const index = new GrowingIndex();
+  const block = {
+    offset: 0,
+    length: 1,
+    messages: 1,
+    bytes: 1,
+    firstPosition: 1,
+    lastPosition: 1,
+    newestTimestampMs: START_MS,
+  };
+  for (const { id } of machine.allTopics()) {
+    table.countBlock(table.found(id)!, block, START_MS);
+    index.addBlock({ ...block, topicId: id });
+  }
+  return { machine, stores: [table, index] };
+}
+
+describe.each(Object.entries(LOADS))("the memory of %s", (_, load) => {
+  it("is counted as the heap has it", () => {
+    const held = [filled(load)];
+    const counted = held.map(({ machine: { size } }) => size.memoryBytes - size.outsideBytes)[0]!;
+    const withState = heapBytes();
+    held.pop();
+    const measured = withState - heapBytes();
+    expect(measured / counted).toBeGreaterThan(0.75);
+    expect(measured / counted).toBeLessThan(1.1);
+  });
+
+  it("is the same after a start, and gone after deleting", () => {
+    const driver = started();
+    for (let n = 0; n < 50; n += 1) driver.apply(...load(n));
+    const { memoryBytes, outsideBytes } = driver.machine.size;
+    driver.checkpoint();
+    expect(Machine.load(driver.records()).size).toMatchObject({ memoryBytes, outsideBytes });
+    for (const { clientId } of driver.machine.sessions(0, 50))
+      driver.apply({ kind: "displace-session", clientId, forget: true });
+    for (const { name: topic } of [...driver.machine.allTopics()])
+      driver.apply({ kind: "delete-topic", topic });
+    expect(driver.machine.size).toMatchObject({ memoryBytes: 0, outsideBytes: 0 });
+  });
+});
