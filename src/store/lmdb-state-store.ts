@@ -9,8 +9,10 @@
  *   is one commit at a time.)
  * - `batch` gathers its puts and removes in memory and hands them to the write thread as one transaction, all or nothing. It must
  *   not throw halfway (the changes gathered so far would be written), so keys are checked before. The write thread reads values
- *   until the commit ends, so it gets copies. A transaction that stays open over several turns of the event loop is no option:
- *   `process.exit` would wait for its thread for ever.
+ *   until the commit ends, so it gets copies. That thread's transaction cannot stay open over turns of the event loop:
+ *   `process.exit` would wait for it for ever.
+ * - `transactionSync` stays open on the main thread while its callback's promise is pending, and keeps no change in the heap. Until it
+ *   ends every read goes through it, even one that names a read transaction, so views wait. Its commit blocks the event loop.
  * - The map starts small and LMDB grows it and the file by itself, also under read transactions that are held.
  * - `keyEncoding: "binary"`: keys are our UTF-8 bytes, ordered by byte, NUL and all (the default encoding is another order). With
  *   `encoding: "binary"` a value that is read is a copy outside the map.
@@ -80,6 +82,7 @@ export class LmdbStateStore implements StateStore {
   #settled: SharedView | null = null;
   /** The commit that is under way. */
   #running: Promise<void> | null = null;
+  #replacing: Promise<void> | null = null;
   /** The sum as of the last commit; `null` in a store of an earlier release. */
   #sum: StateSum | null = null;
   #isMarked = false;
@@ -142,18 +145,38 @@ export class LmdbStateStore implements StateStore {
     };
   }
 
+  /** Writes each chunk as it comes: a batch of all entries would take more heap than the state itself. */
   async replace(chunks: AsyncIterable<readonly Entry[]>): Promise<void> {
     const environment = this.#env;
     const sum = new StateSum();
-    const batch = new StateBatch(sum, () => undefined);
-    for await (const chunk of chunks) for (const entry of chunk) batch.add(entry);
-    await this.#transaction(async () => {
-      await environment.batch(() => {
-        void environment.clearAsync();
-        batch.writeTo(environment);
-      });
+    const unread: unknown[] = [];
+    async function* batches(): AsyncIterable<StateBatch> {
+      try {
+        for await (const chunk of chunks) {
+          const batch = new StateBatch(sum, () => undefined);
+          for (const entry of chunk) batch.add(entry);
+          yield batch;
+        }
+      } catch (error) {
+        unread.push(error);
+        throw error;
+      }
+    }
+    const writeAll = async (): Promise<StateSum> => {
+      environment.clearSync();
+      environment.putSync(SUM_KEY, sum.encode());
+      for await (const batch of batches()) batch.writeTo(environment);
       return sum;
-    });
+    };
+    this.#replacing = this.#transaction(async () => environment.transactionSync(writeAll));
+    try {
+      await this.#replacing;
+    } catch (error) {
+      // A fault of the source is no fault of this disk.
+      throw unread[0] ?? error;
+    } finally {
+      this.#replacing = null;
+    }
   }
 
   async close(): Promise<void> {
@@ -168,6 +191,7 @@ export class LmdbStateStore implements StateStore {
     const sum = new StateSum();
     let range: RangeOptions | null = { start: FIRST_KEY, transaction };
     while (range !== null) {
+      while (this.#replacing !== null) await this.#replacing.catch(() => nextTurn());
       if (this.#environment !== environment) throw new JangadaError("shutting_down");
       const chunk: readonly Checked[] = firstChunk(this.#entries(environment, range));
       const last = chunk.at(-1);

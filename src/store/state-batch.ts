@@ -62,7 +62,7 @@ export class StateBatch {
     return true;
   }
 
-  /** To be called within `batch`, whose own promise stands for those of its parts. */
+  /** To be called within `transactionSync`, or within `batch`, whose own promise stands for those of its parts. */
   writeTo(environment: Writable): void {
     for (const { key, stored } of this.#changes.values()) {
       if (stored === null) environment.remove(key);

@@ -150,6 +150,23 @@ export function describeStateStore(name: string, create: () => Promise<StateStor
       expect(read((await home.reopen()).load())).toEqual(["a=2", "b=2", "both=2", "c=2", "d=2"]);
     });
 
+    it("keeps a view whole that is read while everything is replaced", async () => {
+      const store = await (await create()).reopen();
+      await store.commit([put("old", "1")]);
+      const before = store.view();
+      let reading: Promise<unknown> = Promise.resolve();
+      const slow = async function* (): AsyncIterable<readonly Entry[]> {
+        yield [{ key: "a", value: Buffer.from("2") }];
+        reading = readView(before);
+        await new Promise((resolve) => setImmediate(resolve));
+        yield [{ key: "b", value: Buffer.from("2") }];
+      };
+      await store.replace(slow());
+      expect(await reading).toEqual(["old=1"]);
+      before.release();
+      expect(read(store.load())).toEqual(["a=2", "b=2"]);
+    });
+
     it("replaces by nothing", async () => {
       const store = await (await create()).reopen();
       await store.commit([put("old", "1")]);
