@@ -55,6 +55,19 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no room for entries: it serves no clients and stores no new messages"
 
+      - alert: JangadaMemoryLow
+        expr: sum without (holder) (jangada_memory_used_bytes) / jangada_memory_limit_bytes > 0.8
+        for: 1m
+        labels: { severity: ticket }
+        annotations:
+          summary: "state and clients take {{ $value | humanizePercentage }} of the memory that {{ $labels.instance }} has for them"
+
+      - alert: JangadaMemoryFull
+        expr: jangada_memory_full == 1
+        labels: { severity: page }
+        annotations:
+          summary: "the memory of {{ $labels.instance }} is full: new topics, retained messages and kept sessions are refused"
+
       - alert: JangadaMessagesLost
         expr: increase(jangada_session_messages_lost_total[10m]) > 0
         labels: { severity: page }

@@ -1,11 +1,15 @@
 /** Devices with one retained message each, and the record of which of them were acknowledged. */
+import { connect } from "node:net";
 import { connectAsync, ErrorWithReasonCode, type IClientOptions, type MqttClient } from "mqtt";
+import { generate } from "mqtt-packet";
 import type { Violation } from "../harness/campaign.js";
 import type { ClusterNode } from "../lib/cluster-node.js";
+import { CONNACK, PacketReader, PUBACK } from "../lib/mqtt-packets.js";
 import { waitUntil } from "../lib/support.js";
 
 export const QUOTA_EXCEEDED = 0x97;
 export const PREFIX = "fleet/device-";
+const V5 = { protocolVersion: 5 } as const;
 const IN_FLIGHT = 500;
 const READ_MS = 120_000;
 
@@ -68,27 +72,38 @@ export class Fleet {
     return found;
   }
 
-  async #publish(node: ClusterNode, version: number, next: () => number | undefined): Promise<void> {
-    const client = await connectTo(node);
-    const lost = new Promise<never>((_, reject) => {
-      client.on("error", reject).on("close", () => reject(new Error(`node ${node.id} ended the connection`)));
-    });
-    const send = async (): Promise<void> => {
-      for (let device = next(); device !== undefined; device = next()) {
-        const payload = this.#payloadOf(device, version);
-        const reason = await reasonOf(
-          client.publishAsync(`${PREFIX}${device}/state`, payload, { qos: 1, retain: true }),
-        );
-        if (reason === 0) this.acknowledged.set(device, version);
-        else if (reason === QUOTA_EXCEEDED && !this.acknowledged.has(device)) this.refused.add(device);
-        else throw new Error(`version ${version} of device ${device} was refused with ${reason}`);
-      }
+  /** On a bare socket: a client library is too slow to press a node. */
+  #publish(node: ClusterNode, version: number, next: () => number | undefined): Promise<void> {
+    const socket = connect({ ...node.mqtt, noDelay: true });
+    const inFlight = new Map<number, number>();
+    const send = (messageId: number): void => {
+      const device = next();
+      if (device === undefined) return;
+      inFlight.set(messageId, device);
+      const message = { topic: `${PREFIX}${device}/state`, payload: this.#payloadOf(device, version) };
+      socket.write(generate({ cmd: "publish", ...message, messageId, qos: 1, retain: true, dup: false }, V5));
     };
-    try {
-      await Promise.race([Promise.all(Array.from({ length: IN_FLIGHT }, send)), lost]);
-    } finally {
-      await client.endAsync(true);
-    }
+    const reader = new PacketReader((firstByte, body) => {
+      if (firstByte >> 4 === CONNACK) for (let id = 1; id <= IN_FLIGHT; id += 1) send(id);
+      if (firstByte >> 4 !== PUBACK) return;
+      const [id, reason = 0] = [body.readUInt16BE(0), body[2]];
+      const device = inFlight.get(id) ?? -1;
+      inFlight.delete(id);
+      if (reason === 0) this.acknowledged.set(device, version);
+      else if (reason === QUOTA_EXCEEDED && !this.acknowledged.has(device)) this.refused.add(device);
+      else socket.destroy(new Error(`version ${version} of device ${device} was refused with ${reason}`));
+      send(id);
+    });
+    socket.write(generate({ cmd: "connect", clientId: "fleet", keepalive: 0, ...V5 }));
+    return new Promise<void>((resolve, reject) => {
+      socket.on("error", reject).on("close", () => reject(new Error(`node ${node.id} ended the connection`)));
+      socket.on("data", (bytes) => {
+        socket.cork();
+        reader.feed(bytes);
+        socket.uncork();
+        if (inFlight.size === 0) resolve();
+      });
+    }).finally(() => socket.destroy());
   }
 
   #payloadOf(device: number, version: number): string {

@@ -48,7 +48,7 @@ async function metric(node: ClusterNode, name: string): Promise<number> {
   return Number(line?.split(" ").at(-1));
 }
 
-const stateBytes = (node: ClusterNode): Promise<number> => metric(node, 'memory_used_bytes{by="state"}');
+const stateBytes = (node: ClusterNode): Promise<number> => metric(node, 'memory_used_bytes{holder="state"}');
 const mib = (bytes: number): number => Math.round(bytes / 2 ** 20);
 const postTo = (node: ClusterNode, topic: string, body = "x") =>
   askOnce(node.http, "POST", `/topic/messages?topic=${topic}`, body);

@@ -12,6 +12,7 @@ const APPEND_MS_MAX = 100;
 const LOOP_LAG_MS_MAX = 250;
 const CLOCK_OFFSET_MS_MAX = 5_000;
 const FILES_SHARE_MAX = 0.8;
+const MEMORY_SHARE_MAX = 0.8;
 
 /** The group as the node sees it, also without a leader. Throws `ClientFailure`. */
 export async function localGroup(base: URL, silenceMsMax?: number): Promise<Fields> {
@@ -37,6 +38,7 @@ export async function examineNode(
       ...groupFindings(group),
       accessFinding(await isOpen(base), host),
       ...storageFindings(facts, figures),
+      ...memoryFindings(figures),
       ...loadFindings(figures),
     ];
   } catch (failure) {
@@ -110,6 +112,18 @@ function storageFindings({ diskFull, durability }: Fields, figures: Figures): re
   if (durability === "os")
     findings.push({ verdict: "warning", text: "--durability os: a power cut loses acknowledged messages" });
   return findings;
+}
+
+function memoryFindings(figures: Figures): readonly Finding[] {
+  const [used, limit] = [
+    sumOf(figures, "jangada_memory_used_bytes"),
+    sumOf(figures, "jangada_memory_limit_bytes"),
+  ];
+  // An older release has no such figures.
+  if (limit === 0) return [];
+  const text = `state and clients take ${formatBytes(used)} of ${formatBytes(limit)}`;
+  const advice = "delete topics or sessions, or give the node more memory";
+  return [judged(used <= MEMORY_SHARE_MAX * limit, text, advice, used < limit ? "warning" : "bad")];
 }
 
 function loadFindings(figures: Figures): readonly Finding[] {

@@ -131,7 +131,7 @@ function registerDiskGauges(metrics: Metrics, { disk, raft, housekeeping }: Gaug
 }
 
 function registerMemoryGauges(metrics: Metrics, memory: MemoryWatch): void {
-  metrics.gauges("memory_used_bytes", "Memory that counts against the limit, by its holder", "by", () => {
+  metrics.gauges("memory_used_bytes", "Memory that counts against the limit, by its holder", "holder", () => {
     const { stateBytes, clientBytes } = memory.report();
     return Object.entries({ state: stateBytes, clients: clientBytes });
   });

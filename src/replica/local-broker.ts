@@ -33,7 +33,7 @@ export interface LocalBrokerOptions {
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
   readonly submitter: Pick<Submitter, "submit" | "saturated" | "onceDrained">;
   /** Without it nothing is refused for lack of memory. */
-  readonly memory?: Pick<MemoryWatch, "admit" | "takesClients">;
+  readonly memory?: Pick<MemoryWatch, "admit" | "takesClients" | "saturated" | "onceDrained">;
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly presence: Pick<Presence, "otherNode">;
   /** Throws while the stream has no identity yet; readiness keeps the edges away until then. */
@@ -71,11 +71,12 @@ export class LocalBroker implements Broker {
   }
 
   get saturated(): boolean {
-    return this.#options.submitter.saturated;
+    return this.#options.submitter.saturated || this.#options.memory?.saturated === true;
   }
 
   onceDrained(listener: () => void): void {
-    this.#options.submitter.onceDrained(listener);
+    const { memory, submitter } = this.#options;
+    (memory?.saturated ? memory : submitter).onceDrained(listener);
   }
 
   topic(name: string): TopicView | undefined {

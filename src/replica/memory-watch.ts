@@ -30,6 +30,7 @@ export class MemoryWatch {
   readonly #options: MemoryWatchOptions;
   /** The growth of commands that are submitted and not answered. */
   #bookedBytes = 0;
+  #saturation: { readonly endsAtBytes: number; readonly listeners: (() => void)[] } | null = null;
   #hasWarned = false;
 
   constructor(options: MemoryWatchOptions) {
@@ -61,6 +62,16 @@ export class MemoryWatch {
     return machine().size.memoryBytes + this.clientBytes() < ALLOWANCES.connection * limitBytes;
   }
 
+  /** Commands in flight may take half of the room that is left: edges stop reading from publishers, instead of meeting `overloaded`. */
+  get saturated(): boolean {
+    return this.#saturation !== null;
+  }
+
+  /** Only while `saturated`. */
+  onceDrained(listener: () => void): void {
+    this.#saturation?.listeners.push(listener);
+  }
+
   /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
   admit(command: Command, done: Done): Done | null {
     if (command.kind === "open-session" && !this.takesClients) {
@@ -84,18 +95,28 @@ export class MemoryWatch {
       });
       return null;
     }
-    // Every member may have as much in flight as this one. A caller that retries finds out whether there was room.
-    const inFlightBytes = uses.length * this.#bookedBytes;
+    // Every member may have as much in flight as this one.
     const most = ALLOWANCES[kind] + IN_FLIGHT_SHARE;
-    if (uses.some(({ usedBytes, limitBytes }) => usedBytes + inFlightBytes > most * limitBytes)) {
+    const roomBytes = Math.min(...uses.map((use) => most * use.limitBytes - use.usedBytes)) / uses.length;
+    if (this.#bookedBytes > roomBytes) {
+      // Not `memory_full`: bookings are upper bounds, and the caller's next attempt finds out whether there was room.
       done({ kind: "failed", code: "overloaded" });
       return null;
     }
     this.#bookedBytes += bytes;
+    if (this.#bookedBytes > roomBytes / 2) this.#saturation ??= { endsAtBytes: roomBytes / 4, listeners: [] };
     return (result) => {
-      this.#bookedBytes -= bytes;
       done(result);
+      this.#release(bytes);
     };
+  }
+
+  #release(bytes: number): void {
+    this.#bookedBytes -= bytes;
+    const saturation = this.#saturation;
+    if (saturation === null || this.#bookedBytes > saturation.endsAtBytes) return;
+    this.#saturation = null;
+    for (const listener of saturation.listeners) listener();
   }
 
   #tell(fullest: MemoryUse, isRefused: boolean): void {

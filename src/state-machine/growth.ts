@@ -8,12 +8,15 @@ import { keyOf } from "./subscription-commands.js";
 
 export interface Growth {
   /**
-   * "lasting" stays until it is deleted. "passing" goes by itself: idempotency keys and the messages of shares. "session" comes with a
+   * "lasting" stays until it is deleted. "passing" comes and goes with ordinary work: idempotency keys, the messages of shares. "session" comes with a
    * connection: a session that is not kept, or a will.
    */
   readonly kind: "lasting" | "passing" | "session";
   readonly bytes: number;
 }
+
+/** A device's state varies in length, so a replacement may be this much longer and still pass. A first retained message costs more. */
+const JITTER_BYTES = 128;
 
 /** `null` for a command that adds nothing. Every publish asks, and the usual one costs a look-up. */
 export function growthOf(state: State, command: Command): Growth | null {
@@ -51,9 +54,10 @@ function ofPublish(state: State, command: PublishCommand): Growth | null {
     if (!state.idempotency.isFull) passing += keyCost(idempotency);
   }
   const retained = lastRetained(messages);
-  const lasting =
-    (topic === undefined ? topicCost(name) : 0) +
-    (retained === undefined ? 0 : state.retained.growthBy(topic?.id, name, retained));
+  let lasting = topic === undefined ? topicCost(name) : 0;
+  const retainedBytes = retained === undefined ? 0 : state.retained.growthBy(topic?.id, name, retained);
+  if (retainedBytes > JITTER_BYTES) lasting += retainedBytes;
+  else passing += retainedBytes;
   return growth(lasting > 0 ? "lasting" : "passing", lasting + passing);
 }
 

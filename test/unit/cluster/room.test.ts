@@ -1,6 +1,6 @@
 /** A member without room pauses while the others go on, and returns by itself. */
 import { afterEach, expect, it } from "vitest";
-import type { Floor, MemberDisk, Space } from "../../../cluster/room.js";
+import type { Floor, MemberDisk, MemberMemory, Space } from "../../../cluster/room.js";
 import { type Member, MemoryGroup } from "../../support/memory-group.js";
 import { MemoryNetwork } from "../../support/memory-transport.js";
 
@@ -15,6 +15,7 @@ class TestSpace implements Space {
   hasShed = false;
   installs = 0;
   disk = (): MemberDisk => ({ state: this.spareBytes < 0 ? "full" : "ok", freeBytes: 1, totalBytes: 2 });
+  memory = (): MemberMemory => ({ limitBytes: 9, stateBytes: 2, clientBytes: 3, appliedIndex: 1 });
   bytesAbove = (floor: Floor): number => (floor === "last" ? OWN_BYTES / 10 : 0) + this.spareBytes;
   tightLogBytes = (): number | null => this.logBytes;
   snapshotBytes = (): number => this.heldBytes;
@@ -125,4 +126,14 @@ it("cuts its log on a tight disk without a further entry", async () => {
   expect(full.log.bytes()).toBeGreaterThan(100);
   full.space.logBytes = 50;
   await group.until(() => full.log.bytes() === 0, "the cut");
+});
+
+it("remembers the memory of a member that is dead, without its clients", async () => {
+  const { group, leader, full } = await three();
+  const known = () => leader.node.room.memories.get(full.id);
+  await group.until(() => known() !== undefined, "reported");
+  expect(known()).toEqual(full.space.memory());
+  await full.node.stop();
+  await group.until(() => known()?.clientBytes === 0, "missed");
+  expect(known()?.limitBytes).toBe(9);
 });

@@ -2,72 +2,18 @@
 import { describe, expect, it } from "vitest";
 import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
-import {
-  type Command,
-  NO_PROPERTIES,
-  type OutgoingMessage,
-  SESSION_NEVER_EXPIRES,
-  type Will,
-} from "../../../src/commands/command.js";
+import type { Command } from "../../../src/commands/command.js";
 import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { GrowingIndex } from "../../../src/store/segment-index.js";
 import { TopicTable } from "../../../src/store/topic-table.js";
 import { collect } from "../../support/garbage.js";
 import { Driver, START_MS } from "./driver.js";
+import { name, open, publish, subscribe, willOf } from "./fleet-commands.js";
 
 /** Hash tables are a third empty at this size. */
 const COUNT = 11_000;
-const MESSAGE: OutgoingMessage = {
-  payload: new Uint8Array(32),
-  contentType: "",
-  qos: 1,
-  retain: false,
-  expiresAtMs: 0,
-  properties: NO_PROPERTIES,
-};
 
-function publish(topic: string, more: Partial<OutgoingMessage> = {}, key = ""): Command {
-  const idempotency = key === "" ? null : { key, digest: key.padEnd(64, "0") };
-  const messages = [{ ...MESSAGE, ...more }];
-  return { kind: "publish", topic, messages, autoCreate: true, idempotency, publisher: 0, receipt: null };
-}
-
-function open(n: number, will: Will | null = null): Command {
-  return {
-    kind: "open-session",
-    clientId: `device-${n}`,
-    cleanStart: false,
-    expirySeconds: SESSION_NEVER_EXPIRES,
-    will,
-  };
-}
-
-function subscribe(n: number, filters: readonly string[], share = ""): Command {
-  const terms = {
-    share,
-    qos: 1,
-    noLocal: false,
-    retainAsPublished: false,
-    retainHandling: 0,
-    subscriptionId: 0,
-  } as const;
-  return {
-    kind: "subscribe",
-    session: n + 1,
-    epoch: 1,
-    subscriptions: filters.map((filter) => ({ ...terms, filter })),
-  };
-}
-
-const name = (n: number): string => `fleet/device-${n}/state`;
-const willOf = (n: number): Will => ({
-  ...MESSAGE,
-  topic: name(n),
-  retain: true,
-  expirySeconds: 0,
-  delaySeconds: 0,
-});
 const close = (n: number): Command => ({
   kind: "close-session",
   session: n + 1,

@@ -1,0 +1,190 @@
+/** What a full member refuses and takes, and the sizes that follow from a process's memory. */
+import { describe, expect, it } from "vitest";
+import type { MemberMemory } from "../../../cluster/room.js";
+import { memoryFinding } from "../../../src/cli/examinations.js";
+import type { Command } from "../../../src/commands/command.js";
+import { ALLOWANCES, canHold, IN_FLIGHT_SHARE, memoryFor, memoryLimitOf } from "../../../src/limits.js";
+import { MemoryWatch } from "../../../src/replica/memory-watch.js";
+import { oldSpaceBytes } from "../../../src/runtime/given-memory.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { fatalCodeOf } from "../../support/fatal-code.js";
+import { Driver } from "../state-machine/driver.js";
+import { name, open, publish, subscribe, willOf } from "../state-machine/fleet-commands.js";
+
+const MIB = 2 ** 20;
+const LIMIT = MIB;
+
+function watched() {
+  const driver = new Driver();
+  driver.apply(
+    publish(name(0), { retain: true }),
+    publish("plain", {}, "seen"),
+    open(0),
+    subscribe(0, ["a"]),
+  );
+  driver.apply(subscribe(0, ["jobs"], "workers"), publish("jobs"));
+  const peers = new Map<string, MemberMemory>();
+  const lines: string[] = [];
+  const log = (_: object, text: string): void => void lines.push(text);
+  const logger = { debug: log, info: log, warn: log, error: log, fatal: log };
+  const watch = new MemoryWatch({
+    nodeId: "1",
+    limitBytes: LIMIT,
+    machine: () => driver.machine,
+    peers: () => peers,
+    logger,
+  });
+  /** The refusal's code, or "taken" for a command that stays in flight. */
+  const answerTo = (command: Command): string => {
+    let answer = "taken";
+    watch.admit(command, (result) => {
+      if (result.kind === "failed") answer = result.code;
+    });
+    return answer;
+  };
+  const fillTo = (share: number): void => {
+    const bytes = Math.ceil(share * LIMIT) - driver.machine.size.memoryBytes;
+    watch.clientBytes = () => bytes;
+  };
+  return { driver, peers, lines, watch, answerTo, fillTo };
+}
+
+const passing = (n: number, more = {}): Command => ({ ...open(n), expirySeconds: 0, ...more }) as Command;
+const NEVER = Number.POSITIVE_INFINITY;
+
+describe("a node", () => {
+  it.each<[string, number, Command]>([
+    ["a new topic", 1, publish("new")],
+    ["a topic by name", 1, { kind: "create-topic", topic: "new", retention: {}, ifMissing: false }],
+    ["a first retained message", 1, publish("plain", { retain: true })],
+    ["a larger retained message", 1, publish(name(0), { retain: true, payload: new Uint8Array(1_000) })],
+    ["a kept session", 1, open(1)],
+    ["a further subscription", 1, subscribe(0, ["a", "b"])],
+    ["a will for a new topic", 1, passing(1, { will: willOf(1) })],
+    [
+      "a retained message that is a little larger",
+      1.1,
+      publish(name(0), { retain: true, payload: new Uint8Array(34) }),
+    ],
+    ["an idempotency key", 1.1, publish("plain", {}, "new")],
+    ["a message for a share", 1.1, publish("jobs")],
+    ["a connection", 1.2, passing(1)],
+    ["a will for a topic that exists", 1.2, passing(1, { will: willOf(0) })],
+    ["a device that returns with its will", 1.2, open(0, willOf(0))],
+    ["a publish", NEVER, publish("plain")],
+    ["a repeated idempotency key", NEVER, publish("plain", {}, "seen")],
+    ["a replaced retained message", NEVER, publish(name(0), { retain: true })],
+    ["a cleared retained message", NEVER, publish(name(0), { retain: true, payload: new Uint8Array(0) })],
+    ["a repeated subscription", NEVER, subscribe(0, ["a"])],
+    ["a deleted topic", NEVER, { kind: "delete-topic", topic: "plain" }],
+    ["an ended session", NEVER, { kind: "displace-session", clientId: "device-0", forget: true }],
+  ])("takes %s up to %f times its limit", (_, share, command) => {
+    const { answerTo, fillTo } = watched();
+    fillTo(Math.min(share, 10) - 0.001);
+    expect(answerTo(command)).toBe("taken");
+    fillTo(Math.min(share, 10) + 0.001);
+    expect(answerTo(command)).toBe(share === NEVER ? "taken" : "memory_full");
+  });
+
+  it("takes growth again with the first deletion, and logs each change once", () => {
+    const { driver, lines, answerTo, fillTo } = watched();
+    fillTo(1);
+    expect([answerTo(publish("a")), answerTo(publish("b"))]).toEqual(["memory_full", "memory_full"]);
+    driver.apply({ kind: "delete-topic", topic: "plain" });
+    expect(answerTo(publish("a"))).toBe("taken");
+    fillTo(0.5);
+    answerTo(publish("b"));
+    answerTo(publish("c"));
+    expect(lines).toEqual([expect.stringContaining("the memory is full"), "there is room in memory again"]);
+  });
+
+  it.each([1, 3])("of %i members keeps in flight only its part of the room", (members) => {
+    const { driver, peers, watch, answerTo } = watched();
+    for (let id = 2; id <= members; id += 1) peers.set(String(id), watch.report());
+    const first = watch.admit(
+      publish(name(1), { retain: true, payload: new Uint8Array(10_000) }),
+      () => undefined,
+    );
+    const taken: Command[] = [];
+    for (let n = 2; answerTo(publish(name(n))) === "taken"; n += 1) taken.push(publish(name(n)));
+    expect(answerTo(publish("more"))).toBe("overloaded");
+    expect(answerTo(publish("plain"))).toBe("taken");
+    first?.({ kind: "done" });
+    expect(answerTo(publish("more"))).toBe("taken");
+    driver.apply(...taken);
+    expect((members * driver.machine.size.memoryBytes) / LIMIT).toBeCloseTo(1.03, 1);
+  });
+
+  it("stops publishers before it has to refuse them, until its commands are answered", () => {
+    const { watch, answerTo } = watched();
+    const answer = watch.admit(
+      publish("large", { retain: true, payload: new Uint8Array(0.6 * LIMIT) }),
+      () => undefined,
+    );
+    let drained = 0;
+    watch.onceDrained(() => {
+      drained += 1;
+    });
+    expect([watch.saturated, answerTo(publish("new")), drained]).toEqual([true, "taken", 0]);
+    answer?.({ kind: "done" });
+    expect([watch.saturated, drained]).toEqual([false, 1]);
+  });
+
+  it("refuses for a fuller member and names it, but lets its own clients in", () => {
+    const { peers, watch, answerTo } = watched();
+    peers.set("2", { ...watch.report(), clientBytes: 1.2 * LIMIT });
+    const answers: unknown[] = [];
+    watch.admit(publish("new"), (result) => answers.push(result));
+    expect(answers).toEqual([
+      { kind: "failed", code: "memory_full", detail: expect.stringMatching(/^node 2: /) },
+    ]);
+    expect([answerTo(passing(1)), watch.takesClients]).toEqual(["taken", true]);
+  });
+
+  it("believes a member's state only while it is behind that member", () => {
+    const { driver, peers, watch, answerTo } = watched();
+    peers.set("2", { ...watch.report(), stateBytes: LIMIT, appliedIndex: driver.machine.appliedIndex + 1 });
+    expect(answerTo(publish("new"))).toBe("memory_full");
+    driver.apply({ kind: "tick" });
+    expect(answerTo(publish("new"))).toBe("taken");
+  });
+});
+
+describe("a process's memory", () => {
+  it.each([32, 96, 259, 4_096])("of %i MiB of heap holds all that its limit lets in", (heapMib) => {
+    for (const totalMib of [heapMib, 2 * heapMib, 100 * heapMib]) {
+      const given = { heapBytes: heapMib * MIB, totalBytes: totalMib * MIB };
+      const memoryBytes = (Math.max(...Object.values(ALLOWANCES)) + IN_FLIGHT_SHARE) * memoryLimitOf(given);
+      expect(canHold(given, { memoryBytes, outsideBytes: 0 })).toBe(true);
+    }
+  });
+
+  it("is bounded by the container too, where payloads lie", () => {
+    const [small, large] = [512, 4_096].map((mib) => ({ heapBytes: 1_024 * MIB, totalBytes: mib * MIB }));
+    const payloads = { memoryBytes: 2_001 * MIB, outsideBytes: 2_000 * MIB };
+    expect([canHold(small!, payloads), canHold(large!, payloads)]).toEqual([false, true]);
+    expect(memoryLimitOf(small!)).toBeLessThan(200 * MIB);
+    expect(memoryLimitOf(memoryFor(payloads))).toBeGreaterThan(payloads.memoryBytes);
+    expect(memoryFinding(small!)).toMatchObject({ verdict: "warning", text: expect.stringContaining("512") });
+    expect(memoryFinding(large!).verdict).toBe("good");
+  });
+
+  it.each([
+    ["", 307],
+    ["--max-old-space-size=999 --max_old_space_size=259", 259],
+    ["--max-semi-space-size=16", 259],
+  ])("with the flags %j has an old generation of %i MiB", (flags, mib) => {
+    expect(oldSpaceBytes(307 * MIB, flags)).toBe(mib * MIB);
+  });
+
+  it("that is too small for a state ends the load with the size of all of it", () => {
+    const driver = new Driver();
+    for (let n = 0; n < 5_000; n += 1) driver.apply(publish(name(n), { retain: true }), open(n));
+    driver.checkpoint();
+    const load = (heapBytes: number) => () =>
+      Machine.load(driver.records(), {}, { heapBytes, totalBytes: 1_024 * MIB });
+    expect(fatalCodeOf(load(8 * MIB))).toBe("memory_too_small");
+    expect(load(8 * MIB)).toThrow(`at least ${Math.ceil(driver.machine.size.memoryBytes / MIB)} MiB`);
+    expect(load(memoryFor(driver.machine.size).heapBytes)().stateHash()).toBe(driver.machine.stateHash());
+  });
+});
