@@ -38,6 +38,7 @@ const SILENT_MS = 6_000;
 /** Long enough for the node to end a crowd's subscriptions, and for an election that this would cause. */
 const AFTERMATH_MS = 5_000;
 const RESUME_MS_MAX = 2_000;
+const NO_OUTCOME: Outcome = { text: "", isRight: true };
 
 const STREAMS = /^jangada_connections\{edge="sse"\} (\S+)$/m;
 /** Since the last reading. */
@@ -143,10 +144,11 @@ export async function streams(stage: Stage): Promise<void> {
   const done = await step(stage, { witness }, async () => {
     await devices.stop();
     await delay(AFTERMATH_MS);
-    const after = await metricOf(witness, STREAMS);
-    return { text: `${formatNumber(before)} open, then ${after}`, isRight: before === count && after === 0 };
+    return NO_OUTCOME;
   });
-  report({ ...done, title: "end at once" });
+  const after = await metricOf(witness, STREAMS);
+  const text = `${formatNumber(before)} open, then ${after}`;
+  report({ ...done, title: "end at once", text, isRight: before === count && after === 0 });
 }
 
 /** Kills the leader `count` times. Reports the round in which a follower's client waited longest. */
@@ -156,7 +158,7 @@ export async function kills(stage: Stage): Promise<void> {
   const firstTerm = await termOf(cluster);
   while (rounds.length < count) {
     const [victim, witness] = [await cluster.leader(), await cluster.follower()];
-    rounds.push(await step(stage, { witness, victim }, async () => ({ text: "", isRight: true })));
+    rounds.push(await step(stage, { witness, victim }, async () => NO_OUTCOME));
     await restart(cluster, victim);
   }
   const stallsMs = rounds.map(({ waits }) => waits.longestMs);
