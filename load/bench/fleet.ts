@@ -10,8 +10,8 @@ import type { Row } from "./report.js";
 import { contest, type Measure, type Part, runLoader, type Settings } from "./rounds.js";
 import { leaderOf, startThree } from "./stores/jangada.js";
 
-const WARM_UP_MS = 3_000;
-const DURATION_SECONDS = 5;
+const WARM_UP_MS = 2_000;
+const DURATION_SECONDS = 3;
 const SHARE_MEMBERS = 10;
 const BROADCASTERS = 5;
 
@@ -20,8 +20,8 @@ interface Work {
   readonly clients: number;
   /** Publishes a second. */
   readonly rate: number;
-  /** Only one node and the first peer: a point between the three sizes. */
-  readonly isBrief?: true;
+  /** A load beside the three usual ones: only one node and the first peer run it. */
+  readonly isExtra?: true;
   /** The old build is measured too, where `--old` names one. */
   readonly hasOld?: true;
 }
@@ -81,18 +81,18 @@ function contestantsOf(settings: Settings, shape: Shape, work: Work): Contestant
     return { nodes: servers.map((server) => server[port]) };
   }).map((contestant) => ({ ...contestant, key: "three" as const }));
   const peers = peersOf(shape);
-  return work.isBrief ? [...one, ...peers.slice(0, 1)] : [...one, ...peers, ...three];
+  return work.isExtra ? [...one, ...peers.slice(0, 1)] : [...one, ...peers, ...three];
 }
 
-function running(plan: Plan, seconds: number): Measure<Target> {
+function running(plan: Plan, warmUpMs: number, measureMs: number): Measure<Target> {
   return async ({ nodes, dialect = "jangada" }, { pids }) => {
     const args: FleetArgs = {
       plan,
       nodes,
       dialect,
       pids,
-      warmUpMs: WARM_UP_MS,
-      measureMs: seconds * 1000,
+      warmUpMs,
+      measureMs,
     };
     const report = await runLoader<FleetReport>("fleet", args);
     return { ...report, memory: pids.reduce((sum, pid) => sum + peakResidentMib(pid), 0) };
@@ -109,6 +109,7 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
       processor: "processor",
       memory: "memory",
       entry: "time to get in",
+      entryCpu: "processor for that",
       loadCpu: "load CPU",
     },
     hasAllRatios: true,
@@ -124,7 +125,12 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
         const plan = planOf(shape, work);
         const old = isPage && !work.hasOld ? undefined : settings.old;
         const contestants = contestantsOf({ ...settings, old }, shape, work);
-        const measure = running(plan, given.number("duration", DURATION_SECONDS));
+        const stretch = shape === "pairs" || work.isExtra ? 2 : 1;
+        const measure = running(
+          plan,
+          stretch * WARM_UP_MS,
+          stretch * given.number("duration", DURATION_SECONDS) * 1000,
+        );
         rows.push(...(await contest({ rounds: 1, keys }, { contestants, works: [[nameOf(plan), measure]] })));
       }
       return rows;
@@ -133,14 +139,17 @@ function fleetPart(title: string, shape: Shape, note: string, works: readonly Wo
 }
 
 /** For the results page, above the four tables. */
-export const FLEET_METHOD = `The first four tables have many clients that each send little, on all cores, with one run for each row. The clients
-connect 400 at a time while another publishes; "time to get in" ends when all are connected and subscribed. They then send
-64 bytes at the given rate, all together, on a schedule that does not wait for answers. Measuring begins after ${WARM_UP_MS / 1000} s. Latency runs
-from the moment at which a message is due to its arrival, and includes up to 1 ms of the load's timer. Memory is the peak.
-Three nodes share the machine's cores and disk, and their figures are sums; the clients are spread over them.
-In brackets is Jangada's figure divided by that one: above 1, Jangada needs more. The floor is the least that a broker in
-Node can do with a synced write: it has no sessions, no history and no checks. Proof: every publish is acknowledged, reaches
-exactly the subscribers that it is meant for, once, and no connection is closed.`;
+export const FLEET_METHOD = `The first four tables have many clients that each send little. Each row is one run on all cores, measured after ${WARM_UP_MS / 1000} s
+of load; pairs and the rows with 10,000 clients take twice as long for both.
+
+- The clients connect 400 at a time while another publishes. The time to get in ends when all are connected and subscribed.
+  The load connects no faster than the floor accepts, so the column beside it has the server's own processor time.
+- They then send 64 bytes at the given rate, all together, on a schedule that does not wait for answers. Latency runs from the
+  moment at which a message is due to its arrival, and includes up to 1 ms of the load's timer. Memory is the peak.
+- In brackets is Jangada's figure divided by that one: above 1, Jangada needs more.
+- Three nodes share the machine's cores and disk, and their figures are sums. The clients are spread over them.
+- The floor is the least that a broker in Node can do with a synced write: it has no sessions, no history and no checks.
+- Proof: every publish is acknowledged and reaches exactly the subscribers that it is meant for, once; no connection is closed.`;
 
 export const pairs = fleetPart(
   "Pairs",
@@ -149,7 +158,7 @@ export const pairs = fleetPart(
   [
     { clients: 100, rate: 50, hasOld: true },
     { clients: 2_000, rate: 1_000 },
-    { clients: 18_000, rate: 5_000, isBrief: true },
+    { clients: 18_000, rate: 5_000, isExtra: true },
     { clients: 18_000, rate: 9_000 },
   ],
 );
@@ -161,7 +170,7 @@ export const share = fleetPart(
   [
     { clients: 100, rate: 100 },
     { clients: 2_000, rate: 2_000 },
-    { clients: 10_000, rate: 10_000, isBrief: true },
+    { clients: 10_000, rate: 10_000, isExtra: true },
     { clients: 18_000, rate: 9_000 },
   ],
 );
@@ -184,7 +193,7 @@ export const streams = fleetPart(
   [
     { clients: 100, rate: 100 },
     { clients: 2_000, rate: 1_000 },
-    { clients: 10_000, rate: 2_000, isBrief: true },
+    { clients: 10_000, rate: 2_000, isExtra: true },
     { clients: 18_000, rate: 2_000 },
   ],
 );

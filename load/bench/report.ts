@@ -7,6 +7,8 @@ const unit =
   (value: number): string =>
     `${formatNumber(value)}${name}`;
 
+const formatSeconds = (seconds: number): string => `${seconds.toFixed(2)} s`;
+
 /** Each figure's format, and whether more (1) or less (-1) is better; 0 for a figure that only explains others. */
 const FIGURES = {
   rate: [unit(""), 1],
@@ -17,7 +19,8 @@ const FIGURES = {
   core: [(share: number): string => `${(share * 100).toFixed(2)}%`, -1],
   memory: [unit(" MiB"), -1],
   processor: [(share: number): string => `${formatNumber(share * 100)}%`, -1],
-  entry: [(seconds: number): string => `${seconds.toFixed(2)} s`, -1],
+  entry: [formatSeconds, -1],
+  entryCpu: [formatSeconds, -1],
   serverCpu: [formatPercent, 0],
   loadCpu: [formatPercent, 0],
 } as const;

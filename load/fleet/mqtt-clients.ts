@@ -42,7 +42,7 @@ export class MqttClients implements Clients {
   }
 
   async joinBystander(): Promise<() => void> {
-    const { socket } = await this.#connect(0, { clientId: "bystander", isClean: true });
+    const { socket } = await this.#connect(0, "bystander", undefined, true);
     const template = publishPacket("bystander/state", PAYLOAD, 1);
     let sent = 0;
     return () => socket.write(stamped(template, sent++, BYSTANDER_SEQUENCE));
@@ -62,10 +62,12 @@ export class MqttClients implements Clients {
 
   #connect(
     place: number,
-    options: Pick<MqttOptions, "clientId" | "isClean" | "onPacket">,
+    clientId: string,
+    onPacket?: MqttOptions["onPacket"],
+    isClean = this.#plan.shape !== "pairs",
   ): Promise<MqttSocket> {
-    const isClean = this.#plan.shape !== "pairs";
-    return connectMqtt({ ...nodeAt(this.#nodes, place), isClean, onClose: this.#onClose, ...options });
+    const { host, port, localAddress } = nodeAt(this.#nodes, place);
+    return connectMqtt({ host, port, localAddress, clientId, isClean, onPacket, onClose: this.#onClose });
   }
 
   readonly #onClose = (): void => this.#events.onFailure("a connection was closed");
@@ -75,7 +77,7 @@ export class MqttClients implements Clients {
   };
 
   async #joinPublisher(at: number): Promise<void> {
-    const { socket } = await this.#connect(at, { clientId: `publisher-${at}`, onPacket: this.#onAnswer });
+    const { socket } = await this.#connect(at, `publisher-${at}`, this.#onAnswer);
     const topic = this.#plan.shape === "broadcast" ? "fleet/all" : `fleet/${at}/state`;
     this.#publishers[at] = { socket, template: publishPacket(topic, PAYLOAD, 1) };
   }
@@ -89,7 +91,7 @@ export class MqttClients implements Clients {
       this.#events.onDelivered(at, readSequence(body, payloadAt + SEQUENCE_AT));
     };
     // In a cluster, on another node than the publisher of the same number.
-    const { subscribe } = await this.#connect(at + 1, { clientId: `subscriber-${at}`, onPacket });
+    const { subscribe } = await this.#connect(at + 1, `subscriber-${at}`, onPacket);
     const { shape } = this.#plan;
     await subscribe(
       shape === "pairs" ? `fleet/${at}/#` : shape === "share" ? "$share/all/fleet/#" : "fleet/all",

@@ -29,7 +29,9 @@ export interface FleetArgs extends Timing {
   readonly dialect: DialectName;
 }
 
-export interface FleetReport extends Record<"p50" | "p99" | "processor" | "loadCpu" | "entry", number> {
+type Entry = Record<"entry" | "entryCpu", number>;
+
+export interface FleetReport extends Entry, Record<"p50" | "p99" | "processor" | "loadCpu", number> {
   readonly proof: string;
 }
 
@@ -38,13 +40,19 @@ const BYSTANDER_PERIOD_MS = 100;
 const ENTRY_MS_MAX = 60_000;
 const DRAIN_MS_MAX = 15_000;
 
-/** Resolves with the seconds until all are in. */
-async function enter(clients: Clients): Promise<number> {
+/** Returns a function that gives the share of a core that these processes have used since. */
+function coreMeter(pids: readonly number[]): () => number {
+  const meters = pids.map(threadMeter);
+  return () => meters.reduce((sum, read) => sum + read().core, 0);
+}
+
+/** Resolves with the seconds until all are in, and the servers' processor seconds meanwhile. */
+async function enter(clients: Clients, pids: readonly number[]): Promise<Entry> {
   const publish = await clients.joinBystander();
   publish();
   const timer = setInterval(publish, BYSTANDER_PERIOD_MS);
   await delay(BYSTANDER_PERIOD_MS);
-  const startedAt = performance.now();
+  const [servers, startedAt] = [coreMeter(pids), performance.now()];
   let joined = 0;
   const joining = inParallel(clients.count, JOINING_AT_ONCE, async (client) => {
     await clients.join(client);
@@ -53,7 +61,8 @@ async function enter(clients: Clients): Promise<number> {
   await Promise.race([joining, delay(ENTRY_MS_MAX)]);
   clearInterval(timer);
   if (joined < clients.count) throw new Error(`${joined} clients were in after ${ENTRY_MS_MAX / 1000} s`);
-  return (performance.now() - startedAt) / 1000;
+  const entry = (performance.now() - startedAt) / 1000;
+  return { entry, entryCpu: servers() * entry };
 }
 
 /** Publishes each message as soon as it is due. */
@@ -86,21 +95,21 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
     plan.shape === "streams"
       ? new StreamClients(plan, nodes, dialect, events)
       : new MqttClients(plan, nodes, events);
-  const entry = await enter(clients);
+  const entry = await enter(clients, pids);
   startMs = performance.now();
   publishAll(clients, messages, dueMs);
   await delay(warmUpMs);
-  const meters = [process.pid, ...pids].map(threadMeter);
+  const [servers, load] = [coreMeter(pids), coreMeter([process.pid])];
   await delay(measureMs);
-  const [loadCpu = Number.NaN, ...servers] = meters.map((read) => read().core);
+  const [processor, loadCpu] = [servers(), load()];
   await waitUntil(() => tally.isOver, DRAIN_MS_MAX);
   const [p50, p99] = [latencies.percentile(0.5), latencies.percentile(0.99)];
   return {
     p50,
     p99,
-    processor: servers.reduce((sum, one) => sum + one, 0),
+    processor,
     loadCpu,
-    entry,
+    ...entry,
     proof: tally.proof,
   };
 }

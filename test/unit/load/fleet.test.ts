@@ -48,17 +48,20 @@ it("a stream's numbers are found once, however its text is split", () => {
   }
 });
 
-it.each<Shape>(["pairs", "share", "broadcast", "streams"])(
-  "a small fleet of the shape %s has its proof",
-  async (shape) => {
-    const group = new Group();
-    onTestFinished(() => group.stop());
-    const node = shape === "streams" ? (await group.serve({})).http : (await floor.start(group)).mqtt;
-    const timing = { pids: group.pids, warmUpMs: 20, measureMs: 50 };
-    const args: FleetArgs = { plan: planOf(shape), nodes: [node], dialect: "jangada", ...timing };
-    const report = await withLoader("fleet", undefined, (loader) => loader.ask<FleetReport>("run", args));
-    expect(report.proof).toBe("ok");
-    expect(report.p50).toBeGreaterThan(0);
-  },
-  30_000,
-);
+// The load reads /proc, and connects from loopback addresses that only Linux has.
+if (process.platform === "linux") {
+  it.each<Shape>(["pairs", "share", "broadcast", "streams"])(
+    "a small fleet of the shape %s has its proof",
+    async (shape) => {
+      const group = new Group();
+      onTestFinished(() => group.stop());
+      const node = shape === "streams" ? (await group.serve({})).http : (await floor.start(group)).mqtt;
+      const timing = { pids: group.pids, warmUpMs: 20, measureMs: 50 };
+      const args: FleetArgs = { plan: planOf(shape), nodes: [node], dialect: "jangada", ...timing };
+      const report = await withLoader("fleet", undefined, (loader) => loader.ask<FleetReport>("run", args));
+      expect(report.proof).toBe("ok");
+      expect(report.p50).toBeGreaterThan(0);
+    },
+    30_000,
+  );
+}
