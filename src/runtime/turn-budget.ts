@@ -9,13 +9,16 @@ const TURN_MS = 5;
 
 export class TurnBudget {
   readonly #clock: Clock;
+  readonly #taskMsMin: number;
   #waiting: (() => void)[] = [];
   /** Older than `#waiting`, and reversed: `shift` copies a long array each time. */
   #due: (() => void)[] = [];
   #spentMs = 0;
   #isTurnAsked = false;
 
-  constructor(clock: Clock) {
+  /** A task counts for at least `taskMsMin`, which covers work that it only sets off. */
+  constructor(clock: Clock, taskMsMin = 0) {
+    this.#taskMsMin = taskMsMin;
     this.#clock = clock;
   }
 
@@ -32,7 +35,7 @@ export class TurnBudget {
       if (task === undefined) break;
       const startMs = this.#clock.monotonicMs();
       task();
-      this.#spentMs += this.#clock.monotonicMs() - startMs;
+      this.#spentMs += Math.max(this.#taskMsMin, this.#clock.monotonicMs() - startMs);
     }
     if (this.#isTurnAsked || this.#spentMs === 0) return;
     this.#isTurnAsked = true;

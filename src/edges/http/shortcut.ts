@@ -6,7 +6,8 @@
 import { STATUS_CODES } from "node:http";
 import type { Socket } from "node:net";
 import { limits } from "../../limits.js";
-import type { Clock } from "../../runtime/clock.js";
+import { type Clock, systemClock } from "../../runtime/clock.js";
+import { TurnBudget } from "../../runtime/turn-budget.js";
 import type { RequestHead, WholeResponse } from "./messages.js";
 import { readWholePost } from "./whole-post.js";
 
@@ -22,10 +23,15 @@ type ChunkListener = (chunk: Buffer) => void;
 
 const KEPT = `Connection: keep-alive\r\nKeep-Alive: timeout=${limits.httpKeepAliveMs / 1_000}\r\n`;
 
+/** What Node spends on closing a connection with an open event stream, most of it in later callbacks. */
+const CLOSING_MS = 0.1;
+
 export class Shortcuts {
   readonly #options: ShortcutOptions;
   /** Connections with a publish that was taken and is not answered yet. */
   readonly #answering = new Set<Socket>();
+  /** Thousands of streams that end at once would otherwise hold up heartbeats for a second. */
+  readonly #departures = new TurnBudget(systemClock, CLOSING_MS);
   #date = { second: 0, line: "" };
 
   constructor(options: ShortcutOptions) {
@@ -53,7 +59,9 @@ export class Shortcuts {
       parse(chunk);
     };
     socket.on("data", read).off("data", parse);
-    endAfterPause(socket, () => socket.listeners("data").some((one) => one === read || one === parse));
+    endAfterPause(socket, this.#departures, () =>
+      socket.listeners("data").some((one) => one === read || one === parse),
+    );
   }
 
   #take(request: RequestHead, body: Buffer): boolean {
@@ -87,14 +95,14 @@ export class Shortcuts {
  * Node's server pauses a client that leaves its answers unread, and drops these answers when the input ends. A socket with a listener for
  * `data` reports that end even during the pause, so the report waits. After an upgrade (`isHttp` is false) the server must not hear of it.
  */
-function endAfterPause(socket: Socket, isHttp: () => boolean): void {
+function endAfterPause(socket: Socket, departures: TurnBudget, isHttp: () => boolean): void {
   const tellServer = socket.listeners("end").at(-1) as () => void;
   const ended = (): void => {
     if (socket.destroyed || !isHttp()) return;
     if (socket.isPaused()) socket.once("resume", () => setImmediate(ended));
     else tellServer();
   };
-  socket.off("end", tellServer).on("end", ended);
+  socket.off("end", tellServer).on("end", () => departures.run(ended));
 }
 
 type Send = (socket: Socket, head: string, body: string, isLast: boolean) => void;

@@ -47,3 +47,13 @@ it("does not let a latecomer pass", () => {
   expect(done).toEqual(["long", "first", "second", "third"]);
   expect(clock.hasSoon).toBe(false);
 });
+
+it("counts a task for its least time, however quickly it returns", () => {
+  const clock = new ManualClock();
+  const budget = new TurnBudget(clock, 1);
+  const done: number[] = [];
+  for (let nth = 0; nth < 12; nth += 1) budget.run(() => done.push(nth));
+  expect(done).toHaveLength(5);
+  clock.turn();
+  expect(done).toHaveLength(10);
+});
