@@ -109,6 +109,11 @@ export interface Broker {
 
   /** False while the node has no memory for another event stream, or a filter that is not replicated. */
   readonly takesClients: boolean;
+  /**
+   * Counts a reader's list of so many retained messages against the node's memory, until the returned function is called. `null`
+   * when there is no room for it.
+   */
+  holdList(length: number): (() => void) | null;
 
   topic(name: string): TopicView | undefined;
   /** Topics whose name starts with `prefix`, ordered by name, after the name `after`, `limit` at most. */

@@ -3,7 +3,7 @@ import type { Core, CoreParts } from "./core.js";
 import type { Edge } from "./edges/edge.js";
 import type { TlsService } from "./edges/listen/tls-service.js";
 import type { SocketBudget } from "./edges/socket-budget.js";
-import { CLIENT_COSTS, limits } from "./limits.js";
+import { clientBytesOf, limits } from "./limits.js";
 import { nodeCeiling, stateCeilings } from "./overview/ceilings.js";
 import { registerLagGauge } from "./overview/lag-gauge.js";
 import { Meters, STEP_MS } from "./overview/meters.js";
@@ -56,12 +56,12 @@ export function startMonitoring(
 
 /** On a node with a certificate every socket counts as one with TLS. */
 function clientBytes({ sockets, usage, tls }: Front): number {
-  const { socket, tlsSocket, client, filter } = CLIENT_COSTS;
-  return (
-    sockets.open * (tls === null ? socket : tlsSocket) +
-    usage.connections * client +
-    usage.subscriptions * filter
-  );
+  return clientBytesOf({
+    sockets: sockets.open,
+    tlsSockets: tls === null ? 0 : sockets.open,
+    clients: usage.connections,
+    filters: usage.subscriptions,
+  });
 }
 
 /**

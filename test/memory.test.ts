@@ -1,10 +1,14 @@
 /** A real node with a small heap, on both edges: from the first refusal, over a kill, to deleting. `load/memory.ts` does it at full size. */
+import { connect } from "node:net";
+import { generate } from "mqtt-packet";
 import { expect, it, onTestFinished } from "vitest";
 import { ClusterNode } from "../load/lib/cluster-node.js";
 import { askOnce } from "../load/lib/http-client.js";
 import { removeDirectory, temporaryDirectory } from "../load/lib/support.js";
 import { LoopbackTerrain } from "../load/lib/terrain.js";
 import { connectTo, Fleet, PREFIX, QUOTA_EXCEEDED, reasonOf } from "../load/memory/fleet.js";
+
+const PATIENCE = { timeout: 20_000 };
 
 it("refuses what grows with a reason, starts again on all that it took, and is freed by deleting", async () => {
   const directory = temporaryDirectory("memory");
@@ -37,10 +41,26 @@ it("refuses what grows with a reason, starts again on all that it took, and is f
   expect(outcome).toBe("closed");
   await old.endAsync(true);
 
+  // A reader that takes no retained messages makes the node keep their list.
+  const clientBytes = async () => Number(/holder="clients"} (\d+)/.exec(await get("/metrics"))?.[1]);
+  const reader = connect(node.mqtt).on("error", () => undefined);
+  const limited = {
+    cmd: "connect",
+    clientId: "",
+    protocolVersion: 5,
+    properties: { receiveMaximum: 1 },
+  } as const;
+  const subscriptions = [{ topic: "#", qos: 1 as const }];
+  reader.write(generate(limited));
+  reader.write(generate({ cmd: "subscribe", messageId: 1, subscriptions }, { protocolVersion: 5 }));
+  await expect.poll(clientBytes, PATIENCE).toBeGreaterThan(20 * fleet.acknowledged.size);
+  reader.destroy();
+  await expect.poll(clientBytes, PATIENCE).toBeLessThan(20 * fleet.acknowledged.size);
+
   // Filters use up the allowance for clients.
   const client = await connectTo(node);
   onTestFinished(() => client.endAsync(true));
-  await client.subscribeAsync(Array.from({ length: 2_000 }, (_, at) => `filter/${at}`));
+  await client.subscribeAsync(Array.from({ length: 5_000 }, (_, at) => `filter/${at}`));
   await expect(client.subscribeAsync("more")).rejects.toThrow("Quota exceeded");
   expect(await reasonOf(connectTo(node))).toBe(QUOTA_EXCEEDED);
   expect(await get("/stream?topic=a")).toContain('"memory_full"');

@@ -3,6 +3,7 @@
  * up when its turn comes, so that a slow client holds no payloads, and a deleted message does not come back.
  */
 import type { Broker } from "../broker.js";
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../errors.js";
 import { limits } from "../limits.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import { isWildcard } from "../topic-names/topic-name.js";
@@ -13,6 +14,7 @@ interface Matched {
   readonly topics: readonly string[];
   /** The head at that time; messages retained later are delivered live. */
   readonly asOf: number;
+  readonly release: () => void;
 }
 
 export class RetainedQueue {
@@ -29,11 +31,13 @@ export class RetainedQueue {
     return this.#waiting.length === 0;
   }
 
-  /** Adds the retained messages that match `filters` now; those above position `asOf` come live. */
+  /** Adds the retained messages that match `filters` now; those above position `asOf` come live. Throws `memory_full`. */
   add(filters: readonly Filter[], asOf: number): void {
     const topics = this.#matching(filters);
     if (topics.length === 0) return;
-    this.#waiting.push({ topics, asOf });
+    const release = this.#broker.holdList(topics.length);
+    if (release === null) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
+    this.#waiting.push({ topics, asOf, release });
     const total = this.#waiting.reduce((sum, matched) => sum + matched.topics.length, 0);
     // Bounds the queue of a client that keeps subscribing without reading: one entry a topic.
     if (total > limits.retainedMessagesMax) this.#merge(asOf);
@@ -60,6 +64,7 @@ export class RetainedQueue {
   }
 
   clear(): void {
+    for (const { release } of this.#waiting) release();
     this.#waiting = [];
     this.#at = 0;
   }
@@ -76,7 +81,7 @@ export class RetainedQueue {
   #step(matched: Matched): void {
     this.#at += 1;
     if (this.#at < matched.topics.length) return;
-    this.#waiting.shift();
+    this.#waiting.shift()?.release();
     this.#at = 0;
   }
 
@@ -89,7 +94,9 @@ export class RetainedQueue {
     for (const [index, matched] of this.#waiting.entries()) {
       for (const topic of index === 0 ? matched.topics.slice(this.#at) : matched.topics) topics.add(topic);
     }
-    this.#waiting = [{ topics: [...topics], asOf }];
-    this.#at = 0;
+    this.clear();
+    // The merged list is no longer than those that it replaces.
+    const release = this.#broker.holdList(topics.size) ?? (() => undefined);
+    this.#waiting = [{ topics: [...topics], asOf, release }];
   }
 }

@@ -41,13 +41,26 @@ export const ALLOWANCES = Object.freeze({ lasting: 1, passing: 1.1, connection: 
 /** A further part of the limit for commands that are not applied yet. */
 export const IN_FLIGHT_SHARE = 0.05;
 
-/** What a client takes on the node that serves it. A TLS socket's memory is outside the heap, and is weighted by `TOTAL_SHARE`. */
-export const CLIENT_COSTS = Object.freeze({
-  socket: 3 * KIB,
-  tlsSocket: 24 * KIB,
-  client: 5 * KIB,
-  filter: 1 * KIB,
+/** The measured heap of a node's own clients. */
+const CLIENT_COSTS = Object.freeze({
+  /** An MQTT connection or an event stream; its delivery, if it has a filter; each filter. */
+  client: 3.5 * KIB,
+  delivery: 4 * KIB,
+  filter: 300,
+  /** Mostly an HTTP connection. */
+  otherSocket: 6 * KIB,
+  /** 3 KiB of heap, and 20 outside it, which count by `TOTAL_SHARE`. */
+  tls: 11 * KIB,
 });
+
+export function clientBytesOf(
+  counts: Readonly<Record<"sockets" | "tlsSockets" | "clients" | "filters", number>>,
+): number {
+  const { sockets, tlsSockets, clients, filters } = counts;
+  const { client, delivery, filter, otherSocket, tls } = CLIENT_COSTS;
+  const ofClients = clients * client + Math.min(clients, filters) * delivery + filters * filter;
+  return ofClients + Math.max(0, sockets - clients) * otherSocket + tlsSockets * tls;
+}
 
 /** The bytes of state and clients at which a node is full. */
 export function memoryLimitOf({ heapBytes, totalBytes }: GivenMemory): number {

@@ -33,7 +33,7 @@ export interface LocalBrokerOptions {
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
   readonly submitter: Pick<Submitter, "submit" | "saturated" | "onceDrained">;
   /** Without it nothing is refused for lack of memory. */
-  readonly memory?: Pick<MemoryWatch, "admit" | "takesClients" | "saturated" | "onceDrained">;
+  readonly memory?: Pick<MemoryWatch, "admit" | "takesClients" | "holdList" | "saturated" | "onceDrained">;
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly presence: Pick<Presence, "otherNode">;
   /** Throws while the stream has no identity yet; readiness keeps the edges away until then. */
@@ -68,6 +68,11 @@ export class LocalBroker implements Broker {
 
   get takesClients(): boolean {
     return this.#options.memory?.takesClients ?? true;
+  }
+
+  holdList(length: number): (() => void) | null {
+    const { memory } = this.#options;
+    return memory === undefined ? () => undefined : memory.holdList(length);
   }
 
   get saturated(): boolean {

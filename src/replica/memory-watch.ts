@@ -23,6 +23,10 @@ export interface MemoryWatchOptions {
 
 /** The log tells of room again below this part of the limit, so that a node at its limit does not fill it. */
 const CALM_SHARE = 0.95;
+/** A retained message in the list of a reader that has not got it yet. */
+const LISTED_BYTES = 20;
+/** A device that is connected gets its own few retained messages even on a full node. */
+const SHORT_LIST = 100;
 
 export class MemoryWatch {
   /** The memory of this node's clients; set when the edges exist. */
@@ -30,6 +34,7 @@ export class MemoryWatch {
   readonly #options: MemoryWatchOptions;
   /** The growth of commands that are submitted and not answered. */
   #bookedBytes = 0;
+  #listBytes = 0;
   #saturation: { readonly endsAtBytes: number; readonly listeners: (() => void)[] } | null = null;
   #hasWarned = false;
 
@@ -41,7 +46,12 @@ export class MemoryWatch {
   report(): MemberMemory {
     const { limitBytes, machine } = this.#options;
     const { size, appliedIndex } = machine();
-    return { limitBytes, stateBytes: size.memoryBytes, clientBytes: this.clientBytes(), appliedIndex };
+    return {
+      limitBytes,
+      stateBytes: size.memoryBytes,
+      clientBytes: this.clientBytes() + this.#listBytes,
+      appliedIndex,
+    };
   }
 
   /** This node first, then the members that have reported. */
@@ -59,7 +69,19 @@ export class MemoryWatch {
   /** Whether this node takes another connection, stream or filter. */
   get takesClients(): boolean {
     const { limitBytes, machine } = this.#options;
-    return machine().size.memoryBytes + this.clientBytes() < ALLOWANCES.connection * limitBytes;
+    return (
+      machine().size.memoryBytes + this.clientBytes() + this.#listBytes < ALLOWANCES.connection * limitBytes
+    );
+  }
+
+  /** See `Broker.holdList`. */
+  holdList(length: number): (() => void) | null {
+    if (length > SHORT_LIST && !this.takesClients) return null;
+    const bytes = LISTED_BYTES * length;
+    this.#listBytes += bytes;
+    return () => {
+      this.#listBytes -= bytes;
+    };
   }
 
   /** Commands in flight may take half of the room that is left: edges stop reading from publishers, instead of meeting `overloaded`. */

@@ -2,7 +2,7 @@
  * A connected client, from CONNACK to the end of its connection: dispatches each packet and owns the parts that serve the client. State that
  * outlives the connection is in the replicated session.
  */
-import { JangadaError } from "../../errors.js";
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../errors.js";
 import type { Backlog } from "../../overview/lags.js";
 import type { Meter } from "../../overview/meters.js";
 import { hasRates } from "../../security/usage.js";
@@ -375,8 +375,9 @@ export class Client implements PacketHandler, ConnectedClient, Watched {
       packetBytesMax,
       topicAliasMax,
       onFailed: (error) => {
-        context.logger.error({ clientId, err: error }, "a subscription failed");
-        connection.refuse(error instanceof JangadaError ? error.code : "internal", "its subscription failed");
+        const code = error instanceof JangadaError ? error.code : "internal";
+        if (code !== "memory_full") context.logger.error({ clientId, err: error }, "a subscription failed");
+        connection.refuse(code, code === "memory_full" ? NO_MEMORY_FOR_CLIENTS : "its subscription failed");
       },
     });
   }

@@ -130,6 +130,16 @@ describe("a node", () => {
     expect([watch.saturated, drained]).toEqual([false, 1]);
   });
 
+  it("counts the lists of its readers, and refuses a long one without room", () => {
+    const { watch, fillTo } = watched();
+    fillTo(1.19);
+    const release = watch.holdList(10_000);
+    expect([watch.takesClients, watch.holdList(10_000)]).toEqual([false, null]);
+    expect(watch.holdList(10)).not.toBeNull();
+    release?.();
+    expect(watch.takesClients).toBe(true);
+  });
+
   it("refuses for a fuller member and names it, but lets its own clients in", () => {
     const { peers, watch, answerTo } = watched();
     peers.set("2", { ...watch.report(), clientBytes: 1.2 * LIMIT });

@@ -173,6 +173,7 @@ export class Delivery implements Pump, LiveOwner {
     if (this.#isRunning) this.exchanges.reporter.close();
     this.#isRunning = false;
     this.#live.close();
+    this.#retained?.releasePlan();
     this.#outbox.close();
     return { sentThrough: this.#live.sentThrough };
   }

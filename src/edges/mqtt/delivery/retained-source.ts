@@ -2,6 +2,7 @@
  * The retained messages that a client asked for (MQTT-3.3.1-9): one pass for each SUBSCRIBE, oldest message first. A pass looks each message up
  * just before it goes, so a slow client holds no payloads, and a message that was deleted or replaced does not come back.
  */
+import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../errors.js";
 import { clientNumberOf, type StoredMessage } from "../../../state-machine/effects.js";
 import type { RetainedPass } from "../../../state-machine/session-view.js";
 import { isWildcard } from "../../../topic-names/topic-name.js";
@@ -44,6 +45,8 @@ export class RetainedSource {
   #newestSource = 0;
   /** The source continues in a later turn. */
   #isScheduled = false;
+  /** Gives back the memory of the first pass's plan; no other pass has one. */
+  #release: (() => void) | null = null;
 
   constructor(options: DeliveryOptions, sender: Sender, live: LiveSource, delivery: Pump) {
     this.#options = options;
@@ -106,6 +109,12 @@ export class RetainedSource {
     }
   }
 
+  /** The pass is over, or the connection. */
+  releasePlan(): void {
+    this.#release?.();
+    this.#release = null;
+  }
+
   #offerNext(pass: Pass, plan: PassPlan, asOfMax: number): boolean {
     const { progress, asOf } = pass;
     const position = plan.positionAt(pass.next);
@@ -133,6 +142,7 @@ export class RetainedSource {
   }
 
   #finish(pass: Pass): void {
+    this.releasePlan();
     pass.cursor = pass.asOf;
     // Unlike `shift`, this frees the spare capacity.
     this.#passes = this.#passes.slice(1);
@@ -146,7 +156,15 @@ export class RetainedSource {
     this.#options.context.turnBudget.run(() => {
       this.#isScheduled = false;
       if (!this.#sender.outbox.isOpen) return;
-      pass.plan = this.#planOf(pass);
+      const plan = this.#planOf(pass);
+      this.#release = this.#options.context.broker.holdList(plan.size);
+      if (this.#release === null) {
+        // Keeps `pump` from making the plan again while the connection closes.
+        this.#isScheduled = true;
+        this.#options.onFailed(new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS));
+        return;
+      }
+      pass.plan = plan;
       if (!isAtOnce) this.#delivery.pump();
     });
     isAtOnce = false;
