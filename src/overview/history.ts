@@ -1,6 +1,7 @@
 /** An hour of this node's rates and latencies, from the differences of its metrics. */
 import type { Clock } from "../runtime/clock.js";
-import { LATENCY_BUCKETS, type Metrics } from "../runtime/metrics.js";
+import { LATENCY_BUCKETS } from "../runtime/latencies.js";
+import type { Metrics } from "../runtime/metrics.js";
 import { type Meters, rounded, STEP_MS } from "./meters.js";
 import type { Point } from "./report.js";
 

@@ -2,8 +2,9 @@
  * Port and prom-client implementation of the numbers in GET /metrics. A name is `jangada_` + subject + unit, with `_total` for counters.
  */
 import { createHistogram, performance } from "node:perf_hooks";
-import { Counter, collectDefaultMetrics, Gauge, Histogram, Registry } from "prom-client";
+import { Counter, collectDefaultMetrics, Gauge, Registry } from "prom-client";
 import { systemClock, TIMER_MS_MAX } from "./clock.js";
+import { Latencies } from "./latencies.js";
 import { watchLoopDelay } from "./loop-delay.js";
 
 /** One bound counter. */
@@ -64,10 +65,6 @@ export interface Metrics {
   expose(): Promise<{ readonly text: string; readonly contentType: string }>;
 }
 
-export const LATENCY_BUCKETS = [
-  0.0002, 0.0005, 0.001, 0.002, 0.005, 0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10,
-];
-
 let ofProcess: Registry | undefined;
 
 /** Made once: prom-client starts a timer and an observer of the garbage collector for them, and cannot stop either. */
@@ -116,8 +113,12 @@ export function createMetrics(): Metrics {
   const registers = [registry];
   const counter = (name: string, help: string, labelNames: string[] = []): Counter =>
     new Counter({ name: `jangada_${name}_total`, help, labelNames, registers });
-  const timing = (name: string, help: string): Histogram =>
-    new Histogram({ name: `jangada_${name}_seconds`, help, buckets: LATENCY_BUCKETS, registers });
+  const timings: Latencies[] = [];
+  const timing = (name: string, help: string): Timing => {
+    const latencies = new Latencies(`jangada_${name}_seconds`, help);
+    timings.push(latencies);
+    return latencies;
+  };
   const readers = readersOf(registers);
   const sums = (name: string, help: string): ((edge: EdgeName) => Count) =>
     sumsOf(readers.totals, name, help);
@@ -156,11 +157,22 @@ export function createMetrics(): Metrics {
       "How often this node's wall clock was set, by more than a second",
     ),
     ...readers,
+    ...outputsOf(registry, timings),
+  };
+}
+
+function outputsOf(registry: Registry, timings: readonly Latencies[]): Pick<Metrics, "values" | "expose"> {
+  return {
     async values(name) {
+      const timing = timings.find((it) => it.name === `jangada_${name}`);
+      if (timing !== undefined) return timing.values();
       const metric = await registry.getSingleMetric(`jangada_${name}`)?.get();
       return metric?.values.map(({ value }) => value) ?? [];
     },
-    expose: async () => ({ text: await registry.metrics(), contentType: registry.contentType }),
+    async expose() {
+      const parts = [await registry.metrics(), ...timings.map((timing) => timing.text())];
+      return { text: parts.join("\n"), contentType: registry.contentType };
+    },
   };
 }
 

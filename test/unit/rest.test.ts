@@ -63,4 +63,10 @@ test("the loop's delay counts idle time as punctual, and each stall of a busy lo
   expect([delays, clock.nextTimerMs]).toEqual([[510, 300], 10]);
   clock.advance(5_000);
   expect(clock.nextTimerMs).toBe(1_000);
+  // A fifth of the time is work.
+  for (let step = 0; step < 100; step += 1) {
+    activeMs += 10;
+    clock.advance(50);
+  }
+  expect(clock.nextTimerMs).toBe(50);
 });
