@@ -44,6 +44,9 @@ const SHARED_CODES: readonly ClusterErrorCode[] = [
 const WAITING_MAX = 10_000;
 const NOTHING: CallAnswer = { params: {}, bytes: new Uint8Array(0) };
 
+/** Call numbers start at a random value below this. */
+export const FIRST_CALL_MAX = 2 ** 40;
+
 export class Calls {
   readonly #options: CallsOptions;
   readonly #handlers = new Map<string, CallHandler>();

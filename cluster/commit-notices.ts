@@ -2,9 +2,8 @@
  * After each commit the engine sends every member a notice: an append without entries. Under steady publishing the next append
  * carries the same commit index a moment later, so the notice waits for it and is dropped. To Raft this is a delayed or lost message.
  */
-import type { NodeId, PeerMessage } from "./base/types.js";
+import { MSG_APPEND, type NodeId, type PeerMessage } from "./base/types.js";
 
-const MSG_APPEND = 3;
 const WAIT_MS = 1;
 /** Each wait in vain doubles the notices that leave at once, up to this many: sparse traffic has under 1% of them delayed. */
 const PROMPT_MAX = 128;

@@ -5,10 +5,11 @@ import { ClusterError } from "./base/errors.js";
 import type { LogIndex, MembershipChange, NodeId, PeerMessage } from "./base/types.js";
 import { WarningGate } from "./base/warning-gate.js";
 import { Behaviours } from "./behaviours.js";
-import { Calls } from "./calls.js";
+import { Calls, FIRST_CALL_MAX } from "./calls.js";
 import { CatchUps } from "./catch-ups.js";
 import { CommitNotices } from "./commit-notices.js";
 import { ForwardedProposals } from "./forwarded-proposals.js";
+import { Heartbeats } from "./heartbeats.js";
 import { MemberChanges } from "./member-changes.js";
 import { type MemberReport, MemberReports } from "./member-reports.js";
 import { isTooEarly, Membership } from "./membership.js";
@@ -26,9 +27,6 @@ import type { PeerIdentity } from "./transport/handshake.js";
 import type { PeerFrame, PeerView } from "./transport/transport.js";
 import { WallClocks } from "./wall-clocks.js";
 
-/** Call numbers start at a random value below this. */
-const FIRST_CALL_MAX = 2 ** 40;
-
 export class RaftNode {
   /** `RaftCore.propose`, bound to this node's core. */
   readonly propose: (payload: Uint8Array) => boolean;
@@ -45,6 +43,7 @@ export class RaftNode {
   readonly #changes: MemberChanges;
   readonly #proposals: ForwardedProposals;
   readonly #notices: CommitNotices;
+  readonly #heartbeats = new Heartbeats();
   readonly #reports: MemberReports;
   readonly #sender: SnapshotSender;
   readonly #receiver: SnapshotReceiver;
@@ -314,7 +313,8 @@ export class RaftNode {
       this.#sender.offered(message.to, message.snapshot.index);
     }
     if (isTooEarly(message, this.#membership, snapshots.latest()?.meta.index ?? 0)) return;
-    if (this.room.maySend(message)) transport.send(message.to, { kind: "raft", group, message });
+    if (this.#heartbeats.isNeeded(message) && this.room.maySend(message))
+      transport.send(message.to, { kind: "raft", group, message });
   }
 
   #receive(from: NodeId, frame: PeerFrame): void {
@@ -335,9 +335,9 @@ export class RaftNode {
 
   /** The offer of a snapshot waits until its bytes are here; everything else is stepped as it comes. */
   #step(message: PeerMessage): void {
-    const { snapshot } = message;
-    if (snapshot === null) this.#core.receive(message);
-    else if (snapshot.index <= this.#core.status().commit) this.#loop?.offer(message);
+    this.#heartbeats.received(message);
+    if (message.snapshot === null) this.#core.receive(message);
+    else if (message.snapshot.index <= this.#core.status().commit) this.#loop?.offer(message);
     else this.#receiver.offered(message);
   }
 

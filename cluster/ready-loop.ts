@@ -11,6 +11,8 @@ import {
   type HardState,
   type LogIndex,
   type MembershipChange,
+  MSG_APPEND,
+  MSG_HEARTBEAT,
   type NodeId,
   type PeerMessage,
 } from "./base/types.js";
@@ -59,9 +61,6 @@ export interface ReadyLoopOptions {
   readonly crashPoint: (point: CrashPoint) => void;
 }
 
-/** etcd's numbers of the messages that may leave before the leader's own write (engine rule 6): MsgApp, MsgHeartbeat. */
-const MSG_APPEND = 3;
-const MSG_HEARTBEAT = 8;
 const NO_COMMAND = new Uint8Array(0);
 
 export class ReadyLoop {

@@ -103,6 +103,9 @@ export interface MembershipChange {
  * on proposals, reads and transfers.
  */
 export const PEER_MESSAGE_KINDS: ReadonlySet<number> = new Set([3, 4, 5, 6, 7, 8, 9, 14, 17, 18]);
+export const MSG_APPEND = 3;
+export const MSG_APPEND_RESPONSE = 4;
+export const MSG_HEARTBEAT = 8;
 
 /**
  * A message of the Raft protocol on its way to a peer, as the core gave it. `kind` is the core's own number (etcd's MessageType), one

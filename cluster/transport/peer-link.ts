@@ -35,6 +35,8 @@ const WRITE_BYTES = 1024 * 1024;
 /** Failed attempts before the one warning: some hundred milliseconds, more than a restarting peer needs to listen. */
 const FAILURES_TOLD = 6;
 
+/** A lane without data is pinged after so many times `pingMs`. The control lane alone keeps the peer known as alive. */
+const IDLE_PINGS = 5;
 const PING = encodeLinkFrame(WireKind.Ping, new Uint8Array(0));
 
 export interface PeerLinkOptions {
@@ -82,7 +84,9 @@ export class PeerLink {
   #attemptMs = 0;
   #upMs = 0;
   #heardMs = 0;
-  #pingMs = 0;
+  #wroteMs = 0;
+  /** Not the control lane, and no data have left since the last pong. */
+  #isIdle = false;
   #cancelRetry: (() => void) | null = null;
   #onClosed: (() => void) | null = null;
   #isClosed = false;
@@ -107,15 +111,16 @@ export class PeerLink {
     if (connection === null) return;
     const { timings, nowMs } = this.#options;
     const now = nowMs();
+    const idleMs = this.#isIdle ? (IDLE_PINGS - 1) * timings.pingMs : 0;
     if (!this.#isConnected) {
       if (now - this.#attemptMs >= timings.connectMs) connection.fail(new Error("no connection in time"));
-    } else if (now - this.#heardMs >= timings.silenceMs) {
+    } else if (now - this.#heardMs >= timings.silenceMs + idleMs) {
       connection.fail(new Error("nothing was heard in time"));
     } else if (!this.#isUp && now - this.#attemptMs >= timings.connectMs + timings.handshakeMs) {
       connection.fail(new Error("the handshake did not end in time"));
-    } else if (this.#isUp && now - this.#pingMs >= timings.pingMs && connection.isIdle) {
+    } else if (this.#isUp && now - this.#wroteMs >= timings.pingMs + idleMs && connection.isIdle) {
       // Behind data a ping would only arrive late; data are answered by pongs too.
-      this.#pingMs = now;
+      this.#wroteMs = now;
       connection.write(PING);
     }
   }
@@ -176,6 +181,7 @@ export class PeerLink {
 
   #heard(): void {
     this.#heardMs = this.#options.nowMs();
+    this.#isIdle = this.#isUp && this.#options.lane !== "control";
     if (this.#isUp) this.#options.onHeard();
   }
 
@@ -241,6 +247,7 @@ export class PeerLink {
     this.#acceptor = null;
     this.#isConnected = false;
     this.#isUp = false;
+    this.#isIdle = false;
     this.#awaitsDrain = false;
     if (this.#isClosed) this.#onClosed?.();
     else {
@@ -296,6 +303,10 @@ export class PeerLink {
 
   #flush(): void {
     while (this.#isUp && !this.#awaitsDrain && !this.#queue.isEmpty) {
+      this.#wroteMs = this.#options.nowMs();
+      // The silence of an idle lane counts from its first data.
+      if (this.#isIdle) this.#heardMs = this.#wroteMs;
+      this.#isIdle = false;
       this.#awaitsDrain = this.#connection?.write(...this.#queue.take(WRITE_BYTES)) === false;
     }
     if (this.#queue.isEmpty) this.#fullIsTold = false;

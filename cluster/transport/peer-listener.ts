@@ -147,6 +147,7 @@ class AcceptedConnection {
   readonly #acceptedMs: number;
   /** Bytes arrived since the last pong. */
   #owesPong = false;
+  #pongMs = 0;
 
   constructor(socket: PeerSocket, options: PeerListenerOptions, events: AcceptedEvents) {
     this.#options = options;
@@ -186,7 +187,7 @@ class AcceptedConnection {
     if (this.#peer === null) {
       if (now - this.#acceptedMs >= timings.handshakeMs) this.close("it proved nothing in time");
     } else if (now - this.#heardMs >= timings.acceptedSilenceMs) this.close("nothing was heard in time");
-    else if (this.#owesPong) this.#pong();
+    else if (this.#owesPong && now - this.#pongMs >= timings.pingMs) this.#pong();
   }
 
   #heard(): void {
@@ -203,6 +204,7 @@ class AcceptedConnection {
 
   /** Answers at once to a ping and, by `tick`, to data: a ping may be stuck behind a lot of them. */
   #pong(): void {
+    this.#pongMs = this.#options.nowMs();
     this.#owesPong = false;
     if (this.#connection?.isIdle) this.#connection.write(PONG);
   }
