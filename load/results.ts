@@ -38,15 +38,20 @@ first figure of a work's first row by that of this row. The spread is (largest -
 first figure. The proof is that of the worst round.`;
 
 /** A part that fails as a whole says so in its table, and the others go on. */
-async function measure(name: PartName, settings: Settings): Promise<Pick<Kept, "rows" | "method">> {
-  const { rounds, seconds, given } = settings;
+async function measure(
+  name: PartName,
+  settings: Omit<Settings, "rounds">,
+): Promise<Pick<Kept, "rows" | "method">> {
+  const { seconds, given } = settings;
+  // A verdict on new over old rests on the spread, which a third round makes surer.
+  const rounds = given.number("rounds", BESIDE_OLD.includes(name) ? 3 : 2);
   const { duration } = PARTS[name];
   const method =
     duration === undefined
       ? `medians of ${rounds} x ${seconds} s`
       : `one run of ${given.number("duration", duration)} s`;
   const old = BESIDE_OLD.includes(name) ? settings.old : undefined;
-  const rows = await runPart(name, { ...settings, old }).catch((error: Error): Row[] => {
+  const rows = await runPart(name, { ...settings, rounds, old }).catch((error: Error): Row[] => {
     console.error(`${name}: ${error.message}`);
     return [{ work: "all", name: OURS, samples: [], failure: `FAILED: ${error.message.split("\n")[0]}` }];
   });
@@ -103,8 +108,13 @@ function writePages(root: string, kept: ReadonlyMap<PartName, Kept>, commit: str
 
 runMain(async () => {
   const given = new Options(["only", "rounds", "seconds", "duration", "clients", "old", "out"]);
-  const [rounds, seconds] = [given.number("rounds", 3), given.number("seconds", 2)];
-  const settings: Settings = { rounds, seconds, old: given.oldProgram(), keys: [], given, isPage: true };
+  const settings = {
+    seconds: given.number("seconds", 2),
+    old: given.oldProgram(),
+    keys: [],
+    given,
+    isPage: true,
+  };
   const [root, commit] = [resolve(given.text("out", repositoryRoot())), describeCommit()];
   const machine = createHash("sha256").update(describeMachine()).digest("hex").slice(0, 6);
   const fileOf = (name: PartName): string =>

@@ -4,7 +4,7 @@
  */
 import { createInterface } from "node:readline";
 import { Child } from "./children.js";
-import { builtFile, findProgram } from "./paths.js";
+import { builtFile } from "./paths.js";
 
 interface Answer {
   readonly id: number;
@@ -30,15 +30,6 @@ export class Loader {
   static async start(name: string, cpu?: number): Promise<Loader> {
     const file = builtFile("load", "loaders", `${name}.js`);
     return new Loader(await Child.start(process.execPath, [file], { cpu }));
-  }
-
-  /** Starts a loader with all its threads at the lowest priority, for a load that stands for other machines. */
-  static async startInBackground(name: string): Promise<Loader> {
-    const file = builtFile("load", "loaders", `${name}.js`);
-    // Linux takes a core with a niced thread for busy, and wakes the servers' threads on the other one.
-    const [command, ...args] =
-      findProgram("chrt") === null ? (["nice", "-n", "19"] as const) : (["chrt", "--idle", "0"] as const);
-    return new Loader(await Child.start(command, [...args, process.execPath, file]));
   }
 
   /** Runs a command there; `Result` is the type that the loader documents for it. Rejects with the loader's own error. */

@@ -36,14 +36,12 @@ export function cpuSeconds(pid: number): number {
   }
 }
 
-/** Nanoseconds on a processor and voluntary context switches, by thread. */
-function readThreads(pid: number): Map<string, readonly [number, number]> {
-  const threads = new Map<string, readonly [number, number]>();
+/** Nanoseconds on a processor, by thread. */
+function readThreads(pid: number): Map<string, number> {
+  const threads = new Map<string, number>();
   for (const id of readdirSync(`/proc/${pid}/task`)) {
-    const read = (file: string): string => readFileSync(`/proc/${pid}/task/${id}/${file}`, "utf8");
     try {
-      const switches = /^voluntary_ctxt_switches:\s+(\d+)/m.exec(read("status"))?.[1];
-      threads.set(id, [Number.parseInt(read("schedstat"), 10), Number(switches)]);
+      threads.set(id, Number.parseInt(readFileSync(`/proc/${pid}/task/${id}/schedstat`, "utf8"), 10));
     } catch (error) {
       // Any thread but the first may have ended meanwhile.
       if (id === String(pid)) throw error;
@@ -53,18 +51,16 @@ function readThreads(pid: number): Map<string, readonly [number, number]> {
 }
 
 /**
- * Returns a function that gives the share of a core and the wake-ups a second since its last call, over all living threads.
- * The ticks of `cpuSeconds` are too coarse for a process at rest.
+ * Returns a function that gives the share of a core since its last call, over all living threads. The ticks of `cpuSeconds` are
+ * too coarse for a process at rest.
  */
-export function threadMeter(pid: number): () => { core: number; wakeUps: number } {
+export function threadMeter(pid: number): () => { core: number } {
   let last = { threads: readThreads(pid), ms: performance.now() };
   return () => {
     const before = last;
     last = { threads: readThreads(pid), ms: performance.now() };
-    const grown = (at: 0 | 1): number =>
-      [...last.threads].reduce((sum, [id, now]) => sum + now[at] - (before.threads.get(id)?.[at] ?? 0), 0);
-    const seconds = (last.ms - before.ms) / 1000;
-    return { core: grown(0) / 1e9 / seconds, wakeUps: grown(1) / seconds };
+    const grown = [...last.threads].reduce((sum, [id, now]) => sum + now - (before.threads.get(id) ?? 0), 0);
+    return { core: grown / 1e6 / (last.ms - before.ms) };
   };
 }
 

@@ -5,16 +5,6 @@ export function median(values: readonly number[]): number {
   return percentile(values, 0.5);
 }
 
-/** The round with the middle ratio, the higher of two, and the ratios of all rounds in their order. */
-export function middleRound<Round>(
-  rounds: readonly Round[],
-  ratioOf: (round: Round) => number,
-): { readonly round: Round; readonly ratio: number; readonly ratios: string } {
-  const round = rounds.toSorted((a, b) => ratioOf(a) - ratioOf(b))[Math.floor(rounds.length / 2)];
-  if (round === undefined) throw new Error("no round was measured");
-  return { round, ratio: ratioOf(round), ratios: rounds.map((one) => ratioOf(one).toFixed(1)).join(" ") };
-}
-
 /** The value below which a share of the values lies, interpolated; NaN for none. `share` is 0 to 1. */
 export function percentile(values: readonly number[], share: number): number {
   if (values.length === 0) return Number.NaN;
