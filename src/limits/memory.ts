@@ -14,6 +14,7 @@ export interface StateSize {
   readonly memoryBytes: number;
   /** The part of it that lies outside the heap. */
   readonly outsideBytes: number;
+  readonly topicCount: number;
 }
 
 export interface MemoryUse {
@@ -23,15 +24,15 @@ export interface MemoryUse {
   readonly limitBytes: number;
 }
 
-/** An idle node with its caches full: in the heap, and as a process. */
-const BASE_HEAP_BYTES = 48 * MIB;
+/** A busy node without state, with its caches and queues full: in the heap, and as a process. */
+const BASE_HEAP_BYTES = 64 * MIB;
 const BASE_TOTAL_BYTES = 128 * MIB;
-/** The rest of the heap is for `ALLOWANCES`, checkpoints, listings and the collector. */
-const HEAP_SHARE = 0.65;
+/** The rest of the heap is for `ALLOWANCES` and the collector. */
+const HEAP_SHARE = 0.68;
 /** Installing a snapshot holds the payloads twice, and the heap has garbage. */
 const TOTAL_SHARE = 0.4;
 /** A state that needs more of the heap than this cannot be served. Above `HEAP_SHARE` with all allowances. */
-const HELD_SHARE = 0.9;
+const HELD_SHARE = 0.95;
 
 /**
  * The multiples of the limit up to which each kind of growth is taken. Clients must get into a full node, to go on with their work or to delete.
@@ -62,6 +63,16 @@ export function clientBytesOf(
   return ofClients + Math.max(0, sockets - clients) * otherSocket + tlsSockets * tls;
 }
 
+/** Every topic may be in use at once: it then has a meter, and a place in a checkpoint or in a round of retention. */
+export const TOPIC_AT_WORK_BYTES = 550;
+/** A checkpoint copies new payloads three times, and this much of them can arrive during the one before. */
+const COPIED_BYTES_MAX = 128 * MIB;
+
+/** The bytes that count against the limit: the state at rest, and the room to work on it. */
+export function chargedBytesOf({ memoryBytes, outsideBytes, topicCount }: StateSize): number {
+  return memoryBytes + TOPIC_AT_WORK_BYTES * topicCount + Math.min(outsideBytes, COPIED_BYTES_MAX);
+}
+
 /** The bytes of state and clients at which a node is full. */
 export function memoryLimitOf({ heapBytes, totalBytes }: GivenMemory): number {
   const heap = HEAP_SHARE * beyond(BASE_HEAP_BYTES, heapBytes);
@@ -81,8 +92,8 @@ export function canHold(given: GivenMemory, { memoryBytes, outsideBytes }: State
 }
 
 /** The memory in which a state leaves room to grow. */
-export function memoryFor({ memoryBytes }: StateSize): GivenMemory {
-  const wantedBytes = ALLOWANCES.session * memoryBytes;
+export function memoryFor(size: StateSize): GivenMemory {
+  const wantedBytes = ALLOWANCES.session * chargedBytesOf(size);
   return {
     heapBytes: wantedBytes / HEAP_SHARE + BASE_HEAP_BYTES,
     totalBytes: wantedBytes / TOTAL_SHARE + BASE_TOTAL_BYTES,

@@ -5,7 +5,7 @@
 import type { MemberMemory } from "../../cluster/room.js";
 import type { Command } from "../commands/command.js";
 import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../errors.js";
-import { ALLOWANCES, IN_FLIGHT_SHARE, type MemoryUse } from "../limits.js";
+import { ALLOWANCES, chargedBytesOf, IN_FLIGHT_SHARE, type MemoryUse } from "../limits.js";
 import type { Logger } from "../runtime/logger.js";
 import type { Growth } from "../state-machine/growth.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -48,7 +48,7 @@ export class MemoryWatch {
     const { size, appliedIndex } = machine();
     return {
       limitBytes,
-      stateBytes: size.memoryBytes,
+      stateBytes: chargedBytesOf(size),
       clientBytes: this.clientBytes() + this.#listBytes,
       appliedIndex,
     };
@@ -70,7 +70,8 @@ export class MemoryWatch {
   get takesClients(): boolean {
     const { limitBytes, machine } = this.#options;
     return (
-      machine().size.memoryBytes + this.clientBytes() + this.#listBytes < ALLOWANCES.connection * limitBytes
+      chargedBytesOf(machine().size) + this.clientBytes() + this.#listBytes <
+      ALLOWANCES.connection * limitBytes
     );
   }
 

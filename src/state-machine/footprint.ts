@@ -6,7 +6,7 @@
  */
 import type { SubscriptionOptions, Will } from "../commands/command.js";
 import { FatalError } from "../errors.js";
-import { type GivenMemory, memoryFor, type StateSize } from "../limits.js";
+import { type GivenMemory, memoryFor, type StateSize, TOPIC_AT_WORK_BYTES } from "../limits.js";
 
 export const COSTS = Object.freeze({
   /** 290 in the machine, the rest in the message store's tables. */
@@ -49,6 +49,11 @@ export function topicCost(name: string): number {
   return COSTS.topic + textCost(name);
 }
 
+/** As it counts against the limit. */
+export function newTopicCost(name: string): number {
+  return topicCost(name) + TOPIC_AT_WORK_BYTES;
+}
+
 /** The parts of a message that decide its cost. */
 export interface Sized {
   readonly payload: { readonly byteLength: number };
@@ -80,7 +85,7 @@ export function treeCostMax(name: string): number {
 export function willCost(will: Will | null): number {
   if (will === null) return 0;
   const retained = will.retain ? COSTS.retained + COSTS.leaf + COSTS.branch : 0;
-  return topicCost(will.topic) + bodyCost(will, 0) + retained;
+  return newTopicCost(will.topic) + bodyCost(will, 0) + retained;
 }
 
 export function sessionCost(clientId: string): number {

@@ -1,7 +1,7 @@
 /** The memory that a command would add to the state as it is now, for the node that submits it. See footprint.ts. */
 import { addsRule } from "../access/check.js";
 import type { Command, OpenSessionCommand, PublishCommand, SubscribeCommand } from "../commands/command.js";
-import { COSTS, keyCost, sessionCost, subscriptionsCost, topicCost, willCost } from "./footprint.js";
+import { COSTS, keyCost, newTopicCost, sessionCost, subscriptionsCost, willCost } from "./footprint.js";
 import { lastRetained } from "./publish.js";
 import type { State } from "./state.js";
 import { keyOf } from "./subscription-commands.js";
@@ -25,7 +25,7 @@ export function growthOf(state: State, command: Command): Growth | null {
       return ofPublish(state, command);
     case "create-topic":
       return state.topics.byName(command.topic) === undefined
-        ? growth("lasting", topicCost(command.topic))
+        ? growth("lasting", newTopicCost(command.topic))
         : null;
     case "open-session":
       return ofOpen(state, command);
@@ -54,7 +54,7 @@ function ofPublish(state: State, command: PublishCommand): Growth | null {
     if (!state.idempotency.isFull) passing += keyCost(idempotency);
   }
   const retained = lastRetained(messages);
-  let lasting = topic === undefined ? topicCost(name) : 0;
+  let lasting = topic === undefined ? newTopicCost(name) : 0;
   const retainedBytes = retained === undefined ? 0 : state.retained.growthBy(topic?.id, name, retained);
   if (retainedBytes > JITTER_BYTES) lasting += retainedBytes;
   else passing += retainedBytes;

@@ -94,6 +94,10 @@ class Parts implements StateSize {
     return this.#state.memoryBytes + this.#waitingBytes + this.sessions.memoryBytes;
   }
 
+  get topicCount(): number {
+    return this.#state.topicCount;
+  }
+
   take(record: StateRecord): void {
     const { key, value } = record;
     const state = this.#state;
@@ -122,13 +126,17 @@ class Parts implements StateSize {
 }
 
 /** Adds the size of the remaining records, without keeping them. */
-function sizeWith({ memoryBytes, outsideBytes }: StateSize, rest: Iterator<StateRecord>): StateSize {
-  const size = { memoryBytes, outsideBytes };
+function sizeWith(
+  { memoryBytes, outsideBytes, topicCount }: StateSize,
+  rest: Iterator<StateRecord>,
+): StateSize {
+  const size = { memoryBytes, outsideBytes, topicCount };
   for (let next = rest.next(); next.done !== true; ) {
     const parts = new Parts(new State({}));
     for (; next.done !== true && parts.count < COUNTED_AT_ONCE; next = rest.next()) parts.take(next.value);
     size.memoryBytes += parts.memoryBytes;
     size.outsideBytes += parts.outsideBytes;
+    size.topicCount += parts.topicCount;
   }
   return size;
 }

@@ -64,11 +64,11 @@ export class RetainedMessages {
     return this.#outsideBytes;
   }
 
-  /** The most that `memoryBytes` grows when the message is retained. `topicId` is missing for a topic that does not exist yet. */
+  /** About the most that retaining the message adds to `chargedBytesOf`. `topicId` is missing for a topic that does not exist yet. */
   growthBy(topicId: number | undefined, name: string, message: Sized): number {
     if (message.payload.byteLength === 0) return 0;
     const present = topicId === undefined ? undefined : this.#byTopic.get(topicId);
-    if (present === undefined) return retainedCost(message) + treeCostMax(name);
+    if (present === undefined) return retainedCost(message) + retainedOutside(message) + treeCostMax(name);
     return Math.max(0, retainedCost(message) - retainedCost(present.sized));
   }
 

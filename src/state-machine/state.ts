@@ -105,6 +105,10 @@ export class State {
     return this.retained.outsideBytes + this.sessions.willBytes;
   }
 
+  get topicCount(): number {
+    return this.topics.size;
+  }
+
   takeSource(): number {
     const source = this.nextSource;
     this.nextSource += 1;

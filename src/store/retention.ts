@@ -30,7 +30,7 @@ export class RetentionRound implements RetentionOutcome {
   readonly #policy: RetentionPolicy;
   readonly #pace = new Pace();
   /** By topic id, the part of the proposal that the topic's own limits remove. */
-  readonly #due = new Map<number, { readonly messages: number; readonly bytes: number }>();
+  #due: ReadonlyMap<number, { readonly messages: number; readonly bytes: number }> = new Map();
 
   constructor(segments: Segments, policy: RetentionPolicy) {
     this.#segments = segments;
@@ -112,7 +112,7 @@ export class RetentionRound implements RetentionOutcome {
   /** A piece goes when it is wholly too old, or when the topic still reaches its byte limit without it. */
   async #applyTopicLimits(forget: (topicId: number) => void): Promise<void> {
     const { table, usage } = this.#segments;
-    const past = new Map<TopicState, { readonly cutoffMs: number; readonly bytes: number }>();
+    const past: TopicState[] = [];
     for (const state of [...table.states()]) {
       if (this.#pace.isDue()) await nextTurn();
       const limits = this.#policy.topic(state.ref.id);
@@ -125,14 +125,17 @@ export class RetentionRound implements RetentionOutcome {
       state.isProtected = isProtected;
       const cutoffMs = this.#policy.nowMs - ageMs;
       const isDue = state.messages > 0 && (state.firstTimestampMs < cutoffMs || state.bytes > bytes);
-      if (isDue) past.set(state, { cutoffMs, bytes });
+      if (isDue) past.push(state);
     }
-    await this.plan.advance(past.keys(), (piece, { state, bytes }) => {
-      const limits = past.get(state);
-      if (limits === undefined) return false;
-      return piece.newestTimestampMs < limits.cutoffMs || state.bytes - bytes - piece.bytes >= limits.bytes;
+    await this.plan.advance(past, (piece, { state, bytes }) => {
+      // Asked again instead of kept: a round may cover every topic, and must fit into the heap.
+      const limits = this.#policy.topic(state.ref.id);
+      if (limits === null) return false;
+      const cutoffMs = this.#policy.nowMs - limits.ageMs;
+      return piece.newestTimestampMs < cutoffMs || state.bytes - bytes - piece.bytes >= limits.bytes;
     });
-    for (const [id, { messages, bytes }] of this.plan.trims) this.#due.set(id, { messages, bytes });
+    // A later `advance` replaces a topic's trim, and leaves this one as it is.
+    this.#due = new Map(this.plan.trims);
   }
 
   /** Cuts the largest protected topics to one size, so that `share` of their bytes stays and small ones lose nothing. */

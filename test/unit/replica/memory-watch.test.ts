@@ -3,7 +3,14 @@ import { describe, expect, it } from "vitest";
 import type { MemberMemory } from "../../../cluster/room.js";
 import { memoryFinding } from "../../../src/cli/examinations.js";
 import type { Command } from "../../../src/commands/command.js";
-import { ALLOWANCES, canHold, IN_FLIGHT_SHARE, memoryFor, memoryLimitOf } from "../../../src/limits.js";
+import {
+  ALLOWANCES,
+  canHold,
+  chargedBytesOf,
+  IN_FLIGHT_SHARE,
+  memoryFor,
+  memoryLimitOf,
+} from "../../../src/limits.js";
 import { MemoryWatch } from "../../../src/replica/memory-watch.js";
 import { oldSpaceBytes } from "../../../src/runtime/given-memory.js";
 import { Machine } from "../../../src/state-machine/machine.js";
@@ -43,7 +50,7 @@ function watched() {
     return answer;
   };
   const fillTo = (share: number): void => {
-    const bytes = Math.ceil(share * LIMIT) - driver.machine.size.memoryBytes;
+    const bytes = Math.ceil(share * LIMIT) - chargedBytesOf(driver.machine.size);
     watch.clientBytes = () => bytes;
   };
   return { driver, peers, lines, watch, answerTo, fillTo };
@@ -102,7 +109,7 @@ describe("a node", () => {
     const { driver, peers, watch, answerTo } = watched();
     for (let id = 2; id <= members; id += 1) peers.set(String(id), watch.report());
     const first = watch.admit(
-      publish(name(1), { retain: true, payload: new Uint8Array(10_000) }),
+      publish(name(1), { retain: true, payload: new Uint8Array(5_000) }),
       () => undefined,
     );
     const taken: Command[] = [];
@@ -112,13 +119,13 @@ describe("a node", () => {
     first?.({ kind: "done" });
     expect(answerTo(publish("more"))).toBe("taken");
     driver.apply(...taken);
-    expect((members * driver.machine.size.memoryBytes) / LIMIT).toBeCloseTo(1.03, 1);
+    expect((members * chargedBytesOf(driver.machine.size)) / LIMIT).toBeCloseTo(1.03, 1);
   });
 
   it("stops publishers before it has to refuse them, until its commands are answered", () => {
     const { watch, answerTo } = watched();
     const answer = watch.admit(
-      publish("large", { retain: true, payload: new Uint8Array(0.6 * LIMIT) }),
+      publish("large", { retain: true, payload: new Uint8Array(0.3 * LIMIT) }),
       () => undefined,
     );
     let drained = 0;
@@ -165,13 +172,13 @@ describe("a process's memory", () => {
     for (const totalMib of [heapMib, 2 * heapMib, 100 * heapMib]) {
       const given = { heapBytes: heapMib * MIB, totalBytes: totalMib * MIB };
       const memoryBytes = (Math.max(...Object.values(ALLOWANCES)) + IN_FLIGHT_SHARE) * memoryLimitOf(given);
-      expect(canHold(given, { memoryBytes, outsideBytes: 0 })).toBe(true);
+      expect(canHold(given, { memoryBytes, outsideBytes: 0, topicCount: 0 })).toBe(true);
     }
   });
 
   it("is bounded by the container too, where payloads lie", () => {
     const [small, large] = [512, 4_096].map((mib) => ({ heapBytes: 1_024 * MIB, totalBytes: mib * MIB }));
-    const payloads = { memoryBytes: 2_001 * MIB, outsideBytes: 2_000 * MIB };
+    const payloads = { memoryBytes: 2_001 * MIB, outsideBytes: 2_000 * MIB, topicCount: 2_000 };
     expect([canHold(small!, payloads), canHold(large!, payloads)]).toEqual([false, true]);
     expect(memoryLimitOf(small!)).toBeLessThan(200 * MIB);
     expect(memoryLimitOf(memoryFor(payloads))).toBeGreaterThan(payloads.memoryBytes);
