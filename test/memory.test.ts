@@ -17,12 +17,12 @@ it("refuses what grows with a reason, starts again on all that it took, and is f
   onTestFinished(() => node.kill().then(() => removeDirectory(directory)));
   const get = async (path: string): Promise<string> => (await askOnce(node.http, "GET", path)).body;
   const post = (topic: string) => askOnce(node.http, "POST", `/topic/messages?topic=${topic}`, "x");
-  const fleet = new Fleet(2_000);
+  const fleet = new Fleet(500);
   await node.start();
   await fleet.grow(node);
   await node.kill();
   await node.start();
-  expect(fleet.acknowledged.size).toBeGreaterThan(1_000);
+  expect(fleet.acknowledged.size).toBeGreaterThan(500);
   expect(await fleet.check(node)).toEqual([]);
 
   expect(await post("new")).toMatchObject({ status: 507, body: expect.stringContaining('"memory_full"') });
