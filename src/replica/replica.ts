@@ -316,12 +316,12 @@ export class Replica implements StateMachine {
 
   async #writeCheckpoint(): Promise<void> {
     const { stateStore, messageStore, slices } = this.#options;
-    const changes: StateChange[] = [];
+    const parts: (readonly StateChange[])[] = [];
     const records = slices?.records ?? Number.POSITIVE_INFINITY;
     // Slices grow, so that they overtake the entries that are applied in between.
     for (let slice = 0; ; slice += 1) {
       const part = this.#machine.takeSomeChanges(records * (1 + slice / SLICES_TO_DOUBLE));
-      for (const change of part.changes) changes.push(change);
+      parts.push(part.changes);
       if (part.isLast) break;
       await slices?.pause();
       if (this.#broken !== null) throw this.#broken;
@@ -332,10 +332,16 @@ export class Replica implements StateMachine {
     const mark = await messageStore.sync();
     assertInvariant(mark.position <= messageStore.lastPosition, "the store's mark is beyond its messages");
     const stored: StoredMark = this.#isHollow ? { ...mark, isHollow: true } : mark;
-    await stateStore.commit([...changes, { key: MARK_KEY, value: ENCODER.encode(JSON.stringify(stored)) }]);
+    parts.push([{ key: MARK_KEY, value: ENCODER.encode(JSON.stringify(stored)) }]);
+    await stateStore.commit(drained(parts));
     this.#mark = mark;
     this.#durableIndex = index;
   }
+}
+
+/** Lets go of each part as it is read: the store makes its own copy, and a checkpoint may hold every record of the state. */
+function* drained(parts: (readonly StateChange[])[]): Iterable<StateChange> {
+  for (let part = parts.shift(); part !== undefined; part = parts.shift()) yield* part;
 }
 
 /** A new snapshot must free this fraction of the old one, or snapshots would be taken too often. */

@@ -118,7 +118,7 @@ export class LmdbStateStore implements StateStore {
     return this.#summed(this.#env, this.#sum);
   }
 
-  async commit(changes: readonly StateChange[]): Promise<void> {
+  async commit(changes: Iterable<StateChange>): Promise<void> {
     const environment = this.#env;
     await this.#transaction(async (transaction) => {
       const sum = this.#sum?.copy() ?? this.#counted(environment, transaction);

@@ -16,10 +16,13 @@ const BUFFER_BYTES = 64 * 1024;
 /** Copying this many bytes takes about as long as preparing a small record. */
 const BYTES_OF_A_RECORD = 4096;
 
-interface Prepared {
-  readonly key: Uint8Array;
-  /** With its checksum; `null` for a removal. */
-  readonly stored: Uint8Array | null;
+const KEY_BUFFER = Buffer.alloc(512);
+/** By length. A view for each record would take as much heap as the rest of its change. */
+const KEY_VIEWS = Array.from({ length: KEY_BUFFER.length }, (_, length) => KEY_BUFFER.subarray(0, length));
+
+/** The bytes of a checked key, valid until the next call; lmdb-js copies a key at once. */
+function bytesOf(key: string): Uint8Array {
+  return KEY_VIEWS[KEY_BUFFER.write(key)] ?? KEY_BUFFER;
 }
 
 interface Writable {
@@ -30,8 +33,8 @@ interface Writable {
 export class StateBatch {
   readonly #sum: StateSum;
   readonly #storedBefore: (key: Uint8Array) => Uint8Array | undefined;
-  /** The last change of each key. */
-  readonly #changes = new Map<string, Prepared>();
+  /** The last value of each key, with its checksum; `null` for a removal. */
+  readonly #changes = new Map<string, Uint8Array | null>();
   #buffer = Buffer.allocUnsafeSlow(0);
   #used = 0;
   #work = 0;
@@ -45,13 +48,12 @@ export class StateBatch {
   /** Copies the value. Throws for a bad key, and when the value before cannot be read. */
   add({ key, value }: StateChange): void {
     checkKey(key);
-    const keyBytes = this.#take(Buffer.byteLength(key));
-    keyBytes.write(key);
+    const keyBytes = bytesOf(key);
     const earlier = this.#changes.get(key);
-    const before = earlier === undefined ? this.#storedBefore(keyBytes) : earlier.stored;
+    const before = earlier === undefined ? this.#storedBefore(keyBytes) : earlier;
     const crcBefore = before === undefined || before === null ? null : storedCrc(before);
     if (crcBefore !== null) this.#sum.remove(crcBefore);
-    this.#changes.set(key, { key: keyBytes, stored: value && this.#stored(keyBytes, value) });
+    this.#changes.set(key, value && this.#stored(keyBytes, value));
     this.#work += 1 + (value?.length ?? 0) / BYTES_OF_A_RECORD;
   }
 
@@ -64,9 +66,9 @@ export class StateBatch {
 
   /** To be called within `transactionSync`, or within `batch`, whose own promise stands for those of its parts. */
   writeTo(environment: Writable): void {
-    for (const { key, stored } of this.#changes.values()) {
-      if (stored === null) environment.remove(key);
-      else environment.put(key, stored);
+    for (const [key, stored] of this.#changes) {
+      if (stored === null) environment.remove(bytesOf(key));
+      else environment.put(bytesOf(key), stored);
     }
     environment.put(SUM_KEY, this.#sum.encode());
   }

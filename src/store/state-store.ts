@@ -20,7 +20,7 @@ export interface StateStore {
   /** Every key and value, ordered by key. Called at start. */
   load(): Iterable<{ readonly key: string; readonly value: Uint8Array }>;
   /** One transaction, all or nothing; resolves when it is durable. One at a time. */
-  commit(changes: readonly StateChange[]): Promise<void>;
+  commit(changes: Iterable<StateChange>): Promise<void>;
   /** A stable view of the last finished commit. */
   view(): StateView;
   /** Replaces all entries in one transaction, to install a snapshot. */

@@ -158,8 +158,8 @@ class PartialCheckpoints extends SimStateStore {
     this.#without = without;
   }
 
-  override commit(changes: readonly StateChange[]): Promise<void> {
-    return super.commit(changes.filter(({ key }) => !key.startsWith(this.#without)));
+  override commit(changes: Iterable<StateChange>): Promise<void> {
+    return super.commit([...changes].filter(({ key }) => !key.startsWith(this.#without)));
   }
 }
 

@@ -44,8 +44,9 @@ export class SimStateStore extends MemoryStateStore {
     this.#disk = disk;
   }
 
-  override commit(changes: readonly StateChange[]): Promise<void> {
-    return this.#disk.write(() => super.commit(changes));
+  override commit(changes: Iterable<StateChange>): Promise<void> {
+    const all = [...changes];
+    return this.#disk.write(() => super.commit(all));
   }
 
   /** Read to their end first: whoever writes them after a crash cannot wait for the life that they came from. */

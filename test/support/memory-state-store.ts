@@ -41,7 +41,8 @@ export class MemoryStateStore implements StateStore {
     return sorted(this.#image.entries);
   }
 
-  commit(changes: readonly StateChange[]): Promise<void> {
+  commit(given: Iterable<StateChange>): Promise<void> {
+    const changes = [...given];
     for (const { key } of changes) checkKey(key);
     return this.#transaction(async () => {
       const entries = new Map(this.#image.entries);
