@@ -130,7 +130,7 @@ class Round extends Campaign {
     for (const node of nodes) this.reportAll(`node ${node.id} ${when}`, await this.fleet.check(node));
     const peaks = nodes.map(({ child }) => Math.round(peakResidentMib(child.pid))).join(", ");
     this.log(
-      `  ${when}: ${this.fleet.acknowledged.size} messages compared on each node; peak resident MiB ${peaks}`,
+      `  ${when}: ${this.fleet.acknowledged.size} messages compared on each node; peak resident MiB, with mapped files: ${peaks}`,
     );
   }
 

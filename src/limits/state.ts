@@ -8,7 +8,7 @@ export const stateLimits = {
   topicBytesMax: 1 * KIB,
   /** Levels of a name or filter: matching walks them one by one. */
   topicLevelsMax: 128,
-  /** Topics on the node (`--max-topics`): each costs about half a KiB of memory. Checked when a command is submitted. */
+  /** Topics on the node (`--max-topics`): a node whose memory is full (memory.ts) refuses sooner. Checked when a command is submitted. */
   topicsMax: 500_000,
   /** Topics in the replicated state. This decides a command's result, so it cannot be a setting. */
   topicsInStateMax: 1_000_000,
@@ -20,7 +20,7 @@ export const stateLimits = {
 
   /**
    * Stored sessions, their subscriptions and their wills (payload and properties), all in memory on every node. These decide commands'
-   * results, so they cannot be settings. A session of ten subscriptions costs about 1.5 KiB.
+   * results, so they cannot be settings. A session of ten subscriptions costs about 1.6 KiB.
    */
   sessionsInStateMax: 1_000_000,
   subscriptionsInStateMax: 10_000_000,
