@@ -5,7 +5,7 @@
 import type { MemberMemory } from "../../cluster/room.js";
 import type { Command } from "../commands/command.js";
 import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../errors.js";
-import { ALLOWANCES, chargedBytesOf, IN_FLIGHT_SHARE, type MemoryUse } from "../limits.js";
+import { ALLOWANCES, CLIENTS_SHARE_MIN, chargedBytesOf, IN_FLIGHT_SHARE, type MemoryUse } from "../limits.js";
 import type { Logger } from "../runtime/logger.js";
 import type { Growth } from "../state-machine/growth.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -69,10 +69,8 @@ export class MemoryWatch {
   /** Whether this node takes another connection, stream or filter. */
   get takesClients(): boolean {
     const { limitBytes, machine } = this.#options;
-    return (
-      chargedBytesOf(machine().size) + this.clientBytes() + this.#listBytes <
-      ALLOWANCES.connection * limitBytes
-    );
+    const usedBytes = chargedBytesOf(machine().size) + this.clientBytes() + this.#listBytes;
+    return usedBytes < ALLOWANCES.connection * limitBytes || this.#hasFewClients;
   }
 
   /** See `Broker.holdList`. */
@@ -102,7 +100,13 @@ export class MemoryWatch {
       return null;
     }
     const growth = this.#options.machine().growthOf(command);
-    return growth === null ? done : this.#book(growth, done);
+    if (growth === null || (growth.leavesNothing === true && this.#hasFewClients)) return done;
+    return this.#book(growth, done);
+  }
+
+  /** A state from an earlier release or a larger node may be far over the limit, and an operator must still get in. */
+  get #hasFewClients(): boolean {
+    return this.clientBytes() + this.#listBytes < CLIENTS_SHARE_MIN * this.#options.limitBytes;
   }
 
   #book({ kind, bytes }: Growth, done: Done): Done | null {

@@ -1,6 +1,13 @@
 /** The memory that a command would add to the state as it is now, for the node that submits it. See footprint.ts. */
 import { addsRule } from "../access/check.js";
-import type { Command, OpenSessionCommand, PublishCommand, SubscribeCommand } from "../commands/command.js";
+import type {
+  Command,
+  OpenSessionCommand,
+  PublishCommand,
+  SubscribeCommand,
+  Will,
+} from "../commands/command.js";
+import { bodyBytes } from "./effects.js";
 import { COSTS, keyCost, newTopicCost, sessionCost, subscriptionsCost, willCost } from "./footprint.js";
 import { lastRetained } from "./publish.js";
 import type { State } from "./state.js";
@@ -13,6 +20,8 @@ export interface Growth {
    */
   readonly kind: "lasting" | "passing" | "session";
   readonly bytes: number;
+  /** It is small, and goes when the connection ends. */
+  readonly leavesNothing?: boolean;
 }
 
 /** A device's state varies in length, so a replacement may be this much longer and still pass. A first retained message costs more. */
@@ -66,9 +75,18 @@ function ofOpen(state: State, { clientId, expirySeconds, will }: OpenSessionComm
   const bytes = (known === undefined ? sessionCost(clientId) : 0) + willCost(will);
   const isNewlyKept = expirySeconds > 0 && known?.isKept !== true;
   if (isNewlyKept) return { kind: "lasting", bytes };
+  if (will === null || isHarmless(state, will))
+    return bytes === 0 ? null : { kind: "session", bytes, leavesNothing: true };
   // A client that came and went with ever new wills would otherwise fill the allowance for connections with topics.
-  const leavesTopic = will !== null && !known?.isKept && state.topics.byName(will.topic) === undefined;
+  const leavesTopic = !known?.isKept && state.topics.byName(will.topic) === undefined;
   return growth(leavesTopic ? "lasting" : "session", bytes - willCost(known?.will ?? null));
+}
+
+/** A short will for a topic that exists, which at most replaces its retained message. */
+function isHarmless({ topics, retained, timeMs }: State, will: Will): boolean {
+  const topic = topics.byName(will.topic);
+  if (topic === undefined || bodyBytes(will) > JITTER_BYTES) return false;
+  return !will.retain || retained.has(topic.id, timeMs);
 }
 
 /** Many clients repeat their filters at each connection, which adds nothing. */

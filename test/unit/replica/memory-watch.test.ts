@@ -147,6 +147,16 @@ describe("a node", () => {
     expect(watch.takesClients).toBe(true);
   });
 
+  it("lets a few clients in although its state is far over the limit", () => {
+    const { driver, watch, answerTo } = watched();
+    driver.apply(publish("large", { retain: true, payload: new Uint8Array(LIMIT) }));
+    const will = { ...willOf(0), payload: new Uint8Array(10_000) };
+    const answers = [passing(1), open(0, willOf(0)), passing(1, { will }), open(1)].map(answerTo);
+    expect(answers).toEqual(["taken", "taken", "memory_full", "memory_full"]);
+    watch.clientBytes = () => LIMIT / 10;
+    expect(answerTo(passing(1))).toBe("memory_full");
+  });
+
   it("refuses for a fuller member and names it, but lets its own clients in", () => {
     const { peers, watch, answerTo } = watched();
     peers.set("2", { ...watch.report(), clientBytes: 1.2 * LIMIT });
