@@ -7,7 +7,7 @@ import { type Mode, type RunResult, run } from "./simulation.js";
 import { SLICE_TIMEOUT_MS, totalFaults, violations } from "./slice.js";
 
 /** Seeds differ by a factor of three in their crashes: a few of them say little about the others. */
-const SEEDS = sample(4, 8);
+const SEEDS = 8;
 
 async function runAbout(mode: Mode, nodes: Size, seeds: number): Promise<RunResult[]> {
   const results: RunResult[] = [];

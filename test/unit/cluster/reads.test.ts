@@ -4,7 +4,7 @@ import type { ClusterError } from "../../../cluster/base/errors.js";
 import type { CoreStatus } from "../../../cluster/raft-core.js";
 import { Reads } from "../../../cluster/reads.js";
 import { CallingPeers } from "../../support/calling-peers.js";
-import { HandTicker, turnOfLoop } from "../../support/memory-group.js";
+import { HandTicker, TICK_MS, turnOfLoop } from "../../support/memory-group.js";
 
 interface Reader {
   readonly reads: Reads;
@@ -31,10 +31,11 @@ const statusOf = (role: CoreStatus["role"], leaderId: string): CoreStatus => ({
   isTransferring: false,
 });
 
-function reader(id: string, role: CoreStatus["role"], leaderId: string): Reader {
+function reader(id: string, role: CoreStatus["role"], leaderId: string, electionMs = 1_000): Reader {
   const contexts: string[] = [];
   const reads = new Reads({
     id,
+    electionMs,
     calls: peers.join(id),
     status: () => made.status,
     readIndex: (context) => contexts.push(context),
@@ -240,4 +241,12 @@ describe("a follower", () => {
     await turnOfLoop();
     expect(seen.state).toBe("shutdown");
   });
+});
+
+test("a long election timeout lets a read wait for five of them", async () => {
+  const read = watch(reader("1", "follower", "", 2_000).reads.barrier());
+  await pass(9_000 / TICK_MS);
+  expect(read.state).toBe("open");
+  await pass(1_100 / TICK_MS);
+  expect(read.state).toBe("no_leader");
 });
