@@ -144,9 +144,10 @@ it("requests behind a publish that waits for its commit keep their order", async
 });
 
 it("a publish does not overtake one that Node has not answered yet", async () => {
-  const { host, raw, answers, payloads } = await begin();
+  const { host, raw, answers, payloads } = await begin({ payloadBytesMax: 8 });
   const commit = host.broker.holdCommits();
-  raw.send(post("second", {}, "/topics/new/messages"));
+  // The shortcut leaves a body above the limit of one payload to Node.
+  raw.send(post('"second"\n', { "Content-Type": "application/x-ndjson" }, "/topics/new/messages"));
   await until(() => payloads().length === 2);
   raw.send(post("third", {}, PATH));
   await until(() => payloads().length === 3);
@@ -211,4 +212,14 @@ it("a client that leaves before its answer is forgotten", async () => {
   commit();
   await fetch(`${host.url}/healthz`);
   expect(host.errors).toEqual([]);
+});
+
+it("takes a publish to a topic that it has not seen, and leaves a bad address to the router", async () => {
+  const { way, host } = await begin();
+  expect(await way(post("x", {}, "/topics/new%2F1/messages?qos=2"))).toBe("201 shortcut");
+  expect(await way(post("x", {}, "/topic/messages?topic=new/2"))).toBe("201 shortcut");
+  expect(host.broker.publishes.map(({ topic }) => topic)).toEqual(["a", "new/1", "new/2"]);
+  expect(await way(post("x", {}, "/topics/%zz/messages"))).toBe("invalid_request node");
+  expect(await way(post("x", {}, "/topics/a%23/messages"))).toBe("invalid_topic node");
+  expect(await way(post("x", {}, "/topics/a/messagesx"))).toBe("not_found node");
 });

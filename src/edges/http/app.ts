@@ -290,7 +290,7 @@ export async function buildApp(context: HttpContext, streams: EventStreams): Pro
     route(request, response) {
       const problem = problemBeforeRoute(request);
       if (problem !== null) refuseUnread(context, request, response, problem);
-      else if (publish.isKnown(request)) publish.handle(request, response);
+      else if (publish.isPublish(request)) publish.handle(request, response);
       else app.routing(request, response);
     },
     take: (response, body) =>

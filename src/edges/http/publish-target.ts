@@ -5,6 +5,7 @@ import { topicNameOf } from "./topic-path.js";
 
 /** The longest time to live that MQTT 5 can express (Message Expiry Interval, 3.3.2.3.3). */
 const EXPIRES_SECONDS_MAX = 4_294_967_295;
+const PUBLISH_URL = /^\/topics\/[^/?#]+\/messages(?:\?|$)/;
 const TARGETS_MAX = 4_096;
 /** Longer URLs are not cached, which bounds the cache's memory. */
 const TARGET_LENGTH_MAX = 512;
@@ -58,6 +59,18 @@ export class PublishTargets {
 
   has(url: string): boolean {
     return this.#known.has(url);
+  }
+
+  /** A fleet has more topics than the cache has room for, so a URL need not be known. */
+  isValid(url: string): boolean {
+    if (this.#known.has(url)) return true;
+    if (!PUBLISH_URL.test(url)) return false;
+    try {
+      this.of(url);
+      return true;
+    } catch {
+      return false;
+    }
   }
 
   /** The target of a request. Throws `invalid_topic` or `invalid_request`. */

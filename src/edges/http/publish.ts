@@ -140,9 +140,14 @@ export class PublishRoute {
     this.#guard = new PublishGuard(context);
   }
 
-  /** Whether the router has led this very URL to POST /topics/:topic/messages before, and so need not be asked again. */
+  /** Whether this very URL was a publish a short time ago, and so is spelled as routes know it. */
   isKnown({ method, url = "" }: RequestHead): boolean {
     return method === "POST" && this.#targets.has(url);
+  }
+
+  /** Whether a request whose URL is normalised is a valid POST /topics/:topic/messages, which needs no router. */
+  isPublish({ method, url = "" }: RequestHead): boolean {
+    return method === "POST" && this.#targets.isValid(url);
   }
 
   /** Serves one request to the end. Never throws. */
@@ -161,10 +166,10 @@ export class PublishRoute {
     }
   }
 
-  /** Serves a publish to a known URL that came with its body. Returns false, having done nothing, if it has to wait or has a bad header. */
+  /** Serves a publish that came with its body. Returns false, having done nothing, if it has to wait or has a bad header. */
   take(response: WholeResponse, body: Buffer): boolean {
     const request = response.req;
-    if (!this.isKnown(request) || body.length > this.#context.payloadBytesMax) return false;
+    if (!this.isPublish(request) || body.length > this.#context.payloadBytesMax) return false;
     let head: Head;
     try {
       head = this.#headOf(request, false);
