@@ -171,12 +171,16 @@ export class LocalBroker implements Broker {
   }
 
   messageAt(topicId: number, position: number): StoredMessage | null | Promise<StoredMessage | null> {
-    const query = { topics: { ids: [topicId] }, after: position - 1, through: position };
-    const page = this.#options.store.readRecent({ ...query, messagesMax: 1, bytesMax: 1 });
+    const query = {
+      topics: { ids: [topicId] },
+      after: position - 1,
+      through: position,
+      messagesMax: 1,
+      bytesMax: 1,
+    };
+    const page = this.#options.store.readRecent(query);
     if (page !== null) return page.messages[0] ?? null;
-    return this.#options.store
-      .read({ ...query, messagesMax: 1, bytesMax: 1 })
-      .then(({ messages }) => messages[0] ?? null);
+    return this.#options.store.read(query).then(({ messages }) => messages[0] ?? null);
   }
 
   trimmedThrough(filters: FilterSet, after: number): number {

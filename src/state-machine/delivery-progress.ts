@@ -33,6 +33,7 @@ export class DeliveryProgress implements DeliveryState {
     const floor = Math.max(before, news.through, news.listedThrough ?? 0);
     this.through = Math.max(this.through, news.through);
     this.listedThrough = floor > this.through ? floor : 0;
+    if (this.done.length + this.received.length + news.done.length + news.received.length === 0) return;
     const isAbove = (position: number): boolean => position > floor;
     if (floor > before) {
       this.done = thinned(this.done, isAbove);

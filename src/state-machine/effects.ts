@@ -177,7 +177,7 @@ export class EffectList {
   readonly #effects: Effect[] = [];
   #messages: StoredMessage[] = [];
   /** The messages of shares assigned to each connection. */
-  readonly #assigned = new Map<Assignee, { readonly epoch: number; readonly items: SharedItem[] }>();
+  #assigned: Map<Assignee, { readonly epoch: number; readonly items: SharedItem[] }> | null = null;
 
   append(message: StoredMessage): void {
     this.#messages.push(message);
@@ -203,6 +203,7 @@ export class EffectList {
 
   /** The session must be connected. */
   assigned(session: Assignee, item: SharedItem): void {
+    this.#assigned ??= new Map();
     const present = this.#assigned.get(session);
     if (present?.epoch === session.epoch) present.items.push(item);
     else this.#assigned.set(session, { epoch: session.epoch, items: [item] });
@@ -210,7 +211,7 @@ export class EffectList {
 
   finish(): readonly Effect[] {
     this.#endAppend();
-    for (const [session, { epoch, items }] of this.#assigned) {
+    for (const [session, { epoch, items }] of this.#assigned ?? []) {
       const { number, owner } = session;
       // The connection may have ended since, in the same envelope.
       if (owner === null || session.epoch !== epoch) continue;

@@ -204,14 +204,24 @@ export class SharedGroup {
     const { position, topicId } = item;
     const { session } = member;
     const again = item.holder === session.number;
-    const given = { source: this.number, topicId, position, asOf, received: false, again };
+    const source = this.number;
     const qos = Math.min(item.qos, member.qos);
     const messageQos = item.qos;
     if (qos === 0 || messageQos === 0) {
-      effects.assigned(session, { ...given, qos: 0 });
+      effects.assigned(session, { source, topicId, position, asOf, received: false, again, qos: 0 });
       return true;
     }
-    const held: HeldItem = { ...given, qos: qos === 2 ? 2 : 1, messageQos };
+    // Without a spread, which V8 runs on a slow path when fields follow it.
+    const held: HeldItem = {
+      source,
+      topicId,
+      position,
+      asOf,
+      received: false,
+      again,
+      qos: qos === 2 ? 2 : 1,
+      messageQos,
+    };
     member.hold(held);
     tally.held += 1;
     this.#changed(member);

@@ -24,7 +24,8 @@ export class GroupEncoder {
   /** Index of each topic's first and newest message in this group, and the topic's place in the two. */
   #heads: number[] = [];
   #tails: number[] = [];
-  readonly #places = new Map<number, number>();
+  /** Replaced, not cleared: V8 links a cleared table to its successor, which then outlives the young generation too. */
+  #places = new Map<number, number>();
   #first = 0;
   #last = 0;
   #roomBytes = 0;
@@ -47,7 +48,7 @@ export class GroupEncoder {
 
   /** Plans a group of the messages from `first` on, up to `last` at most; at least one message is in it. */
   plan(first: number, last: number): void {
-    this.#places.clear();
+    this.#places = new Map();
     this.#heads.length = 0;
     this.#tails.length = 0;
     this.#first = first;

@@ -17,6 +17,14 @@ export interface BatchEncoder<Encoded> {
   isStale?(encoded: Encoded): boolean;
 }
 
+interface Encoding {
+  readonly encoder: BatchEncoder<unknown>;
+  encoded: unknown;
+  /** Of this one and those that follow. */
+  readonly count: number;
+  readonly next: Encoding | null;
+}
+
 /** Messages of one filter set in position order, with the range of positions they stand for; encoded once per format. */
 export class DeliveryBatch {
   /** Every matching message above `after` ... */
@@ -25,7 +33,8 @@ export class DeliveryBatch {
   readonly through: number;
   readonly messages: readonly StoredMessage[];
   readonly filters: FilterSet;
-  readonly #encodings = new Map<BatchEncoder<unknown>, unknown>();
+  /** A list, because most batches are encoded in one format and none in more than a few. */
+  #encodings: Encoding | null = null;
   readonly #cutFrom: { readonly whole: DeliveryBatch; readonly from: number } | null;
 
   constructor(
@@ -44,7 +53,7 @@ export class DeliveryBatch {
 
   /** The number of cached encodings. */
   get encodings(): number {
-    return this.#encodings.size;
+    return this.#encodings?.count ?? 0;
   }
 
   /** The batch in one format; the same object for every subscriber of that format, as long as it is not stale. */
@@ -52,7 +61,9 @@ export class DeliveryBatch {
     const known = this.#known(encoder);
     if (known !== undefined) return known;
     const encoded = this.#cut(encoder) ?? encoder.encode(this.messages, this.filters);
-    this.#encodings.set(encoder, encoded);
+    const stale = this.#encodingBy(encoder);
+    if (stale !== null) stale.encoded = encoded;
+    else this.#encodings = { encoder, encoded, count: this.encodings + 1, next: this.#encodings };
     return encoded;
   }
 
@@ -75,8 +86,14 @@ export class DeliveryBatch {
 
   /** The cached encoding, unless it is stale. */
   #known<Encoded>(encoder: BatchEncoder<Encoded>): Encoded | undefined {
-    const known = this.#encodings.get(encoder) as Encoded | undefined;
+    const known = this.#encodingBy(encoder)?.encoded as Encoded | undefined;
     return known === undefined || encoder.isStale?.(known) === true ? undefined : known;
+  }
+
+  #encodingBy(encoder: BatchEncoder<unknown>): Encoding | null {
+    let encoding = this.#encodings;
+    while (encoding !== null && encoding.encoder !== encoder) encoding = encoding.next;
+    return encoding;
   }
 }
 

@@ -43,7 +43,7 @@ export class ProgressGatherer {
   #waiting = new Set<ProgressReporter>();
   #urgent = new Set<ProgressReporter>();
   /** Reporters with a report in flight. */
-  readonly #reporting = new Set<ProgressReporter>();
+  #reporting = new Set<ProgressReporter>();
   #commands = 0;
   #cancelSoon: Cancel | null = null;
   #cancelLater: Cancel | null = null;
@@ -118,10 +118,16 @@ export class ProgressGatherer {
       return;
     }
     const command = new Gathered();
-    for (const reporter of [...this.#waiting]) {
-      // The reporter stays queued until a command in flight is answered.
-      if (this.#reporting.has(reporter) || this.#commands === UNDER_WAY_MAX) continue;
-      this.#waiting.delete(reporter);
+    // New sets, because the tables that a long-lived one replaces as it changes all end in the old generation.
+    const waiting = this.#waiting;
+    this.#waiting = new Set();
+    if (this.#reporting.size === 0) this.#reporting = new Set();
+    for (const reporter of waiting) {
+      if (this.#reporting.has(reporter) || this.#commands === UNDER_WAY_MAX) {
+        // The reporter stays queued until a command in flight is answered.
+        this.#waiting.add(reporter);
+        continue;
+      }
       this.#urgent.delete(reporter);
       command.add(reporter, reporter.takeProgress());
       if (command.isFull) this.#submit(command.take());

@@ -54,7 +54,7 @@ export class PublishEncoder implements BatchEncoder<EncodedPublishes> {
    * MQTT-3.3.1-9). Expired messages (MQTT-3.3.2-5) and those that do not match are left out.
    */
   encode(messages: readonly StoredMessage[], filters: FilterSet): EncodedPublishes {
-    const encoded = new Encoding(this.#bytesMax(messages, filters));
+    const encoded = new Encoding(messages.length, this.#bytesMax(messages, filters));
     const packet = this.#packet;
     for (const message of messages) {
       const nowMs = this.#nowMsFor(message);
@@ -136,24 +136,31 @@ function matchOf(filters: FilterSet, { topic, publisher }: StoredMessage): Match
 
 /** Plain arrays, because making a typed one costs more than encoding a message, and most batches have one message. */
 class Encoding implements EncodedPublishes {
+  readonly ends: number[];
   bytes: Buffer;
-  readonly ends: number[] = [];
   packets = 0;
   packetBytesMax = 0;
-  readonly indexes: number[] = [];
-  readonly positions: number[] = [];
-  readonly ids: number[] = [];
-  readonly qos: number[] = [];
+  readonly indexes: number[];
+  readonly positions: number[];
+  readonly ids: number[];
+  readonly qos: number[];
   hasCopies = false;
   staleAtMs = Number.POSITIVE_INFINITY;
+  #messages = 0;
+  #exchanges = 0;
   #at = 0;
 
-  constructor(bytesMax: number) {
+  constructor(messages: number, bytesMax: number) {
     this.bytes = Buffer.allocUnsafe(bytesMax);
+    this.ends = new Array(messages);
+    this.indexes = new Array(messages);
+    this.positions = new Array(messages);
+    this.ids = new Array(messages);
+    this.qos = new Array(messages);
   }
 
   leaveOut(): void {
-    this.ends.push(this.#at);
+    this.ends[this.#messages++] = this.#at;
   }
 
   add({ position }: StoredMessage, packet: PublishPacket, packetId: number): void {
@@ -162,12 +169,13 @@ class Encoding implements EncodedPublishes {
     this.packets += 1;
     this.#at = end;
     if (packet.qos > 0) {
-      this.indexes.push(this.ends.length);
-      this.positions.push(position);
-      this.ids.push(packetId);
-      this.qos.push(packet.qos);
+      const at = this.#exchanges++;
+      this.indexes[at] = this.#messages;
+      this.positions[at] = position;
+      this.ids[at] = packetId;
+      this.qos[at] = packet.qos;
     }
-    this.ends.push(end);
+    this.ends[this.#messages++] = end;
   }
 
   expires(staleAtMs: number): void {
@@ -176,6 +184,8 @@ class Encoding implements EncodedPublishes {
 
   finish(): EncodedPublishes {
     if (this.#at < this.bytes.length) this.bytes = this.bytes.subarray(0, this.#at);
+    if (this.#exchanges < this.#messages)
+      for (const list of [this.indexes, this.positions, this.ids, this.qos]) list.length = this.#exchanges;
     return this;
   }
 }

@@ -80,7 +80,8 @@ export class SharedSource {
       if (message === undefined) return;
       const { source, position, qos, again } = item;
       const progress = qos === 0 ? null : this.#sender.exchanges.reporter.progressOf(source);
-      const match = { qos, ...(this.#terms.get(source) ?? NO_TERMS) };
+      const { retainAsPublished, subscriptionIds } = this.#terms.get(source) ?? NO_TERMS;
+      const match = { qos, retainAsPublished, subscriptionIds };
       const order = this.#orderOf(item, asOfMax);
       if (!this.#sender.offer({ progress, position, message, match, isRetained: false, again, order }))
         return;
