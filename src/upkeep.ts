@@ -117,6 +117,7 @@ export function createHousekeeping(
     roomBytes: () => disk.freeBytes / 2,
     // A paused peer waits for this node's messages to fit on its disk.
     isEager: () => [...raft.room.disks().values()].some(({ state }) => state !== "ok"),
+    isTight: () => disk.leftBytes !== null,
     onSessionLoss: (loss) => {
       metrics.sessionMessagesLost.inc(loss.messages);
       logger.warn(loss, "sessions lost messages: retention could hold them back no longer");

@@ -36,6 +36,8 @@ export interface HousekeepingOptions {
   readonly roomBytes?: () => number;
   /** Whether a full disk calls for frequent rounds that take small gains too. */
   readonly isEager?: () => boolean;
+  /** Whether this node's disk is short of room: a checkpoint then comes every period, so that it stays small. */
+  readonly isTight?: () => boolean;
   /** A disk error: the node must stop. */
   readonly onFailed: (error: Error) => void;
 }
@@ -118,9 +120,10 @@ export class Housekeeping {
 
   /** The log holds everything, so a checkpoint only shortens a restart. It costs least when the traffic has ended. */
   #isCheckpointDue(): boolean {
-    const { replica, clock, checkpointAt } = this.#options;
+    const { replica, clock, checkpointAt, isTight } = this.#options;
     return (
       this.#idlePeriods >= IDLE_PERIODS ||
+      isTight?.() === true ||
       replica.replayBytes >= checkpointAt.logBytes ||
       replica.machine.changedCount >= checkpointAt.records ||
       clock.monotonicMs() - this.#checkpointAtMs >= checkpointAt.ageMs
