@@ -15,6 +15,7 @@ import {
 } from "./plan.js";
 
 const PACKET_IDS = 65_535;
+const ACKNOWLEDGEMENTS_PER_TURN = 16;
 const PAYLOAD = Buffer.from(numberedPayload(BYSTANDER_SEQUENCE, FLEET_PAYLOAD_BYTES));
 
 /** A publisher's packet is built once, and copied for each message. */
@@ -26,11 +27,33 @@ function stamped(template: Buffer, count: number, sequence: number): Buffer {
   return bytes;
 }
 
+/**
+ * Acknowledgements that yield to reading. A broadcast reaches thousands of subscribers at once, and a write after each read would
+ * add the load's own time to the latency of all that are read later.
+ */
+class LateAcknowledgements {
+  readonly #due: (readonly [Socket, number])[] = [];
+  #next = 0;
+
+  add(socket: Socket, packetId: number): void {
+    if (this.#due.push([socket, packetId]) === 1) setImmediate(this.#sendSome);
+  }
+
+  readonly #sendSome = (): void => {
+    const some = this.#due.slice(this.#next, this.#next + ACKNOWLEDGEMENTS_PER_TURN);
+    for (const [socket, packetId] of some) socket.write(pubackPacket(packetId));
+    this.#next += some.length;
+    if (this.#next < this.#due.length) setImmediate(this.#sendSome);
+    else [this.#due.length, this.#next] = [0, 0];
+  };
+}
+
 export class MqttClients implements Clients {
   readonly count: number;
   readonly #plan: Plan;
   readonly #nodes: readonly Address[];
   readonly #events: FleetEvents;
+  readonly #late = new LateAcknowledgements();
   readonly #publishers: ({ readonly socket: Socket; readonly template: Buffer } | undefined)[];
 
   constructor(plan: Plan, nodes: readonly Address[], events: FleetEvents) {
@@ -83,16 +106,18 @@ export class MqttClients implements Clients {
   }
 
   async #joinSubscriber(at: number): Promise<void> {
+    const { shape } = this.#plan;
     const onPacket = (firstByte: number, body: Buffer, answers: Buffer[]): void => {
       if (firstByte >> 4 !== PUBLISH) return;
       const payloadAt = body.length - FLEET_PAYLOAD_BYTES;
-      if ((firstByte & 6) === 2) answers.push(pubackPacket(body.readUInt16BE(payloadAt - 2)));
-      else this.#events.onFailure("a delivery was not at QoS 1");
+      const packetId = body.readUInt16BE(payloadAt - 2);
+      if ((firstByte & 6) !== 2) this.#events.onFailure("a delivery was not at QoS 1");
+      else if (shape === "broadcast") this.#late.add(socket, packetId);
+      else answers.push(pubackPacket(packetId));
       this.#events.onDelivered(at, readSequence(body, payloadAt + SEQUENCE_AT));
     };
     // In a cluster, on another node than the publisher of the same number.
-    const { subscribe } = await this.#connect(at + 1, `subscriber-${at}`, onPacket);
-    const { shape } = this.#plan;
+    const { socket, subscribe } = await this.#connect(at + 1, `subscriber-${at}`, onPacket);
     await subscribe(
       shape === "pairs" ? `fleet/${at}/#` : shape === "share" ? "$share/all/fleet/#" : "fleet/all",
       1,
