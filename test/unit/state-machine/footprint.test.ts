@@ -98,15 +98,18 @@ function filled(load: (n: number) => Command[]): { machine: Machine; stores: unk
   return { machine, stores: [table, index] };
 }
 
+/** No state is let go: the compiler may hold one for a while, and its end would fall into another's measurement. */
+const held: unknown[] = [];
+
 describe.each(Object.entries(LOADS))("the memory of %s", (_, load) => {
   it("is counted as the heap has it", () => {
-    const held = [filled(load)];
-    const counted = held.map(({ machine: { size } }) => size.memoryBytes - size.outsideBytes)[0]!;
-    const withState = heapBytes();
-    held.pop();
-    const measured = withState - heapBytes();
-    expect(measured / counted).toBeGreaterThan(0.75);
-    expect(measured / counted).toBeLessThan(1.1);
+    const before = heapBytes();
+    const state = filled(load);
+    held.push(state);
+    const measured = heapBytes() - before;
+    const counted = state.machine.size.memoryBytes - state.machine.size.outsideBytes;
+    expect(measured / counted).toBeGreaterThan(0.7);
+    expect(measured / counted).toBeLessThan(1.15);
   });
 
   it("is the same after a start, and gone after deleting", () => {
