@@ -136,7 +136,7 @@ export class ReadyLoop {
         if (this.#offers.length === 0) this.#settle();
         if (isDue) {
           keeper.takeWhenDue();
-          await keeper.compactWhenDue();
+          if (keeper.hasCutAhead) await keeper.compactWhenDue();
         } else if (keeper.hasUrgentCut) await keeper.compactWhenDue();
         else await this.#sleep();
       }
@@ -269,6 +269,7 @@ export class ReadyLoop {
 
   /** Updates `#uncommittedChanges` after these entries and the current commit index became durable. */
   #noteAppended(entries: readonly Entry[]): void {
+    if (this.#uncommittedChanges.length === 0 && entries.every(isCommand)) return;
     const { commit } = this.#hardState;
     const replacedFrom = entries[0]?.index ?? Number.POSITIVE_INFINITY;
     const changes = this.#uncommittedChanges.filter((index) => index < replacedFrom);
@@ -307,10 +308,13 @@ export class ReadyLoop {
       if (entry.index !== this.#applied + 1)
         throw invariantError(`entry ${entry.index} comes after ${this.#applied}`);
       this.#applied = entry.index;
-      const isCommand = entry.kind === EntryKind.Command;
-      if (!isCommand) this.#changeMembership(entry);
+      if (!isCommand(entry)) this.#changeMembership(entry);
       if (entry.index > this.#appliedBefore) {
-        batch.push({ index: entry.index, term: entry.term, data: isCommand ? entry.data : NO_COMMAND });
+        batch.push({
+          index: entry.index,
+          term: entry.term,
+          data: isCommand(entry) ? entry.data : NO_COMMAND,
+        });
       }
       // The entry removed this node, which must apply nothing after it.
       if (this.#isStopping && !wasStopping) break;
@@ -328,12 +332,16 @@ export class ReadyLoop {
   }
 }
 
+function isCommand({ kind }: Entry): boolean {
+  return kind === EntryKind.Command;
+}
+
 /**
  * Drops the messages to members that this Ready removes. Such a member would stop on learning of the commit, possibly while
  * the others still count it towards their quorum. It learns of its removal when they refuse its connections.
  */
 function withoutMessagesToRemoved(ready: CoreReady): CoreReady {
-  if (ready.committed.every(({ kind }) => kind === EntryKind.Command)) return ready;
+  if (ready.committed.every(isCommand)) return ready;
   const changes = ready.committed.filter(({ kind }) => kind !== EntryKind.Command).map(changeOf);
   const removed = changes.flatMap((change) => (change?.kind === "remove" ? [change.id] : []));
   return { ...ready, messages: ready.messages.filter(({ to }) => !removed.includes(to)) };

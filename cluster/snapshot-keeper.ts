@@ -123,7 +123,7 @@ export class SnapshotKeeper {
     const lookRounds = tightBytes === null ? LOOK_ROUNDS : TIGHT_LOOK_ROUNDS;
     if (this.#rounds % lookRounds < rounds) this.#isOutgrown = this.#hasOutgrown();
     const isBehind = (snapshots.latest()?.meta.index ?? 0) < this.#wantedIndex;
-    const isTooLong = tightBytes !== null && log.bytes() > tightBytes && !this.#hasCutAhead();
+    const isTooLong = tightBytes !== null && log.bytes() > tightBytes && !this.hasCutAhead;
     const isWanted = this.#isRenewing || this.#isOutgrown || this.#isAsked || isBehind || isTooLong;
     if (!isWanted && log.bytes() < this.#takeAtBytes) return;
     this.#restRounds -= rounds;
@@ -140,7 +140,7 @@ export class SnapshotKeeper {
 
   /** Whether a cut is due that must not wait for the next round: a node with a full disk may have none. */
   get hasUrgentCut(): boolean {
-    if (!this.#hasCutAhead() || !this.isUrgent) return false;
+    if (!this.hasCutAhead || !this.isUrgent) return false;
     const { index, isPartial } = this.#cutIndex();
     return !isPartial && index >= this.#options.log.firstIndex();
   }
@@ -169,7 +169,8 @@ export class SnapshotKeeper {
     return this.#options.tightLogBytes?.() ?? null;
   }
 
-  #hasCutAhead(): boolean {
+  /** A snapshot covers entries that the log still has. */
+  get hasCutAhead(): boolean {
     return (this.#cuts.at(-1)?.index ?? 0) >= this.#options.log.firstIndex();
   }
 
