@@ -54,11 +54,10 @@ export function startMonitoring(
   return { meters, overview, stop: clock.every(STEP_MS, () => void overview.step()) };
 }
 
-/** On a node with a certificate every socket counts as one with TLS. */
 function clientBytes({ sockets, usage, tls }: Front): number {
   return clientBytesOf({
     sockets: sockets.open,
-    tlsSockets: tls === null ? 0 : sockets.open,
+    tlsSockets: tls?.open ?? 0,
     clients: usage.connections,
     filters: usage.subscriptions,
   });

@@ -284,7 +284,7 @@ const behaviour = {
     name: "max-topics",
     kind: count(1, limits.topicsInStateMax),
     defaultValue: limits.topicsMax,
-    help: "topics at most; each costs about half a KiB of memory",
+    help: "topics at most; each counts about 1 KiB against the node's memory",
   },
   retentionAgeMs: {
     name: "retention-age",

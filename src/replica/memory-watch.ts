@@ -54,14 +54,15 @@ export class MemoryWatch {
     };
   }
 
-  /** This node first, then the members that have reported. */
-  uses(): readonly [own: MemoryUse, ...peers: MemoryUse[]] {
+  /** This node first, then the members that have reported. Clients count only beyond `sparedShare` of a member's limit. */
+  uses(sparedShare = 0): readonly [own: MemoryUse, ...peers: MemoryUse[]] {
     const { nodeId, peers } = this.#options;
     const own = this.report();
     const useOf = (node: string, member: MemberMemory): MemoryUse => {
       // A node that lags has not seen the latest growth; an older report has not seen the latest deletions.
       const { stateBytes } = member.appliedIndex > own.appliedIndex ? member : own;
-      return { node, usedBytes: stateBytes + member.clientBytes, limitBytes: member.limitBytes };
+      const clientBytes = Math.max(0, member.clientBytes - sparedShare * member.limitBytes);
+      return { node, usedBytes: stateBytes + clientBytes, limitBytes: member.limitBytes };
     };
     return [useOf(nodeId, own), ...Array.from(peers(), ([node, member]) => useOf(node, member))];
   }
@@ -110,7 +111,8 @@ export class MemoryWatch {
   }
 
   #book({ kind, bytes }: Growth, done: Done): Done | null {
-    const uses = this.uses();
+    // A crowd that was let in must not stop the shares and the keyed publishes of the whole cluster.
+    const uses = this.uses(kind === "passing" ? ALLOWANCES.session - ALLOWANCES.passing : 0);
     const fullest = uses.reduce((one, other) => (shareOf(other) > shareOf(one) ? other : one));
     const isFull = shareOf(fullest) >= ALLOWANCES[kind];
     this.#tell(fullest, isFull);
@@ -133,8 +135,11 @@ export class MemoryWatch {
     this.#bookedBytes += bytes;
     if (this.#bookedBytes > roomBytes / 2) this.#saturation ??= { endsAtBytes: roomBytes / 4, listeners: [] };
     return (result) => {
-      done(result);
-      this.#release(bytes);
+      try {
+        done(result);
+      } finally {
+        this.#release(bytes);
+      }
     };
   }
 

@@ -26,6 +26,7 @@ export class TlsService {
   readonly #listeners = new WeakMap<Socket, HandshakeListener>();
   readonly #handshakes = { full: 0, resumed: 0 };
   readonly #timers: readonly Cancel[];
+  #open = 0;
 
   constructor(certificate: ServedCertificate, { clock, tlsClientCa }: ServedCertificateOptions) {
     this.certificate = certificate;
@@ -36,6 +37,8 @@ export class TlsService {
     this.#server = createServer({ ...this.#context(), requestCert, rejectUnauthorized: false });
     this.#server.on("secureConnection", (socket) => {
       this.#handshakes[socket.isSessionReused() ? "resumed" : "full"] += 1;
+      this.#open += 1;
+      socket.on("close", this.#closed);
       socket.allowHalfOpen = true;
       // Node leaves the socket open after a broken record.
       socket.on("error", () => socket.destroy());
@@ -48,6 +51,11 @@ export class TlsService {
     // A new context has new ticket keys, so no session outlives the authorities that it was checked against.
     const renew = (): void => this.#server.setSecureContext(this.#context());
     this.#timers = [certificate.watch(renew), clock.every(limits.tlsSessionMs, renew)];
+  }
+
+  /** Connections that have finished their handshake. */
+  get open(): number {
+    return this.#open;
   }
 
   handshake(socket: Socket, listener: HandshakeListener): void {
@@ -71,6 +79,10 @@ export class TlsService {
   close(): void {
     for (const cancel of this.#timers) cancel();
   }
+
+  readonly #closed = (): void => {
+    this.#open -= 1;
+  };
 
   #context(): SecureContextOptions {
     return {

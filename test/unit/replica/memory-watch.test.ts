@@ -60,6 +60,14 @@ const passing = (n: number, more = {}): Command => ({ ...open(n), expirySeconds:
 const NEVER = Number.POSITIVE_INFINITY;
 
 describe("a node", () => {
+  it("takes messages for a share while a crowd fills a member, but not when the state does", () => {
+    const { answerTo, fillTo, peers } = watched();
+    fillTo(ALLOWANCES.connection);
+    expect(answerTo(publish("jobs"))).toBe("taken");
+    peers.set("2", { limitBytes: LIMIT, stateBytes: 1.101 * LIMIT, clientBytes: 0, appliedIndex: 99 });
+    expect(answerTo(publish("jobs"))).toBe("memory_full");
+  });
+
   it.each<[string, number, Command]>([
     ["a new topic", 1, publish("new")],
     ["a topic by name", 1, { kind: "create-topic", topic: "new", retention: {}, ifMissing: false }],
@@ -70,11 +78,11 @@ describe("a node", () => {
     ["a will for a new topic", 1, passing(1, { will: willOf(1) })],
     [
       "a retained message that is a little larger",
-      1.1,
+      1.25,
       publish(name(0), { retain: true, payload: new Uint8Array(34) }),
     ],
-    ["an idempotency key", 1.1, publish("plain", {}, "new")],
-    ["a message for a share", 1.1, publish("jobs")],
+    ["an idempotency key", 1.25, publish("plain", {}, "new")],
+    ["a message for a share", 1.25, publish("jobs")],
     ["a connection", 1.2, passing(1)],
     ["a will for a topic that exists", 1.2, passing(1, { will: willOf(0) })],
     ["a device that returns with its will", 1.2, open(0, willOf(0))],
