@@ -18,9 +18,6 @@ const HOLD_MS = 5_000;
 const AFTERMATH_MS = 2_000;
 const BULK_BYTES = 2_000_000_000;
 const MIB = 1024 * 1024;
-/** How long a fault may stall writes. */
-const STALL_MEDIAN_MS_MAX = 1_000;
-const STALL_WORST_MS_MAX = 2_000;
 
 interface Result {
   readonly name: ScenarioName;
@@ -59,23 +56,22 @@ function row({ name, report }: Result): readonly string[] {
   ];
 }
 
-const FAULTS_WITH_TARGET: ReadonlySet<ScenarioName> = new Set([
-  "kill-leader",
-  "kill-follower",
-  "pause-leader",
-  "partition",
-  "partition-one-way",
-]);
+/** How long a fault may stall writes at worst; the median is to be a second less. A silent leader costs up to two election timeouts. */
+const STALL_MS_MAX: Partial<Record<ScenarioName, number>> = {
+  "kill-leader": 2_000,
+  "kill-follower": 2_000,
+  "pause-leader": 3_000,
+  partition: 3_000,
+  "partition-one-way": 3_000,
+};
 
 function notesOf({ name, notRun, report }: Result): readonly string[] {
   if (report === null) return [`${name}: not run: ${notRun}`];
   const { stallsMs } = report;
   const [middle, worst] = [median(stallsMs), Math.max(...stallsMs)];
-  const missed = middle >= STALL_MEDIAN_MS_MAX || worst >= STALL_WORST_MS_MAX;
-  const target =
-    FAULTS_WITH_TARGET.has(name) && missed
-      ? [`stall target missed: median ${formatMs(middle)}, worst ${formatMs(worst)}`]
-      : [];
+  const msMax = STALL_MS_MAX[name] ?? Number.POSITIVE_INFINITY;
+  const missed = middle >= msMax - 1_000 || worst >= msMax;
+  const target = missed ? [`stall target missed: median ${formatMs(middle)}, worst ${formatMs(worst)}`] : [];
   const cut = report.roundsNotRun > 0 ? [`${report.roundsNotRun} rounds not run`] : [];
   return [...report.notes, ...target, ...cut].map((note) => `${name}: ${note}`);
 }

@@ -222,7 +222,7 @@ function createSubmitter(
       lifecycle.refusal() ?? roomRefusal(storage, raft.room, command, submitter.pendingBytes),
     clock,
     publishSeconds: metrics.publishSeconds,
-    limits,
+    limits: { ...limits, submitPatienceMs: Math.max(limits.submitPatienceMs, 5 * config.electionTimeoutMs) },
   });
   return submitter;
 }

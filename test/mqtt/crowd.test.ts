@@ -5,6 +5,7 @@ import { PassThrough } from "node:stream";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { Admission } from "../../src/edges/listen/admission.js";
+import { Ports } from "../../src/edges/listen/ports.js";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
 import { silentLogger } from "../../src/runtime/logger.js";
 import { SparingLog } from "../../src/runtime/sparing-log.js";
@@ -153,6 +154,32 @@ it.each([
   expect(server.metrics.of("connections")).toBe(5 + entering);
   await Promise.all(clients.map((client) => client.leave()));
   await server.close();
+});
+
+it("of the clients that waited unread behind a crowd, one that gave up never reaches the edge", async () => {
+  const [clock, sockets] = [new ManualClock(), new SocketBudget(20)];
+  const entered: string[] = [];
+  let isBusy = true;
+  const ports = new Ports({
+    ...{ name: "MQTT", host: "127.0.0.1", clock, logger: silentLogger, metrics: { refused: vi.fn() } },
+    ...{ sockets, socketsMax: 20, plainAnswer: "", isBusy: () => isBusy },
+    accept: (socket) =>
+      socket.once("data", (bytes) => {
+        entered.push(/gone|busy|here/.exec(String(bytes))?.[0] ?? "");
+        socket.destroy();
+      }),
+  });
+  const { port } = await ports.open(0);
+  onTestFinished(() => void ports.close());
+  const dial = () => connect(port, "127.0.0.1").resume();
+  await once(dial().end(connectPacket("gone")), "finish");
+  await once(dial().end(Buffer.concat([connectPacket("busy"), publishPacket("b", "x", 1)])), "finish");
+  await new Promise((written) => dial().write(connectPacket("here"), written));
+  await until(() => sockets.open === 3);
+  clock.advance(1_000);
+  isBusy = false;
+  await until(() => sockets.open === 0);
+  expect(entered.sort()).toEqual(["busy", "here"]);
 });
 
 it("a balancer's check that leaves while it waits never reaches the edge", async () => {

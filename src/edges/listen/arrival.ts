@@ -4,7 +4,7 @@
  */
 import type { Socket } from "node:net";
 import { limits } from "../../limits.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
+import { type Cancel, type Clock, systemClock } from "../../runtime/clock.js";
 import type { Admissions } from "./admission.js";
 import { hasWorkBehindConnect } from "./behind-connect.js";
 import { type Failure, handshakeFailure, isTlsStart, misdirectionOf } from "./failures.js";
@@ -27,6 +27,13 @@ export interface Destination {
   report(failure: Failure, address: string | undefined, cause?: string): void;
 }
 
+export interface Circumstances {
+  readonly tls: TlsService | null;
+  readonly isFromProxy: boolean;
+  /** The socket has waited unread for a long time. */
+  readonly mayHaveLeft: boolean;
+}
+
 const RECORD_HEADER_BYTES = 5;
 const NOTHING: Buffer = Buffer.alloc(0);
 
@@ -34,6 +41,7 @@ export class Arrival implements HandshakeListener {
   readonly #socket: Socket;
   readonly #to: Destination;
   readonly #tls: TlsService | null;
+  readonly #mayHaveLeft: boolean;
   readonly #dueMs: number;
   /** Saved, because a closed socket no longer has its address. */
   readonly #peerAddress: string | undefined;
@@ -44,10 +52,11 @@ export class Arrival implements HandshakeListener {
   #cancel: Cancel | undefined;
   #cancelAdmission: Cancel | undefined;
 
-  constructor(socket: Socket, to: Destination, tls: TlsService | null, isFromProxy: boolean) {
+  constructor(socket: Socket, to: Destination, { tls, isFromProxy, mayHaveLeft }: Circumstances) {
     this.#socket = socket;
     this.#to = to;
     this.#tls = tls;
+    this.#mayHaveLeft = mayHaveLeft;
     this.#peerAddress = isFromProxy || tls !== null ? socket.remoteAddress : undefined;
     this.#step = isFromProxy ? "header" : "hello";
     this.#dueMs = to.clock.monotonicMs() + limits.tlsHandshakeMs;
@@ -133,6 +142,13 @@ export class Arrival implements HandshakeListener {
   #enqueuePlain(): void {
     this.#step = "queue";
     this.#cancel?.();
+    // Node reads the waiting bytes in one turn of the real event loop, and the end behind them in the next.
+    if (this.#mayHaveLeft) systemClock.soon(() => systemClock.soon(() => this.#awaitTurn()));
+    else this.#awaitTurn();
+  }
+
+  #awaitTurn(): void {
+    if (this.#socket.destroyed) return;
     if (this.#to.admissions === undefined) this.#passPlain();
     else this.#cancelAdmission = this.#to.admissions.plain.add(() => this.#passPlain());
   }

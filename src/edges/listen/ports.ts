@@ -41,7 +41,11 @@ export interface PortsOptions
 interface Accepted {
   readonly socket: Socket;
   readonly tls: TlsService | null;
+  readonly atMs: number;
 }
+
+/** After this time in the intake, an MQTT client may have given up and connected again. */
+const PATIENCE_MS = 1_000;
 
 export interface Bound {
   /** As the settings have it; `address` is the IP address. */
@@ -147,14 +151,16 @@ export class Ports {
     }
     this.#open += 1;
     socket.on("close", this.#release);
-    this.#intake.add({ socket, tls });
+    this.#intake.add({ socket, tls, atMs: this.#options.clock.monotonicMs() });
   }
 
-  #begin({ socket, tls }: Accepted): void {
-    const { admissions } = this.#options;
+  #begin({ socket, tls, atMs }: Accepted): void {
+    const { admissions, clock, name } = this.#options;
+    const mayHaveLeft = name === "MQTT" && clock.monotonicMs() - atMs >= PATIENCE_MS;
     const isFromProxy = this.#isProxy?.(socket.remoteAddress ?? "") ?? false;
-    if (tls === null && !isFromProxy && (admissions?.plain.takeTurn() ?? true)) this.#acceptPlain(socket);
-    else new Arrival(socket.resume(), this.#destination, tls, isFromProxy);
+    const isDirect = tls === null && !isFromProxy && !mayHaveLeft;
+    if (isDirect && (admissions?.plain.takeTurn() ?? true)) this.#acceptPlain(socket);
+    else new Arrival(socket.resume(), this.#destination, { tls, isFromProxy, mayHaveLeft });
   }
 
   #acceptPlain(socket: Socket): void {

@@ -109,7 +109,8 @@ class MqttServer implements MqttEdge, SessionListener {
       ...this.#context,
       name: "MQTT",
       admissions: admissionsOf(this.#context),
-      isBusy: () => clients.opening >= limits.sessionsOpeningMax,
+      // Without a leader the opening sessions wait for seconds, and further clients should be refused at once.
+      isBusy: () => clients.opening >= limits.sessionsOpeningMax && options.broker.readiness().ready,
       socketsMax: options.connectionsMax + limits.handshakesMax,
       tcp: { keepAlive: true, keepAliveInitialDelay: TCP_KEEP_ALIVE_MS },
       // No code of CONNACK says that TLS is needed, and each of them would mislead.
