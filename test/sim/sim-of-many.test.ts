@@ -11,7 +11,8 @@ const many: readonly (readonly [Size, number])[] = [
 test.each(many)(
   "%i voters, who come and go: one history, one leader a term, no stale read, everybody the same in the end",
   async (nodes, seeds) => {
-    const results = await runAll(nodes, seeds);
+    // Five voters seldom change their members in the shortest lives.
+    const results = await runAll(nodes, seeds, nodes === 5 ? 1_200 : 0);
     expect(violations(results)).toEqual([]);
     expect(total(results, "crashes")).toBeGreaterThan(2 * seeds);
     expect(total(results, "publishes")).toBeGreaterThan(20 * seeds);

@@ -11,10 +11,10 @@ const HOSTILE_MS_MIN = 250;
 const HOSTILE_MS_MAX = 750;
 
 /** Shorter than short lives, so many from seed 1 on. */
-export async function runAll(nodes: Size, seeds: number): Promise<RunResult[]> {
+export async function runAll(nodes: Size, seeds: number, moreHostileMs = 0): Promise<RunResult[]> {
   const results: RunResult[] = [];
   for (let seed = 1; seed <= seeds; seed += 1) {
-    const hostileMs = HOSTILE_MS_MIN + ((seed * 89) % (HOSTILE_MS_MAX - HOSTILE_MS_MIN));
+    const hostileMs = moreHostileMs + HOSTILE_MS_MIN + ((seed * 89) % (HOSTILE_MS_MAX - HOSTILE_MS_MIN));
     results.push(await run({ length: "short", seed, nodes, profile: { hostileMs } }));
   }
   return results;

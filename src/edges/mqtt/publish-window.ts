@@ -125,6 +125,7 @@ export class PublishWindow {
     this.#oldest = packet;
     if (packet === null) this.#newest = null;
     const acknowledgements = acknowledged === 0 ? null : this.#acknowledgements(first, acknowledged);
+    forget(first, packet);
     return { acknowledgements, messages, bytes };
   }
 
@@ -177,5 +178,15 @@ export class PublishWindow {
     }
     const rest = bytes.subarray(0, at);
     return parts.length === 0 ? rest : Buffer.concat([...parts, rest]);
+  }
+}
+
+/** Unlinks the packets before `end`: a callback that is still held would keep all later ones alive. */
+function forget(first: Waiting | null, end: Waiting | null): void {
+  for (let packet = first; packet !== null && packet !== end; ) {
+    const { next } = packet;
+    packet.next = null;
+    packet.answer = null;
+    packet = next;
   }
 }

@@ -28,7 +28,7 @@ const sockets: Socket[] = [];
 let close: () => Promise<void>;
 
 beforeEach(async () => {
-  one = makePeer("1");
+  one = makePeer("1", { timings: { pingMs: 40 } });
   two = makePeer("2", { timings: { handshakeMs: 700, acceptedSilenceMs: 700 } });
   ({ close } = await startPair(one, two));
 });
