@@ -11,7 +11,7 @@ import { formatMs, formatNumber, renderText } from "./lib/table.js";
 import { oldProgram } from "./upgrade/old-build.js";
 import { ORDERS, type RoundReport, runRound } from "./upgrade/round.js";
 
-const LAST_RELEASE = "fb81f78";
+const LAST_RELEASE = "098de97";
 const ROUND_SECONDS_MAX = 900;
 const BUILD_SECONDS_MAX = 600;
 
