@@ -27,8 +27,6 @@ export interface MemoryUse {
 /** A busy node without state, with its caches and queues full: in the heap, and as a process. */
 const BASE_HEAP_BYTES = 64 * MIB;
 const BASE_TOTAL_BYTES = 128 * MIB;
-/** A node at rest. It decides whether a node starts, because a quiet one may have run in a small heap before. */
-const IDLE_HEAP_BYTES = 32 * MIB;
 /** The rest of the heap is for `ALLOWANCES` and the collector. */
 const HEAP_SHARE = 0.68;
 /** Installing a snapshot holds the payloads twice, and the heap has garbage. */
@@ -90,7 +88,7 @@ function beyond(baseBytes: number, bytes: number): number {
 
 export function canHold(given: GivenMemory, { memoryBytes, outsideBytes }: StateSize): boolean {
   return (
-    memoryBytes - outsideBytes <= HELD_SHARE * beyond(IDLE_HEAP_BYTES, given.heapBytes) &&
+    memoryBytes - outsideBytes <= HELD_SHARE * beyond(BASE_HEAP_BYTES, given.heapBytes) &&
     memoryBytes <= beyond(BASE_TOTAL_BYTES, given.totalBytes)
   );
 }
