@@ -57,8 +57,15 @@ export class Front {
     const { args, env = {}, endsOthers = false } = proxy.command(directory);
     const child = await Child.start(found, args, { env });
     const front = new Front(ports, child, endsOthers ? "SIGTERM" : "SIGKILL");
+    // Traefik listens before it has read its routes, and answers 404 meanwhile.
+    const hasRoutes = (): Promise<boolean> =>
+      fetch(`http://${front.address}/readyz`, { method: "HEAD" }).then(
+        ({ status }) => status !== 404,
+        () => false,
+      );
+    const listens = async (): Promise<boolean> => (await accepts(ports.front)) || (await accepts(ports.mqtt));
     const isThere = async (): Promise<boolean> =>
-      child.ended || (await accepts(ports.front)) || (await accepts(ports.mqtt));
+      child.ended || (await (proxy.program === "traefik" ? hasRoutes() : listens()));
     if ((await waitUntil(isThere, PATIENCE_MS)) && !child.ended) return front;
     await front.stop();
     throw new Error(`${proxy.program} does not listen; is ${proxy.debian} installed?\n${child.tail}`);
