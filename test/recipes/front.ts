@@ -9,6 +9,8 @@ import type { ProxyKind } from "./proxies.js";
 import { type Ports, placed } from "./recipe-text.js";
 
 const PATIENCE_MS = 30_000;
+/** Traefik listens before it has read its routes, and answers 404 meanwhile. Some stand-ins for nodes never answer otherwise. */
+const ROUTES_MS = 3_000;
 
 /** The machine has no such program. */
 export class NotInstalled extends Error {
@@ -57,16 +59,20 @@ export class Front {
     const { args, env = {}, endsOthers = false } = proxy.command(directory);
     const child = await Child.start(found, args, { env });
     const front = new Front(ports, child, endsOthers ? "SIGTERM" : "SIGKILL");
-    // Traefik listens before it has read its routes, and answers 404 meanwhile.
+    const isThere = async (): Promise<boolean> =>
+      child.ended || (await accepts(ports.front)) || (await accepts(ports.mqtt));
     const hasRoutes = (): Promise<boolean> =>
-      fetch(`http://${front.address}/readyz`, { method: "HEAD" }).then(
+      fetch(`http://${front.address}/readyz`, {
+        method: "HEAD",
+        signal: AbortSignal.timeout(ROUTES_MS),
+      }).then(
         ({ status }) => status !== 404,
         () => false,
       );
-    const listens = async (): Promise<boolean> => (await accepts(ports.front)) || (await accepts(ports.mqtt));
-    const isThere = async (): Promise<boolean> =>
-      child.ended || (await (proxy.program === "traefik" ? hasRoutes() : listens()));
-    if ((await waitUntil(isThere, PATIENCE_MS)) && !child.ended) return front;
+    if ((await waitUntil(isThere, PATIENCE_MS)) && !child.ended) {
+      if (proxy.program === "traefik") await waitUntil(hasRoutes, ROUTES_MS);
+      return front;
+    }
     await front.stop();
     throw new Error(`${proxy.program} does not listen; is ${proxy.debian} installed?\n${child.tail}`);
   }
