@@ -76,7 +76,7 @@ export const limits = Object.freeze({
   checkpointPeriodMs: 500,
   /**
    * Under traffic a checkpoint waits for one of these. The log bounds the replay at a restart to about a second. The records bound
-   * the one step that cannot be spread over turns, their handing over to LMDB, to about 10 ms.
+   * the one step that cannot be spread over turns, their handing over to LMDB, to about 25 ms.
    */
   checkpointAt: { logBytes: 16 * MIB, records: 25_000, ageMs: 30_000 },
   /** Records that a checkpoint handles in one turn of the event loop: about a millisecond of work. */
