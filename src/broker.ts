@@ -5,6 +5,7 @@
 import type { Login } from "./access/model.js";
 import type { AccessRules } from "./access/rules.js";
 import type { Command, Retention } from "./commands/command.js";
+import type { DelayedView } from "./state-machine/delays/delay-view.js";
 import type { CommandResult, Effect, StoredMessage, TopicRef } from "./state-machine/effects.js";
 import type { Session } from "./state-machine/sessions/session-view.js";
 import type { ReadPage } from "./store/message-store.js";
@@ -173,6 +174,8 @@ export interface Management {
   topics(prefix: string, after: string | null, limit: number): readonly TopicView[];
   /** Sessions in the order of their numbers, after the number `after`, `limit` at most. */
   sessions(after: number, limit: number): readonly Session[];
+  /** The delayed publishes that wait, of one topic or of all, in no particular order. They may be walked over several turns. */
+  delayed(topic: string | null): Iterable<DelayedView>;
   status(): NodeStatus;
   /** Walks all topics. */
   figures(): NodeFigures;

@@ -33,6 +33,8 @@ export const ERROR_CODES = {
   session_displaced: "another connection has taken over the session; use that one",
   too_many_sessions: "the ceiling of stored sessions is reached; let some expire or DELETE /sessions/:id",
   retained_not_found: "the topic has no retained message",
+  delayed_not_found:
+    "no delayed message waits under that topic and key: it was published or cancelled; GET /delayed lists them",
   not_found: "there is nothing at this path; GET /openapi.json lists the routes",
   method_not_allowed: "the path exists but not with this method",
   upgrade_required:
@@ -43,6 +45,8 @@ export const ERROR_CODES = {
   too_many_connections: "the node's connection ceiling is reached; close some or raise --max-connections",
   too_many_subscriptions: "the connection's subscription ceiling is reached; unsubscribe or use a wildcard",
   retained_full: "the retained messages' ceiling is reached; delete some by retaining an empty payload",
+  delayed_full:
+    "the quota of delayed messages is reached; wait until some are due, or cancel some with DELETE /delayed",
   idempotency_conflict: "this Idempotency-Key was used with another request; use a new key",
   unsupported_media_type: "this route does not take that content type",
   not_acceptable: "this route cannot answer in the type that Accept asks for",

@@ -50,6 +50,26 @@ export interface PublishCommand {
   readonly receipt: { readonly epoch: number; readonly packetId: number } | null;
 }
 
+/** A publish that takes effect later, in place of the waiting one with its topic and key. Since behaviour 6. */
+export interface DelayCommand extends Omit<PublishCommand, "kind"> {
+  readonly kind: "delay";
+  readonly key: string;
+  /** It is due this long after it is applied, by the log's time, and not before `atMs`. Either may be 0. */
+  readonly delayMs: number;
+  readonly atMs: number;
+  /** Counted from when the messages are published, in place of their `expiresAtMs`; `null` for never. */
+  readonly expirySeconds: number | null;
+  /** For grants with `%c`; "" over HTTP. The actor's login and this id are checked again when it is due. */
+  readonly clientId: string;
+}
+
+/** Removes a delayed publish that waits. Since behaviour 6. */
+export interface CancelDelayCommand {
+  readonly kind: "cancel-delay";
+  readonly topic: string;
+  readonly key: string;
+}
+
 export interface CreateTopicCommand {
   readonly kind: "create-topic";
   readonly topic: string;
@@ -235,7 +255,7 @@ export interface NodeDownCommand {
   readonly incarnation: number;
 }
 
-/** Only advances the log's time, so that due wills and expiries happen. */
+/** Only advances the log's time, so that due wills, delayed publishes and expiries happen. */
 export interface TickCommand {
   readonly kind: "tick";
 }
@@ -303,6 +323,8 @@ export type Command = { readonly actor?: Actor } & (
   | ChangeAccessCommand
   | LogOutCommand
   | PublishCommand
+  | DelayCommand
+  | CancelDelayCommand
   | CreateTopicCommand
   | UpdateTopicCommand
   | DeleteTopicCommand

@@ -10,12 +10,14 @@ export function needsRoom(command: Command): boolean {
       return command.messages.some(({ retain, payload }) => !retain || payload.byteLength > 0);
     case "change-access":
       return command.changes.some(addsRule);
+    case "delay":
     case "create-topic":
     case "open-session":
     case "subscribe":
       return true;
     case "genesis":
     case "log-out":
+    case "cancel-delay":
     case "update-topic":
     case "delete-topic":
     case "close-session":

@@ -53,6 +53,13 @@ const stateLimits = {
   idempotencyKeysMax: 100_000,
   idempotencyAgeMs: 24 * HOUR_MS,
 
+  /** All delayed messages that wait, in memory on every node. Their bytes include their properties and their publisher's login. */
+  delayedMessagesMax: 1_000_000,
+  delayedBytesMax: 1024 * MIB,
+  delayKeyBytesMax: 255,
+  /** About ten years. A longer delay is a mistake in the unit. */
+  delayDaysMax: 3_660,
+
   /** All retained messages, in memory on every node. The `AtFirst` limits hold under the first release's behaviour. */
   retainedMessagesMax: 1_000_000,
   retainedBytesMax: 1024 * MIB,

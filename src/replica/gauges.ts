@@ -60,6 +60,7 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   metrics.gauge("store_bytes", "Bytes of the message segments", () => store.bytes());
   metrics.gauge("topics", "Topics", () => replica.machine.topicCount);
   metrics.gauge("retained_messages", "Retained messages", () => replica.machine.retainedCount);
+  registerDelayGauges(metrics, () => replica.machine);
   registerDiskGauges(metrics, sources);
   registerMemoryGauges(metrics, sources.memory);
   registerSessionGauges(metrics, () => replica.machine);
@@ -104,6 +105,19 @@ function registerCatchUpGauges(metrics: Metrics, raft: RaftNode): void {
     "peer",
     left("secondsLeft"),
   );
+}
+
+function registerDelayGauges(metrics: Metrics, machine: () => Machine): void {
+  metrics.gauge("delayed_messages", "Delayed messages that wait", () => machine().delayedCounts().messages);
+  metrics.gauge(
+    "delayed_bytes",
+    "Their bytes, as they count against the quota",
+    () => machine().delayedCounts().bytes,
+  );
+  metrics.totals("delayed_messages_due", "Delayed messages whose time came, by outcome", "outcome", () => {
+    const { published, unauthorized, refused } = machine().delayedCounts();
+    return Object.entries({ published, unauthorized, refused });
+  });
 }
 
 function registerDiskGauges(metrics: Metrics, { disk, raft, housekeeping }: GaugeSources): void {

@@ -13,7 +13,8 @@ import type {
 } from "../broker.js";
 import type { Command } from "../commands/command.js";
 import { JangadaError, PAUSED } from "../errors.js";
-import { ACCESS_SINCE, REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
+import { ACCESS_SINCE, DELAYS_SINCE, REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
+import type { DelayedView } from "../state-machine/delays/delay-view.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/sessions/session-view.js";
@@ -49,6 +50,9 @@ export interface LocalBrokerOptions {
   readonly topicsMax: number;
 }
 
+const DELAYS_PENDING =
+  "not every member is known to run a release with delays; upgrade or start the others, then retry";
+
 export class LocalBroker implements Broker, Management {
   readonly #options: LocalBrokerOptions;
 
@@ -61,6 +65,8 @@ export class LocalBroker implements Broker, Management {
     // An older member could not read the entry.
     else if (command.kind === "change-access" && this.behaviour < ACCESS_SINCE)
       done({ kind: "failed", code: "upgrade_pending" });
+    else if ((command.kind === "delay" || command.kind === "cancel-delay") && this.behaviour < DELAYS_SINCE)
+      done({ kind: "failed", code: "upgrade_pending", detail: DELAYS_PENDING });
     else {
       const { memory, submitter } = this.#options;
       const admitted = memory === undefined ? done : memory.admit(command, done);
@@ -173,6 +179,10 @@ export class LocalBroker implements Broker, Management {
     return this.#options.replica.machine.sessions(after, limit);
   }
 
+  delayed(topic: string | null): Iterable<DelayedView> {
+    return this.#options.replica.machine.delayed(topic);
+  }
+
   listenToSessions(listener: SessionListener): void {
     this.#options.sessions.listen(listener);
   }
@@ -227,7 +237,8 @@ export class LocalBroker implements Broker, Management {
   #wouldExceedTopics(command: Command): boolean {
     const { machine } = this.#options.replica;
     if (machine.topicCount < this.#options.topicsMax) return false;
-    if (command.kind !== "create-topic" && !(command.kind === "publish" && command.autoCreate)) return false;
+    const isPublish = command.kind === "publish" || command.kind === "delay";
+    if (command.kind !== "create-topic" && !(isPublish && command.autoCreate)) return false;
     return machine.topicByName(command.topic) === undefined;
   }
 

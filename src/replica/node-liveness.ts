@@ -1,12 +1,12 @@
 /**
  * Records in the log which nodes are up. Each node announces its own start. The leader declares silent nodes down, and
- * submits a tick when a will or a session expiry is due.
+ * submits a tick when something in the state is due.
  */
 
 import { RestingTimer } from "../../common/resting-timer.js";
 import type { Command } from "../commands/command.js";
 import type { ErrorCode } from "../errors.js";
-import type { Clock } from "../runtime/clock.js";
+import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
 import type { Done } from "./submitter.js";
 
@@ -21,7 +21,7 @@ export interface NodeLivenessOptions {
   readonly nodeId: string;
   readonly submit: (command: Command, done: Done) => void;
   readonly nodesUp: () => Iterable<NodeUp>;
-  /** When the next will or expiry is due, milliseconds since 1970; 0 for none. */
+  /** As `Machine.nextDueMs`. */
   readonly nextDueMs: () => number;
   readonly isLeader: () => boolean;
   /** Something was heard from the peer within the last second. */
@@ -36,6 +36,8 @@ export interface NodeLivenessOptions {
 const PERIOD_MS = 250;
 /** The log's time can step ahead of a timer, for example when the machine was suspended. */
 const REST_MS_MAX = 5_000;
+/** The least time between two ticks, each of which is a write to the disk. Due times within it share one. */
+const TICK_GAP_MS = 10;
 /** How long a refused announcement waits before it is tried again. */
 const RETRY_MS = 250;
 
@@ -46,6 +48,10 @@ export class NodeLiveness {
   /** Nodes with a pending `node-down` command. */
   readonly #ending = new Set<string>();
   #isTicking = false;
+  /** On the monotonic clock. */
+  #tickedMs = Number.NEGATIVE_INFINITY;
+  /** Set while a due time is nearer than the periods can tell. */
+  #alarm: { readonly dueMs: number; readonly cancel: Cancel } | null = null;
   #timer: RestingTimer | null = null;
   #isStopped = false;
 
@@ -88,12 +94,15 @@ export class NodeLiveness {
 
   /** Called after each envelope, which may bring a node or an earlier due time. */
   applied(): void {
-    this.#timer?.wake();
+    if (this.#timer === null) return;
+    this.#timer.wake();
+    this.#tickWhenDue();
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#timer?.stop();
+    this.#alarm?.cancel();
   }
 
   /** The MQTT address of another live node, for redirecting clients; `null` if none is known. */
@@ -117,7 +126,7 @@ export class NodeLiveness {
       return;
     }
     this.#endSilentNodes();
-    this.#tickIfDue();
+    this.#tickWhenDue();
   }
 
   #endSilentNodes(): void {
@@ -140,12 +149,30 @@ export class NodeLiveness {
     this.#options.submit({ kind: "node-down", node, incarnation }, () => this.#ending.delete(node));
   }
 
-  #tickIfDue(): void {
-    const dueMs = this.#options.nextDueMs();
-    if (dueMs === 0 || this.#isTicking || this.#options.clock.nowMs() < dueMs) return;
+  /** A backlog is drained tick after tick, since `applied` follows each. A refused tick is repeated after a period. */
+  #tickWhenDue(): void {
+    const { nextDueMs, isLeader, clock, submit } = this.#options;
+    const dueMs = nextDueMs();
+    if (dueMs === 0 || this.#isTicking || this.#isStopped || !isLeader()) return;
+    const waitMs = Math.max(dueMs - clock.nowMs(), this.#tickedMs + TICK_GAP_MS - clock.monotonicMs());
+    if (waitMs > 0) {
+      if (waitMs < 2 * PERIOD_MS) this.#setAlarm(dueMs, waitMs);
+      return;
+    }
     this.#isTicking = true;
-    this.#options.submit({ kind: "tick" }, () => {
+    this.#tickedMs = clock.monotonicMs();
+    submit({ kind: "tick" }, () => {
       this.#isTicking = false;
     });
+  }
+
+  #setAlarm(dueMs: number, waitMs: number): void {
+    if (this.#alarm !== null && this.#alarm.dueMs <= dueMs) return;
+    this.#alarm?.cancel();
+    const cancel = this.#options.clock.after(Math.ceil(waitMs), () => {
+      this.#alarm = null;
+      this.#tickWhenDue();
+    });
+    this.#alarm = { dueMs, cancel };
   }
 }

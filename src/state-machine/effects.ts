@@ -58,6 +58,13 @@ export interface Published {
   readonly replayed: boolean;
 }
 
+/** The result of a delayed publish. Its messages get their positions when they are due. */
+export interface Delayed extends Pick<Published, "topic" | "count" | "replayed"> {
+  readonly kind: "delayed";
+  readonly key: string;
+  readonly dueMs: number;
+}
+
 export interface Opened {
   readonly kind: "opened";
   readonly session: number;
@@ -69,6 +76,7 @@ export interface Opened {
 
 export type CommandResult =
   | Published
+  | Delayed
   | { readonly kind: "done" }
   | Opened
   /** For each subscription: whether the session already had its filter, and the reason for a refusal. */

@@ -34,6 +34,9 @@ export const COSTS = Object.freeze({
   sharedHeld: 100,
   sharedWaiting: 70,
   accessRule: 300,
+  /** A delayed publish with its entry among the deadlines, and the table of a topic's delayed publishes. */
+  delay: 270,
+  delaysOfTopic: 230,
 });
 
 /** A retained payload up to this size is kept as a string, which needs no buffer of its own. */
@@ -86,6 +89,22 @@ export function willCost(will: Will | null): number {
   if (will === null) return 0;
   const retained = will.retain ? COSTS.retained + COSTS.leaf + COSTS.branch : 0;
   return newTopicCost(will.topic) + bodyCost(will, 0) + retained;
+}
+
+/** Like `willCost`, it includes the retained message that it may become. */
+export function delayCost(
+  { topic, key }: { readonly topic: string; readonly key: string },
+  bodyBytes: number,
+  retains: boolean,
+): number {
+  const body = bodyBytes + (bodyBytes > INLINE_BYTES_MAX ? COSTS.buffer : 0);
+  const retained = retains ? COSTS.retained + COSTS.leaf + COSTS.branch : 0;
+  return COSTS.delay + textCost(topic) + textCost(key) + body + retained;
+}
+
+/** For each name that delayed publishes wait for. It includes the topic that they may make. */
+export function delayedTopicCost(name: string): number {
+  return COSTS.delaysOfTopic + newTopicCost(name);
 }
 
 export function sessionCost(clientId: string): number {

@@ -2,15 +2,26 @@
 import { addsRule } from "../access/check.js";
 import type {
   Command,
+  DelayCommand,
   OpenSessionCommand,
   PublishCommand,
   SubscribeCommand,
   Will,
 } from "../commands/command.js";
+import { firstAnswerTo } from "./commands/delay-commands.js";
 import { lastRetained } from "./commands/publish.js";
 import { keyOf } from "./commands/subscription-commands.js";
 import { bodyBytes } from "./effects.js";
-import { COSTS, keyCost, newTopicCost, sessionCost, subscriptionsCost, willCost } from "./footprint.js";
+import {
+  COSTS,
+  delayCost,
+  delayedTopicCost,
+  keyCost,
+  newTopicCost,
+  sessionCost,
+  subscriptionsCost,
+  willCost,
+} from "./footprint.js";
 import type { State } from "./state.js";
 
 export interface Growth {
@@ -32,6 +43,8 @@ export function growthOf(state: State, command: Command): Growth | null {
   switch (command.kind) {
     case "publish":
       return ofPublish(state, command);
+    case "delay":
+      return ofDelay(state, command);
     case "create-topic":
       return state.topics.byName(command.topic) === undefined
         ? growth("lasting", newTopicCost(command.topic))
@@ -68,6 +81,19 @@ function ofPublish(state: State, command: PublishCommand): Growth | null {
   if (retainedBytes > JITTER_BYTES) lasting += retainedBytes;
   else passing += retainedBytes;
   return growth(lasting > 0 ? "lasting" : "passing", lasting + passing);
+}
+
+/** A renewal of about the same size passes on a full node, or the alarm that it holds back would go off. */
+function ofDelay(state: State, command: DelayCommand): Growth | null {
+  if (firstAnswerTo(state, command) !== undefined) return null;
+  const { topic, key, messages, idempotency } = command;
+  const { delays } = state;
+  const stored = messages.reduce((bytes, one) => bytes + bodyBytes(one) + one.contentType.length, 0);
+  const replaced = delays.find(topic, key);
+  let bytes = delayCost(command, stored, lastRetained(messages) !== undefined) - (replaced?.memoryBytes ?? 0);
+  if (!delays.hasTopic(topic)) bytes += delayedTopicCost(topic);
+  const passing = idempotency === null || state.idempotency.isFull ? 0 : keyCost(idempotency);
+  return growth(bytes > JITTER_BYTES ? "lasting" : "passing", bytes + passing);
 }
 
 function ofOpen(state: State, { clientId, expirySeconds, will }: OpenSessionCommand): Growth | null {

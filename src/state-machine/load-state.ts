@@ -2,6 +2,7 @@
 import { ownedCopy } from "../commands/codec/owned-copy.js";
 import { canHold, type GivenMemory, type StateSize } from "../limits/limits.js";
 import { NEWEST_BEHAVIOUR, unknownBehaviour } from "./behaviour.js";
+import { DELAY_PREFIX } from "./delays/delays.js";
 import {
   COSTS,
   keyCost,
@@ -45,6 +46,7 @@ import {
   SHARE_PREFIX,
 } from "./shares/shared-records.js";
 import { State } from "./state.js";
+import { DELAYS_TOPIC_ID } from "./topics/idempotency.js";
 import { RetainedMessage } from "./topics/retained-message.js";
 
 /** A record that is loaded after all topics, in sorted order. */
@@ -79,9 +81,9 @@ class Parts implements StateSize {
   readonly sessions: SessionLoader;
   readonly shares: SharedLoader;
   count = 0;
-  outsideBytes = 0;
   readonly #state: State;
   #waitingBytes = 0;
+  #waitingOutsideBytes = 0;
 
   constructor(state: State) {
     this.#state = state;
@@ -94,6 +96,10 @@ class Parts implements StateSize {
     return this.#state.memoryBytes + this.#waitingBytes + this.sessions.memoryBytes;
   }
 
+  get outsideBytes(): number {
+    return this.#waitingOutsideBytes + this.#state.delays.outsideBytes;
+  }
+
   get topicCount(): number {
     return this.#state.topicCount;
   }
@@ -103,6 +109,7 @@ class Parts implements StateSize {
     const state = this.#state;
     if (key === META_KEY) this.meta = decodeMeta(value);
     else if (key.startsWith("t/")) state.topics.load(record);
+    else if (key.startsWith(DELAY_PREFIX)) state.delays.load(record);
     else if (key.startsWith("e/")) this.past.push({ key, value: ownedCopy(value) });
     else if (key.startsWith("r/")) this.#takeRetained(numberOf("r", key), decodeRetained(value));
     else if (key.startsWith("i/")) this.#takeKey(numberOf("i", key), decodeIdempotency(value));
@@ -116,7 +123,7 @@ class Parts implements StateSize {
   #takeRetained(id: number, record: RetainedRecord): void {
     this.retained.push(new RetainedMessage({ id, name: "" }, record));
     this.#waitingBytes += retainedCost(record) + COSTS.leaf;
-    this.outsideBytes += retainedOutside(record);
+    this.#waitingOutsideBytes += retainedOutside(record);
   }
 
   #takeKey(number: number, value: IdempotencyRecord): void {
@@ -160,6 +167,7 @@ function finish(state: State, parts: Parts, memory: GivenMemory | undefined): nu
   loadIdempotency(state, idempotency);
   sessions.finish(meta);
   shares.finish();
+  state.delays.loaded();
   return meta.appliedIndex;
 }
 
@@ -180,7 +188,7 @@ function loadRetained(state: State, messages: RetainedMessage[], memory: GivenMe
 function loadIdempotency(state: State, records: Numbered<IdempotencyRecord>[]): void {
   records.sort((a, b) => a.number - b.number);
   for (const { number, value } of records) {
-    if (state.topics.byId(value.topicId) === undefined) {
+    if (value.topicId !== DELAYS_TOPIC_ID && state.topics.byId(value.topicId) === undefined) {
       throw corrupt(`an idempotency key of topic ${value.topicId}, which does not exist`);
     }
     if (number >= state.idempotency.nextNumber) throw corrupt("an idempotency key is newer than the state");

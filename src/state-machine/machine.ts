@@ -7,8 +7,10 @@ import type { Command, Envelope } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import type { GivenMemory, StateSize } from "../limits/limits.js";
 import { applyCommand } from "./commands/apply-command.js";
+import { publishDue } from "./commands/delay-commands.js";
 import { runDue } from "./commands/session-lifecycle.js";
 import { mayEnd } from "./commands/topic-commands.js";
+import type { DelayedView } from "./delays/delay-view.js";
 import {
   type Applied,
   type CommandResult,
@@ -57,6 +59,22 @@ export interface SharedCounts {
   readonly lost: number;
   readonly ended: number;
   readonly unheard: number;
+}
+
+/** Figures of delayed messages for metrics. The last three count those whose time came, since the machine was constructed. */
+export interface DelayedCounts {
+  readonly messages: number;
+  readonly bytes: number;
+  readonly published: number;
+  /** The publisher had lost the right to write the topic. */
+  readonly unauthorized: number;
+  /** The topic could not be made, or retained messages were at their ceiling. */
+  readonly refused: number;
+}
+
+/** The earlier of two due times, of which 0 means never. */
+function earlier(oneMs: number, otherMs: number): number {
+  return oneMs === 0 || (otherMs !== 0 && otherMs < oneMs) ? otherMs : oneMs;
 }
 
 export class Machine {
@@ -157,6 +175,7 @@ export class Machine {
     state.nodes.heard(origin, incarnation);
     const effects = new EffectList();
     runDue(state, effects);
+    publishDue(state, effects);
     const results: CommandResult[] = [];
     for (const command of envelope.commands) results.push(applyCommand(state, command, envelope, effects));
     state.shares.settle(state.head, effects);
@@ -225,9 +244,21 @@ export class Machine {
     return known === undefined || known.owner.incarnation !== incarnation ? [] : [...known.sessions];
   }
 
-  /** When the next will or session expiry is due; 0 for none. It takes effect with the first envelope from then on. */
+  /** When the next will, session expiry or delayed publish is due; 0 for none. It takes effect with the first envelope from then on. */
   nextDueMs(): number {
-    return this.#state.sessions.nextDueMs();
+    const { sessions, delays } = this.#state;
+    return earlier(sessions.nextDueMs(), delays.nextDueMs());
+  }
+
+  /** The delayed publishes that wait, of one topic or of all, in no particular order. Entries may be applied during the walk. */
+  delayed(topic: string | null = null): Iterable<DelayedView> {
+    const { delays } = this.#state;
+    return topic === null ? delays.all() : delays.ofTopic(topic);
+  }
+
+  delayedCounts(): DelayedCounts {
+    const { messages, bytes, tally } = this.#state.delays;
+    return { messages, bytes, ...tally };
   }
 
   /** The nodes that count as up, by name. */
@@ -283,8 +314,14 @@ export class Machine {
 
   /** About how many records `takeChanges` would give. */
   get changedCount(): number {
-    const { topics, sessions, retained, idempotency } = this.#state;
-    return topics.changedCount + sessions.changedCount + retained.changedCount + idempotency.changedCount;
+    const { topics, sessions, retained, idempotency, delays } = this.#state;
+    return (
+      topics.changedCount +
+      sessions.changedCount +
+      retained.changedCount +
+      idempotency.changedCount +
+      delays.changedCount
+    );
   }
 
   /**
@@ -332,9 +369,30 @@ export class Machine {
   }
 
   #storedParts(): readonly Record<"writeChanges" | "writeAll", (out: RecordBatch) => void>[] {
-    const { topics, pastTopics, retained, idempotency, origins, sessions, nodes, shares, accessRecords } =
-      this.#state;
-    return [topics, pastTopics, retained, idempotency, origins, sessions, nodes, shares, accessRecords];
+    const {
+      topics,
+      pastTopics,
+      retained,
+      idempotency,
+      origins,
+      sessions,
+      nodes,
+      shares,
+      accessRecords,
+      delays,
+    } = this.#state;
+    return [
+      topics,
+      pastTopics,
+      retained,
+      idempotency,
+      origins,
+      sessions,
+      nodes,
+      shares,
+      accessRecords,
+      delays,
+    ];
   }
 
   #writeMeta(out: RecordBatch, appliedIndex: number): void {

@@ -2,6 +2,7 @@
 import { AccessRules } from "../access/rules.js";
 import { limits } from "../limits/limits.js";
 import { ROOM_SINCE } from "./behaviour.js";
+import { Delays } from "./delays/delays.js";
 import { COSTS } from "./footprint.js";
 import { AccessRecords } from "./records/access-records.js";
 import type { FormerTag } from "./records/records.js";
@@ -22,6 +23,8 @@ export interface MachineOptions {
   readonly retainedBytesMax?: number | undefined;
   readonly idempotencyKeysMax?: number | undefined;
   readonly idempotencyAgeMs?: number | undefined;
+  readonly delayedMessagesMax?: number | undefined;
+  readonly delayedBytesMax?: number | undefined;
   readonly sessionsMax?: number | undefined;
   readonly subscriptionsMax?: number | undefined;
   readonly willBytesMax?: number | undefined;
@@ -40,6 +43,7 @@ export class State {
   readonly pastTopics = new PastTopics();
   readonly retained: RetainedMessages;
   readonly idempotency: IdempotencyTable;
+  readonly delays: Delays;
   readonly origins = new Origins();
   readonly sessions = new Sessions();
   readonly passes = new OpenPasses(this.sessions);
@@ -75,6 +79,10 @@ export class State {
       options.idempotencyKeysMax ?? limits.idempotencyKeysMax,
       options.idempotencyAgeMs ?? limits.idempotencyAgeMs,
     );
+    this.delays = new Delays({
+      messagesMax: options.delayedMessagesMax ?? limits.delayedMessagesMax,
+      bytesMax: options.delayedBytesMax ?? limits.delayedBytesMax,
+    });
     this.shares = new SharedGroups(
       {
         outstandingMax: options.sharedOutstandingMax ?? limits.sharedOutstandingMax,
@@ -98,12 +106,12 @@ export class State {
     const ofTopics =
       topics.memoryBytes + pastTopics.memoryBytes + retained.memoryBytes + idempotency.memoryBytes;
     const ofSessions = sessions.memoryBytes + passes.memoryBytes + shares.memoryBytes;
-    return ofTopics + ofSessions + COSTS.accessRule * access.size;
+    return ofTopics + ofSessions + this.delays.memoryBytes + COSTS.accessRule * access.size;
   }
 
   /** The part of `memoryBytes` that lies outside the heap. */
   get outsideBytes(): number {
-    return this.retained.outsideBytes + this.sessions.willBytes;
+    return this.retained.outsideBytes + this.sessions.willBytes + this.delays.outsideBytes;
   }
 
   get topicCount(): number {

@@ -29,6 +29,7 @@ const VALUES = [
   "src/access/",
   "src/commands/command.ts",
   "src/state-machine/behaviour.ts",
+  "src/state-machine/delays/delay-view.ts",
   "src/state-machine/effects.ts",
   "src/state-machine/sessions/session-view.ts",
 ];
@@ -46,6 +47,7 @@ const BYTES = [
 const EDGES_SHARE = [
   "src/edges/listen/",
   "src/edges/connection-log.ts",
+  "src/edges/delay-rules.ts",
   "src/edges/edge.ts",
   "src/edges/message-properties.ts",
   "src/edges/retained-queue.ts",
@@ -198,6 +200,11 @@ export const IMPORT_TABLE: readonly Row[] = [
   // Bytes to commands, batches to bytes. One edge knows nothing of another, but some things are the same for all.
   { files: "src/edges/edge.ts", may: ["src/overview/lags.ts"] },
   { files: "src/edges/connection-log.ts", may: [RUNTIME, "src/edges/edge.ts"] },
+  // A delay is written as the times of the settings are.
+  {
+    files: "src/edges/delay-rules.ts",
+    may: [...COMMON, "src/config/units.ts", "src/topic-names/topic-name.ts"],
+  },
   { files: "src/edges/socket-budget.ts", may: [] },
   { files: "src/edges/message-properties.ts", may: ["src/errors.ts", "src/commands/command.ts"] },
   { files: "src/edges/retained-queue.ts", may: EDGE_VIEW },

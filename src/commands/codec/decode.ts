@@ -8,6 +8,7 @@ import {
   type Actor,
   type Command,
   type CreateTopicCommand,
+  type DelayCommand,
   type Envelope,
   type GenesisCommand,
   NO_PROPERTIES,
@@ -25,6 +26,8 @@ import { decodeUpkeep } from "./upkeep.js";
 /** The shortest command is one byte, the shortest message two: this bounds the counts. */
 const COMMAND_BYTES_MIN = 1;
 const MESSAGE_BYTES_MIN = 2;
+/** The expiry of a delayed publish: 32 bits of seconds, plus 1. */
+const EXPIRY_MAX = 2 ** 32;
 
 /**
  * Decodes the output of `EnvelopeEncoder`. Payloads are views of `bytes`, which must not change afterwards. Throws
@@ -86,6 +89,9 @@ function decodeCommand(reader: ByteReader, flags: number, lastTopic: string | nu
     default:
       if (flags === format.LOG_OUT)
         return { kind: "log-out", user: reader.text(), cookie: reader.text(), expiresAtMs: reader.varint() };
+      if (flags === format.DELAY) return decodeDelay(reader);
+      if (flags === format.CANCEL_DELAY)
+        return { kind: "cancel-delay", topic: reader.sharedText(), key: reader.text() };
       if (flags !== format.CHANGE_ACCESS) throw reader.malformed("unknown command");
       return { kind: "change-access", changes: readChanges(reader) };
   }
@@ -115,6 +121,33 @@ function decodePublish(reader: ByteReader, flags: number, lastTopic: string | nu
   }
   const messages = (flags & format.PUBLISH_SEVERAL) !== 0 ? decodeMessages(reader) : [decodeMessage(reader)];
   return { kind: "publish", topic, messages, autoCreate, idempotency, publisher, receipt };
+}
+
+function decodeDelay(reader: ByteReader): DelayCommand {
+  const key = reader.text();
+  const delayMs = reader.varint();
+  const atMs = reader.varint();
+  const expiry = reader.varint();
+  if (expiry > EXPIRY_MAX) throw reader.malformed("number out of range");
+  const expirySeconds = expiry === 0 ? null : expiry - 1;
+  const clientId = reader.sharedText();
+  const flags = reader.byte();
+  if ((flags & format.KIND_MASK) !== format.KIND_PUBLISH) throw reader.malformed("a delay without a publish");
+  const { topic, messages, autoCreate, idempotency, publisher, receipt } = decodePublish(reader, flags, null);
+  return {
+    kind: "delay",
+    topic,
+    messages,
+    autoCreate,
+    idempotency,
+    publisher,
+    receipt,
+    key,
+    delayMs,
+    atMs,
+    expirySeconds,
+    clientId,
+  };
 }
 
 function decodeMessages(reader: ByteReader): OutgoingMessage[] {

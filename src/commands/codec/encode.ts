@@ -8,6 +8,7 @@ import type {
   Actor,
   Command,
   CreateTopicCommand,
+  DelayCommand,
   OutgoingMessage,
   PublishCommand,
   UpdateTopicCommand,
@@ -148,6 +149,16 @@ export class EnvelopeEncoder {
         writer.varint(command.expiresAtMs);
         this.#version = format.FORMAT_VERSION;
         return;
+      case "delay":
+        encodeDelay(writer, command);
+        this.#version = format.FORMAT_VERSION;
+        return;
+      case "cancel-delay":
+        writer.byte(format.CANCEL_DELAY);
+        writer.text(command.topic);
+        writer.text(command.key);
+        this.#version = format.FORMAT_VERSION;
+        return;
       case "open-session":
         encodeSessionCommand(writer, command);
         if (command.login !== undefined)
@@ -157,6 +168,22 @@ export class EnvelopeEncoder {
         encodeSessionCommand(writer, command);
     }
   }
+}
+
+function encodeDelay(writer: ByteWriter, command: DelayCommand): void {
+  writer.byte(format.DELAY);
+  writer.text(command.key);
+  writer.varint(command.delayMs);
+  writer.varint(command.atMs);
+  writer.varint(command.expirySeconds === null ? 0 : command.expirySeconds + 1);
+  writer.text(command.clientId);
+  // As a publish of the usual shape, so that `encodePublish` sees no other and stays fast.
+  const { topic, messages, autoCreate, idempotency, publisher, receipt } = command;
+  encodePublish(
+    writer,
+    { kind: "publish", topic, messages, autoCreate, idempotency, publisher, receipt },
+    false,
+  );
 }
 
 function encodePublish(writer: ByteWriter, command: PublishCommand, sameTopic: boolean): void {

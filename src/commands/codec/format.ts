@@ -14,11 +14,14 @@
  *     upkeep    the same: upkeep.ts
  *     access    count change...: access.ts
  *     log-out   user cookie expiresAtMs
+ *     delay     key delayMs atMs expiry clientId publish
+ *               expiry is 0 for never, else the seconds plus 1; the publish has its own first byte, and always its topic
+ *     cancel    topic key
  *
  * An actor (access.ts) may stand before a command; one byte says that it is the same as the last one.
  *
  * Version 1 is the same without publisher, receipt, properties and the commands of sessions, version 2 without upkeep, version 3 without in-flight
- * tables in progress, version 4 without access and logins, version 5 without actors, logouts and the windows of shares: one decoder reads all.
+ * tables in progress, version 4 without access and logins, version 5 without actors, logouts, delays and the windows of shares: one decoder reads all.
  * An envelope is written in the oldest version from 2 on that can say it, so that older nodes read it.
  */
 
@@ -53,6 +56,8 @@ export const CHANGE_ACCESS = 0x08;
 export const LOG_OUT = 0x10;
 export const ACTOR = 0x18;
 export const SAME_ACTOR = 0x20;
+export const DELAY = 0x28;
+export const CANCEL_DELAY = 0x30;
 
 /** Flags of a publish. */
 export const PUBLISH_SAME_TOPIC = 0x08;

@@ -12,6 +12,7 @@ import type { Account } from "../../security/usage.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";
+import { DELAYED_PREFIX } from "./delayed-topic.js";
 import type { ConnectPacket } from "./packets/connect.js";
 import { PacketRefused } from "./packets/refusal.js";
 import { logRefused } from "./refusal-notices.js";
@@ -124,7 +125,9 @@ export function allowedWill(
   const code = isValid ? "not_authorized" : "invalid_topic";
   const detail = isValid
     ? "no grant allows the client to write the will's topic"
-    : "topics under $ are the broker's own";
+    : topic.startsWith(DELAYED_PREFIX)
+      ? "a will is delayed by the Will Delay Interval of MQTT 5, not by a topic under $delayed/"
+      : "topics under $ are the broker's own";
   logRefused({ context, id, access }, code, { detail, topic }, "a will was dropped");
   return null;
 }

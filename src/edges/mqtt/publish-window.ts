@@ -152,7 +152,10 @@ export class PublishWindow {
       const { type, packetId, topic, payloadBytes } = packet;
       packet.answer = this.#options.onFailed({ type, packetId, topic, payloadBytes }, result);
       packet.outcome = packet.answer === null ? "refused" : "answered";
-    } else packet.outcome = result.kind === "published" && !result.replayed ? "published" : "answered";
+    } else {
+      const isNew = (result.kind === "published" || result.kind === "delayed") && !result.replayed;
+      packet.outcome = isNew ? "published" : "answered";
+    }
     this.#options.onSettled();
   }
 

@@ -5,8 +5,10 @@
 import { ERROR_CODES } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
+import { MADE_KEY_LENGTH } from "../delay-rules.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";
+import { type DelayedTopic, delayedTopicOf, delayKeyOf } from "./delayed-topic.js";
 import type { ClientSession } from "./delivery/context.js";
 import type { ClientAccess } from "./login.js";
 import { type AckType, decodeAck, encodeAck } from "./packets/acknowledgement.js";
@@ -26,11 +28,22 @@ import { logRefused } from "./refusal-notices.js";
 
 const NOT_AUTHORIZED: MessageFault = { code: "not_authorized", detail: ERROR_CODES.not_authorized };
 const RATE_LIMITED: MessageFault = { code: "rate_limited", detail: ERROR_CODES.rate_limited };
-const INVALID_TOPIC: MessageFault = { code: "invalid_topic", detail: ERROR_CODES.invalid_topic };
 const RECEIVED: PublishAnswer = Object.freeze({ reason: Reason.Success, reasonString: "" });
 
 /** Upper bound on the size of an acknowledgement without its reason string. */
 const ACK_OVERHEAD_BYTES = 16;
+
+/** The meaning of a topic name in a PUBLISH: a topic, a delayed one, or the reason why it takes no publishes. */
+type Target = string | DelayedTopic | MessageFault;
+
+/** These refusals pass in time. 3.1.1 has no negative acknowledgement, so its client is disconnected and keeps the message. */
+const PASSING: ReadonlySet<RefusalCode> = new Set([
+  "disk_full",
+  "memory_full",
+  "delayed_full",
+  "upgrade_pending",
+  "internal",
+]);
 
 /** The part of a `Client` that its publisher uses. */
 export interface PublishingClient {
@@ -50,8 +63,8 @@ export class Publisher {
   readonly #client: PublishingClient;
   readonly #window: PublishWindow;
   #lastTopic = "";
-  /** Topics by alias, `null` for a topic that takes no publishes. Made on first use. */
-  #aliases: Map<number, string | null> | null = null;
+  /** Made on first use. */
+  #aliases: Map<number, Target> | null = null;
   /** Packet identifiers of QoS 2 that arrived on this connection and await PUBREL. Made on first use. */
   #receipts: Set<number> | null = null;
 
@@ -87,24 +100,17 @@ export class Publisher {
     isOverRate = false,
   ): void {
     const packet = readPublish(this.#client.level, first, bytes, start, end, skipped);
-    const { qos, packetId } = packet;
-    const topic = this.#topicOf(packet, bytes);
+    const target = this.#targetOf(packet, bytes);
     const payloadBytes = packet.payload.length + skipped;
-    if (topic === null) {
-      this.#refuse(packet, topicForLog(packet, bytes), payloadBytes, INVALID_TOPIC);
-      return;
+    if (typeof target === "string") {
+      if (this.#admit(packet, target, payloadBytes, isOverRate)) this.#submit(packet, target);
+    } else if ("code" in target) this.#refuse(packet, topicForLog(packet, bytes), payloadBytes, target);
+    else {
+      const key = delayKeyOf(packet.properties) ?? this.#client.context.random.tag(MADE_KEY_LENGTH);
+      if (typeof key !== "string") this.#refuse(packet, target.topic, payloadBytes, key);
+      else if (this.#admit(packet, target.topic, payloadBytes, isOverRate))
+        this.#submitDelayed(packet, target, key);
     }
-    const fault = packet.fault ?? this.#faultOf(topic, payloadBytes, isOverRate);
-    if (fault !== null) {
-      if (fault === RATE_LIMITED && qos === 0) throw new PacketRefused(fault.code, fault.detail);
-      this.#refuse(packet, topic, payloadBytes, fault);
-      return;
-    }
-    if (qos === 2 && !this.#addReceipt(packetId)) {
-      this.#window.answer(PacketType.Pubrec, packetId);
-      return;
-    }
-    this.#submit(packet, topic);
   }
 
   /**
@@ -139,17 +145,20 @@ export class Publisher {
     this.#client.received(messages, bytes);
   }
 
-  /** A packet with both a name and an alias defines the alias (3.3.2.3.4). `null` for a topic that takes no publishes. */
-  #topicOf({ topicAlias: alias, topicStart, topicEnd }: PublishPacket, bytes: Buffer): string | null {
+  /** A packet with both a name and an alias defines the alias (3.3.2.3.4). */
+  #targetOf({ topicAlias: alias, topicStart, topicEnd }: PublishPacket, bytes: Buffer): Target {
     const { topics } = this.#client.context;
     if (alias === 0) {
       const topic = topics.read(bytes, topicStart, topicEnd, this.#lastTopic);
       this.#lastTopic = topic ?? "";
-      return topic;
+      return topic ?? delayedTopicOf(bytes.toString("utf8", topicStart, topicEnd));
     }
     this.#aliases ??= new Map();
     const isNamed = topicStart !== topicEnd;
-    const topic = isNamed ? topics.read(bytes, topicStart, topicEnd) : this.#aliases.get(alias);
+    const topic = isNamed
+      ? (topics.read(bytes, topicStart, topicEnd) ??
+        delayedTopicOf(bytes.toString("utf8", topicStart, topicEnd)))
+      : this.#aliases.get(alias);
     // MQTT-3.3.2-9
     if (alias > limits.topicAliasesMax)
       throw new PacketRefused("topic_alias_invalid", `topic alias ${alias}`);
@@ -157,6 +166,20 @@ export class Publisher {
       throw new PacketRefused("protocol_violation", `topic alias ${alias} stands for nothing`);
     if (isNamed) this.#aliases.set(alias, topic);
     return topic;
+  }
+
+  /** Whether the message is to be submitted. Otherwise it has been refused, or answered as a duplicate. */
+  #admit(packet: PublishPacket, topic: string, payloadBytes: number, isOverRate: boolean): boolean {
+    const { qos, packetId } = packet;
+    const fault = packet.fault ?? this.#faultOf(topic, payloadBytes, isOverRate);
+    if (fault !== null) {
+      if (fault === RATE_LIMITED && qos === 0) throw new PacketRefused(fault.code, fault.detail);
+      this.#refuse(packet, topic, payloadBytes, fault);
+      return false;
+    }
+    if (qos !== 2 || this.#addReceipt(packetId)) return true;
+    this.#window.answer(PacketType.Pubrec, packetId);
+    return false;
   }
 
   #faultOf(topic: string, payloadBytes: number, isOverRate: boolean): MessageFault | null {
@@ -191,6 +214,30 @@ export class Publisher {
         idempotency: null,
         publisher: session.number,
         receipt: qos === 2 && session.isKept ? { epoch: session.epoch, packetId } : null,
+      },
+      this.#window.open(answerType(qos), packetId, payload.length, topic),
+      access.login,
+    );
+    this.#applyBackpressure();
+  }
+
+  #submitDelayed(packet: PublishPacket, { topic, delayMs }: DelayedTopic, key: string): void {
+    const { context, session, access, id } = this.#client;
+    const { payload, contentType, qos, retain, expirySeconds, properties, packetId } = packet;
+    context.broker.submit(
+      {
+        kind: "delay",
+        topic,
+        messages: [{ payload, contentType, qos, retain, expiresAtMs: 0, properties }],
+        autoCreate: context.autoCreate,
+        idempotency: null,
+        publisher: session.number,
+        receipt: qos === 2 && session.isKept ? { epoch: session.epoch, packetId } : null,
+        key,
+        delayMs,
+        atMs: 0,
+        expirySeconds,
+        clientId: id,
       },
       this.#window.open(answerType(qos), packetId, payload.length, topic),
       access.login,
@@ -248,8 +295,7 @@ export class Publisher {
    * messages: only the client's PUBREL makes room, and reconnecting would not.
    */
   #shouldResend(type: AckType, code: RefusalCode): boolean {
-    if (this.#client.level === LEVEL_3_1_1)
-      return isTransient(code) || code === "disk_full" || code === "memory_full" || code === "internal";
+    if (this.#client.level === LEVEL_3_1_1) return isTransient(code) || PASSING.has(code);
     const isFull = type === PacketType.Pubrec && (this.#committedReceipts?.size ?? 0) >= limits.unreleasedMax;
     return isTransient(code) && !isFull;
   }

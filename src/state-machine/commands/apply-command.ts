@@ -6,6 +6,7 @@ import { LOGIN_ENDED } from "../../errors.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList } from "../effects.js";
 import type { State } from "../state.js";
 import { applyChangeAccess, applyLogOut } from "./access-commands.js";
+import { applyCancelDelay, applyDelay } from "./delay-commands.js";
 import { applyAdopt, applyGenesis, applyNodeDown, applyNodeUp } from "./node-commands.js";
 import { applyPublish } from "./publish.js";
 import { applyClose, applyDisplace, applyOpen, applyProgress, applyRelease } from "./session-commands.js";
@@ -25,6 +26,10 @@ export function applyCommand(
   switch (command.kind) {
     case "publish":
       return applyPublish(state, command, effects);
+    case "delay":
+      return applyDelay(state, command, effects);
+    case "cancel-delay":
+      return applyCancelDelay(state, command);
     case "create-topic":
       return applyCreate(state, command, effects);
     case "update-topic":
@@ -67,7 +72,7 @@ export function applyCommand(
 /**
  * The second check of a client's right, where its command is applied: the node that took the command may have missed a revocation.
  *
- * `null` when the command may take effect. A publish needs the right to write its topic, and any other command an administrator.
+ * `null` when the command may take effect. A publish, a delayed one and its cancellation need the right to write the topic, and any other command an administrator.
  */
 function refusalOfActor(
   state: State,
@@ -91,6 +96,9 @@ function refusalOfActor(
 
 function mayAct({ access }: State, command: Command, login: Login, clientId: string): boolean {
   if (!access.admits(login)) return false;
+  if (command.kind === "delay")
+    return access.rightsOf(login, command.clientId).mayWrite(command.topic, command.clientId);
+  if (command.kind === "cancel-delay") return access.rightsOf(login, "").mayWrite(command.topic);
   const rights = access.rightsOf(login, clientId);
   return command.kind === "publish" ? rights.mayWrite(command.topic, clientId) : rights.isAdmin;
 }

@@ -19,8 +19,20 @@ import type { TopicState } from "../topics/topics.js";
 import { createTopic, isValidName } from "./topic-commands.js";
 
 export function applyPublish(state: State, command: PublishCommand, effects: EffectList): CommandResult {
+  return command.receipt === null
+    ? publish(state, command, effects)
+    : withReceipt(state, command, effects, publish);
+}
+
+/** Runs `apply` unless the command's receipt shows a repeat, and keeps the receipt if it succeeds. */
+export function withReceipt<Received extends Pick<PublishCommand, "publisher" | "receipt">>(
+  state: State,
+  command: Received,
+  effects: EffectList,
+  apply: (state: State, command: Received, effects: EffectList) => CommandResult,
+): CommandResult {
   const { receipt } = command;
-  if (receipt === null) return publish(state, command, effects);
+  if (receipt === null) return apply(state, command, effects);
   const session = connectedSession(state, { session: command.publisher, epoch: receipt.epoch });
   if (session === undefined) return DISPLACED;
   if (!session.isKept)
@@ -28,8 +40,8 @@ export function applyPublish(state: State, command: PublishCommand, effects: Eff
   if (session.incoming.has(receipt.packetId)) return DONE;
   if (state.behaviour < ROOM_SINCE && session.incoming.size >= limits.unreleasedMax)
     return { kind: "failed", code: "overloaded" };
-  const result = publish(state, command, effects);
-  if (result.kind === "published") {
+  const result = apply(state, command, effects);
+  if (result.kind !== "failed") {
     session.addIncoming(receipt.packetId);
     state.sessions.touch(session, CHANGED_PROGRESS);
   }

@@ -10,7 +10,7 @@
  *     e/<number> nextOffset newestPosition name   of a topic that ended; 0 for all that are forgotten
  *
  * The publisher of a retained message is a client (`clientNumberOf`). Earlier builds stored the number of its session, which matches no client.
- * Sessions and nodes have their records in session-records.ts, shares in shared-records.ts. Version 1 had no sessions, no properties and no publishers; it is still read.
+ * Sessions and nodes have their records in session-records.ts, shares in shared-records.ts, delayed publishes in delay-records.ts. Version 1 had no sessions, no properties and no publishers; it is still read.
  * A record is written in the oldest version that can represent it, so that the same state is always the same bytes.
  */
 import { DAMAGE_REMEDY } from "../../../common/errors.js";
@@ -45,8 +45,8 @@ export const RECORD_VERSION_NAMED = 3;
 
 export const META_KEY = "m";
 
-/** Kinds of numbered records: topics, retained messages, idempotency keys, sessions, their progress, shares with their members and chunks, ended topics. */
-export type NumberedKind = "t" | "e" | "r" | "i" | "s" | "p" | "g" | "m" | "q";
+/** Kinds of numbered records: topics, retained messages, idempotency keys, sessions, their progress, shares with their members and chunks, ended topics, delayed publishes. */
+export type NumberedKind = "d" | "t" | "e" | "r" | "i" | "s" | "p" | "g" | "m" | "q";
 
 /** Wide enough for 36^8 (about 2.8 * 10^12) numbers, so that keys sort as their numbers do. */
 const NUMBER_WIDTH = 8;
@@ -266,6 +266,7 @@ export interface IdempotencyRecord {
   readonly key: string;
   readonly digest: string;
   readonly count: number;
+  /** A delayed publish has no position yet: this is its due time. */
   readonly firstPosition: number;
   readonly firstOffset: number;
   /** The answer's time, which is also when the key began to age. */

@@ -2,13 +2,17 @@
  * Idempotency keys with the first answer each got, so that a repeated request is answered and not done again. They age by
  * the log's time and are forgotten oldest first, alike on every node.
  */
-import type { Published } from "../effects.js";
 import { COSTS, keyCost } from "../footprint.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { encodeIdempotency, type IdempotencyRecord, recordKey } from "../records/records.js";
 
 /** Bounds the pause after a long silence; further keys expire with later envelopes. */
 const EXPIRED_PER_ENVELOPE_MAX = 512;
+
+/** Holds the keys of all delayed publishes, each led by its topic's name, because that topic need not exist yet. No topic has this id. */
+export const DELAYS_TOPIC_ID = 0;
+
+type Answer = Omit<IdempotencyRecord, "topicId" | "key" | "digest">;
 
 export class IdempotencyTable {
   readonly #keysMax: number;
@@ -64,7 +68,7 @@ export class IdempotencyTable {
   }
 
   /** Remembers the answer to a key that `find` did not find. */
-  remember(topicId: number, key: string, digest: string, answer: Published): void {
+  remember(topicId: number, key: string, digest: string, answer: Answer): void {
     const aged = this.#byTopic.get(topicId)?.get(key);
     if (aged !== undefined) this.#forget(aged);
     const { count, firstPosition, firstOffset, timestampMs } = answer;

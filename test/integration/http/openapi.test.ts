@@ -62,6 +62,7 @@ it("has every route of the contract", () => {
   ).toEqual(
     [
       ...["GET /overview", "DELETE /topics"],
+      ...["GET /delayed", "DELETE /delayed"],
       "POST /backup",
       ...["POST /topics/{topic}/records", "POST /topic/records"],
       ...["GET /login", "POST /login", "POST /logout", "GET /access", "PUT /access", "POST /access/import"],
@@ -153,6 +154,9 @@ describe("a publish", () => {
         "header Jangada-User-Property",
         "path topic",
         "query ack",
+        "query at",
+        "query delay",
+        "query key",
         "query expires",
         "query qos",
         "query retain",
@@ -200,6 +204,7 @@ it("says which reads may be local", () => {
   );
   expect(readsWith.map(([method, path]) => `${method} ${path}`).sort()).toEqual([
     "get /cluster",
+    "get /delayed",
     "get /session",
     "get /sessions",
     "get /sessions/{id}",

@@ -2,6 +2,7 @@
 
 import * as z from "zod";
 import { JangadaError } from "../../../errors.js";
+import { type Delay, delayOf, delayQuery } from "../request/delay.js";
 import { flag, flagAlias, Query } from "../request/query.js";
 import { topicNameOf } from "../request/topic-path.js";
 
@@ -24,6 +25,8 @@ export interface PublishTarget {
   readonly qos: 0 | 1 | 2;
   /** False for `?ack=none`: answered as soon as it is queued. */
   readonly acknowledged: boolean;
+  /** `null` for a publish that takes effect now. */
+  readonly delay: Delay | null;
 }
 
 function qosOf(query: Query): 0 | 1 | 2 {
@@ -46,6 +49,7 @@ export const publishQuery = {
   expires: z.int().min(1).optional().describe("Seconds after which it is not delivered."),
   qos: z.int().min(0).max(2).default(1).describe("The QoS that MQTT subscribers see at most."),
   ack: z.enum(["none"]).optional().describe("Answers 202 as soon as it is queued."),
+  ...delayQuery,
 };
 
 /** Works out a target. Throws `invalid_topic` or `invalid_request`. */
@@ -61,6 +65,7 @@ export function publishTargetOf(url: string): PublishTarget {
     expiresSeconds: query.integer("expires", 1, EXPIRES_SECONDS_MAX) ?? 0,
     qos: qosOf(query),
     acknowledged: isAcknowledged(query),
+    delay: delayOf(query),
   };
 }
 

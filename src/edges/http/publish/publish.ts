@@ -9,10 +9,10 @@ import { createHash } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
-import type { OutgoingMessage, PublishCommand } from "../../../commands/command.js";
+import type { DelayCommand, OutgoingMessage, PublishCommand } from "../../../commands/command.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
-import type { CommandResult, Published } from "../../../state-machine/effects.js";
+import type { CommandResult, Delayed, Published } from "../../../state-machine/effects.js";
 import { isPrintable } from "../../../topic-names/topic-name.js";
 import { type HttpContext, refuse } from "../context.js";
 import { refuseUnread } from "../linger.js";
@@ -21,6 +21,7 @@ import { isUtf16, splitLines } from "../message/ndjson.js";
 import { propertiesOf, propertyHeaderSchemas } from "../message/properties.js";
 import { type Problem, problemOf, problemOfError } from "../problem.js";
 import { announcedLength, sendContinue } from "../request/body.js";
+import { type Delay, delayedAnswer, madeKey } from "../request/delay.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import { topicParams } from "../request/topic-path.js";
 import { binary, count, type Operation, positive, WRITE_ERRORS } from "../routes/route.js";
@@ -107,11 +108,38 @@ function digestOf({ target, contentType, properties }: Head, body: Buffer): stri
   const parts: unknown[] = [name, contentType, retain, expiresSeconds, qos];
   // Omitted when empty, so that digests stored by older releases still match.
   if (properties.length > 0) parts.push(Buffer.from(properties).toString("base64"));
+  if (target.delay !== null) parts.push(target.delay);
   const head = JSON.stringify(parts);
   return createHash("sha256").update(head).update("\n").update(body).digest("hex");
 }
 
-function answerText(context: HttpContext, { target, isBatch, contentType }: Head, result: Published): string {
+function delayed(publish: PublishCommand, { expiresSeconds }: PublishTarget, delay: Delay): DelayCommand {
+  const { topic, messages, autoCreate, idempotency, publisher, receipt } = publish;
+  const { delayMs, atMs, key = madeKey(idempotency) } = delay;
+  const expirySeconds = expiresSeconds === 0 ? null : expiresSeconds;
+  return {
+    kind: "delay",
+    topic,
+    messages,
+    autoCreate,
+    idempotency,
+    publisher,
+    receipt,
+    key,
+    delayMs,
+    atMs,
+    expirySeconds,
+    clientId: "",
+  };
+}
+
+function answerText(
+  context: HttpContext,
+  { target, isBatch, contentType }: Head,
+  result: Published | Delayed,
+): string {
+  if (result.kind === "delayed")
+    return JSON.stringify({ topic: target.name, key: result.key, due: result.dueMs });
   const { broker } = context;
   const first = broker.eventId(result.firstPosition);
   if (!isBatch) {
@@ -263,7 +291,11 @@ export class PublishRoute {
       // Counted now: the socket may have lost its address by the commit.
       const address = exchange.request.socket.remoteAddress ?? "?";
       this.#context.meters.ofHttpPublisher(login.user, address).received(messages.length, payloadBytes);
-      this.#context.broker.submit(command, (result) => this.#done(exchange, payloadBytes, result), login);
+      this.#context.broker.submit(
+        target.delay === null ? command : delayed(command, target, target.delay),
+        (result) => this.#done(exchange, payloadBytes, result),
+        login,
+      );
       if (target.acknowledged || response.headersSent) return;
       this.#send(exchange, 202, "", false);
     } catch (error) {
@@ -309,7 +341,7 @@ export class PublishRoute {
       this.#refuse(exchange, problemOf(result.code, result.detail));
       return;
     }
-    if (result.kind !== "published") return;
+    if (result.kind !== "published" && result.kind !== "delayed") return;
     if (!result.replayed) {
       this.#context.metrics.messagesIn.inc(result.count);
       this.#context.metrics.bytesIn.inc(payloadBytes);
@@ -324,7 +356,8 @@ export class PublishRoute {
     if (response.destroyed) return;
     const headers: Record<string, string | number> = {
       "Content-Type": ANSWER_TYPE,
-      "Content-Length": head.target.isAscii ? text.length : Buffer.byteLength(text),
+      "Content-Length":
+        head.target.isAscii && head.target.delay === null ? text.length : Buffer.byteLength(text),
       "X-Content-Type-Options": "nosniff",
     };
     if (replayed) headers["Idempotent-Replayed"] = "true";
@@ -396,7 +429,7 @@ export const PUBLISH: Operation = {
     {
       status: 201,
       description: "Committed.",
-      body: z.xor([published, publishedBatch]),
+      body: z.xor([published, publishedBatch, delayedAnswer]),
       headers: { "Idempotent-Replayed": z.string().describe("`true` on a repeated answer.") },
     },
     QUEUED,
@@ -408,6 +441,8 @@ export const PUBLISH: Operation = {
     "batch_too_large",
     "too_many_topics",
     "retained_full",
+    "delayed_full",
+    "upgrade_pending",
     ...WRITE_ERRORS,
   ],
 };
@@ -425,5 +460,8 @@ export const PUBLISH_RECORDS: Operation = {
         "One record of the history a line, up to 10,000. Its id, topic, offset and timestamp are ignored.",
       ),
   },
-  answers: [{ status: 201, description: "Committed.", body: publishedRecords }, QUEUED],
+  answers: [
+    { status: 201, description: "Committed.", body: z.xor([publishedRecords, delayedAnswer]) },
+    QUEUED,
+  ],
 };

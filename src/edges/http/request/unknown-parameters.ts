@@ -25,6 +25,8 @@ const SILENT =
 /** Parameters, and the words that other brokers and other routes have for them, in lower case. */
 const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   expires: ["ttl", "expiry", "expiration", "expires_in", "expiresin", "maxage", "max_age"],
+  delay: ["delayseconds", "delay_seconds", "delayms", "delay_ms", "after", "in", "defer"],
+  at: ["due", "when", "schedule", "notbefore", "not_before", "deliver_at", "deliverat"],
   from: ["since", "offset", "after", "start", "cursor"],
   after: ["since", "offset", "from", "start", "cursor"],
   cursor: ["after", "next", "page", "offset"],

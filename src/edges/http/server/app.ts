@@ -22,6 +22,7 @@ import { accessRoutes } from "../routes/access.js";
 import { backupRoute } from "../routes/backup.js";
 import { clientRoutes } from "../routes/clients.js";
 import { clusterRoutes } from "../routes/cluster.js";
+import { delayedRoutes } from "../routes/delayed.js";
 import { deleteTopicsRoute } from "../routes/delete-topics.js";
 import { guardRoutes } from "../routes/guarded-routes.js";
 import { historyRoutes } from "../routes/history.js";
@@ -52,6 +53,7 @@ const ROUTES: readonly Route[] = [
   ...topicRoutes,
   deleteTopicsRoute,
   ...historyRoutes,
+  ...delayedRoutes,
   ...operatorRoutes,
   ...sessionRoutes,
   ...clientRoutes,

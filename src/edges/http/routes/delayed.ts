@@ -1,0 +1,122 @@
+/** /delayed: the delayed messages that wait. */
+import * as z from "zod";
+import type { Login } from "../../../access/model.js";
+import { JangadaError } from "../../../errors.js";
+import { inTurns, Leaders } from "../../../overview/pacing.js";
+import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
+import { filterMatches, isTopicFilter, isTopicName, isWildcard } from "../../../topic-names/topic-name.js";
+import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
+import { assertMet } from "../access/requirement.js";
+import { awaitConsistency, consistency } from "../consistency.js";
+import { submitted } from "../context.js";
+import { due } from "../request/delay.js";
+import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
+import { count, NO_CONTENT, positive, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
+
+type Place = Pick<DelayedView, "dueMs" | "number">;
+
+const PLACE = /^\d{1,15}\/\d{1,15}$/;
+
+const waitingSchema = z
+  .object({
+    topic: z.string(),
+    key: z.string(),
+    due,
+    count: positive.describe("Its messages: several for a batch."),
+    bytes: count.describe("Of the payloads."),
+    user: z
+      .string()
+      .nullable()
+      .describe(
+        "The publisher; empty without a login. Another user's name needs the right to read $SYS/#, else it is null.",
+      ),
+  })
+  .meta({ id: "DelayedMessage" });
+
+function byDueTime(one: Place, other: Place): number {
+  return one.dueMs - other.dueMs || one.number - other.number;
+}
+
+function placeOf(cursor: string | undefined): Place {
+  const key = keyOfCursor(cursor, (text) => PLACE.test(text)) ?? "0/0";
+  const [dueMs = 0, number = 0] = key.split("/").map(Number);
+  return { dueMs, number };
+}
+
+/** The first `limit` waiting publishes after a place, of the topics that the login may read or write. */
+async function firstAfter(
+  { broker, gate }: RouteContext,
+  login: Login,
+  {
+    filter,
+    after,
+    limit,
+  }: { readonly filter: string | undefined; readonly after: Place; readonly limit: number },
+): Promise<readonly DelayedView[]> {
+  const rights = gate.rightsOf(login);
+  const first = new Leaders<DelayedView>(limit, byDueTime);
+  await inTurns(broker.delayed(filter === undefined || isWildcard(filter) ? null : filter), (waiting) => {
+    const { number, dueMs, topic, key, user, count, payloadBytes } = waiting;
+    if (byDueTime(waiting, after) <= 0 || (filter !== undefined && !filterMatches(filter, topic))) return;
+    // A copy, because the due time of the original is cleared if it is published during the walk.
+    if (rights.mayWrite(topic) || rights.mayRead(topic))
+      first.offer({ number, dueMs, topic, key, user, count, payloadBytes });
+  });
+  return first.sorted();
+}
+
+export const delayedRoutes: readonly Route[] = [
+  route({
+    operationId: "listDelayed",
+    method: "GET",
+    path: "/delayed",
+    tag: "messages",
+    summary: "Lists the delayed messages of the topics that the client may read or write, the next due first",
+    requires: "admission",
+    query: { topic: z.string().optional().describe("A topic or a filter."), ...pageQuery, consistency },
+    answer: {
+      status: 200,
+      description: "A page.",
+      body: z.object({ delayed: z.array(waitingSchema), next: nextCursor }).meta({ id: "DelayedPage" }),
+    },
+    errors: ["invalid_filter", "no_leader"],
+    async handle({ query, request }, context) {
+      const { topic: filter, cursor, limit } = query;
+      if (filter !== undefined && !isTopicFilter(filter)) throw new JangadaError("invalid_filter");
+      const after = placeOf(cursor);
+      await awaitConsistency(context, query);
+      const login = await context.guard.admit(request, (known) => known);
+      const found = await firstAfter(context, login, { filter, after, limit: limit + 1 });
+      const { rows, next } = pageOf(found, limit, ({ dueMs, number }) => `${dueMs}/${number}`);
+      // The rights may have changed during the walk.
+      const rights = context.gate.rightsOf(login);
+      const delayed = rows
+        .filter(({ topic }) => rights.mayWrite(topic) || rights.mayRead(topic))
+        .map(({ topic, key, dueMs, count, payloadBytes, user }) => {
+          const named = user === login.user || rights.mayRead("$SYS/#") ? user : null;
+          return { topic, key, due: dueMs, count, bytes: payloadBytes, user: named };
+        });
+      return { delayed, next };
+    },
+  }),
+
+  route({
+    operationId: "cancelDelayed",
+    method: "DELETE",
+    path: "/delayed",
+    tag: "messages",
+    summary: "Cancels the delayed message of a topic and a key; this needs the right to write the topic",
+    requires: "admission",
+    query: { topic: z.string().min(1), key: z.string().min(1) },
+    answer: NO_CONTENT,
+    errors: ["invalid_topic", "not_authorized", "delayed_not_found", "upgrade_pending", ...WRITE_ERRORS],
+    async handle({ query: { topic, key }, request }, context) {
+      if (!isTopicName(topic)) throw new JangadaError("invalid_topic");
+      if (!isDelayKey(key)) throw new JangadaError("invalid_request", `?key= is ${KEY_RULE}`);
+      await context.guard.admit(request, (login) => {
+        assertMet(context.gate, login, "write", topic);
+        return submitted(context, { kind: "cancel-delay", topic, key }, login);
+      });
+    },
+  }),
+];

@@ -1,0 +1,45 @@
+/** Reads a publish to `$delayed/SECONDS/topic`, which is published to `topic` after so many seconds. */
+import { ERROR_CODES } from "../../errors.js";
+import { isTopicName } from "../../topic-names/topic-name.js";
+import { DELAY_RULE, delayMsOf, isDelayKey, KEY_RULE } from "../delay-rules.js";
+import { readMessageProperties } from "../message-properties.js";
+import type { MessageFault } from "./packets/publish.js";
+
+export const DELAYED_PREFIX = "$delayed/";
+const KEY_PROPERTY = "jangada-key";
+/** No delay needs more characters, and the parser's work grows with them. */
+const DELAY_LENGTH_MAX = 64;
+
+export interface DelayedTopic {
+  readonly topic: string;
+  readonly delayMs: number;
+}
+
+const INVALID_TOPIC: MessageFault = { code: "invalid_topic", detail: ERROR_CODES.invalid_topic };
+const MALFORMED: MessageFault = {
+  code: "invalid_topic",
+  detail: `a delayed publish goes to $delayed/DELAY/topic, where DELAY is ${DELAY_RULE}`,
+};
+const BAD_KEY: MessageFault = {
+  code: "invalid_request",
+  detail: `the user property ${KEY_PROPERTY} is given once, and is ${KEY_RULE}`,
+};
+
+/** Reads a well-formed name that is not itself a topic: it is a delayed topic, or else it is refused. */
+export function delayedTopicOf(name: string): DelayedTopic | MessageFault {
+  if (!name.startsWith(DELAYED_PREFIX)) return INVALID_TOPIC;
+  const slash = name.indexOf("/", DELAYED_PREFIX.length);
+  const isLevel = slash !== -1 && slash <= DELAYED_PREFIX.length + DELAY_LENGTH_MAX;
+  const delayMs = isLevel ? delayMsOf(name.slice(DELAYED_PREFIX.length, slash)) : undefined;
+  if (delayMs === undefined) return MALFORMED;
+  const topic = name.slice(slash + 1);
+  return isTopicName(topic) ? { topic, delayMs } : INVALID_TOPIC;
+}
+
+/** The key in a message's properties; `null` if it has none. */
+export function delayKeyOf(properties: Uint8Array): string | MessageFault | null {
+  const keys = readMessageProperties(properties).userProperties.filter(([name]) => name === KEY_PROPERTY);
+  const key = keys[0]?.[1];
+  if (key === undefined) return null;
+  return keys.length === 1 && isDelayKey(key) ? key : BAD_KEY;
+}

@@ -1,0 +1,114 @@
+/**
+ * The records of delayed publishes, since behaviour 6.
+ *
+ *     d/<number>   dueMs topic key body
+ *     d/0          the next number; missing before the first delayed publish
+ *     body         login clientId publisher autoCreate expiry count (flags contentType properties payload)...
+ *
+ * `expiry` is 0 for never, else the seconds plus 1. A waiting publish keeps its body in this form in memory too, where it takes
+ * a fraction of the room of its objects.
+ */
+import type { Login } from "../../access/model.js";
+import { readLogin, writeLogin } from "../../commands/codec/access.js";
+import { ByteReader } from "../../commands/codec/byte-reader.js";
+import { ByteWriter } from "../../commands/codec/byte-writer.js";
+import { type DelayCommand, NO_PROPERTIES, type OutgoingMessage } from "../../commands/command.js";
+import { openRecord, RECORD_VERSION } from "../records/records.js";
+
+/** The part of a delayed publish that is needed only when it is due. */
+export interface DelayBody
+  extends Pick<DelayCommand, "clientId" | "publisher" | "autoCreate" | "expirySeconds" | "messages"> {
+  readonly login: Login;
+}
+
+export interface DelayRecord {
+  readonly dueMs: number;
+  readonly topic: string;
+  readonly key: string;
+  /** From `encodeBody`. */
+  readonly body: Uint8Array;
+}
+
+const QOS_MASK = 0x03;
+const RETAIN = 0x04;
+const scratch = new ByteWriter(16 * 1024);
+
+/** The bytes are in a buffer of their own. */
+export function encodeBody(body: DelayBody): Buffer {
+  scratch.rewind(0);
+  writeLogin(scratch, body.login);
+  scratch.text(body.clientId);
+  scratch.varint(body.publisher);
+  scratch.byte(Number(body.autoCreate));
+  scratch.varint(body.expirySeconds === null ? 0 : body.expirySeconds + 1);
+  scratch.varint(body.messages.length);
+  for (const { qos, retain, contentType, properties, payload } of body.messages) {
+    scratch.byte(qos | (retain ? RETAIN : 0));
+    scratch.text(contentType);
+    scratch.blob(properties);
+    scratch.blob(payload);
+  }
+  return scratch.take();
+}
+
+/** The messages are views of `bytes`, and their expiry counts from `nowMs`. Throws `FatalError` `store_corrupt`. */
+export function decodeBody(bytes: Uint8Array, nowMs: number): DelayBody {
+  const reader = new ByteReader(bytes, "store_corrupt");
+  const login = readLogin(reader);
+  const clientId = reader.text();
+  const publisher = reader.varint();
+  const autoCreate = reader.byte() !== 0;
+  const expiry = reader.varint();
+  const expirySeconds = expiry === 0 ? null : expiry - 1;
+  const expiresAtMs = expirySeconds === null ? 0 : nowMs + expirySeconds * 1000;
+  const messages = reader.list(() => readMessage(reader, expiresAtMs));
+  if (messages.length === 0) throw reader.malformed("no message");
+  reader.end();
+  return { login, clientId, publisher, autoCreate, expirySeconds, messages };
+}
+
+function readMessage(reader: ByteReader, expiresAtMs: number): OutgoingMessage {
+  const flags = reader.byte();
+  const qos = flags & QOS_MASK;
+  if (flags > (QOS_MASK | RETAIN) || (qos !== 0 && qos !== 1 && qos !== 2))
+    throw reader.malformed("unknown flag");
+  const contentType = reader.sharedText();
+  const blob = reader.blob();
+  const properties = blob.byteLength === 0 ? NO_PROPERTIES : blob;
+  const retain = (flags & RETAIN) !== 0;
+  return { payload: reader.blob(), contentType, qos, retain, expiresAtMs, properties };
+}
+
+export function encodeDelay(writer: ByteWriter, { dueMs, topic, key, body }: DelayRecord): void {
+  writer.byte(RECORD_VERSION);
+  writer.varint(dueMs);
+  writer.text(topic);
+  writer.text(key);
+  writer.blob(body);
+}
+
+/** The body is a view of `value`. */
+export function decodeDelay(value: Uint8Array): DelayRecord {
+  const reader = openRecord(value);
+  const record = {
+    dueMs: reader.varint(),
+    topic: reader.sharedText(),
+    key: reader.text(),
+    body: reader.blob(),
+  };
+  if (record.dueMs === 0) throw reader.malformed("no due time");
+  reader.end();
+  return record;
+}
+
+export function encodeNextNumber(writer: ByteWriter, number: number): void {
+  writer.byte(RECORD_VERSION);
+  writer.varint(number);
+}
+
+export function decodeNextNumber(value: Uint8Array): number {
+  const reader = openRecord(value);
+  const number = reader.varint();
+  reader.end();
+  return number;
+}

@@ -1,0 +1,241 @@
+/** The delayed publishes that wait: by topic and key, and by due time. */
+import { ownedCopy, packed, unpacked } from "../../commands/codec/owned-copy.js";
+import { DueTimes } from "../due-times.js";
+import { delayCost, delayedTopicCost, INLINE_BYTES_MAX } from "../footprint.js";
+import type { RecordBatch } from "../records/record-batch.js";
+import { corrupt, numberOf, recordKey, type StateRecord } from "../records/records.js";
+import {
+  type DelayBody,
+  type DelayRecord,
+  decodeBody,
+  decodeDelay,
+  decodeNextNumber,
+  encodeDelay,
+  encodeNextNumber,
+} from "./delay-records.js";
+import type { DelayedView } from "./delay-view.js";
+
+export const DELAY_PREFIX = "d/";
+const NEXT_NUMBER_KEY = recordKey("d", 0);
+
+/** A replacement may pass the quota by this factor, so that a renewal with a longer payload is not refused. */
+const REPLACEMENT_ALLOWANCE = 1.125;
+
+export interface DelayQuota {
+  readonly messagesMax: number;
+  readonly bytesMax: number;
+}
+
+export class Waiting implements DelayedView {
+  readonly number: number;
+  dueMs: number;
+  readonly topic: string;
+  readonly key: string;
+  readonly user: string;
+  readonly count: number;
+  readonly payloadBytes: number;
+  readonly retains: boolean;
+  /** A checkpoint has its record. */
+  isStored = false;
+  #body: string | Uint8Array;
+
+  /** Keeps a copy of `record.body`, whose content is `body`. */
+  constructor(number: number, record: DelayRecord, { login, messages }: DelayBody) {
+    this.number = number;
+    this.dueMs = record.dueMs;
+    this.topic = record.topic;
+    this.key = record.key;
+    this.user = login.user;
+    this.count = messages.length;
+    this.payloadBytes = messages.reduce((bytes, { payload }) => bytes + payload.byteLength, 0);
+    this.retains = messages.some(({ retain }) => retain);
+    this.#body = record.body.byteLength > INLINE_BYTES_MAX ? ownedCopy(record.body) : packed(record.body);
+  }
+
+  /** A small body is copied at each call. */
+  get body(): Uint8Array {
+    return typeof this.#body === "string" ? unpacked(this.#body) : this.#body;
+  }
+
+  get bodyBytes(): number {
+    return this.#body.length;
+  }
+
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return delayCost(this, this.bodyBytes, this.retains);
+  }
+
+  /** Lets go of the body, because the heap of due times may hold this object for long. */
+  end(): void {
+    this.dueMs = 0;
+    this.#body = "";
+  }
+}
+
+export class Delays {
+  /** Messages whose time came, counted by this process and no part of the state. */
+  readonly tally = { published: 0, unauthorized: 0, refused: 0 };
+  readonly #quota: DelayQuota;
+  readonly #byTopic = new Map<string, Map<string, Waiting>>();
+  readonly #due = new DueTimes<Waiting>();
+  #nextNumber = 1;
+  #storedNextNumber = 1;
+  #size = 0;
+  #messages = 0;
+  #bytes = 0;
+  #memoryBytes = 0;
+  #outsideBytes = 0;
+  readonly #added: Waiting[] = [];
+  readonly #removed: number[] = [];
+
+  constructor(quota: DelayQuota) {
+    this.#quota = quota;
+  }
+
+  /** The messages that wait and their stored bytes, as they count against the quota. */
+  get messages(): number {
+    return this.#messages;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return this.#memoryBytes;
+  }
+
+  get outsideBytes(): number {
+    return this.#outsideBytes;
+  }
+
+  find(topic: string, key: string): Waiting | undefined {
+    return this.#byTopic.get(topic)?.get(key);
+  }
+
+  hasTopic(topic: string): boolean {
+    return this.#byTopic.has(topic);
+  }
+
+  /** In no particular order. */
+  ofTopic(topic: string): Iterable<Waiting> {
+    return this.#byTopic.get(topic)?.values() ?? [];
+  }
+
+  /** In no particular order. The state may change while this is walked. */
+  *all(): Iterable<Waiting> {
+    for (const ofTopic of this.#byTopic.values()) yield* ofTopic.values();
+  }
+
+  /** 0 when nothing waits. */
+  nextDueMs(): number {
+    return this.#due.nextMs();
+  }
+
+  /** The first publish that is due at `nowMs`, which the caller must remove. */
+  takeDue(nowMs: number): Waiting | undefined {
+    return this.#due.take(nowMs);
+  }
+
+  /** Adds a publish in place of the one with its topic and key. Returns false, having changed nothing, when the quota has no room. */
+  put(record: DelayRecord, body: DelayBody): boolean {
+    const replaced = this.find(record.topic, record.key);
+    const factor = replaced === undefined ? 1 : REPLACEMENT_ALLOWANCE;
+    const messages = this.#messages + body.messages.length - (replaced?.count ?? 0);
+    const bytes = this.#bytes + record.body.byteLength - (replaced?.bodyBytes ?? 0);
+    if (messages > factor * this.#quota.messagesMax || bytes > factor * this.#quota.bytesMax) return false;
+    if (replaced !== undefined) this.remove(replaced);
+    const waiting = new Waiting(this.#nextNumber, record, body);
+    this.#nextNumber += 1;
+    this.#add(waiting);
+    this.#added.push(waiting);
+    return true;
+  }
+
+  remove(waiting: Waiting): void {
+    const { topic, key } = waiting;
+    const ofTopic = this.#byTopic.get(topic);
+    ofTopic?.delete(key);
+    if (ofTopic?.size === 0) {
+      this.#byTopic.delete(topic);
+      this.#memoryBytes -= delayedTopicCost(topic);
+    }
+    this.#count(waiting, -1);
+    if (waiting.isStored) this.#removed.push(waiting.number);
+    waiting.end();
+    this.#due.tidy(this.all(), this.#size);
+  }
+
+  /** About how many records `writeChanges` has to write. */
+  get changedCount(): number {
+    return this.#added.length + this.#removed.length;
+  }
+
+  writeChanges(out: RecordBatch): void {
+    if (this.#storedNextNumber !== this.#nextNumber) this.#writeNextNumber(out);
+    this.#storedNextNumber = this.#nextNumber;
+    out.drain(this.#removed, (number) => out.remove(recordKey("d", number)));
+    out.drain(this.#added, (waiting) => {
+      if (waiting.dueMs === 0) return;
+      waiting.isStored = true;
+      writeWaiting(out, waiting);
+    });
+  }
+
+  writeAll(out: RecordBatch): void {
+    if (this.#nextNumber > 1) this.#writeNextNumber(out);
+    for (const waiting of this.all()) writeWaiting(out, waiting);
+  }
+
+  /** Takes the records that `writeChanges` wrote, in any order. Throws `FatalError` `store_corrupt`. */
+  load({ key, value }: StateRecord): void {
+    if (key === NEXT_NUMBER_KEY) {
+      this.#nextNumber = decodeNextNumber(value);
+      this.#storedNextNumber = this.#nextNumber;
+      return;
+    }
+    const record = decodeDelay(value);
+    if (this.find(record.topic, record.key) !== undefined)
+      throw corrupt(`two delayed publishes of one topic and key, ${key} among them`);
+    const waiting = new Waiting(numberOf("d", key), record, decodeBody(record.body, 0));
+    waiting.isStored = true;
+    this.#add(waiting);
+  }
+
+  /** After the last record. Throws `FatalError` `store_corrupt`. */
+  loaded(): void {
+    for (const { number } of this.all())
+      if (number >= this.#nextNumber) throw corrupt("a delayed publish is newer than the state");
+  }
+
+  #add(waiting: Waiting): void {
+    const { topic, key } = waiting;
+    const ofTopic = this.#byTopic.get(topic);
+    if (ofTopic === undefined) {
+      this.#byTopic.set(topic, new Map([[key, waiting]]));
+      this.#memoryBytes += delayedTopicCost(topic);
+    } else ofTopic.set(key, waiting);
+    this.#count(waiting, 1);
+    this.#due.changed(waiting);
+  }
+
+  #count({ count, bodyBytes, memoryBytes }: Waiting, sign: 1 | -1): void {
+    this.#size += sign;
+    this.#messages += sign * count;
+    this.#bytes += sign * bodyBytes;
+    this.#memoryBytes += sign * memoryBytes;
+    if (bodyBytes > INLINE_BYTES_MAX) this.#outsideBytes += sign * bodyBytes;
+  }
+
+  #writeNextNumber(out: RecordBatch): void {
+    encodeNextNumber(out.writer, this.#nextNumber);
+    out.put(NEXT_NUMBER_KEY);
+  }
+}
+
+function writeWaiting(out: RecordBatch, waiting: Waiting): void {
+  encodeDelay(out.writer, waiting);
+  out.put(recordKey("d", waiting.number));
+}
