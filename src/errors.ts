@@ -20,7 +20,7 @@ export const ERROR_CODES = {
   issuer_not_found: "there is no such issuer; `jangada issuer ls` lists them",
   access_full: "the ceiling of users and grants is reached; remove some, or grant to groups with %u",
   upgrade_pending:
-    "not every member is known to run a release with users; upgrade or start the others, then retry",
+    "not every member is known to run a release that can do this; upgrade or start the others, then retry",
   quota_exceeded:
     "the user's limit of connections or subscriptions is reached; close some, or raise it with `jangada user limit`",
   rate_limited:
@@ -32,6 +32,10 @@ export const ERROR_CODES = {
   session_not_found: "there is no session of that client id; GET /sessions lists them",
   session_displaced: "another connection has taken over the session; use that one",
   too_many_sessions: "the ceiling of stored sessions is reached; let some expire or DELETE /sessions/:id",
+  consumer_not_found: "there is no consumer of that name; `jangada consumer ls` lists them",
+  consumer_changed: "the consumer was changed by another request at the same time; send this one again",
+  consumer_pushed: "the cluster pushes this consumer to its address; add another consumer to pull from",
+  too_many_consumers: "the ceiling of consumers is reached; remove some with `jangada consumer rm`",
   retained_not_found: "the topic has no retained message",
   delayed_not_found:
     "no delayed message waits under that topic and key: it was published or cancelled; GET /delayed lists them",

@@ -311,6 +311,128 @@ export interface LogOutCommand {
   readonly expiresAtMs: number;
 }
 
+/** Times are in milliseconds. */
+export interface ConsumerSettings {
+  readonly filters: readonly string[];
+  /** The user with whose grants it reads; "" to read everything. */
+  readonly user: string;
+  /** "topic": each topic has at most one open job, and its messages come in order. */
+  readonly order: "none" | "topic";
+  readonly maxOpen: number;
+  /** The length of a lease, and the time that an endpoint has to answer. */
+  readonly ackWaitMs: number;
+  readonly maxAttempts: number;
+  /** The pause after the first failed attempt, after the second, and so on. */
+  readonly backoffMs: readonly number[];
+  /** Where it is pushed, with its secrets, as JSON that the state machine does not read; "" if workers pull it. */
+  readonly destination: string;
+}
+
+/** A `seek` beyond the head means the head. */
+export const SEEK_LATEST = 2 ** 52;
+
+/** Makes or changes a consumer. */
+export interface PutConsumerCommand {
+  readonly kind: "put-consumer";
+  readonly name: string;
+  /** That of the consumer which the submitter saw, 0 for none. With any other the command fails (`consumer_changed`). */
+  readonly revision: number;
+  readonly settings: ConsumerSettings;
+  /** The consumer goes on after this position; `null` leaves it where it is, and a new one at the head. */
+  readonly seek: number | null;
+  readonly isPaused: boolean | null;
+  /** Its dead letters are offered again. */
+  readonly redrives: boolean;
+}
+
+interface OfConsumer {
+  /** Its number. */
+  readonly consumer: number;
+}
+
+/** Leases up to `max` jobs. If there are none, the pull waits in the state. A `max` of 0 withdraws the pull that waits. */
+export interface PullCommand extends OfConsumer {
+  readonly kind: "pull";
+  /** Unique within the submitting process. */
+  readonly pull: number;
+  readonly max: number;
+  readonly waitMs: number;
+}
+
+/**
+ * Workers say the first four. A node gives back a job that it did not deliver ("release"), and drops one that is not to be
+ * delivered ("skip") or whose message retention has removed ("lost"). The order is part of the format.
+ */
+export const ACK_OUTCOMES = ["done", "retry", "extend", "dead", "release", "skip", "lost"] as const;
+
+export interface Acknowledgement {
+  readonly job: number;
+  readonly lease: number;
+  readonly outcome: (typeof ACK_OUTCOMES)[number];
+  /** For "retry"; `null` for the consumer's back-off. */
+  readonly afterMs: number | null;
+  /** For "retry" and "dead"; may be "". */
+  readonly reason: string;
+}
+
+export interface AckCommand extends OfConsumer {
+  readonly kind: "ack";
+  readonly acks: readonly Acknowledgement[];
+}
+
+/** Where a job's message is stored. */
+export interface JobSource {
+  readonly position: number;
+  readonly topicId: number;
+  /** The id of the topic in whose order it goes. For a dead letter that is the original's. */
+  readonly lane: number;
+  /** Of its payload and properties. */
+  readonly bytes: number;
+}
+
+/** The leader adds a page of the backlog, or of the dead letters, to the consumer's table. */
+export interface FillCommand extends OfConsumer {
+  readonly kind: "fill";
+  readonly revision: number;
+  readonly isRedrive: boolean;
+  /** `jobs` are all its messages above `after` and up to `through`. */
+  readonly after: number;
+  readonly through: number;
+  /** Retention has removed some of them. */
+  readonly hasGap: boolean;
+  readonly jobs: readonly JobSource[];
+}
+
+/** The leader supplies the dead letter of a job that has failed, since the machine holds no bodies. */
+export interface BuryCommand extends OfConsumer {
+  readonly kind: "bury";
+  readonly job: number;
+  /** `null` if the message is gone. */
+  readonly letter: Pick<OutgoingMessage, "payload" | "contentType" | "properties"> | null;
+}
+
+/** "gone" pauses the consumer. The order is part of the format. */
+export const ENDPOINT_STATES = ["up", "down", "gone"] as const;
+
+/** The pushing process says how the endpoint is doing, so that every node can show it. */
+export interface ReportPushCommand extends OfConsumer {
+  readonly kind: "report-push";
+  readonly revision: number;
+  readonly endpoint: (typeof ENDPOINT_STATES)[number];
+  readonly reason: string;
+}
+
+/** Since behaviour 6. With "claim-push" the submitting process takes over the pushing, and the leases of the one before end. */
+export type ConsumerCommand =
+  | PutConsumerCommand
+  | (OfConsumer & { readonly kind: "delete-consumer" })
+  | PullCommand
+  | AckCommand
+  | FillCommand
+  | BuryCommand
+  | (OfConsumer & { readonly kind: "claim-push" })
+  | ReportPushCommand;
+
 /** The client for which a node submits a publish or an act of management. Since behaviour 6. */
 export interface Actor {
   /** The revision of the rules by which the node allowed the command. The machine checks again if they have changed since. */
@@ -321,6 +443,7 @@ export interface Actor {
 
 export type Command = { readonly actor?: Actor } & (
   | ChangeAccessCommand
+  | ConsumerCommand
   | LogOutCommand
   | PublishCommand
   | DelayCommand

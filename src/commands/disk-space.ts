@@ -10,11 +10,20 @@ export function needsRoom(command: Command): boolean {
       return command.messages.some(({ retain, payload }) => !retain || payload.byteLength > 0);
     case "change-access":
       return command.changes.some(addsRule);
+    case "put-consumer":
+      return command.revision === 0;
+    case "bury":
     case "delay":
     case "create-topic":
     case "open-session":
     case "subscribe":
       return true;
+    case "delete-consumer":
+    case "pull":
+    case "ack":
+    case "fill":
+    case "claim-push":
+    case "report-push":
     case "genesis":
     case "log-out":
     case "cancel-delay":
@@ -36,5 +45,5 @@ export function needsRoom(command: Command): boolean {
 
 /** Whether a command is worth the last bytes of a disk. */
 export function freesRoom({ kind }: Command): boolean {
-  return kind === "delete-topic" || kind === "update-topic";
+  return kind === "delete-topic" || kind === "update-topic" || kind === "delete-consumer";
 }

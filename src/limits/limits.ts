@@ -67,6 +67,41 @@ const stateLimits = {
   retainedBytesAtFirstMax: 128 * MIB,
 };
 
+/** Consumers. The first block decides commands' results, so it must be equal on all nodes. */
+const consumerLimits = {
+  consumersMax: 10_000,
+  consumerFiltersMax: 64,
+  /** The highest `maxOpen`. */
+  consumerOpenMax: 10_000,
+  /** The longest lease, and the longest pause between two attempts. */
+  consumerWaitMsMax: 7 * 24 * HOUR_MS,
+  consumerBackoffsMax: 64,
+  /** Jobs that are not open, in one consumer's table and in all. They are in memory on every node; the rest of a backlog is on disk only. */
+  consumerWindowMax: 10_000,
+  jobsInStateMax: 200_000,
+  consumerReadAheadBytes: 64 * MIB,
+  /** Pulls that wait at one consumer, and for how long. */
+  waitingPullsMax: 10_000,
+  pullWaitMsMax: 300_000,
+  /** The bodies of one pull. A larger message comes alone. */
+  pullBytesMax: 8 * MIB,
+
+  pullMessagesMax: 1_000,
+  /** The bodies that the leader reads at a time, to fill a table or to write dead letters. */
+  fillBytesMax: 1 * MIB,
+  /** Receipts in one request. */
+  acksMax: 10_000,
+  /** The reason for a failed attempt, in characters. A longer one is cut. */
+  reasonLengthMax: 500,
+  /** The pushes that one node has under way, and their bodies. More wait their turn. */
+  pushesMax: 1_024,
+  pushBytesMax: 64 * MIB,
+  /** The pause after a push to an endpoint that is down doubles from the first to the second. `Retry-After` may ask for up to the third. */
+  outageFirstMs: 1_000,
+  outageMsMax: 300_000,
+  retryAfterMsMax: 24 * HOUR_MS,
+};
+
 /** Users and rights. The first block decides commands' results, so it must be equal on all nodes. */
 const accessLimits = {
   /** A name of a user, group or issuer, UTF-8 bytes: room for an e-mail address. */
@@ -273,6 +308,7 @@ const readingLimits = {
 
 export const limits = Object.freeze({
   ...stateLimits,
+  ...consumerLimits,
   ...accessLimits,
   ...httpLimits,
   ...connectLimits,

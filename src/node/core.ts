@@ -28,6 +28,7 @@ export function createCore(ports: CorePorts): Core {
 export async function startCore(core: Core): Promise<void> {
   try {
     await core.member.start();
+    core.serving.consumers.start();
   } catch (error) {
     core.ports.lifecycle.phase = "stopping";
     // Errors while closing are dropped: the cause of the failed start matters more.

@@ -191,6 +191,7 @@ function edgeOptions(
   const { host, payloadBytesMax, connectionsMax, autoCreate } = parts.config;
   return {
     broker: serving.broker,
+    consumers: serving.consumers.pulls,
     gate: createGate(parts, serving.broker, authenticator),
     cluster: member.cluster,
     diskNotice: () => diskNotice(storage, member.raft.diskPressure, member.upkeep.housekeeping.report()),

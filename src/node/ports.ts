@@ -5,6 +5,8 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
 import type { ServeConfig } from "../config/config.js";
+import type { Sender } from "../consumers/sender.js";
+import { createWebhookSender } from "../edges/webhook/sender.js";
 import { type GivenMemory, limits } from "../limits/limits.js";
 import type { DataDirectory } from "../replica/data-directory.js";
 import type { HousekeepingOptions } from "../replica/housekeeping.js";
@@ -36,6 +38,7 @@ export interface ServingPorts {
   readonly memory: GivenMemory;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, "publishSeconds" | "deliverySeconds" | "wallClockJumps">;
+  readonly sender: Sender;
   readonly lifecycle: Lifecycle;
 }
 
@@ -121,6 +124,7 @@ export function systemPorts(parts: NodeParts, storage: FileStorage): CorePorts {
     behaviour: NEWEST_BEHAVIOUR,
     clock: systemClock,
     uptimeMs: systemUptimeMs,
+    sender: createWebhookSender(),
     nextTurn,
     random: systemRandom,
     memory: givenMemory(),

@@ -4,6 +4,7 @@
  */
 import type { Command } from "../commands/command.js";
 import { LogClock } from "../commands/log-clock.js";
+import { ConsumerService } from "../consumers/consumer-service.js";
 import type { ErrorCode } from "../errors.js";
 import { memoryLimitOf } from "../limits/limits.js";
 import { SessionEvents } from "../replica/edge-events.js";
@@ -18,10 +19,11 @@ import type { ServingPorts } from "./ports.js";
 
 /** What the serving half asks of the group. The member's half answers it. */
 export interface Upstream
-  extends Pick<LocalBrokerOptions, "replica" | "liveness" | "status">,
+  extends Pick<LocalBrokerOptions, "liveness" | "status">,
     Pick<SubmitterOptions, "propose" | "leads"> {
   /** The number of the Raft group, which event ids carry. */
   readonly group: number;
+  readonly replica: LocalBrokerOptions["replica"] & { readonly needsSnapshot: boolean };
   readonly store: LocalBrokerOptions["store"] & TopicBrokersOptions["store"];
   /** The code with which a command is refused for lack of room, or `null`. `pendingBytes` are submitted and not yet applied. */
   readonly refusal: (command: Command, pendingBytes: number) => ErrorCode | null;
@@ -41,6 +43,7 @@ export interface Serving {
   readonly brokers: TopicBrokers;
   readonly submitter: Submitter;
   readonly memory: MemoryWatch;
+  readonly consumers: ConsumerService;
   /** `nowMs` gives the log's time. */
   readonly clock: LogClock;
   readonly listener: StateListener;
@@ -80,11 +83,14 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     logger,
   });
   const parts = { brokers, submitter, memory, clock };
+  const broker = createBroker(ports, upstream, { ...parts, sessions });
+  const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
   return {
     ...parts,
-    broker: createBroker(ports, upstream, { ...parts, sessions }),
-    listener: listenerOf(ports, upstream, { ...parts, sessions }),
-    closingSteps: [() => submitter.abandon("shutting_down"), () => brokers.stop()],
+    broker,
+    consumers,
+    listener: listenerOf(ports, upstream, { ...parts, sessions }, consumers),
+    closingSteps: [() => consumers.stop(), () => submitter.abandon("shutting_down"), () => brokers.stop()],
   };
 }
 
@@ -129,15 +135,39 @@ function createBroker(
   });
 }
 
+function createConsumers(
+  { logger, lifecycle, sender }: ServingPorts,
+  { replica, store, leads }: Upstream,
+  { brokers, sessions, clock }: Parts,
+  broker: LocalBroker,
+): ConsumerService {
+  return new ConsumerService(
+    {
+      broker,
+      machine: () => replica.machine,
+      store,
+      selection: (filters) => brokers.selection(filters),
+      hasMessages: () => !lifecycle.isPaused && !replica.needsSnapshot,
+      self: () => sessions.owner,
+      leads,
+      clock,
+      logger,
+    },
+    sender,
+  );
+}
+
 function listenerOf(
   { config, lifecycle }: ServingPorts,
   { replica }: Upstream,
   { brokers, submitter, sessions }: Parts,
+  consumers: ConsumerService,
 ): StateListener {
   return {
     onEffect: (effect) => {
       brokers.happened(effect);
       if ("owner" in effect) sessions.happened(effect);
+      else consumers.happened(effect);
     },
     onApplied: (applied) => submitter.applied(applied),
     watched: () => ({ owner: sessions.owner, topics: brokers.exactTopics() }),
@@ -146,10 +176,12 @@ function listenerOf(
       submitter.restored(incarnation, sequence);
       brokers.restored(topicsBefore(before, replica.machine));
       sessions.restored(before, replica.machine);
+      consumers.lookAtAll();
     },
     onLeader: (leaderId) => {
       lifecycle.leaderIs(leaderId);
       if (leaderId !== "") submitter.proposeAgain();
+      consumers.lookAtAll();
     },
   };
 }

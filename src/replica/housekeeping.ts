@@ -186,7 +186,8 @@ export class Housekeeping {
       await needed.gather(wouldGo);
       return (topicId) => needed.above(topicId);
     };
-    const hasHolders = machine.sessionCounts().sessions + machine.sharedCounts().shares > 0;
+    const hasHolders =
+      machine.sessionCounts().sessions + machine.sharedCounts().shares + machine.consumers.size > 0;
     const { lost, lostMessages } = await store.retain({
       nowMs: clock.nowMs(),
       bytesMax: retention.bytes,

@@ -13,7 +13,12 @@ import type {
 } from "../broker.js";
 import type { Command } from "../commands/command.js";
 import { JangadaError, PAUSED } from "../errors.js";
-import { ACCESS_SINCE, DELAYS_SINCE, REVOCATIONS_SINCE } from "../state-machine/behaviour.js";
+import {
+  ACCESS_SINCE,
+  CONSUMERS_SINCE,
+  DELAYS_SINCE,
+  REVOCATIONS_SINCE,
+} from "../state-machine/behaviour.js";
 import type { DelayedView } from "../state-machine/delays/delay-view.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -50,8 +55,13 @@ export interface LocalBrokerOptions {
   readonly topicsMax: number;
 }
 
-const DELAYS_PENDING =
-  "not every member is known to run a release with delays; upgrade or start the others, then retry";
+/** The behaviour from which edges may submit a command. */
+const SINCE: Partial<Record<Command["kind"], number>> = {
+  "change-access": ACCESS_SINCE,
+  "put-consumer": CONSUMERS_SINCE,
+  delay: DELAYS_SINCE,
+  "cancel-delay": DELAYS_SINCE,
+};
 
 export class LocalBroker implements Broker, Management {
   readonly #options: LocalBrokerOptions;
@@ -63,10 +73,8 @@ export class LocalBroker implements Broker, Management {
   submit(command: Command, done: Done, login?: Login): void {
     if (this.#wouldExceedTopics(command)) done({ kind: "failed", code: "too_many_topics" });
     // An older member could not read the entry.
-    else if (command.kind === "change-access" && this.behaviour < ACCESS_SINCE)
+    else if (command.kind !== "publish" && this.behaviour < (SINCE[command.kind] ?? 0))
       done({ kind: "failed", code: "upgrade_pending" });
-    else if ((command.kind === "delay" || command.kind === "cancel-delay") && this.behaviour < DELAYS_SINCE)
-      done({ kind: "failed", code: "upgrade_pending", detail: DELAYS_PENDING });
     else {
       const { memory, submitter } = this.#options;
       const admitted = memory === undefined ? done : memory.admit(command, done);

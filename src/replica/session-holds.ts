@@ -1,5 +1,5 @@
 /**
- * Finds the messages that retention would remove but kept sessions or shares still need. Sessions are scanned once a
+ * Finds the messages that retention would remove but kept sessions, shares or consumers still need. Sessions are scanned once a
  * round, a few each turn. Subscriptions with QoS 0 hold nothing.
  */
 import { TurnCounter } from "../../common/turn-counter.js";
@@ -8,12 +8,12 @@ import type { Session } from "../state-machine/sessions/session-view.js";
 import { isWildcard } from "../topic-names/topic-name.js";
 import { TopicTrie } from "../topic-names/topic-trie.js";
 
-type HoldSource = Pick<Machine, "sessions" | "sharedHolds" | "topicByName" | "topicById">;
+type HoldSource = Pick<Machine, "sessions" | "sharedHolds" | "consumers" | "topicByName" | "topicById">;
 
 /** Subscriptions, sessions and shares looked at before other work gets a turn: about a millisecond. */
 const LOOKED_AT_PER_TURN = 2_000;
 
-/** The session number that stands for a share. */
+/** The session number that stands for a share or a consumer. */
 const SHARE = 0;
 
 /** The sessions that need messages of one topic or filter. Optimised for a single session. */
@@ -78,7 +78,7 @@ export class SessionHolds {
       after = last;
     }
     const turns = new TurnCounter(LOOKED_AT_PER_TURN);
-    for (const { filter, position } of this.#machine().sharedHolds()) {
+    for (const { filter, position } of this.#otherHolds()) {
       this.#add(SHARE, filter, position - 1);
       if (turns.isDue()) await this.#yieldTurn();
     }
@@ -108,6 +108,11 @@ export class SessionHolds {
       for (const session of hold.sessionsBelow(position)) sessions.add(session);
     }
     return sessions.size;
+  }
+
+  *#otherHolds(): Iterable<{ readonly filter: string; readonly position: number }> {
+    yield* this.#machine().sharedHolds();
+    yield* this.#machine().consumers.holds();
   }
 
   /** Adds the sessions after a number, as many as there is time for in a turn; returns the number of the last. */

@@ -86,6 +86,9 @@ export type CommandResult =
     }
   /** For each filter: whether the session had such a subscription. */
   | { readonly kind: "unsubscribed"; readonly existed: readonly boolean[] }
+  | { readonly kind: "leased"; readonly leases: readonly Lease[] }
+  /** The places of the acknowledgements that had no effect. */
+  | { readonly kind: "acked"; readonly stale: readonly number[] }
   | { readonly kind: "failed"; readonly code: ErrorCode; readonly detail?: string };
 
 export const DONE: CommandResult = Object.freeze({ kind: "done" });
@@ -114,12 +117,42 @@ export type Effect =
       readonly epoch: number;
       readonly owner: SessionOwner;
       readonly items: readonly SharedItem[];
-    };
+    }
+  /** Jobs for a pull that has waited at this process. */
+  | {
+      readonly kind: "leased";
+      readonly consumer: number;
+      readonly to: SessionOwner;
+      readonly pull: number;
+      readonly leases: readonly Lease[];
+    }
+  /** The consumer of this number was made, changed in any way, or deleted. */
+  | { readonly kind: "consumer-changed"; readonly consumer: number };
+
+/** A consumer's job as it was when it was leased. */
+export interface Lease {
+  /** Of the job. */
+  readonly number: number;
+  readonly lease: number;
+  readonly attempt: number;
+  readonly topicId: number;
+  readonly position: number;
+  readonly isRedriven: boolean;
+}
+
+/** A copy that later changes of the job leave alone. */
+export function leaseOf({ number, lease, attempt, topicId, position, isRedriven }: Lease): Lease {
+  return { number, lease, attempt, topicId, position, isRedriven };
+}
 
 /** The process that a client is connected to. */
 export interface SessionOwner {
   readonly node: string;
   readonly incarnation: number;
+}
+
+export function isSameOwner(one: SessionOwner | null, other: SessionOwner): boolean {
+  return one?.node === other.node && one.incarnation === other.incarnation;
 }
 
 /** Taken over by another connection of its client id; ended by an operator; its node was thought dead; it lost its login or a right in use. */
@@ -207,6 +240,12 @@ export class EffectList {
 
   displaced(displaced: Displaced): void {
     this.#effects.push({ kind: "session-displaced", ...displaced });
+  }
+
+  /** For the end of an envelope: the effect follows all messages so far, so that its listener finds them stored. */
+  atEnd(effect: Effect): void {
+    this.#endAppend();
+    this.#effects.push(effect);
   }
 
   /** The session must be connected. */

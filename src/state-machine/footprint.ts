@@ -4,7 +4,7 @@
  *
  * The figures are those of V8 on 64 bits, with hash tables a third empty. test/unit/state-machine/footprint.test.ts compares them with the heap.
  */
-import type { SubscriptionOptions, Will } from "../commands/command.js";
+import type { ConsumerSettings, SubscriptionOptions, Will } from "../commands/command.js";
 import { FatalError } from "../errors.js";
 import { type GivenMemory, memoryFor, type StateSize, TOPIC_AT_WORK_BYTES } from "../limits/limits.js";
 
@@ -37,6 +37,11 @@ export const COSTS = Object.freeze({
   /** A delayed publish with its entry among the deadlines, and the table of a topic's delayed publishes. */
   delay: 270,
   delaysOfTopic: 230,
+  /** With its empty table, and each of its filters. */
+  consumer: 1_600,
+  consumerFilter: 250,
+  /** A message in a consumer's table, and a pull that waits. */
+  job: 190,
 });
 
 /** A retained payload up to this size is kept as a string, which needs no buffer of its own. */
@@ -120,6 +125,12 @@ export function subscriptionsCost(subscriptions: readonly SubscriptionOptions[])
     if (share !== "") bytes += COSTS.member + textCost(share);
     if (within !== undefined) for (const part of within) bytes += textCost(part);
   }
+  return bytes;
+}
+
+export function consumerCost({ name, settings }: { name: string; settings: ConsumerSettings }): number {
+  let bytes = COSTS.consumer + 2 * textCost(name) + textCost(settings.destination);
+  for (const filter of settings.filters) bytes += COSTS.consumerFilter + textCost(filter);
   return bytes;
 }
 

@@ -14,6 +14,7 @@ import { keyOf } from "./commands/subscription-commands.js";
 import { bodyBytes } from "./effects.js";
 import {
   COSTS,
+  consumerCost,
   delayCost,
   delayedTopicCost,
   keyCost,
@@ -53,6 +54,8 @@ export function growthOf(state: State, command: Command): Growth | null {
       return ofOpen(state, command);
     case "subscribe":
       return ofSubscribe(state, command);
+    case "put-consumer":
+      return command.revision === 0 ? growth("lasting", consumerCost(command)) : null;
     case "change-access":
       // An operator may need a user or a grant in order to delete.
       return growth("passing", COSTS.accessRule * command.changes.filter(addsRule).length);

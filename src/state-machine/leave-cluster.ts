@@ -3,6 +3,8 @@
  * so none of its later numbers may be mistaken for a new one. Connections stay: they end as after a crash of all nodes, so
  * that wills and expiry count from the new start.
  */
+
+import { pausePushes } from "./commands/consumer-changes.js";
 import { retireTag } from "./commands/node-commands.js";
 import { CHANGED_PROGRESS } from "./sessions/session-state.js";
 import type { State } from "./state.js";
@@ -23,6 +25,7 @@ export function leaveCluster(state: State): void {
       state.sessions.touch(session, CHANGED_PROGRESS);
     }
   }
+  pausePushes(state, (consumer) => state.consumers.store(consumer));
   const { access } = state;
   if (!access.isClosed) return;
   // A new password ends only the cookies of lower revisions.

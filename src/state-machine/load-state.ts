@@ -2,6 +2,8 @@
 import { ownedCopy } from "../commands/codec/owned-copy.js";
 import { canHold, type GivenMemory, type StateSize } from "../limits/limits.js";
 import { NEWEST_BEHAVIOUR, unknownBehaviour } from "./behaviour.js";
+import { decodeConsumer } from "./consumers/consumer-records.js";
+import type { ConsumerState } from "./consumers/consumer-state.js";
 import { DELAY_PREFIX } from "./delays/delays.js";
 import {
   COSTS,
@@ -78,6 +80,7 @@ class Parts implements StateSize {
   readonly retained: RetainedMessage[] = [];
   readonly idempotency: Numbered<IdempotencyRecord>[] = [];
   readonly past: StateRecord[] = [];
+  readonly consumers: ConsumerState[] = [];
   readonly sessions: SessionLoader;
   readonly shares: SharedLoader;
   count = 0;
@@ -111,6 +114,7 @@ class Parts implements StateSize {
     else if (key.startsWith("t/")) state.topics.load(record);
     else if (key.startsWith(DELAY_PREFIX)) state.delays.load(record);
     else if (key.startsWith("e/")) this.past.push({ key, value: ownedCopy(value) });
+    else if (key.startsWith("c/")) this.#takeConsumer(record);
     else if (key.startsWith("r/")) this.#takeRetained(numberOf("r", key), decodeRetained(value));
     else if (key.startsWith("i/")) this.#takeKey(numberOf("i", key), decodeIdempotency(value));
     else if (key.startsWith(ORIGIN_PREFIX)) {
@@ -124,6 +128,12 @@ class Parts implements StateSize {
     this.retained.push(new RetainedMessage({ id, name: "" }, record));
     this.#waitingBytes += retainedCost(record) + COSTS.leaf;
     this.#waitingOutsideBytes += retainedOutside(record);
+  }
+
+  #takeConsumer(record: StateRecord): void {
+    const consumer = decodeConsumer(record, (made) => this.#state.consumers.create(made));
+    this.consumers.push(consumer);
+    this.#waitingBytes += COSTS.consumer + COSTS.job * consumer.size;
   }
 
   #takeKey(number: number, value: IdempotencyRecord): void {
@@ -168,6 +178,7 @@ function finish(state: State, parts: Parts, memory: GivenMemory | undefined): nu
   sessions.finish(meta);
   shares.finish();
   state.delays.loaded();
+  loadConsumers(state, parts.consumers);
   return meta.appliedIndex;
 }
 
@@ -182,6 +193,17 @@ function loadRetained(state: State, messages: RetainedMessage[], memory: GivenMe
     state.retained.load(message);
     // Only now is the tree of names built.
     if (memory !== undefined && !canHold(memory, state)) throw tooLittleMemory(memory, state);
+  }
+}
+
+function loadConsumers(state: State, consumers: ConsumerState[]): void {
+  for (const consumer of consumers.sort((a, b) => a.number - b.number)) {
+    if (consumer.revision >= state.nextSource || consumer.newest > state.head)
+      throw corrupt(`consumer ${consumer.number} is newer than the state`);
+    if (state.consumers.byName(consumer.name) !== undefined)
+      throw corrupt(`two consumers of one name, ${consumer.number} among them`);
+    consumer.fitToRights(state.access);
+    state.consumers.load(consumer);
   }
 }
 

@@ -10,6 +10,7 @@ import { applyCommand } from "./commands/apply-command.js";
 import { publishDue } from "./commands/delay-commands.js";
 import { runDue } from "./commands/session-lifecycle.js";
 import { mayEnd } from "./commands/topic-commands.js";
+import type { Consumer } from "./consumers/consumer-view.js";
 import type { DelayedView } from "./delays/delay-view.js";
 import {
   type Applied,
@@ -39,6 +40,16 @@ export type { Topic } from "./topics/topics.js";
 /** Records are hashed in portions of about this many bytes, so that a large state is never encoded at once. */
 const HASH_CHUNK_BYTES = 1024 * 1024;
 const NOTHING: readonly never[] = Object.freeze([]);
+
+export interface ConsumersView {
+  readonly size: number;
+  byName(name: string): Consumer | undefined;
+  byNumber(number: number): Consumer | undefined;
+  /** Oldest first. */
+  all(): Iterable<Consumer>;
+  /** As `sharedHolds`. */
+  holds(): Iterable<{ readonly filter: string; readonly position: number }>;
+}
 
 /** Session figures for metrics. */
 export interface SessionCounts {
@@ -174,11 +185,13 @@ export class Machine {
     state.idempotency.expire(state.timeMs);
     state.nodes.heard(origin, incarnation);
     const effects = new EffectList();
+    state.consumers.expire(state.timeMs);
     runDue(state, effects);
     publishDue(state, effects);
     const results: CommandResult[] = [];
     for (const command of envelope.commands) results.push(applyCommand(state, command, envelope, effects));
     state.shares.settle(state.head, effects);
+    state.consumers.settle(state.timeMs, state.nodes.isUp, effects);
     return { origin, incarnation, sequence, outcome, results, effects: effects.finish() };
   }
 
@@ -244,10 +257,10 @@ export class Machine {
     return known === undefined || known.owner.incarnation !== incarnation ? [] : [...known.sessions];
   }
 
-  /** When the next will, session expiry or delayed publish is due; 0 for none. It takes effect with the first envelope from then on. */
+  /** When the next will, session expiry, delayed publish or end of a lease is due; 0 for none. It takes effect with the first envelope from then on. */
   nextDueMs(): number {
-    const { sessions, delays } = this.#state;
-    return earlier(sessions.nextDueMs(), delays.nextDueMs());
+    const { sessions, delays, consumers } = this.#state;
+    return earlier(earlier(sessions.nextDueMs(), delays.nextDueMs()), consumers.nextDueMs());
   }
 
   /** The delayed publishes that wait, of one topic or of all, in no particular order. Entries may be applied during the walk. */
@@ -289,6 +302,10 @@ export class Machine {
     return this.#state.shares.holds();
   }
 
+  get consumers(): ConsumersView {
+    return this.#state.consumers;
+  }
+
   /** The last proposal of a node that was applied; zeros when there is none. */
   lastProposalOf(origin: string): { readonly incarnation: number; readonly sequence: number } {
     return this.#state.origins.lastOf(origin);
@@ -314,14 +331,9 @@ export class Machine {
 
   /** About how many records `takeChanges` would give. */
   get changedCount(): number {
-    const { topics, sessions, retained, idempotency, delays } = this.#state;
-    return (
-      topics.changedCount +
-      sessions.changedCount +
-      retained.changedCount +
-      idempotency.changedCount +
-      delays.changedCount
-    );
+    const { topics, sessions, retained, idempotency, delays, consumers } = this.#state;
+    const parts = [topics, sessions, retained, idempotency, delays, consumers];
+    return parts.reduce((count, { changedCount }) => count + changedCount, 0);
   }
 
   /**
@@ -369,30 +381,10 @@ export class Machine {
   }
 
   #storedParts(): readonly Record<"writeChanges" | "writeAll", (out: RecordBatch) => void>[] {
-    const {
-      topics,
-      pastTopics,
-      retained,
-      idempotency,
-      origins,
-      sessions,
-      nodes,
-      shares,
-      accessRecords,
-      delays,
-    } = this.#state;
-    return [
-      topics,
-      pastTopics,
-      retained,
-      idempotency,
-      origins,
-      sessions,
-      nodes,
-      shares,
-      accessRecords,
-      delays,
-    ];
+    const { topics, pastTopics, retained, idempotency, origins, sessions, nodes, shares } = this.#state;
+    const { accessRecords, delays, consumers } = this.#state;
+    const ofTopics = [topics, pastTopics, retained, idempotency];
+    return [...ofTopics, origins, sessions, nodes, shares, accessRecords, delays, consumers];
   }
 
   #writeMeta(out: RecordBatch, appliedIndex: number): void {

@@ -2,6 +2,7 @@
 import { AccessRules } from "../access/rules.js";
 import { limits } from "../limits/limits.js";
 import { ROOM_SINCE } from "./behaviour.js";
+import { Consumers } from "./consumers/consumers.js";
 import { Delays } from "./delays/delays.js";
 import { COSTS } from "./footprint.js";
 import { AccessRecords } from "./records/access-records.js";
@@ -32,6 +33,7 @@ export interface MachineOptions {
   readonly sharedHeldMax?: number | undefined;
   readonly sharedBacklogMax?: number | undefined;
   readonly sharedWaitingMax?: number | undefined;
+  readonly jobsMax?: number | undefined;
 }
 
 export class State {
@@ -51,6 +53,7 @@ export class State {
   readonly access = new AccessRules();
   readonly accessRecords = new AccessRecords(this.access);
   readonly shares: SharedGroups;
+  readonly consumers: Consumers;
   /** The version of the rules in force (behaviour.ts); it only grows. */
   behaviour = 1;
   /** The log's time: never moves backwards. */
@@ -61,7 +64,7 @@ export class State {
   streamTag = "";
   /** Oldest first. */
   formerTags: readonly FormerTag[] = [];
-  /** Number that the next share or pass over retained messages gets. */
+  /** Number that the next share, pass over retained messages, consumer or revision of one gets. */
   nextSource = 1;
   /** Counted by this process, and no part of the state. */
   readonly counters = { willsPublished: 0, willsDropped: 0 };
@@ -83,6 +86,7 @@ export class State {
       messagesMax: options.delayedMessagesMax ?? limits.delayedMessagesMax,
       bytesMax: options.delayedBytesMax ?? limits.delayedBytesMax,
     });
+    this.consumers = new Consumers(options.jobsMax ?? limits.jobsInStateMax);
     this.shares = new SharedGroups(
       {
         outstandingMax: options.sharedOutstandingMax ?? limits.sharedOutstandingMax,
@@ -106,7 +110,8 @@ export class State {
     const ofTopics =
       topics.memoryBytes + pastTopics.memoryBytes + retained.memoryBytes + idempotency.memoryBytes;
     const ofSessions = sessions.memoryBytes + passes.memoryBytes + shares.memoryBytes;
-    return ofTopics + ofSessions + this.delays.memoryBytes + COSTS.accessRule * access.size;
+    const ofWork = this.delays.memoryBytes + this.consumers.memoryBytes;
+    return ofTopics + ofSessions + ofWork + COSTS.accessRule * access.size;
   }
 
   /** The part of `memoryBytes` that lies outside the heap. */

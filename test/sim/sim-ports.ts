@@ -24,6 +24,7 @@ export function simPorts(host: Host, space: StorageSpace): CorePorts {
     incarnation: host.incarnation,
     behaviour: host.behaviour,
     clock,
+    sender: { send: () => () => undefined, close: () => undefined },
     uptimeMs: () => clock.monotonicMs(),
     // A turn takes time, so that entries are applied within most checkpoints.
     nextTurn: () => clock.sleep(1),

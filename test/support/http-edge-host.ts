@@ -14,6 +14,9 @@ import { FakeBroker } from "./fake-broker.js";
 import { FakeCluster } from "./fake-cluster.js";
 import { plainGate } from "./gate.js";
 
+/** Routes reach pulls and acknowledgements only through a consumer. */
+const NO_CONSUMERS = { byName: () => undefined, all: () => [] } as unknown as HttpEdgeOptions["consumers"];
+
 /** The tests' broker at today's date, which HTTP answers show. */
 export class HttpTestBroker extends FakeBroker {
   override timeMs = Date.now();
@@ -61,6 +64,7 @@ export async function startHttpHost(
   const edge: HttpEdge = createHttpEdge({
     meters,
     overview,
+    consumers: NO_CONSUMERS,
     gate: plainGate(broker, clock),
     backup: async () => undefined,
     node: () => ({

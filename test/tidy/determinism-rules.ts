@@ -10,6 +10,7 @@ export const DETERMINISTIC = [
   "common/",
   "src/state-machine/",
   "src/commands/",
+  "src/consumers/",
   "src/topic-names/",
   "src/topics/",
   "src/replica/",

@@ -30,6 +30,8 @@ const VALUES = [
   "src/commands/command.ts",
   "src/state-machine/behaviour.ts",
   "src/state-machine/delays/delay-view.ts",
+  "src/commands/message-properties.ts",
+  "src/state-machine/consumers/consumer-view.ts",
   "src/state-machine/effects.ts",
   "src/state-machine/sessions/session-view.ts",
 ];
@@ -39,6 +41,7 @@ const BYTES = [
   "src/commands/codec/access.ts",
   "src/commands/codec/byte-reader.ts",
   "src/commands/codec/byte-writer.ts",
+  "src/commands/codec/consumer-values.ts",
   "src/commands/codec/open-exchange.ts",
   "src/commands/codec/owned-copy.ts",
 ];
@@ -49,7 +52,6 @@ const EDGES_SHARE = [
   "src/edges/connection-log.ts",
   "src/edges/delay-rules.ts",
   "src/edges/edge.ts",
-  "src/edges/message-properties.ts",
   "src/edges/retained-queue.ts",
   "src/edges/socket-budget.ts",
 ];
@@ -61,6 +63,8 @@ const EDGE_VIEW = [
   RUNTIME,
   "src/broker.ts",
   "src/cluster-control.ts",
+  "src/consumers/consumers.ts",
+  "src/consumers/sender.ts",
   "src/overview/",
   "src/security/",
   ...EDGES_SHARE,
@@ -136,6 +140,20 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
   { files: "src/topic-names/", may: ["src/limits/limits.ts"] },
 
+  // Pulls, pushes and dead letters: reads the state and the store, and submits commands.
+  {
+    files: "src/consumers/",
+    may: [
+      ...COMMON,
+      ...VALUES,
+      RUNTIME,
+      "src/broker.ts",
+      "src/state-machine/machine.ts",
+      "src/store/message-store.ts",
+      "src/topics/filter-set.ts",
+    ],
+  },
+
   // Joins replication, machine, store and topic brokers; its edges are ports.
   {
     files: "src/replica/",
@@ -206,7 +224,6 @@ export const IMPORT_TABLE: readonly Row[] = [
     may: [...COMMON, "src/config/units.ts", "src/topic-names/topic-name.ts"],
   },
   { files: "src/edges/socket-budget.ts", may: [] },
-  { files: "src/edges/message-properties.ts", may: ["src/errors.ts", "src/commands/command.ts"] },
   { files: "src/edges/retained-queue.ts", may: EDGE_VIEW },
   {
     files: "src/edges/http/",
@@ -222,6 +239,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "npm:zod",
     ],
   },
+  { files: "src/edges/webhook/", may: [...EDGE_VIEW, "src/config/", "node:"] },
   // Ports, TLS and the PROXY protocol for both edges; addresses are read as the settings have them.
   { files: "src/edges/listen/", may: [...EDGE_VIEW, "src/config/", "node:"] },
   { files: "src/edges/mqtt/", may: [...EDGE_VIEW, "src/config/peer-address.ts", "node:"] },
@@ -261,6 +279,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/cluster-control.ts",
       "src/commands/",
       "src/config/",
+      "src/consumers/",
       "src/edges/",
       "src/overview/",
       "src/replica/",
@@ -275,7 +294,7 @@ export const IMPORT_TABLE: readonly Row[] = [
   // The serving half needs neither Raft nor a store on disk.
   {
     files: "src/node/serving.ts",
-    may: [...COMMON, "src/commands/", "src/node/ports.ts", "src/replica/", "src/topics/"],
+    may: [...COMMON, "src/commands/", "src/consumers/", "src/node/ports.ts", "src/replica/", "src/topics/"],
   },
   {
     files: "src/cli/",

@@ -77,7 +77,7 @@ function writeChange(writer: ByteWriter, change: AccessChange): void {
 }
 
 function readChange(reader: ByteReader): AccessChange {
-  const op = oneOf(reader, OPS);
+  const op = reader.oneOf(OPS);
   switch (op) {
     case "add-user":
       return { op, password: "", groups: [], blocked: false, ...readUser(reader) };
@@ -85,7 +85,7 @@ function readChange(reader: ByteReader): AccessChange {
       return { op, ...readUser(reader) };
     case "grant":
     case "revoke":
-      return { op, to: reader.sharedText(), right: oneOf(reader, RIGHTS), filter: reader.sharedText() };
+      return { op, to: reader.sharedText(), right: reader.oneOf(RIGHTS), filter: reader.sharedText() };
     case "set-limits": {
       const to = reader.text();
       const limits = { ...NO_LIMITS };
@@ -131,7 +131,7 @@ export function writeLogin(writer: ByteWriter, { by, user, issuer, revision, gro
 
 export function readLogin(reader: ByteReader): Login {
   return {
-    by: oneOf(reader, PROOFS),
+    by: reader.oneOf(PROOFS),
     user: reader.sharedText(),
     issuer: reader.sharedText(),
     revision: reader.varint(),
@@ -153,14 +153,8 @@ export function writeActor(writer: ByteWriter, { revision, login }: Actor): void
 
 export function readActor(reader: ByteReader): Actor {
   const revision = reader.varint();
-  const kind = oneOf(reader, ACTOR_KINDS);
+  const kind = reader.oneOf(ACTOR_KINDS);
   if (kind === "session") return { revision, login: null };
   const login = readLogin(reader);
   return { revision, login: kind === "cookie" ? { ...login, cookie: reader.text() } : login };
-}
-
-function oneOf<Value>(reader: ByteReader, values: readonly Value[]): Value {
-  const value = values[reader.byte()];
-  if (value === undefined) throw reader.malformed("unknown kind");
-  return value;
 }

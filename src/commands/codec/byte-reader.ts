@@ -123,6 +123,13 @@ export class ByteReader {
     return items;
   }
 
+  /** One byte that is the place of a value in a list. */
+  oneOf<Value>(values: readonly Value[]): Value {
+    const value = values[this.byte()];
+    if (value === undefined) throw this.malformed("unknown kind");
+    return value;
+  }
+
   texts(): string[] {
     return this.list(() => this.sharedText());
   }

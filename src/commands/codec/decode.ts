@@ -18,6 +18,7 @@ import {
 } from "../command.js";
 import { readActor, readChanges } from "./access.js";
 import { ByteReader } from "./byte-reader.js";
+import { decodeConsumerCommand } from "./consumers.js";
 import * as format from "./format.js";
 import { readPacketId } from "./open-exchange.js";
 import { decodeSessionCommand } from "./session-format.js";
@@ -87,6 +88,7 @@ function decodeCommand(reader: ByteReader, flags: number, lastTopic: string | nu
     case format.KIND_UPKEEP:
       return decodeUpkeep(reader, flags);
     default:
+      if (flags === format.CONSUMER) return decodeConsumerCommand(reader);
       if (flags === format.LOG_OUT)
         return { kind: "log-out", user: reader.text(), cookie: reader.text(), expiresAtMs: reader.varint() };
       if (flags === format.DELAY) return decodeDelay(reader);

@@ -15,6 +15,7 @@ import type {
 } from "../command.js";
 import { writeActor, writeChanges } from "./access.js";
 import { ByteWriter } from "./byte-writer.js";
+import { encodeConsumerCommand } from "./consumers.js";
 import * as format from "./format.js";
 import { writePacketId } from "./open-exchange.js";
 import { encodeSessionCommand } from "./session-format.js";
@@ -72,7 +73,8 @@ export class EnvelopeEncoder {
     const before = this.#writer.length;
     try {
       if (command.actor !== undefined) this.#encodeActor(command.actor);
-      this.#encode(command);
+      const version = encodeCommand(this.#writer, command, this.#lastTopic);
+      if (version > this.#version) this.#version = version;
     } catch (error) {
       this.#writer.rewind(before);
       throw error;
@@ -103,71 +105,76 @@ export class EnvelopeEncoder {
     if (!isSame) writeActor(this.#writer, actor);
     this.#version = format.FORMAT_VERSION;
   }
+}
 
-  #encode(command: Command): void {
-    const writer = this.#writer;
-    switch (command.kind) {
-      case "publish":
-        encodePublish(writer, command, command.topic === this.#lastTopic);
-        return;
-      case "create-topic":
-        encodeCreate(writer, command);
-        return;
-      case "update-topic":
-        encodeUpdate(writer, command);
-        return;
-      case "delete-topic":
-        writer.byte(format.KIND_DELETE);
-        writer.text(command.topic);
-        return;
-      case "genesis":
-        writer.byte(format.KIND_GENESIS | (command.renews === undefined ? 0 : format.GENESIS_RENEWS));
-        writer.text(command.streamTag);
-        if (command.renews !== undefined) writer.text(command.renews);
-        return;
-      case "adopt-behaviour":
-      case "end-topics":
-        encodeUpkeep(writer, command);
-        this.#version = Math.max(this.#version, format.FORMAT_VERSION_UPKEEP);
-        return;
-      case "progress":
-        encodeSessionCommand(writer, command);
-        if (command.entries.some(({ window, begun }) => window !== undefined || begun !== undefined))
-          this.#version = format.FORMAT_VERSION;
-        if (command.entries.some(({ inflight }) => inflight !== undefined))
-          this.#version = Math.max(this.#version, format.FORMAT_VERSION_INFLIGHT);
-        return;
-      case "change-access":
-        writer.byte(format.CHANGE_ACCESS);
-        writeChanges(writer, command.changes);
-        this.#version = Math.max(this.#version, format.FORMAT_VERSION_ACCESS);
-        return;
-      case "log-out":
-        writer.byte(format.LOG_OUT);
-        writer.text(command.user);
-        writer.text(command.cookie);
-        writer.varint(command.expiresAtMs);
-        this.#version = format.FORMAT_VERSION;
-        return;
-      case "delay":
-        encodeDelay(writer, command);
-        this.#version = format.FORMAT_VERSION;
-        return;
-      case "cancel-delay":
-        writer.byte(format.CANCEL_DELAY);
-        writer.text(command.topic);
-        writer.text(command.key);
-        this.#version = format.FORMAT_VERSION;
-        return;
-      case "open-session":
-        encodeSessionCommand(writer, command);
-        if (command.login !== undefined)
-          this.#version = Math.max(this.#version, format.FORMAT_VERSION_ACCESS);
-        return;
-      default:
-        encodeSessionCommand(writer, command);
-    }
+/** Returns the oldest version of the format that can say the command. */
+function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string | null): number {
+  switch (command.kind) {
+    case "publish":
+      encodePublish(writer, command, command.topic === lastTopic);
+      break;
+    case "create-topic":
+      encodeCreate(writer, command);
+      break;
+    case "update-topic":
+      encodeUpdate(writer, command);
+      break;
+    case "delete-topic":
+      writer.byte(format.KIND_DELETE);
+      writer.text(command.topic);
+      break;
+    case "genesis":
+      writer.byte(format.KIND_GENESIS | (command.renews === undefined ? 0 : format.GENESIS_RENEWS));
+      writer.text(command.streamTag);
+      if (command.renews !== undefined) writer.text(command.renews);
+      break;
+    case "adopt-behaviour":
+    case "end-topics":
+      encodeUpkeep(writer, command);
+      return format.FORMAT_VERSION_UPKEEP;
+    case "progress":
+      encodeSessionCommand(writer, command);
+      if (command.entries.some(({ window, begun }) => window !== undefined || begun !== undefined))
+        return format.FORMAT_VERSION;
+      if (command.entries.some(({ inflight }) => inflight !== undefined))
+        return format.FORMAT_VERSION_INFLIGHT;
+      break;
+    case "change-access":
+      writer.byte(format.CHANGE_ACCESS);
+      writeChanges(writer, command.changes);
+      return format.FORMAT_VERSION_ACCESS;
+    case "log-out":
+      writer.byte(format.LOG_OUT);
+      writer.text(command.user);
+      writer.text(command.cookie);
+      writer.varint(command.expiresAtMs);
+      return format.FORMAT_VERSION;
+    case "delay":
+      encodeDelay(writer, command);
+      return format.FORMAT_VERSION;
+    case "cancel-delay":
+      writer.byte(format.CANCEL_DELAY);
+      writer.text(command.topic);
+      writer.text(command.key);
+      return format.FORMAT_VERSION;
+    case "put-consumer":
+    case "delete-consumer":
+    case "pull":
+    case "ack":
+    case "fill":
+    case "bury":
+    case "claim-push":
+    case "report-push":
+      encodeConsumerCommand(writer, command);
+      return format.FORMAT_VERSION;
+    case "open-session":
+      encodeSessionCommand(writer, command);
+      if (command.login !== undefined) return format.FORMAT_VERSION_ACCESS;
+      break;
+    default:
+      encodeSessionCommand(writer, command);
   }
+  return format.FORMAT_VERSION_BASE;
 }
 
 function encodeDelay(writer: ByteWriter, command: DelayCommand): void {

@@ -5,6 +5,7 @@ import type { Rights } from "../../access/rights.js";
 import type { Broker, DiskNotice, Management } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
 import type { Command } from "../../commands/command.js";
+import type { Consumers } from "../../consumers/consumers.js";
 import { JangadaError } from "../../errors.js";
 import type { Meters } from "../../overview/meters.js";
 import type { Overview } from "../../overview/overview.js";
@@ -43,6 +44,7 @@ export interface NodeServices {
   readonly diskNotice?: () => DiskNotice | null;
   readonly node: () => NodeFacts;
   readonly broker: Broker & Management;
+  readonly consumers: Consumers;
   readonly gate: Gate;
   readonly cluster: ClusterControl;
   readonly metrics: EdgeMetrics;

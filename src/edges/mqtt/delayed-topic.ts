@@ -1,8 +1,9 @@
 /** Reads a publish to `$delayed/SECONDS/topic`, which is published to `topic` after so many seconds. */
+
+import { readMessageProperties } from "../../commands/message-properties.js";
 import { ERROR_CODES } from "../../errors.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
 import { DELAY_RULE, delayMsOf, isDelayKey, KEY_RULE } from "../delay-rules.js";
-import { readMessageProperties } from "../message-properties.js";
 import type { MessageFault } from "./packets/publish.js";
 
 export const DELAYED_PREFIX = "$delayed/";

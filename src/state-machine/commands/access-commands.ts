@@ -9,6 +9,7 @@ import { ACCESS_SINCE } from "../behaviour.js";
 import { type CommandResult, DONE, type EffectList } from "../effects.js";
 import type { SessionState } from "../sessions/session-state.js";
 import type { State } from "../state.js";
+import { fitConsumers } from "./consumer-changes.js";
 import { dropDelaysOf } from "./delay-commands.js";
 import { displace, endSession, loseConnections } from "./session-lifecycle.js";
 import { fitToRights } from "./subscription-commands.js";
@@ -22,10 +23,9 @@ export function applyChangeAccess(
   if (refusal !== null || changes.length === 0) return refusal ?? DONE;
   state.access.advance(changes);
   for (const change of changes) state.accessRecords.touch(change);
-  dropDelaysOf(
-    state,
-    new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : []))),
-  );
+  const removed = new Set(changes.flatMap((change) => (change.op === "remove-user" ? [change.name] : [])));
+  dropDelaysOf(state, removed);
+  fitConsumers(state, removed);
   const sessions = [...state.sessions.all()].filter(({ login }) =>
     state.access.touchedSince(state.access.revision - 1, login),
   );

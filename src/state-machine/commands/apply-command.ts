@@ -3,9 +3,11 @@
 import type { Login } from "../../access/model.js";
 import type { Actor, Command, Envelope } from "../../commands/command.js";
 import { LOGIN_ENDED } from "../../errors.js";
+import { mayPull } from "../consumers/consumer-view.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList } from "../effects.js";
 import type { State } from "../state.js";
 import { applyChangeAccess, applyLogOut } from "./access-commands.js";
+import { applyConsumerCommand } from "./consumer-commands.js";
 import { applyCancelDelay, applyDelay } from "./delay-commands.js";
 import { applyAdopt, applyGenesis, applyNodeDown, applyNodeUp } from "./node-commands.js";
 import { applyPublish } from "./publish.js";
@@ -60,6 +62,20 @@ export function applyCommand(
       return applyChangeAccess(state, command, effects);
     case "log-out":
       return applyLogOut(state, command);
+    case "put-consumer":
+    case "delete-consumer":
+    case "pull":
+    case "ack":
+    case "fill":
+    case "bury":
+    case "claim-push":
+    case "report-push":
+      return applyConsumerCommand(
+        state,
+        command,
+        { node: envelope.origin, incarnation: envelope.incarnation },
+        effects,
+      );
     case "tick":
       return DONE;
     case "adopt-behaviour":
@@ -72,7 +88,8 @@ export function applyCommand(
 /**
  * The second check of a client's right, where its command is applied: the node that took the command may have missed a revocation.
  *
- * `null` when the command may take effect. A publish, a delayed one and its cancellation need the right to write the topic, and any other command an administrator.
+ * `null` when the command may take effect. A publish, a delayed one and its cancellation need the right to write the topic,
+ * a worker the right to pull, and any other command an administrator.
  */
 function refusalOfActor(
   state: State,
@@ -94,11 +111,15 @@ function refusalOfActor(
     : { kind: "failed", code: "not_authorized" };
 }
 
-function mayAct({ access }: State, command: Command, login: Login, clientId: string): boolean {
+function mayAct({ access, consumers }: State, command: Command, login: Login, clientId: string): boolean {
   if (!access.admits(login)) return false;
   if (command.kind === "delay")
     return access.rightsOf(login, command.clientId).mayWrite(command.topic, command.clientId);
   if (command.kind === "cancel-delay") return access.rightsOf(login, "").mayWrite(command.topic);
+  if (command.kind === "pull" || command.kind === "ack") {
+    const consumer = consumers.byNumber(command.consumer);
+    return consumer === undefined || mayPull(access, login, consumer.settings);
+  }
   const rights = access.rightsOf(login, clientId);
   return command.kind === "publish" ? rights.mayWrite(command.topic, clientId) : rights.isAdmin;
 }

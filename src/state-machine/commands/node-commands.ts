@@ -12,6 +12,7 @@ import { FORMER_TAGS_MAX } from "../records/records.js";
 import type { NodeState } from "../sessions/nodes.js";
 import type { SessionState } from "../sessions/session-state.js";
 import type { State } from "../state.js";
+import { pausePushes } from "./consumer-changes.js";
 import { displace, loseConnections } from "./session-lifecycle.js";
 
 export function applyNodeUp(
@@ -70,6 +71,7 @@ export function applyGenesis(state: State, { streamTag, renews = "" }: GenesisCo
     return { kind: "failed", code: "invalid_request", detail: "a stream tag is four of a-z and 0-9" };
   }
   if (state.streamTag !== renews) return DONE;
+  if (renews !== "") pausePushes(state, (consumer) => state.consumers.touch(consumer));
   retireTag(state);
   state.streamTag = streamTag;
   return DONE;

@@ -121,6 +121,7 @@ function append(
     effects.append(stored);
     if (message === retained) state.retained.set(stored, clientOf(state, publisher));
     state.shares.assign(stored, effects);
+    state.consumers.offer(stored);
     position += 1;
     offset += 1;
   }

@@ -12,6 +12,7 @@ import { type CommandResult, DONE, type EffectList } from "../effects.js";
 import { retentionOf } from "../records/records.js";
 import type { State } from "../state.js";
 import type { Topic, TopicState } from "../topics/topics.js";
+import { forgetDeadLetters } from "./consumer-changes.js";
 
 const BAD_RETENTION: CommandResult = Object.freeze({
   kind: "failed",
@@ -74,6 +75,7 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
   state.retained.delete(topic.id);
   state.idempotency.forgetTopic(topic.id);
   state.shares.forgetTopic(topic.id);
+  forgetDeadLetters(state, topic.name);
   state.topics.delete(topic);
   effects.topicDeleted(topic.ref);
   return DONE;

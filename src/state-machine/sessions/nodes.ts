@@ -32,6 +32,12 @@ export class Nodes {
     return this.#byName.get(node);
   }
 
+  /** Whether a process counts as up. One that has not announced itself does. */
+  readonly isUp = ({ node, incarnation }: SessionOwner): boolean => {
+    const known = this.#byName.get(node);
+    return known === undefined || (known.isUp && known.owner.incarnation === incarnation);
+  };
+
   /** Registers an incarnation. The caller has already ended the connections of the previous one. */
   start(node: string, incarnation: number, mqtt: string): NodeState {
     const owner = Object.freeze({ node, incarnation });

@@ -3,13 +3,13 @@
  * headers, then after an empty line the body. Only coded errors; what is let in is what its type says.
  */
 import { isDeepStrictEqual } from "node:util";
+import { readMessageProperties } from "../../../src/commands/message-properties.js";
 import { splitLines } from "../../../src/edges/http/message/ndjson.js";
 import { propertiesOf, propertyHeaders } from "../../../src/edges/http/message/properties.js";
 import { publishTargetOf } from "../../../src/edges/http/publish/publish-target.js";
 import { preferredType } from "../../../src/edges/http/request/accept.js";
 import { keyOfCursor, pageQuery, Query, queryOf } from "../../../src/edges/http/request/query.js";
 import { topicFilterOf, topicNameOf, withTopicInPath } from "../../../src/edges/http/request/topic-path.js";
-import { readMessageProperties } from "../../../src/edges/message-properties.js";
 import { JangadaError } from "../../../src/errors.js";
 import { EventIds } from "../../../src/replica/event-id.js";
 import { isTopicFilter, isTopicName } from "../../../src/topic-names/topic-name.js";

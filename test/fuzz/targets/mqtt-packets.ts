@@ -7,7 +7,7 @@ import {
   buildMessageProperties,
   type MessageProperties,
   readMessageProperties,
-} from "../../../src/edges/message-properties.js";
+} from "../../../src/commands/message-properties.js";
 import { decodeConnect, readLevel } from "../../../src/edges/mqtt/packets/connect.js";
 import { checkHeader, checkLength } from "../../../src/edges/mqtt/packets/fixed-header.js";
 import { Framer } from "../../../src/edges/mqtt/packets/framer.js";

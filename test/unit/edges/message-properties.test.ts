@@ -5,7 +5,7 @@ import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   readMessageProperties,
-} from "../../../src/edges/message-properties.js";
+} from "../../../src/commands/message-properties.js";
 import { JangadaError } from "../../../src/errors.js";
 import { bytes } from "../../integration/mqtt/support/raw-client.js";
 

@@ -2,13 +2,13 @@
 import type { IncomingMessage } from "node:http";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { propertiesJson, propertiesOf, propertyHeaders } from "../../../src/edges/http/message/properties.js";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   type MessageProperties,
   readMessageProperties,
-} from "../../../src/edges/message-properties.js";
+} from "../../../src/commands/message-properties.js";
+import { propertiesJson, propertiesOf, propertyHeaders } from "../../../src/edges/http/message/properties.js";
 import { limits } from "../../../src/limits/limits.js";
 import { isPrintable } from "../../../src/topic-names/topic-name.js";
 import { anyText } from "../../support/any-text.js";

@@ -32,8 +32,7 @@ function summary(result: CommandResult): string {
       return result.existed.map((existed) => (existed ? "was" : "was not")).join(", ");
     case "published":
       return `${result.firstPosition}+${result.count}@${result.firstOffset}`;
-    case "delayed":
-    case "done":
+    default:
       return result.kind;
   }
 }

@@ -5,11 +5,11 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { NO_PROPERTIES } from "../../../commands/command.js";
+import { buildMessageProperties, readMessageProperties } from "../../../commands/message-properties.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { isPrintable } from "../../../topic-names/topic-name.js";
-import { buildMessageProperties, readMessageProperties } from "../../message-properties.js";
 
 /** The spelling for responses; Node lower-cases request headers. */
 export const PropertyHeader = {

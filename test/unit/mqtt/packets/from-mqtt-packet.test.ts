@@ -2,7 +2,7 @@
 import fc from "fast-check";
 import { generate, type Packet } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { readMessageProperties } from "../../../../src/edges/message-properties.js";
+import { readMessageProperties } from "../../../../src/commands/message-properties.js";
 import { type AckType, decodeAck } from "../../../../src/edges/mqtt/packets/acknowledgement.js";
 import { decodeConnect } from "../../../../src/edges/mqtt/packets/connect.js";
 import { decodeDisconnect } from "../../../../src/edges/mqtt/packets/disconnect.js";

@@ -1,7 +1,7 @@
 /** Any bytes at all give a value or a refusal: nothing else is thrown, nothing is read beyond a packet's end, no packet costs more than its length. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { readMessageProperties } from "../../../../src/edges/message-properties.js";
+import { readMessageProperties } from "../../../../src/commands/message-properties.js";
 import { decodeConnect, readLevel } from "../../../../src/edges/mqtt/packets/connect.js";
 import { checkHeader } from "../../../../src/edges/mqtt/packets/fixed-header.js";
 import { Framer } from "../../../../src/edges/mqtt/packets/framer.js";

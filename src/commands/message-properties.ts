@@ -2,8 +2,9 @@
  * Converts a message's MQTT 5 properties (`OutgoingMessage.properties`) between wire form and values. Between MQTT
  * clients they pass unparsed.
  */
-import { NO_PROPERTIES } from "../commands/command.js";
+
 import { JangadaError } from "../errors.js";
+import { NO_PROPERTIES } from "./command.js";
 
 export interface MessageProperties {
   /** Payload Format Indicator (MQTT 5.0, 3.3.2.3.2): 1 says that the payload is UTF-8. */

@@ -1,0 +1,46 @@
+/** A dead letter is the message that failed, with its origin and the reason as its last user properties. */
+import type { BuryCommand } from "../commands/command.js";
+import {
+  buildMessageProperties,
+  EMPTY_PROPERTIES,
+  readMessageProperties,
+} from "../commands/message-properties.js";
+import { limits } from "../limits/limits.js";
+import type { Job } from "../state-machine/consumers/consumer-view.js";
+import type { StoredMessage } from "../state-machine/effects.js";
+import type { Delivery } from "./consumers.js";
+
+export type Original = Pick<Delivery, "message" | "id">;
+
+/** Stored letters are read by their place in this list. */
+const NAMES = ["topic", "id", "offset", "timestamp", "attempts", "reason"].map((name) => `jangada-${name}`);
+
+export function letterOf({ message, id }: Original, { attempt, reason }: Job): BuryCommand["letter"] {
+  const { topic, offset, timestampMs, payload, contentType, properties } = message;
+  const values = [topic.name, id, offset, timestampMs, attempt, reason];
+  // Only a letter about a letter can be above the limit. Two consumers of each other's letters would let it grow without end.
+  const own =
+    properties.length > limits.messagePropertiesBytesMax
+      ? EMPTY_PROPERTIES
+      : readMessageProperties(properties);
+  const origin = NAMES.map((name, at) => [name, String(values[at])] as const);
+  const userProperties = [...own.userProperties, ...origin];
+  return { payload, contentType, properties: buildMessageProperties({ ...own, userProperties }) };
+}
+
+/** The message that a letter stands for. It keeps the letter's position and topic id. */
+export function originalOf(letter: StoredMessage): Original {
+  const all = readMessageProperties(letter.properties);
+  const [name = "", id = "", offset, timestamp] = all.userProperties
+    .slice(-NAMES.length)
+    .map(([, value]) => value);
+  const userProperties = all.userProperties.slice(0, -NAMES.length);
+  const message = {
+    ...letter,
+    topic: { id: letter.topic.id, name },
+    offset: Number(offset),
+    timestampMs: Number(timestamp),
+    properties: buildMessageProperties({ ...all, userProperties }),
+  };
+  return { message, id };
+}

@@ -1,0 +1,140 @@
+/** The leader's upkeep of consumers, which needs the store: it fills their tables from the backlog, and writes their dead letters. */
+import { RateLimitedLog } from "../../common/rate-limited-log.js";
+import type { Command, JobSource } from "../commands/command.js";
+import { JangadaError } from "../errors.js";
+import { limits } from "../limits/limits.js";
+import { type Consumer, deadTopicOf, type Job } from "../state-machine/consumers/consumer-view.js";
+import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
+import { FilterSet } from "../topics/filter-set.js";
+import { letterOf, originalOf } from "./dead-letter.js";
+import { hasExpired, originalAt, readJobs, readPage } from "./job-reader.js";
+import { type ConsumerParts, RETRY_MS, submit } from "./parts.js";
+
+/** Consumers that are served at once, which bounds the memory of their reads. */
+const AT_ONCE_MAX = 8;
+const LETTERS_MAX = 256;
+
+export class Keeper {
+  readonly #parts: ConsumerParts;
+  readonly #log: RateLimitedLog;
+  /** By number, in turn. */
+  readonly #queued = new Set<number>();
+  /** Being served, or resting after a failure. */
+  readonly #busy = new Set<number>();
+  #serving = 0;
+
+  constructor(parts: ConsumerParts) {
+    this.#parts = parts;
+    this.#log = new RateLimitedLog(parts.logger, parts.clock);
+  }
+
+  /** Called after every change of a consumer, and for all when this node becomes the leader. */
+  look(number: number): void {
+    if (this.#busy.has(number) || this.#inNeed(number) === undefined) return;
+    this.#queued.add(number);
+    this.#next();
+  }
+
+  #inNeed(number: number): Consumer | undefined {
+    const consumer = this.#parts.leads() ? this.#parts.machine().consumers.byNumber(number) : undefined;
+    return consumer !== undefined && (consumer.wanted > 0 || consumer.dying.size > 0) ? consumer : undefined;
+  }
+
+  #next(): void {
+    for (const number of this.#queued) {
+      if (this.#serving === AT_ONCE_MAX) return;
+      this.#queued.delete(number);
+      const consumer = this.#inNeed(number);
+      if (consumer !== undefined) void this.#serve(consumer);
+    }
+  }
+
+  async #serve(consumer: Consumer): Promise<void> {
+    const { number, name } = consumer;
+    this.#busy.add(number);
+    this.#serving += 1;
+    const outcomes = await Promise.allSettled([this.#fill(consumer), this.#bury(consumer)]);
+    const errors = outcomes.flatMap((outcome) => (outcome.status === "rejected" ? [outcome.reason] : []));
+    this.#serving -= 1;
+    for (const error of errors) {
+      if (error instanceof JangadaError && PASSING.has(error.code)) continue;
+      this.#log.warn(
+        name,
+        { consumer: name, err: error },
+        "a consumer's backlog or dead letters are held up",
+      );
+    }
+    const again = (): void => {
+      this.#busy.delete(number);
+      this.look(number);
+    };
+    if (errors.length === 0) again();
+    else this.#parts.clock.after(RETRY_MS, again);
+    this.#next();
+  }
+
+  async #fill(consumer: Consumer): Promise<void> {
+    const parts = this.#parts;
+    const { number, revision, wanted, redrive, soughtAt, settings } = consumer;
+    const range = redrive ?? consumer.backlog;
+    if (wanted === 0 || range === null) return;
+    const isRedrive = redrive !== null;
+    const names = isRedrive ? [deadTopicOf(consumer.name)] : settings.filters;
+    const filters = new FilterSet(names.map((filter) => ({ filter, qos: 0 })));
+    const { messages, next } = await readPage(parts, {
+      ...range,
+      topics: parts.selection(filters),
+      messagesMax: Math.min(wanted, limits.catchUpPageMessagesMax),
+      bytesMax: limits.fillBytesMax,
+    });
+    // It would read none of them, and the backlog is to wait for a grant.
+    if (consumer.isUnauthorized) return;
+    const jobs = messages.flatMap((message) => this.#jobOf(consumer, message, isRedrive) ?? []);
+    const { after } = range;
+    const hasGap = parts.broker.trimmedThrough(filters, isRedrive ? after : Math.max(after, soughtAt)) > 0;
+    const through = Math.min(next, range.through);
+    await this.#submit({ kind: "fill", consumer: number, revision, isRedrive, after, through, hasGap, jobs });
+  }
+
+  #jobOf(consumer: Consumer, message: StoredMessage, isRedrive: boolean): JobSource | null {
+    const { position, topic } = message;
+    const { name } = isRedrive ? originalOf(message).message.topic : topic;
+    if (hasExpired(this.#parts, message) || !consumer.reads(name)) return null;
+    const lane = isRedrive ? (this.#parts.machine().topicByName(name) ?? topic).id : topic.id;
+    return { position, topicId: topic.id, lane, bytes: bodyBytes(message) };
+  }
+
+  async #bury({ number, dying }: Consumer): Promise<void> {
+    const jobs: Job[] = [];
+    let bytes = 0;
+    for (const job of dying) {
+      if (jobs.length === LETTERS_MAX || bytes >= limits.fillBytesMax) break;
+      jobs.push(job);
+      bytes += job.bytes;
+    }
+    const messages = await readJobs(this.#parts, jobs);
+    await Promise.all(
+      jobs.map((job) => {
+        const message = messages.get(job.position);
+        const letter = message === undefined ? null : letterOf(originalAt(this.#parts, job, message), job);
+        return this.#submit({ kind: "bury", consumer: number, job: job.number, letter });
+      }),
+    );
+  }
+
+  async #submit(command: Command): Promise<void> {
+    const result = await submit(this.#parts, command);
+    if (result.kind === "failed" && result.code !== "consumer_changed")
+      throw new JangadaError(result.code, result.detail);
+  }
+}
+
+/** Failures that pass by themselves, or that other log lines tell of. */
+const PASSING: ReadonlySet<string> = new Set([
+  "consumer_not_found",
+  "no_leader",
+  "not_ready",
+  "outcome_unknown",
+  "overloaded",
+  "shutting_down",
+]);

@@ -1,0 +1,48 @@
+/** What changes elsewhere in the state mean for consumers. */
+
+import type { ConsumerState } from "../consumers/consumer-state.js";
+import { consumerOfDeadTopic } from "../consumers/consumer-view.js";
+import type { State } from "../state.js";
+
+const COPIED =
+  "pushes are paused, because the data was restored from a copy: resume the consumer if it should call its address";
+
+/** Runs right after the rules have changed. `removed` are the users that the change took away. */
+export function fitConsumers({ consumers, access, timeMs }: State, removed: ReadonlySet<string>): void {
+  for (const consumer of consumers.all()) {
+    const { user } = consumer.settings;
+    if (user === "") continue;
+    const { isUnauthorized } = consumer;
+    consumer.fitToRights(access);
+    if (consumer.isUnauthorized !== isUnauthorized) consumers.touch(consumer);
+    if (!removed.has(user)) continue;
+    // A later user of the same name inherits nothing.
+    consumers.touch(consumer);
+    consumer.isPaused = true;
+    consumer.note(`its user ${JSON.stringify(user)} was removed: give it another, and resume it`, timeMs);
+  }
+}
+
+/** Deleting the topic of a consumer's dead letters discards them. */
+export function forgetDeadLetters({ consumers, head }: State, topic: string): void {
+  const consumer = consumers.byName(consumerOfDeadTopic(topic) ?? "");
+  if (consumer === undefined) return;
+  consumers.touch(consumer);
+  consumer.counts.dead = 0;
+  consumer.redriveCursor = head;
+}
+
+/** A copy of the data must not call the addresses that the original calls. `changed` hears of each consumer. */
+export function pausePushes({ consumers, timeMs }: State, changed: (consumer: ConsumerState) => void): void {
+  for (const consumer of consumers.all()) {
+    changed(consumer);
+    // A new node may have the id and the incarnation of an old one.
+    consumer.pulls = [];
+    if (!consumer.isPushed) continue;
+    consumer.releaseAll();
+    consumer.owner = null;
+    consumer.downSinceMs = 0;
+    if (!consumer.isPaused) consumer.note(COPIED, timeMs);
+    consumer.isPaused = true;
+  }
+}

@@ -1,0 +1,198 @@
+/** Applies the commands about consumers. */
+import type {
+  AckCommand,
+  BuryCommand,
+  ConsumerCommand,
+  FillCommand,
+  PullCommand,
+  PutConsumerCommand,
+  ReportPushCommand,
+} from "../../commands/command.js";
+import { limits } from "../../limits/limits.js";
+import { CONSUMERS_SINCE } from "../behaviour.js";
+import { type ConsumerState, LOST } from "../consumers/consumer-state.js";
+import { problemOfName, problemOfSettings } from "../consumers/consumer-view.js";
+import { type CommandResult, DONE, type EffectList, isSameOwner, type SessionOwner } from "../effects.js";
+import { NO_RETENTION } from "../records/records.js";
+import type { State } from "../state.js";
+import { applyPublish } from "./publish.js";
+import { createTopic } from "./topic-commands.js";
+
+const NOT_FOUND: CommandResult = Object.freeze({ kind: "failed", code: "consumer_not_found" });
+const CHANGED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_changed" });
+const PUSHED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_pushed" });
+
+/** `origin` is the process that submitted the command. */
+export function applyConsumerCommand(
+  state: State,
+  command: ConsumerCommand,
+  origin: SessionOwner,
+  effects: EffectList,
+): CommandResult {
+  if (state.behaviour < CONSUMERS_SINCE) return { kind: "failed", code: "upgrade_pending" };
+  if (command.kind === "put-consumer") return applyPut(state, command);
+  const consumer = state.consumers.byNumber(command.consumer);
+  if (consumer === undefined) return NOT_FOUND;
+  state.consumers.touch(consumer);
+  switch (command.kind) {
+    case "delete-consumer":
+      state.consumers.delete(consumer);
+      return DONE;
+    case "pull":
+      return applyPull(state, consumer, command, origin);
+    case "ack":
+      return applyAck(state, consumer, command, origin);
+    case "fill":
+      return applyFill(state, consumer, command);
+    case "bury":
+      return applyBury(state, consumer, command, effects);
+    case "claim-push":
+      if (!consumer.isPushed) return CHANGED;
+      consumer.releaseAll();
+      consumer.owner = origin;
+      return DONE;
+    case "report-push":
+      return isSameOwner(consumer.owner, origin) ? applyReport(state, consumer, command) : CHANGED;
+  }
+}
+
+function applyPut(state: State, command: PutConsumerCommand): CommandResult {
+  const { name, settings, revision, seek, isPaused, redrives } = command;
+  const { consumers, head } = state;
+  const detail = problemOfName(name) ?? problemOfSettings(settings);
+  if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
+  let consumer = consumers.byName(name);
+  if ((consumer?.revision ?? 0) !== revision) return CHANGED;
+  if (consumer === undefined) {
+    if (consumers.size >= limits.consumersMax) return { kind: "failed", code: "too_many_consumers" };
+    consumer = consumers.create({ number: state.takeSource(), name, createdAtMs: state.timeMs, settings });
+    consumer.redriveCursor = head;
+    seekTo(consumer, head, head);
+    consumers.add(consumer);
+  }
+  consumers.touch(consumer);
+  if (consumer.isPushed !== (settings.destination !== "")) {
+    consumer.releaseAll();
+    consumer.owner = null;
+    consumer.pulls = [];
+    consumer.downSinceMs = 0;
+  }
+  // New filters may match later messages of the backlog.
+  if (consumer.backlog !== null) consumer.newest = head;
+  consumers.configure(consumer, settings);
+  consumer.fitToRights(state.access);
+  consumer.revision = state.takeSource();
+  if (seek !== null) seekTo(consumer, Math.min(seek, head), head);
+  if (isPaused !== null) consumer.isPaused = isPaused;
+  if (redrives && consumer.counts.dead > 0) {
+    consumer.redriveThrough = head;
+    consumer.counts.dead = 0;
+  }
+  return DONE;
+}
+
+/** Jobs in the table are forgotten, and their receipts become stale. */
+function seekTo(consumer: ConsumerState, position: number, head: number): void {
+  consumer.table.clear();
+  consumer.cursor = position;
+  consumer.newest = head;
+  consumer.soughtAt = head;
+}
+
+function applyPull(
+  { timeMs }: State,
+  consumer: ConsumerState,
+  { pull, max, waitMs }: PullCommand,
+  owner: SessionOwner,
+): CommandResult {
+  if (max === 0) {
+    consumer.pulls = consumer.pulls.filter((it) => it.pull !== pull || !isSameOwner(it.owner, owner));
+    return DONE;
+  }
+  if (consumer.isPushed) return PUSHED;
+  const leases = consumer.lease(max, timeMs);
+  if (leases.length > 0 || waitMs === 0) return { kind: "leased", leases };
+  if (consumer.pulls.length >= limits.waitingPullsMax)
+    consumer.pulls = consumer.pulls.filter(({ untilMs }) => untilMs > timeMs);
+  if (consumer.pulls.length >= limits.waitingPullsMax) {
+    const detail = `${limits.waitingPullsMax} pulls wait at this consumer already: use fewer workers, or pull without waiting`;
+    return { kind: "failed", code: "overloaded", detail };
+  }
+  consumer.pulls.push({ owner, pull, max, untilMs: timeMs + Math.min(waitMs, limits.pullWaitMsMax) });
+  return { kind: "leased", leases };
+}
+
+function applyAck(
+  { timeMs }: State,
+  consumer: ConsumerState,
+  { acks }: AckCommand,
+  origin: SessionOwner,
+): CommandResult {
+  const isFenced = consumer.isPushed && !isSameOwner(consumer.owner, origin);
+  const stale: number[] = [];
+  acks.forEach((ack, index) => {
+    if (isFenced || !consumer.acknowledge(ack, timeMs)) stale.push(index);
+  });
+  return { kind: "acked", stale };
+}
+
+/** A fill that was read for other settings or from another cursor does nothing, so a repeat adds no job twice. */
+function applyFill({ head, timeMs }: State, consumer: ConsumerState, command: FillCommand): CommandResult {
+  const { revision, isRedrive, after, through, jobs, hasGap } = command;
+  const range = isRedrive ? consumer.redrive : consumer.backlog;
+  if (revision !== consumer.revision || range?.after !== after || consumer.room === 0) return CHANGED;
+  if (through <= after || through > head) return CHANGED;
+  for (const job of jobs) consumer.table.add(job, isRedrive);
+  if (isRedrive) consumer.redriveCursor = through;
+  else consumer.cursor = through;
+  if (hasGap) consumer.note(LOST, timeMs);
+  return DONE;
+}
+
+/** The dead letter is published and the job leaves the table in one step, so there is exactly one. */
+function applyBury(
+  state: State,
+  consumer: ConsumerState,
+  { job: number, letter }: BuryCommand,
+  effects: EffectList,
+): CommandResult {
+  const job = consumer.table.get(number);
+  if (job?.state !== "dying") return DONE;
+  if (letter === null) {
+    consumer.finish(job, "lost", state.timeMs);
+    return DONE;
+  }
+  const topic = consumer.deadTopic;
+  if (state.topics.byName(topic) === undefined) {
+    if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
+    effects.topicCreated(createTopic(state, topic, NO_RETENTION).ref);
+  }
+  const result = applyPublish(
+    state,
+    {
+      kind: "publish",
+      topic,
+      messages: [{ ...letter, qos: 1, retain: false, expiresAtMs: 0 }],
+      autoCreate: false,
+      idempotency: null,
+      publisher: 0,
+      receipt: null,
+    },
+    effects,
+  );
+  if (result.kind !== "published") return result;
+  consumer.table.remove(job);
+  consumer.counts.buried += 1;
+  consumer.counts.dead += 1;
+  return DONE;
+}
+
+function applyReport({ timeMs }: State, consumer: ConsumerState, command: ReportPushCommand): CommandResult {
+  const { endpoint, reason, revision } = command;
+  // The answer may be that of an address which has been replaced since.
+  if (revision !== consumer.revision) return CHANGED;
+  if (endpoint !== "up") consumer.note(reason, timeMs);
+  if (endpoint === "gone") consumer.isPaused = true;
+  consumer.downSinceMs = endpoint === "down" ? consumer.downSinceMs || timeMs : 0;
+  return DONE;
+}

@@ -1,0 +1,137 @@
+/** A consumer as the rest of the node may read it, and the rules about it that edges and the machine share. */
+import type { Login } from "../../access/model.js";
+import type { Rights } from "../../access/rights.js";
+import type { AccessRules } from "../../access/rules.js";
+import type { ConsumerSettings, JobSource } from "../../commands/command.js";
+import { limits } from "../../limits/limits.js";
+import { isTopicFilter } from "../../topic-names/topic-name.js";
+import type { SessionOwner } from "../effects.js";
+
+/** The order is part of the stored format. A "resting" job waits for its next attempt, a "dying" one for its dead letter to be written. */
+export const JOB_STATES = ["waiting", "leased", "resting", "dying"] as const;
+
+/** A message in a consumer's table. Its body stays in the store. */
+export interface Job extends JobSource {
+  /** Counts up within the consumer, and is never used again. */
+  readonly number: number;
+  /** The message is the consumer's own dead letter, and stands for the original. */
+  readonly isRedriven: boolean;
+  readonly state: (typeof JOB_STATES)[number];
+  /** Tells the present lease from earlier ones. */
+  readonly lease: number;
+  /** The attempts so far, with the present one. */
+  readonly attempt: number;
+  /** Why a dying job has failed. */
+  readonly reason: string;
+}
+
+/** Positions above `after` and up to `through`. */
+export interface Range {
+  readonly after: number;
+  readonly through: number;
+}
+
+export interface ConsumerCounts {
+  /** Acknowledged jobs. */
+  done: number;
+  /** Attempts that failed or timed out and were followed by another. */
+  retried: number;
+  /** Jobs whose message retention had removed. */
+  lost: number;
+  /** All dead letters, and those since the last redrive. */
+  buried: number;
+  dead: number;
+}
+
+/** Valid until the next entry is applied. */
+export interface Consumer {
+  /** Never used again. */
+  readonly number: number;
+  readonly name: string;
+  /** Changes with each `put-consumer`. */
+  readonly revision: number;
+  readonly settings: ConsumerSettings;
+  readonly createdAtMs: number;
+  readonly isPaused: boolean;
+  /** Its user may read nothing of its filters. The backlog waits for a grant. */
+  readonly isUnauthorized: boolean;
+  /** The process that pushes it; `null` for a consumer that is pulled, and until a leader has claimed it. */
+  readonly owner: SessionOwner | null;
+  /** Since when its endpoint is down; 0 while it is not. */
+  readonly downSinceMs: number;
+  readonly lastError: { readonly message: string; readonly atMs: number } | null;
+  readonly counts: Readonly<ConsumerCounts>;
+
+  /** Where its messages lie that are not in the table yet; `null` when there are none. */
+  readonly backlog: Range | null;
+  /** The same for dead letters that were redriven. */
+  readonly redrive: Range | null;
+  /** The head of the stream at the last seek. Messages that retention removed up to here were never promised. */
+  readonly soughtAt: number;
+  /** The number of jobs in the table, in any state. The lag is this and the messages of `backlog` and `redrive`. */
+  readonly size: number;
+  readonly open: ReadonlySet<Job>;
+  readonly dying: ReadonlySet<Job>;
+  job(number: number): Job | undefined;
+  /** How many messages the leader should add to the table now. */
+  readonly wanted: number;
+
+  /** Whether a filter matches the topic, and the consumer's user may read it. */
+  reads(topic: string): boolean;
+  waitingPulls(nowMs: number): number;
+}
+
+const DEAD = "$dead/";
+const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/;
+
+export function deadTopicOf(consumer: string): string {
+  return DEAD + consumer;
+}
+
+/** The name of the consumer whose dead letters a topic holds; `null` for any other topic. */
+export function consumerOfDeadTopic(topic: string): string | null {
+  return topic.startsWith(DEAD) && NAME.test(topic.slice(DEAD.length)) ? topic.slice(DEAD.length) : null;
+}
+
+/** The rights with which a consumer reads as this user. Groups that only a token or a certificate confers do not count. */
+export function rightsOfUser(access: AccessRules, user: string): Rights {
+  const by = access.user(user)?.password ? "password" : "certificate";
+  return access.rightsOf({ by, user, groups: [], issuer: "", revision: 0, expiresAtMs: 0 }, "");
+}
+
+/** Pulling and acknowledging need the consumer's user, or the right to read all its filters. */
+export function mayPull(access: AccessRules, login: Login, { user, filters }: ConsumerSettings): boolean {
+  if (!access.admits(login)) return false;
+  return (user !== "" && login.user === user) || access.rightsOf(login, "").mayReadAll(filters);
+}
+
+/** Why a consumer cannot have this name; `null` if it can. */
+export function problemOfName(name: string): string | null {
+  return NAME.test(name)
+    ? null
+    : "a consumer's name has 1 to 128 letters, digits, '.', '_' and '-', and begins with a letter or a digit";
+}
+
+/** Why a consumer cannot have this filter; `null` if it can. */
+export function problemOfFilter(filter: string): string | null {
+  const quoted = JSON.stringify(filter.slice(0, 200));
+  if (!isTopicFilter(filter))
+    return `${quoted} is not a topic filter: '#' only as the last level, '+' only as a whole level, at most 1024 bytes`;
+  if (filter.startsWith("$") && !filter.startsWith(DEAD))
+    return `${quoted} names no stored topics: of the names under '$', a consumer reads only $dead/`;
+  return null;
+}
+
+/** The machine's own check. An edge checks first, with the names that its users know. */
+export function problemOfSettings(settings: ConsumerSettings): string | null {
+  const { filters, maxOpen, ackWaitMs, maxAttempts, backoffMs } = settings;
+  if (filters.length === 0 || filters.length > limits.consumerFiltersMax)
+    return `a consumer has 1 to ${limits.consumerFiltersMax} filters`;
+  if (maxOpen < 1 || maxOpen > limits.consumerOpenMax) return `maxOpen is 1 to ${limits.consumerOpenMax}`;
+  if (maxAttempts < 1 || ackWaitMs < 1) return "maxAttempts and ackWaitSeconds must be above 0";
+  if (Math.max(ackWaitMs, ...backoffMs.slice(0, limits.consumerBackoffsMax)) > limits.consumerWaitMsMax)
+    return `a time is at most ${limits.consumerWaitMsMax / 1000} seconds`;
+  if (backoffMs.length > limits.consumerBackoffsMax)
+    return `backoffSeconds has at most ${limits.consumerBackoffsMax} entries`;
+  return filters.map(problemOfFilter).find((problem) => problem !== null) ?? null;
+}
