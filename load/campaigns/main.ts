@@ -17,6 +17,7 @@ await launch("campaign", {
     "kills, pauses, partitions, clocks and failing disks in a cluster; in full as root on Linux",
   ),
   sessions: here("sessions", "kept sessions, QoS 2 and wills while nodes die"),
+  delays: here("delays", "100,000 delayed messages while leaders die and all nodes restart"),
   crowd: here("crowd", "thousands of clients that arrive and return at once"),
   memory: here("memory", "nodes whose memory fills"),
   "full-disk": here("full-disk", "nodes whose disks fill; needs root on Linux"),

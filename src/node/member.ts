@@ -97,7 +97,7 @@ export class Member {
       onEffect: (effect) => this.#listener.onEffect(effect),
       onApplied: (applied) => {
         this.#listener.onApplied(applied);
-        this.upkeep.applied();
+        this.upkeep.applied(applied);
       },
       watched: () => this.#listener.watched(),
       onRestored: (before) => this.#listener.onRestored(before),
@@ -210,6 +210,7 @@ export class Member {
     const refusal = await liveness.announce("");
     if (refusal !== null)
       logger.warn({ code: refusal }, "clients of this node's last life still count as connected");
+    await timekeeper.settled();
     liveness.start();
   }
 

@@ -12,6 +12,7 @@ import type { Replica } from "../replica/replica.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
 import { TopicKeeper } from "../replica/topic-keeper.js";
+import type { Applied } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
 
 /** The parts through which the tasks read and change the replicated state. */
@@ -31,7 +32,7 @@ export interface Upkeep {
   /** Starts the other tasks, and resolves after the first round of retention. */
   start(): Promise<void>;
   /** Called after each envelope. */
-  applied(): void;
+  applied(applied: Applied): void;
   stop(): Promise<void>;
 }
 
@@ -84,8 +85,8 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
       behaviours.start();
       topics.start();
     },
-    applied(): void {
-      timekeeper.applied();
+    applied({ origin, sequence }): void {
+      timekeeper.applied(sequence === 1 && origin !== config.nodeId);
       liveness.applied();
       housekeeping.applied();
     },

@@ -27,6 +27,9 @@ const ASK_MS = 10_000;
 const TICK_AFTER_MS = 60_000;
 /** An envelope this old comes from a node that took its time from an idle log, typically just after a start. */
 const LATE_MS = 1_000;
+/** A new leader asks for the clocks within a period, and its tick needs a commit. */
+const SETTLE_MS = 2 * PERIOD_MS;
+const SETTLE_POLL_MS = 20;
 
 export class Timekeeper {
   readonly #options: TimekeeperOptions;
@@ -49,10 +52,24 @@ export class Timekeeper {
     this.#cancel();
   }
 
-  /** Called after each envelope. If it was stamped late, a tick corrects its node's clock, or messages would expire early. */
-  applied(): void {
+  /**
+   * Waits a moment while the log's time is behind this node's wall clock, because the leader may be about to step it over the
+   * group's downtime. A delay that began before that step would be cut short by it. A wrong wall clock only costs the moment.
+   */
+  async settled(): Promise<void> {
+    const { clock } = this.#options;
+    const deadlineMs = clock.monotonicMs() + SETTLE_MS;
+    while (clock.wallOffsetMs > LATE_MS && clock.monotonicMs() < deadlineMs)
+      await new Promise<void>((resolve) => clock.after(SETTLE_POLL_MS, resolve));
+  }
+
+  /**
+   * Called after each envelope. If it was stamped late, a tick corrects its node's clock, or messages would expire and delays end
+   * early. The first envelope after a peer's start always gets one, since a lag below `LATE_MS` looks like the time of a commit.
+   */
+  applied(isPeerStart = false): void {
     const { clock, appliedMs, isLeader } = this.#options;
-    if (clock.nowMs() - appliedMs() > LATE_MS && isLeader()) this.#tick();
+    if ((isPeerStart || clock.nowMs() - appliedMs() > LATE_MS) && isLeader()) this.#tick();
   }
 
   async #look(): Promise<void> {

@@ -63,6 +63,7 @@ const CHAPTERS: readonly Chapter[] = [
     begins: "with one node",
   },
   { page: "docs/http.md", sections: ["Publishing", "Streams", "History and state"], begins: "with one node" },
+  { page: "docs/delays.md", sections: ["Over HTTP", "Over MQTT"], begins: "with one node" },
   { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
   {
     page: "docs/cluster.md",

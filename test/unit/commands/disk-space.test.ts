@@ -2,6 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { Command, OutgoingMessage, PublishCommand } from "../../../src/commands/command.js";
 import { needsRoom } from "../../../src/commands/disk-space.js";
+import { delayOf } from "../state-machine/delay-script.js";
 import { open } from "../state-machine/session-script.js";
 import { publishOf } from "./arbitrary-command.js";
 
@@ -24,6 +25,7 @@ describe("with a full disk", () => {
     { kind: "node-up", mqtt: "" },
     { kind: "node-down", node: "2", incarnation: 1 },
     { kind: "tick" },
+    { kind: "cancel-delay", topic: "t", key: "k" },
     { kind: "genesis", streamTag: "abcd" },
   ])("$kind is taken", (command) => {
     expect(needsRoom(command)).toBe(false);
@@ -34,6 +36,7 @@ describe("with a full disk", () => {
     { kind: "create-topic", topic: "t", retention: {}, ifMissing: true },
     { kind: "subscribe", subscriptions: [], ...OF_SESSION },
     open("a"),
+    delayOf("t", "k"),
   ])("$kind is refused", (command) => {
     expect(needsRoom(command)).toBe(true);
   });

@@ -8,6 +8,7 @@ import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
 import type { Envelope, SessionProgress, SubscriptionOptions, Will } from "../../../src/commands/command.js";
 import { change, EVERY_KIND, TOKEN } from "../access/changes.js";
 import { readGolden } from "../golden/read-golden.js";
+import { delayOf } from "../state-machine/delay-script.js";
 import { open, progress } from "../state-machine/session-script.js";
 import { codeOf, encodeEnvelope, envelopeOf, publishOf } from "./arbitrary-command.js";
 
@@ -269,6 +270,16 @@ const SINCE_6: Record<string, Envelope> = {
     { kind: "tick", actor: { revision: 8, login: null } },
   ),
   "log-out": envelopeOf({ kind: "log-out", user: "a", cookie: "k", expiresAtMs: 1_790_000_000_000 }),
+  delay: envelopeOf(
+    delayOf("a", "k", { delayMs: 600_000 }),
+    {
+      ...delayOf("a", "l", { delayMs: 0, atMs: 1_790_000_000_000, expirySeconds: 0, clientId: "c" }),
+      publisher: 3,
+      receipt: { epoch: 2, packetId: 7 },
+      actor: { revision: 7, login: TOKEN },
+    },
+    { kind: "cancel-delay", topic: "a", key: "k" },
+  ),
   "share-window": envelopeOf(progress(1, 2, { source: 5, window: 20, begun: [3, 9] })),
 };
 

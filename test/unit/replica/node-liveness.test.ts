@@ -134,6 +134,46 @@ describe("liveness", () => {
       expect(kinds()).toEqual(["tick"]);
     });
 
+    it("ticks at the due time, not at the next period", () => {
+      dueMs = clock.nowMs() + 1_010;
+      clock.advance(1_009);
+      expect(submitted).toEqual([]);
+      clock.advance(1);
+      expect(kinds()).toEqual(["tick"]);
+    });
+
+    it("ticks sooner when an envelope brings an earlier due time", () => {
+      dueMs = clock.nowMs() + 200;
+      liveness.applied();
+      dueMs = clock.nowMs() + 30;
+      liveness.applied();
+      clock.advance(30);
+      expect(kinds()).toEqual(["tick"]);
+    });
+
+    it("drains a backlog with a tick every 10 ms", () => {
+      dueMs = 1;
+      liveness.applied();
+      for (let round = 1; round <= 5; round += 1) {
+        settle();
+        liveness.applied();
+        clock.advance(9);
+        expect(submitted).toHaveLength(round);
+        clock.advance(1);
+      }
+      expect(submitted).toHaveLength(6);
+    });
+
+    it("repeats a refused tick after a period", () => {
+      refusals = ["no_leader"];
+      dueMs = 1;
+      liveness.applied();
+      clock.advance(249);
+      expect(kinds()).toEqual(["tick"]);
+      clock.advance(1);
+      expect(kinds()).toEqual(["tick", "tick"]);
+    });
+
     it("leaves it to the leader", () => {
       isLeader = false;
       dueMs = 1;

@@ -106,6 +106,39 @@ it("tells at once who says something of long ago, as a node does that started wh
   expect(brought).toHaveLength(1);
 });
 
+it("gives its time to a peer that has started, however little that is behind", async () => {
+  await keeper.start();
+  own.advance(300);
+  keeper.applied();
+  expect(brought).toEqual([]);
+  keeper.applied(true);
+  expect(brought).toEqual([{ kind: "tick", atMs: START_MS + 300 }]);
+});
+
+it.each([
+  ["the leader has stepped the log's time", true, 1],
+  ["two seconds are over, if its own clock is ahead", false, 2],
+])("a follower that starts behind its wall clock waits until %s", async (_, isStepped, seconds) => {
+  isLeader = false;
+  const behind = new LogClock({
+    clock: own,
+    uptimeMs: () => own.monotonicMs(),
+    appliedMs: () => (isStepped && own.nowMs() > START_MS ? own.nowMs() : START_MS - HOUR_MS),
+    onJump: () => undefined,
+  });
+  const options = { submit: () => undefined, agreedMs: async () => null, logger: silentLogger };
+  const follower = new Timekeeper({ ...options, clock: behind, appliedMs: () => 0, isLeader: () => false });
+  let isSettled = false;
+  void follower.settled().then(() => {
+    isSettled = true;
+  });
+  await pass(seconds - 1);
+  await Promise.resolve();
+  expect(isSettled).toBe(false);
+  await pass(1);
+  expect(isSettled).toBe(true);
+});
+
 it("stops", async () => {
   await keeper.start();
   keeper.stop();

@@ -8,6 +8,7 @@ import { Machine } from "../../../src/state-machine/machine.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";
 import { TopicTable } from "../../../src/store/messages/topic-table.js";
 import { collect } from "../../support/garbage.js";
+import { delayOf } from "./delay-script.js";
 import { Driver, START_MS } from "./driver.js";
 import { name, open, publish, subscribe, willOf } from "./fleet-commands.js";
 
@@ -38,6 +39,8 @@ const LOADS: Record<string, (n: number) => Command[]> = {
   ],
   "idempotency keys": (n) => [publish("one", {}, `key-${n}`)],
   "a key for each topic": (n) => [publish(name(n), {}, `key-${n}`)],
+  "delayed messages": (n) => [delayOf(name(n % 10), `key-of-the-message-${n}`)],
+  "large delayed messages": (n) => [delayOf(name(n % 10), `key-${n}`, {}, { payload: new Uint8Array(600) })],
   sessions: (n) => [open(n)],
   "sessions of ten subscriptions": (n) => [
     open(n),
@@ -120,6 +123,7 @@ describe.each(Object.entries(LOADS))("the memory of %s", (_, load) => {
     expect(Machine.load(driver.records()).size).toMatchObject({ memoryBytes, outsideBytes });
     for (const { clientId } of driver.machine.sessions(0, 50))
       driver.apply({ kind: "displace-session", clientId, forget: true });
+    for (const { topic, key } of driver.machine.delayed()) driver.apply({ kind: "cancel-delay", topic, key });
     for (const { name: topic } of [...driver.machine.allTopics()])
       driver.apply({ kind: "delete-topic", topic });
     expect(driver.machine.size).toMatchObject({ memoryBytes: 0, outsideBytes: 0 });
