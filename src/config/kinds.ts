@@ -5,7 +5,7 @@
 import * as z from "zod";
 import { ConfigError } from "../errors.js";
 import { isPrintable, isTopicFilter } from "../topic-names/topic-name.js";
-import { isNetwork } from "./networks.js";
+import { ADDRESS_CLASSES, isNetwork } from "./networks.js";
 import { doubtOfPath, withHome } from "./paths.js";
 import { isHost, splitPeer } from "./peer-address.js";
 import type { Founder } from "./serve-config.js";
@@ -202,6 +202,14 @@ export function hostNames(): Kind<readonly string[]> {
 
 export function networks(): Kind<readonly string[]> {
   return listOf("ADDRESSES", "IP addresses or networks such as 10.0.0.0/24 separated by commas", isNetwork);
+}
+
+/** Networks, and words for classes of them. The word `none` stands for the empty list. */
+export function networksOrClasses(): Kind<readonly string[]> {
+  const words: readonly string[] = [...ADDRESS_CLASSES, "none"];
+  const expected = `${ADDRESS_CLASSES.join(", ")}, IP addresses or networks such as 10.0.0.0/24 separated by commas, or none`;
+  const isGood = (text: string): boolean => words.includes(text.toLowerCase()) || isNetwork(text);
+  return listOf("NETWORKS", expected, isGood, (text) => text.toLowerCase());
 }
 
 /** MQTT topic filters. None may be missing behind a comma: YAML takes the end of `secret/#, #` for a comment. */

@@ -3,6 +3,10 @@ import { BlockList, isIP } from "node:net";
 
 type Family = "ipv4" | "ipv6";
 
+/** Words that stand for many networks; src/edges/webhook/guard.ts says for which. */
+export const ADDRESS_CLASSES = ["public", "private", "loopback"] as const;
+export type AddressClass = (typeof ADDRESS_CLASSES)[number];
+
 function familyOf(address: string): Family {
   return address.includes(":") ? "ipv6" : "ipv4";
 }

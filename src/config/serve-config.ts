@@ -59,6 +59,8 @@ export interface ServeConfig {
   readonly sessionBacklogBytes: number;
   /** MQTT subscriptions to exactly these filters are refused. */
   readonly denySubscribe: readonly string[];
+  /** The networks, and classes of them, that consumers may push to. */
+  readonly pushNetworks: readonly string[];
   /** How often `$SYS` topics are published; 0 for never. */
   readonly sysIntervalMs: number;
   readonly topicsMax: number;

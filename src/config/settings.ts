@@ -13,6 +13,7 @@ import {
   type Kind,
   listenAddress,
   networks,
+  networksOrClasses,
   nodeNumber,
   oneOf,
   optional,
@@ -24,6 +25,7 @@ import {
   toggle,
   topicFilters,
 } from "./kinds.js";
+import { ADDRESS_CLASSES } from "./networks.js";
 import type { ServeConfig, SettingKey } from "./serve-config.js";
 
 /** Session Expiry Interval and Keep Alive as MQTT 5.0 has them (3.1.2.11.2, 3.1.2.10). */
@@ -274,6 +276,12 @@ const behaviour = {
     kind: topicFilters(),
     defaultValue: [],
     help: "topic filters that no client may subscribe to over MQTT, as they are written, separated by commas",
+  },
+  pushNetworks: {
+    name: "push-networks",
+    kind: networksOrClasses(),
+    defaultValue: ADDRESS_CLASSES,
+    help: "where consumers may push to: public, private, loopback and networks, separated by commas, or none; never to link-local or cloud metadata addresses",
   },
   sysIntervalMs: {
     name: "sys-interval",

@@ -12,6 +12,7 @@ import { TlsService } from "../edges/listen/tls-service.js";
 import { TLS_MARK } from "../edges/mqtt/refusal-notices.js";
 import { createMqttEdge, type MqttEdge } from "../edges/mqtt/server.js";
 import { SocketBudget } from "../edges/socket-budget.js";
+import { checkDestination, systemAddresses } from "../edges/webhook/addresses.js";
 import { PAUSED } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import { type DataDirectory, GROUP, openDataDirectory } from "../replica/data-directory.js";
@@ -192,6 +193,7 @@ function edgeOptions(
   return {
     broker: serving.broker,
     consumers: serving.consumers.pulls,
+    checkDestination: (url: string) => checkDestination(url, systemAddresses(parts.config.pushNetworks)),
     gate: createGate(parts, serving.broker, authenticator),
     cluster: member.cluster,
     diskNotice: () => diskNotice(storage, member.raft.diskPressure, member.upkeep.housekeeping.report()),

@@ -65,6 +65,7 @@ export async function startHttpHost(
     meters,
     overview,
     consumers: NO_CONSUMERS,
+    checkDestination: async () => undefined,
     gate: plainGate(broker, clock),
     backup: async () => undefined,
     node: () => ({

@@ -233,6 +233,8 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/config/peer-address.ts",
       // A misspelt parameter gets the same help as a misspelt flag.
       "src/config/nearest.ts",
+      // The routes of consumers make and show destinations.
+      "src/edges/webhook/destination.ts",
       "node:",
       "npm:fastify",
       "npm:ws",

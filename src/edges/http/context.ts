@@ -45,6 +45,8 @@ export interface NodeServices {
   readonly node: () => NodeFacts;
   readonly broker: Broker & Management;
   readonly consumers: Consumers;
+  /** Rejects with `invalid_request` for an address that is malformed or may not be pushed to. A name that has no address now passes. */
+  readonly checkDestination: (url: string) => Promise<void>;
   readonly gate: Gate;
   readonly cluster: ClusterControl;
   readonly metrics: EdgeMetrics;

@@ -35,6 +35,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   keepAliveSecondsMax: ["60", 60],
   sessionBacklogBytes: ["2GiB", 2 * 1024 ** 3],
   denySubscribe: ["a/#, b/+", ["a/#", "b/+"]],
+  pushNetworks: ["Public, 10.1.0.0/16", ["public", "10.1.0.0/16"]],
   sysIntervalMs: ["1m", 60_000],
   topicsMax: ["11", 11],
   retentionAgeMs: ["7d", 604_800_000],
