@@ -36,7 +36,7 @@ export class HttpConnection {
 
   /** Rejects when the connection breaks before the whole answer is there: the request's outcome is then unknown. */
   ask(
-    method: "GET" | "POST" | "DELETE",
+    method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE",
     path: string,
     body?: string,
     headers: Readonly<Record<string, string>> = {},
