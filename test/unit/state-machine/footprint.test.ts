@@ -8,6 +8,7 @@ import { Machine } from "../../../src/state-machine/machine.js";
 import { GrowingIndex } from "../../../src/store/messages/segment-index.js";
 import { TopicTable } from "../../../src/store/messages/topic-table.js";
 import { collect } from "../../support/garbage.js";
+import { put } from "../consumers/script.js";
 import { delayOf } from "./delay-script.js";
 import { Driver, START_MS } from "./driver.js";
 import { name, open, publish, subscribe, willOf } from "./fleet-commands.js";
@@ -23,6 +24,8 @@ const close = (n: number): Command => ({
   expirySeconds: null,
   sentThrough: 0,
 });
+
+const NONE = new Machine();
 
 const LOADS: Record<string, (n: number) => Command[]> = {
   topics: (n) => [publish(name(n))],
@@ -53,6 +56,11 @@ const LOADS: Record<string, (n: number) => Command[]> = {
   "wills that were published": (n) => [open(n, willOf(n)), close(n)],
   shares: (n) => (n % 10 === 0 ? [open(n), subscribe(n, [name(n)], "workers")] : [open(n)]),
   "members of a share": (n) => (n % 10 === 0 ? [open(n), subscribe(n, ["jobs"], "workers")] : [open(n)]),
+  consumers: (n) => (n % 4 === 0 ? [put(NONE, `consumer-${n}`, { filters: [`${name(n)}/#`] })] : []),
+  "jobs of consumers": (n) =>
+    n === 0
+      ? ["a", "b", "c", "d"].map((it) => put(NONE, it, { order: it < "c" ? "none" : "topic" }))
+      : [publish(`jobs/${n % 100}`)],
   "messages of a share": (n) =>
     n === 0 ? [open(0), subscribe(0, ["jobs"], "workers")] : Array(9).fill(publish("jobs")),
 };
@@ -124,6 +132,8 @@ describe.each(Object.entries(LOADS))("the memory of %s", (_, load) => {
     for (const { clientId } of driver.machine.sessions(0, 50))
       driver.apply({ kind: "displace-session", clientId, forget: true });
     for (const { topic, key } of driver.machine.delayed()) driver.apply({ kind: "cancel-delay", topic, key });
+    for (const { number: consumer } of [...driver.machine.consumers.all()])
+      driver.apply({ kind: "delete-consumer", consumer });
     for (const { name: topic } of [...driver.machine.allTopics()])
       driver.apply({ kind: "delete-topic", topic });
     expect(driver.machine.size).toMatchObject({ memoryBytes: 0, outsideBytes: 0 });

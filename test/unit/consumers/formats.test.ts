@@ -1,0 +1,69 @@
+/** The bytes of consumers' commands and records, which later builds must go on reading. */
+import { expect, it } from "vitest";
+import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+import { ACK_OUTCOMES, type Command, SEEK_LATEST } from "../../../src/commands/command.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { readGolden } from "../golden/read-golden.js";
+import { publish } from "../state-machine/fleet-commands.js";
+import { answer, LETTER, put, started } from "./script.js";
+
+const golden = readGolden("consumers-v6.txt");
+const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
+
+const COMMANDS: Command[] = [
+  put(
+    new Machine(),
+    "crm",
+    { user: "ann", order: "topic", destination: "{}" },
+    { seek: SEEK_LATEST, isPaused: true },
+  ),
+  { kind: "delete-consumer", consumer: 1 },
+  { kind: "pull", consumer: 1, pull: 2, max: 100, waitMs: 30_000 },
+  {
+    kind: "ack",
+    consumer: 1,
+    acks: [
+      ...ACK_OUTCOMES.map((outcome) => answer({ number: 300, lease: 2 }, outcome)),
+      answer({ number: 1, lease: 1 }, "retry", { afterMs: 0, reason: "später" }),
+    ],
+  },
+  {
+    kind: "fill",
+    consumer: 1,
+    revision: 2,
+    isRedrive: true,
+    after: 3,
+    through: 9,
+    hasGap: false,
+    jobs: [{ position: 4, topicId: 5, lane: 6, bytes: 7 }],
+  },
+  { kind: "bury", consumer: 1, job: 2, letter: { ...LETTER, properties: Buffer.of(1, 1) } },
+  { kind: "claim-push", consumer: 1 },
+  { kind: "report-push", consumer: 1, revision: 2, endpoint: "down", reason: "503" },
+];
+
+it.each(COMMANDS)("the command $kind keeps its bytes", (command) => {
+  const bytes = encodeEnvelope(envelopeOf(command));
+  expect(hex(bytes)).toBe(hex(golden.get(command.kind)!));
+  expect(decodeEnvelope(golden.get(command.kind)!).commands).toEqual([command]);
+});
+
+it("a consumer's record keeps its bytes, and a part of it stops the node", () => {
+  const driver = started();
+  driver.apply(put(driver.machine, "c", { order: "topic" }));
+  const consumer = driver.machine.consumers.byName("c")!.number;
+  driver.apply(...["a", "b", "c", "c"].map((topic) => publish(`jobs/${topic}`)));
+  driver.apply({ kind: "pull", consumer, pull: 1, max: 9, waitMs: 0 });
+  const acks = [answer({ number: 1, lease: 1 }, "retry"), answer({ number: 2, lease: 1 }, "dead")];
+  driver.apply({ kind: "ack", consumer, acks }, { kind: "pull", consumer, pull: 2, max: 9, waitMs: 500 });
+  driver.checkpoint();
+  const { key, value } = driver.records().find((record) => record.key.startsWith("c/"))!;
+  expect(hex(value)).toBe(hex(golden.get(key)!));
+  const others = driver.records().filter((record) => record.key !== key);
+  for (let length = 0; length < value.length; length += 1) {
+    expect(() => Machine.load([...others, { key, value: value.subarray(0, length) }])).toThrow(
+      expect.objectContaining({ code: "store_corrupt" }),
+    );
+  }
+});

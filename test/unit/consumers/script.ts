@@ -1,0 +1,62 @@
+/** Commands about consumers, written short. */
+import {
+  type Acknowledgement,
+  type Command,
+  type ConsumerSettings,
+  NO_PROPERTIES,
+  type PutConsumerCommand,
+} from "../../../src/commands/command.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Lease } from "../../../src/state-machine/effects.js";
+import type { Machine, MachineOptions } from "../../../src/state-machine/machine.js";
+import { Driver } from "../state-machine/driver.js";
+
+export const SETTINGS: ConsumerSettings = {
+  filters: ["jobs/#"],
+  user: "",
+  order: "none",
+  maxOpen: 1_000,
+  ackWaitMs: 30_000,
+  maxAttempts: 3,
+  backoffMs: [1_000, 5_000],
+  destination: "",
+};
+
+export const LETTER = { payload: Buffer.from("letter"), contentType: "", properties: NO_PROPERTIES };
+
+export function started(options: MachineOptions = {}): Driver {
+  const driver = new Driver(options);
+  driver.apply(
+    { kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR },
+    { kind: "genesis", streamTag: "test" },
+  );
+  return driver;
+}
+
+/** Makes the consumer, or changes it from what the machine has. */
+export function put(
+  machine: Machine,
+  name: string,
+  settings: Partial<ConsumerSettings> = {},
+  more: Partial<PutConsumerCommand> = {},
+): Command {
+  const before = machine.consumers.byName(name);
+  return {
+    kind: "put-consumer",
+    name,
+    revision: before?.revision ?? 0,
+    settings: { ...(before?.settings ?? SETTINGS), ...settings },
+    seek: null,
+    isPaused: null,
+    redrives: false,
+    ...more,
+  };
+}
+
+export function answer(
+  { number, lease }: Pick<Lease, "number" | "lease">,
+  outcome: Acknowledgement["outcome"],
+  more: Partial<Acknowledgement> = {},
+): Acknowledgement {
+  return { job: number, lease, outcome, afterMs: null, reason: "", ...more };
+}

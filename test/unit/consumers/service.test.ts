@@ -1,0 +1,318 @@
+/** Pulls, the leader's upkeep and pushes on one node, with a clock and an endpoint that the test plays. */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { describe, expect, it } from "vitest";
+import type { Command, ConsumerSettings, PutConsumerCommand } from "../../../src/commands/command.js";
+import {
+  buildMessageProperties,
+  EMPTY_PROPERTIES,
+  readMessageProperties,
+} from "../../../src/commands/message-properties.js";
+import { ConsumerService } from "../../../src/consumers/consumer-service.js";
+import type { Answer, Delivery } from "../../../src/consumers/consumers.js";
+import type { Push, PushOutcome } from "../../../src/consumers/sender.js";
+import { limits } from "../../../src/limits/limits.js";
+import { silentLogger } from "../../../src/runtime/logger.js";
+import type { CommandResult } from "../../../src/state-machine/effects.js";
+import { ArrayMessageStore } from "../../support/array-message-store.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { START_MS } from "../state-machine/driver.js";
+import { publish } from "../state-machine/fleet-commands.js";
+import { put, started } from "./script.js";
+
+class Node {
+  readonly driver = started();
+  readonly store = new ArrayMessageStore();
+  readonly clock = new ManualClock(START_MS);
+  readonly service: ConsumerService;
+  /** The pushes that have no outcome yet. */
+  calls: (Push & { answer(outcome: PushOutcome): void })[] = [];
+  leads = true;
+  hasMessages = true;
+  #queue: [Command, (result: CommandResult) => void][] = [];
+
+  constructor() {
+    const { driver, store } = this;
+    const broker = {
+      submit: (command: Command, done: (result: CommandResult) => void) =>
+        void this.#queue.push([command, done]),
+      eventId: (position: number) => `id-${position}`,
+      trimmedThrough: (_: unknown, after: number) => store.trimmedThrough({ accepts: () => true }, after),
+    };
+    this.service = new ConsumerService(
+      {
+        broker,
+        store,
+        machine: () => driver.machine,
+        selection: (filters) => ({ accepts: (id) => filters.matches(driver.machine.topicById(id)!.name) }),
+        hasMessages: () => this.hasMessages,
+        self: () => ({ node: "1", incarnation: 1 }),
+        leads: () => this.leads,
+        clock: this.clock,
+        logger: silentLogger,
+      },
+      { send: (push, done) => this.#call(push, done), close: () => undefined },
+    );
+    this.service.start();
+  }
+
+  get consumer() {
+    return this.driver.machine.consumers.byName("c")!;
+  }
+
+  /** Commits these commands, and all that follow from them. */
+  async run(...commands: Command[]): Promise<void> {
+    for (const command of commands) this.#queue.push([command, () => undefined]);
+    for (await nextTurn(); this.#queue.length > 0; await nextTurn()) {
+      const batch = this.#queue.splice(0);
+      this.driver.timeMs = this.clock.nowMs();
+      const { effects, results } = this.driver.apply(...batch.map(([command]) => command));
+      for (const effect of effects) {
+        if (effect.kind === "append") this.store.append(effect.messages);
+        this.service.happened(effect);
+      }
+      for (const [at, [, done]] of batch.entries()) done(results[at]!);
+    }
+  }
+
+  put(settings: Partial<ConsumerSettings> = {}, more: Partial<PutConsumerCommand> = {}): Promise<void> {
+    return this.run(put(this.driver.machine, "c", settings, more));
+  }
+
+  async pass(ms: number): Promise<void> {
+    this.clock.advance(ms);
+    await this.run({ kind: "tick" });
+  }
+
+  async settled<Value>(work: Promise<Value>): Promise<Value> {
+    return (await Promise.all([work, this.run()]))[0];
+  }
+
+  pull(max = 100): Promise<readonly Delivery[]> {
+    return this.settled(this.service.pulls.pull(this.consumer, { max, waitMs: 0 }).deliveries);
+  }
+
+  ack(...answers: Answer[]): Promise<readonly string[]> {
+    return this.settled(this.service.pulls.ack(this.consumer, answers));
+  }
+
+  /** Answers every push that is under way, and says which they were. */
+  async answer(outcome: PushOutcome): Promise<string> {
+    const { calls } = this;
+    for (const call of calls) call.answer(outcome);
+    await this.run();
+    return short(calls);
+  }
+
+  #call(push: Push, done: (outcome: PushOutcome) => void): () => void {
+    const end = (): void => {
+      this.calls = this.calls.filter((other) => other !== call);
+    };
+    const call = {
+      ...push,
+      answer(outcome: PushOutcome) {
+        end();
+        done(outcome);
+      },
+    };
+    this.calls = [...this.calls, call];
+    return end;
+  }
+}
+
+const short = (all: readonly Pick<Delivery, "id" | "attempt">[]) =>
+  all.map(({ id, attempt }) => `${id.slice(3)}#${attempt}`).join(" ");
+const jobs = (...topics: string[]) => topics.map((topic) => publish(`jobs/${topic}`));
+
+describe("a pull", () => {
+  it("waits for the backlog to be read, although it asked for no wait", async () => {
+    const node = new Node();
+    await node.run(...jobs("a", "b"));
+    node.store.recentAbove = 9;
+    await node.put({}, { seek: 0 });
+    const pulled = node.pull();
+    await node.run();
+    node.store.recentAbove = 0;
+    await node.store.land();
+    await node.run();
+    expect(short(await pulled)).toBe("1#1 2#1");
+  });
+
+  it("passes over what has expired, was deleted or no longer matches, and counts what retention took", async () => {
+    const node = new Node();
+    await node.put();
+    await node.run(
+      publish("jobs/a", { expiresAtMs: START_MS + 1 }),
+      ...jobs("deleted", "trimmed", "b/c", "a"),
+    );
+    node.store.trim(node.driver.machine.topicByName("jobs/trimmed")!.id, 3);
+    await node.run({ kind: "delete-topic", topic: "jobs/deleted" });
+    await node.put({ filters: ["jobs/+"] });
+    await node.pass(1);
+    expect(short(await node.pull(1))).toBe("5#1");
+    expect(node.consumer).toMatchObject({ size: 1, counts: { lost: 1, done: 0 } });
+  });
+
+  it("takes no message for lost on a node that has shed its store", async () => {
+    const node = new Node();
+    await node.put();
+    await node.run(...jobs("a"));
+    node.hasMessages = false;
+    await expect(node.pull()).rejects.toMatchObject({ code: "not_ready" });
+    node.hasMessages = true;
+    expect(short(await node.pull())).toBe("1#1");
+  });
+
+  it("gives back what was leased just as its worker left", async () => {
+    const node = new Node();
+    await node.put();
+    const pull = node.service.pulls.pull(node.consumer, { max: 1, waitMs: 9_000 });
+    await node.run();
+    const publishing = node.run(...jobs("a"));
+    pull.cancel();
+    await publishing;
+    expect([await pull.deliveries, short(await node.pull()), node.clock.nextTimerMs]).toEqual([
+      [],
+      "1#1",
+      null,
+    ]);
+  });
+
+  it("ends when its consumer is deleted", async () => {
+    const node = new Node();
+    await node.put();
+    const { deliveries } = node.service.pulls.pull(node.consumer, { max: 1, waitMs: 9_000 });
+    const failure = deliveries.catch(({ code }) => code);
+    await node.run();
+    await node.run({ kind: "delete-consumer", consumer: node.consumer.number });
+    expect(await failure).toBe("consumer_not_found");
+  });
+
+  it("finds the messages of jobs that lie far apart", async () => {
+    const node = new Node();
+    await node.put();
+    await node.run(...jobs(...Array(1_000).fill("a")));
+    const all = await node.pull(1_000);
+    await node.ack(
+      ...all.map(({ receipt }, at) => ({ receipt, outcome: at % 100 ? "done" : "release" }) as const),
+    );
+    expect((await node.pull()).map(({ message }) => message.position)).toEqual(
+      Array.from({ length: 10 }, (_, at) => 100 * at + 1),
+    );
+  });
+});
+
+describe("a dead letter", () => {
+  it("is stored before the answer, with its origin, and comes back as the original", async () => {
+    const node = new Node();
+    await node.put();
+    const properties = buildMessageProperties({
+      ...EMPTY_PROPERTIES,
+      userProperties: [["jangada-topic", "own"]],
+    });
+    await node.run(publish("jobs/a", { properties, contentType: "text/plain" }));
+    const [first] = await node.pull();
+    for (const reason of ["bad\0\nline", "again"]) {
+      const [job] = reason === "again" ? await node.pull() : [first];
+      expect(job).toMatchObject({
+        id: "id-1",
+        attempt: 1,
+        message: { topic: { name: "jobs/a" }, properties },
+      });
+      await node.ack({ receipt: job!.receipt, outcome: "dead", reason });
+      const letter = node.store.messages.at(-1)!;
+      expect(letter).toMatchObject({ topic: { name: "$dead/c" }, contentType: "text/plain" });
+      expect(readMessageProperties(letter.properties).userProperties.map((pair) => pair.join("="))).toEqual([
+        "jangada-topic=own",
+        "jangada-topic=jobs/a",
+        "jangada-id=id-1",
+        "jangada-offset=0",
+        `jangada-timestamp=${START_MS}`,
+        "jangada-attempts=1",
+        `jangada-reason=${reason === "again" ? reason : "bad line"}`,
+      ]);
+      await node.put({}, { redrives: true });
+    }
+    expect(short(await node.pull())).toBe("1#1");
+  });
+});
+
+describe("pushing", () => {
+  const DOWN = { kind: "down", reason: "refused" } as const;
+  const DONE = { kind: "done" } as const;
+
+  async function pushing(...topics: string[]): Promise<Node> {
+    const node = new Node();
+    await node.put({ destination: "somewhere", order: "topic", maxAttempts: 2 });
+    await node.run(...jobs(...topics));
+    return node;
+  }
+
+  it("goes side by side over topics and in order within one, and sets no timer", async () => {
+    const node = await pushing("a", "a", "b");
+    expect([await node.answer(DONE), await node.answer(DONE)]).toEqual(["1#1 3#1", "2#1"]);
+    expect([node.consumer.size, node.clock.nextTimerMs]).toEqual([0, null]);
+  });
+
+  it("backs off in an outage, tries one message at a time, and spends no attempts", async () => {
+    const node = await pushing("a", "b");
+    expect(await node.answer(DOWN)).toBe("1#1 2#1");
+    expect(node.consumer).toMatchObject({ downSinceMs: START_MS, lastError: { message: "refused" } });
+    const tries = [];
+    for (let i = 0; i < 11; i += 1) {
+      const pauseMs = node.clock.nextTimerMs!;
+      await node.pass(pauseMs);
+      tries.push(`${pauseMs / 1000}s ${await node.answer(i === 10 ? DONE : DOWN)}`);
+    }
+    expect(tries.join(", ")).toBe(
+      "1s 1#1, 2s 2#1, 4s 1#1, 8s 2#1, 16s 1#1, 32s 2#1, 64s 1#1, 128s 2#1, 256s 1#1, 300s 2#1, 300s 1#1",
+    );
+    expect(await node.answer(DONE)).toBe("2#1");
+    expect(node.consumer).toMatchObject({ downSinceMs: 0, counts: { done: 2, retried: 0, dead: 0 } });
+  });
+
+  it("waits as long as the endpoint asks, or until an operator resumes it", async () => {
+    const node = await pushing("a");
+    await node.answer({ ...DOWN, retryAfterMs: 900_000 });
+    await node.pass(899_000);
+    expect(node.calls).toEqual([]);
+    await node.put({}, { isPaused: false });
+    expect(short(node.calls)).toBe("1#1");
+  });
+
+  it("makes a dead letter of what fails, and is paused by an endpoint that is gone", async () => {
+    const node = await pushing("a", "a");
+    await node.answer({ kind: "failed", reason: "500" });
+    await node.pass(1_000);
+    expect(await node.answer({ kind: "failed", reason: "500" })).toBe("1#2");
+    expect(await node.answer({ kind: "gone", reason: "410" })).toBe("2#1");
+    await node.pass(60_000);
+    expect(node.consumer).toMatchObject({ isPaused: true, size: 1, counts: { dead: 1 } });
+    expect([node.calls, node.consumer.open.size]).toEqual([[], 0]);
+  });
+
+  it("stops with the leadership", async () => {
+    const node = await pushing("a");
+    for (const [leads, calls] of [
+      [false, ""],
+      [true, "1#1"],
+    ] as const) {
+      node.leads = leads;
+      node.service.lookAtAll();
+      await node.run();
+      expect(short(node.calls)).toBe(calls);
+    }
+  });
+
+  it("is bounded for one consumer and for the node", async () => {
+    const node = new Node();
+    const settings = { destination: "somewhere", maxOpen: 300 };
+    await node.run(...["c", "d", "e", "f", "g"].map((name) => put(node.driver.machine, name, settings)));
+    await node.run(...jobs(...Array(300).fill("a")));
+    expect(node.calls.length).toBe(limits.pushesMax);
+    expect(node.calls.filter(({ consumer }) => consumer === "c").length).toBe(limits.pushesMax / 4);
+    while (node.calls.length > 0) await node.answer(DONE);
+    expect([...node.driver.machine.consumers.all()].map(({ counts }) => counts.done)).toEqual(
+      Array(5).fill(300),
+    );
+  });
+});
