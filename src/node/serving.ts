@@ -130,6 +130,7 @@ function createBroker(
     isPaused: () => lifecycle.isPaused,
     readiness: () => lifecycle.readiness(),
     nowMs: () => clock.nowMs(),
+    wallOffsetMs: () => clock.wallOffsetMs,
     historyBytesMax: limits.historyBytesMax,
     topicsMax: config.topicsMax,
   });

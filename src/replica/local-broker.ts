@@ -11,7 +11,7 @@ import type {
   SessionListener,
   TopicView,
 } from "../broker.js";
-import type { Command } from "../commands/command.js";
+import type { Command, DelayCommand } from "../commands/command.js";
 import { JangadaError, PAUSED } from "../errors.js";
 import {
   ACCESS_SINCE,
@@ -51,6 +51,8 @@ export interface LocalBrokerOptions {
   readonly readiness: () => Readiness;
   readonly status: () => NodeStatus;
   readonly nowMs: () => number;
+  /** See `LogClock.wallOffsetMs`. */
+  readonly wallOffsetMs: () => number;
   readonly historyBytesMax: number;
   readonly topicsMax: number;
 }
@@ -62,6 +64,9 @@ const SINCE: Partial<Record<Command["kind"], number>> = {
   delay: DELAYS_SINCE,
   "cancel-delay": DELAYS_SINCE,
 };
+
+/** The most that a node's wall clock adds to a delay, so that a wrong one does no harm. */
+const DELAY_CORRECTION_MS_MAX = 100;
 
 export class LocalBroker implements Broker, Management {
   readonly #options: LocalBrokerOptions;
@@ -78,8 +83,9 @@ export class LocalBroker implements Broker, Management {
     else {
       const { memory, submitter } = this.#options;
       const admitted = memory === undefined ? done : memory.admit(command, done);
-      if (admitted !== null)
-        submitter.submit(withActor(this.#options.replica.machine, command, login), admitted);
+      if (admitted === null) return;
+      const timed = command.kind === "delay" ? this.#notEarly(command) : command;
+      submitter.submit(withActor(this.#options.replica.machine, timed, login), admitted);
     }
   }
 
@@ -248,6 +254,17 @@ export class LocalBroker implements Broker, Management {
     const isPublish = command.kind === "publish" || command.kind === "delay";
     if (command.kind !== "create-topic" && !(isPublish && command.autoCreate)) return false;
     return machine.topicByName(command.topic) === undefined;
+  }
+
+  /**
+   * This node learns the log's time through commits, so it may be a commit behind the node whose envelope will make the message
+   * due. Counting the delay from the wall clock makes up for that. The last millisecond is for the rounding of both clocks.
+   */
+  #notEarly(command: DelayCommand): DelayCommand {
+    if (command.delayMs === 0) return command;
+    const { nowMs, wallOffsetMs } = this.#options;
+    const lagMs = Math.min(Math.max(0, wallOffsetMs()), DELAY_CORRECTION_MS_MAX);
+    return { ...command, atMs: Math.max(command.atMs, nowMs() + lagMs + command.delayMs + 1) };
   }
 
   /** The highest position above `after` that retention took of topics that ended; 0 for none. */

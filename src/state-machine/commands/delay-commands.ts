@@ -40,7 +40,8 @@ function delay(state: State, command: ActedDelay): CommandResult {
   const { timeMs } = state;
   // A due time of 0 would mean never.
   const dueMs = Math.max(1, timeMs + command.delayMs, command.atMs);
-  if (dueMs - timeMs > limits.delayDaysMax * DAY_MS) return TOO_FAR;
+  // In whole days, because a node adds a little to the longest delay.
+  if (Math.floor((dueMs - timeMs) / DAY_MS) > limits.delayDaysMax) return TOO_FAR;
   if (state.topics.byName(topic) === undefined) {
     if (!isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
     if (!command.autoCreate) return { kind: "failed", code: "topic_not_found" };

@@ -62,6 +62,7 @@ async function begin(overrides: Partial<HttpEdgeOptions> = {}) {
 it.each([
   ["a message", {}, PATH],
   ["the topic in the query", {}, "/topic/messages?topic=b/%C3%A4"],
+  ["a delay", {}, `${PATH}?delay=10m&key=k`],
   ["no acknowledgement", {}, `${PATH}?ack=none`],
   ["a batch", { "Content-Type": "application/x-ndjson" }, PATH],
   ["a page of an allowed origin", { Origin: "https://app.example" }, PATH],

@@ -12,6 +12,7 @@ import { ManualClock } from "../../support/manual-clock.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 import { EMPTY_MARK, FOREVER, policy, show } from "../contracts/message-store.stream.js";
+import { delayOf } from "../state-machine/delay-script.js";
 import { appended, Driver } from "../state-machine/driver.js";
 
 const unused = (): never => {
@@ -22,6 +23,7 @@ class Home {
   readonly driver = new Driver();
   readonly store: SegmentStore;
   readonly broker: LocalBroker;
+  wallOffsetMs = 0;
 
   constructor(recentBytesMax: number) {
     this.store = new SegmentStore({
@@ -47,13 +49,18 @@ class Home {
         metrics: { deliverySeconds: { observe: unused } },
         onError: unused,
       }),
-      submitter: { submit: unused, saturated: false, onceDrained: unused },
+      submitter: {
+        submit: (command, done) => done(driver.result(command)),
+        saturated: false,
+        onceDrained: unused,
+      },
       sessions: { listen: unused },
       liveness: { otherNode: unused },
       eventIds: unused,
       readiness: unused,
       status: unused,
       nowMs: () => driver.timeMs,
+      wallOffsetMs: () => this.wallOffsetMs,
       historyBytesMax: 1e6,
       topicsMax: 1e6,
     });
@@ -146,3 +153,21 @@ it("says up to where something was trimmed that the filters match", async () => 
   expect(trimmed()).toBe(0);
   expect(home.broker.trimmedThrough(new FilterSet([{ filter: "a/+", qos: 1 }]), 4)).toBe(0);
 });
+
+it.each([
+  [7, 1_008],
+  [3_600_000, 1_101],
+  [-3_600_000, 1_001],
+])(
+  "a wall clock that is %i ms ahead of the log's time makes a second's delay due after %i ms",
+  (offsetMs, afterMs) => {
+    const home = new Home(0);
+    const { driver, broker } = home;
+    const results: unknown[] = [];
+    home.wallOffsetMs = offsetMs;
+    broker.submit(delayOf("t", "k"), (result) => results.push(result));
+    driver.apply({ kind: "adopt-behaviour", behaviour: 6 });
+    broker.submit(delayOf("t", "k"), (result) => results.push(result));
+    expect(results).toMatchObject([{ code: "upgrade_pending" }, { dueMs: driver.timeMs + afterMs }]);
+  },
+);
