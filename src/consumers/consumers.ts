@@ -23,6 +23,8 @@ export interface PullRequest {
   readonly waitMs: number;
   /** The worker, whose right (`mayPull`) the edge has checked. It is checked again before the messages are handed over. */
   readonly login?: Login;
+  /** Runs `read` once there is memory for so many messages with bodies of so many bytes. If it rejects, the pull does. */
+  readonly reserve?: <Read>(messages: number, bytes: number, read: () => Promise<Read>) => Promise<Read>;
 }
 
 export interface Pull {

@@ -173,7 +173,10 @@ export class Pulls implements Consumers {
 
   async #open(running: Running, leases: readonly Lease[]): Promise<readonly Delivery[]> {
     const parts = this.#parts;
-    const messages = await readJobs(parts, leases);
+    const leased = parts.machine().consumers.byNumber(running.consumer);
+    const bytes = leases.reduce((sum, { number }) => sum + (leased?.job(number)?.bytes ?? 0), 0);
+    const read = () => readJobs(parts, leases);
+    const messages = await (running.reserve?.(leases.length, bytes, read) ?? read());
     const consumer = this.#present(running);
     const { streamTag } = parts.machine();
     const deliveries: Delivery[] = [];

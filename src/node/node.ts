@@ -7,7 +7,7 @@ import { readClusterSecret } from "../config/secret-file.js";
 import type { ConnectedClient, Edge } from "../edges/edge.js";
 import type { NodeFacts } from "../edges/http/context.js";
 import { HttpListener } from "../edges/http/server/listener.js";
-import { createHttpEdge } from "../edges/http/server/server.js";
+import { createHttpEdge, type HttpEdge } from "../edges/http/server/server.js";
 import { TlsService } from "../edges/listen/tls-service.js";
 import { TLS_MARK } from "../edges/mqtt/refusal-notices.js";
 import { createMqttEdge, type MqttEdge } from "../edges/mqtt/server.js";
@@ -177,8 +177,9 @@ function clusterSecretOf({ clusterSecretFile }: ServeConfig): Uint8Array | null 
 }
 
 /** A paused member gets no messages, and its subscribers would not notice. */
-function sendAway(mqtt: MqttEdge, http: Edge): void {
+function sendAway(mqtt: MqttEdge, http: HttpEdge): void {
   mqtt.sendAway(PAUSED);
+  http.endPulls();
   for (const { id } of http.clients()) http.kick(id);
 }
 

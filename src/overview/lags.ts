@@ -1,8 +1,12 @@
-/** The lag of connections, sessions and shares, with its trend. It is counted on request only. */
+/** The lag of connections, sessions, shares and consumers, with its trend. It is counted on request only. */
 
+import { ALL_RIGHTS } from "../access/rights.js";
+import type { AccessRules } from "../access/rules.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Metrics } from "../runtime/metrics.js";
+import { type Consumer, deadTopicOf, rightsOfUser } from "../state-machine/consumers/consumer-view.js";
 import type { Session, SessionSubscription } from "../state-machine/sessions/session-view.js";
+import { filterMatches } from "../topic-names/topic-name.js";
 import type { Filter } from "../topics/filter-set.js";
 import { type Metered, rounded } from "./meters.js";
 import { highest, inTurns, rationed } from "./pacing.js";
@@ -40,6 +44,13 @@ interface Reader {
   readonly more: number;
   /** Messages a second that the reader takes; `null` when rates do not tell its trend. */
   readonly outflow: number | null;
+}
+
+/** The messages above the cursors are added to a consumer's lag, or taken from it. */
+interface Term {
+  readonly name: string;
+  readonly cursors: Cursors;
+  readonly sign: 1 | -1;
 }
 
 type Look = { readonly lag: number; readonly atMs: number };
@@ -98,6 +109,29 @@ export class Lags {
   ofOfflineSessions(): Promise<LagTable> {
     const sessions = this.#sources.machine().sessions(0, Number.POSITIVE_INFINITY);
     return this.ofSessions(sessions.filter(({ owner }) => owner === null));
+  }
+
+  /** By name: the jobs in each consumer's table, and the messages that have yet to enter it. */
+  async ofConsumers(consumers: Iterable<Consumer>): Promise<LagTable> {
+    const { clock, machine } = this.#sources;
+    const sums = new Map<string, { lag: number; lagExact: boolean }>();
+    const terms: Term[] = [];
+    await inTurns(consumers, (consumer) => {
+      const own = termsOf(machine().access, consumer);
+      if (consumer.size + own.length > 0) sums.set(consumer.name, { lag: consumer.size, lagExact: true });
+      terms.push(...own);
+    });
+    if (terms.length > 0) this.#askedAtMs = clock.monotonicMs();
+    await this.#counter.count(terms, ({ name, sign }, { messages, isExact }) => {
+      const { lag = 0, lagExact = true } = sums.get(name) ?? {};
+      sums.set(name, { lag: lag + sign * messages, lagExact: lagExact && isExact });
+    });
+    const lags = new Map<string, Lag>();
+    for (const [name, { lag, lagExact }] of sums) {
+      const lagTrend = lagExact ? this.#trend(`\n\n${name}`, lag) : null;
+      lags.set(name, { lag: Math.max(0, lag), lagExact, lagTrend });
+    }
+    return lags;
   }
 
   /** By `$share/name/filter`: the messages that wait for a member with room. */
@@ -195,6 +229,27 @@ function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
     for (const part of within) cursors.set(part, Math.max(cursor, since));
   }
   return cursors;
+}
+
+function termsOf(access: AccessRules, consumer: Consumer): readonly Term[] {
+  const { name, settings, backlog, redrive, isUnauthorized } = consumer;
+  const dead = deadTopicOf(name);
+  const terms: Term[] = [];
+  const add = (sign: Term["sign"], filters: readonly string[], after: number): void =>
+    void terms.push({ name, sign, cursors: new Map(filters.map((filter) => [filter, after])) });
+  if (backlog !== null) {
+    // The whole backlog of a consumer without any right waits for a grant.
+    const rights = settings.user === "" || isUnauthorized ? ALL_RIGHTS : rightsOfUser(access, settings.user);
+    const filters = settings.filters.flatMap((filter) => rights.within(filter) ?? filter);
+    add(1, filters, backlog.after);
+    // A consumer is not given its own dead letters, unless they are redriven.
+    if (filters.some((filter) => filterMatches(filter, dead))) add(-1, [dead], backlog.after);
+  }
+  if (redrive !== null) {
+    add(1, [dead], redrive.after);
+    add(-1, [dead], redrive.through);
+  }
+  return terms;
 }
 
 /** Scrapes never end, so they get about a hundredth of the node's time. */

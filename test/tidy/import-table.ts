@@ -203,7 +203,8 @@ export const IMPORT_TABLE: readonly Row[] = [
       ...COMMON,
       RUNTIME,
       "clients/format.ts",
-      "src/access/model.ts",
+      "src/access/",
+      "src/topic-names/topic-name.ts",
       "src/broker.ts",
       "src/replica/housekeeping.ts",
       "src/state-machine/",
@@ -233,6 +234,9 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/config/peer-address.ts",
       // A misspelt parameter gets the same help as a misspelt flag.
       "src/config/nearest.ts",
+      // A pull's wait is written as the times of the settings are, and loopback is what it is for --host.
+      "src/config/units.ts",
+      "src/config/hosts.ts",
       // The routes of consumers make and show destinations.
       "src/edges/webhook/destination.ts",
       "node:",

@@ -73,6 +73,7 @@ export interface HttpContext extends NodeServices {
   readonly unknownParameters: UnknownParameters;
   /** A node that proves knowledge of this secret may join without a login. */
   readonly clusterSecret: Uint8Array | null;
+  readonly listensBeyondLoopback: boolean;
   /** Bodies of all routes. */
   readonly bodies: BodyReader;
   /** Large responses that clients have not read yet. */
@@ -116,6 +117,11 @@ export function refusalHeaders(cors: Cors, { headers }: RequestHead, { status }:
 export function refuse(context: HttpContext, response: WholeResponse, problem: Problem): void {
   context.metrics.refused(problem.code);
   sendProblem(response, problem, refusalHeaders(context.cors, response.req, problem));
+}
+
+/** The login of a request that has met its route's requirement. */
+export function loginOf({ guard }: HttpContext, request: IncomingMessage): Login | Promise<Login> {
+  return guard.knownLogin(request) ?? guard.admit(request, (login) => login);
 }
 
 /** Gives the request's present rights at each call, since they may change while an answer is put together. */

@@ -63,6 +63,9 @@ it("has every route of the contract", () => {
     [
       ...["GET /overview", "DELETE /topics"],
       ...["GET /delayed", "DELETE /delayed"],
+      "GET /consumers",
+      ...["GET", "PUT", "PATCH", "DELETE"].map((method) => `${method} /consumers/{name}`),
+      ...["pull", "ack", "redrive", "rotate"].map((act) => `POST /consumers/{name}/${act}`),
       "POST /backup",
       ...["POST /topics/{topic}/records", "POST /topic/records"],
       ...["GET /login", "POST /login", "POST /logout", "GET /access", "PUT /access", "POST /access/import"],
@@ -204,6 +207,8 @@ it("says which reads may be local", () => {
   );
   expect(readsWith.map(([method, path]) => `${method} ${path}`).sort()).toEqual([
     "get /cluster",
+    "get /consumers",
+    "get /consumers/{name}",
     "get /delayed",
     "get /session",
     "get /sessions",

@@ -66,6 +66,22 @@ export class Guard {
     return login;
   }
 
+  /** Whether the request is the local administrator's. For an open node, whose gate looks at no credentials. */
+  async hasLocalSecret({ headers, socket }: Request): Promise<boolean> {
+    if (headers.authorization === undefined) return false;
+    const { authenticator } = this.#context.gate;
+    try {
+      const login = await authenticator.verify(
+        credentialsOf(headers.authorization),
+        socket.remoteAddress ?? "",
+      );
+      return login.by === "local";
+    } catch (error) {
+      if (isRefusal(error)) return false;
+      throw error;
+    }
+  }
+
   /** Repeats a refused attempt if this node was behind: a user or a grant that another node has just acknowledged counts here too. */
   async #withFreshRules<Result>(attempt: () => Result | Promise<Result>): Promise<Result> {
     const { broker } = this.#context;

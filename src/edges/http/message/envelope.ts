@@ -50,9 +50,9 @@ function topicJson(topic: TopicRef): string {
 
 /**
  * The envelope on one line. `timestamp` is milliseconds since 1970; content type, retain flag and properties appear
- * only if the publisher gave them. `id` must need no escaping.
+ * only if the publisher gave them. `id` must need no escaping. `more` is further fields, each after a comma.
  */
-export function envelopeJson(message: StoredMessage, id: string): string {
+export function envelopeJson(message: StoredMessage, id: string, more = ""): string {
   const payload = asBuffer(message.payload);
   const body = isUtf8(payload)
     ? `"payload":${JSON.stringify(payload.toString("utf8"))}`
@@ -60,5 +60,5 @@ export function envelopeJson(message: StoredMessage, id: string): string {
   const type = message.contentType === "" ? "" : `,"contentType":${JSON.stringify(message.contentType)}`;
   const retain = message.retain ? ',"retain":true' : "";
   const place = `"offset":${message.offset},"timestamp":${message.timestampMs}`;
-  return `{"id":"${id}","topic":${topicJson(message.topic)},${place},${body}${type}${retain}${propertiesJson(message)}}`;
+  return `{"id":"${id}","topic":${topicJson(message.topic)},${place},${body}${type}${retain}${propertiesJson(message)}${more}}`;
 }

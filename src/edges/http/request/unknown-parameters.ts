@@ -31,6 +31,8 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   after: ["since", "offset", "from", "start", "cursor"],
   cursor: ["after", "next", "page", "offset"],
   limit: ["count", "max", "size", "per_page"],
+  max: ["limit", "count", "size", "batch", "max_messages", "maxmessages"],
+  wait: ["timeout", "expires", "block", "waitseconds", "wait_seconds", "waittimeseconds"],
   topic: ["filter"],
   sort: ["order", "orderby"],
   dryRun: ["preview"],

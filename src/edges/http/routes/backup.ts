@@ -4,8 +4,6 @@ import type { FastifyReply } from "fastify";
 import { asError } from "../../../../common/errors.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
-import { credentialsOf } from "../access/headers.js";
-import { isRefusal } from "../access/requirement.js";
 import type { HttpContext } from "../context.js";
 import { binary, type Route, route } from "./route.js";
 
@@ -52,7 +50,7 @@ async function sendBackup(
   reply: FastifyReply,
 ): Promise<void> {
   const { broker, gate, logger } = context;
-  const isStranger = gate.isOpen && !(await hasLocalSecret(context, request));
+  const isStranger = gate.isOpen && !(await context.guard.hasLocalSecret(request));
   try {
     await context.backup(broker.eventId(broker.head), async (bytes) => {
       if (!reply.sent) {
@@ -68,21 +66,6 @@ async function sendBackup(
       logger.warn({ reason: asError(error).message }, "a backup was broken off");
       reply.raw.destroy();
     }
-    throw error;
-  }
-}
-
-/** The gate of an open node looks at no credentials. */
-async function hasLocalSecret({ gate }: HttpContext, { headers, socket }: IncomingMessage): Promise<boolean> {
-  if (headers.authorization === undefined) return false;
-  try {
-    const login = await gate.authenticator.verify(
-      credentialsOf(headers.authorization),
-      socket.remoteAddress ?? "",
-    );
-    return login.by === "local";
-  } catch (error) {
-    if (isRefusal(error)) return false;
     throw error;
   }
 }

@@ -23,6 +23,9 @@ type Handler = RouteOptions["handler"];
 
 const JOINING_NODE: Actor = { user: "", issuer: "", by: "cluster-secret" };
 
+/** The acts that an open node writes to its audit log too. */
+const ALWAYS_AUDITED = /^\/(?:access|backup|consumers)/;
+
 function isManagement(requirement: Requirement): boolean {
   return requirement === "admin" || requirement === "admin-or-node";
 }
@@ -63,8 +66,7 @@ async function check(
 
 function managing(context: HttpContext, { handler, url }: RouteOptions, requirement: Requirement): Handler {
   return async function (request, reply) {
-    if (context.gate.isOpen && !url.startsWith("/access") && url !== "/backup")
-      return handler.call(this, request, reply);
+    if (context.gate.isOpen && !ALWAYS_AUDITED.test(url)) return handler.call(this, request, reply);
     // A node that is behind must neither obey a dismissed administrator nor show old rules.
     await context.cluster.readBarrier();
     const actor = await check(context, request, requirement);

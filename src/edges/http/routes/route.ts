@@ -21,6 +21,7 @@ import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
 import type { ErrorCode } from "../../../errors.js";
 import type { Requirement } from "../access/requirement.js";
+import type { OpenPulls } from "../consumers/open-pulls.js";
 import type { HttpContext } from "../context.js";
 import { bodyOf } from "../request/json-body.js";
 import { type Fields, queryOf, type ValuesOf } from "../request/query.js";
@@ -32,6 +33,7 @@ import type { Ranking } from "./ranking.js";
 /** The edge's context, and the state that routes keep between requests. */
 export interface RouteContext extends HttpContext {
   readonly streams: EventStreams;
+  readonly pulls: OpenPulls;
   readonly streamFormats: StreamFormats;
   readonly rankings: Readonly<Record<"topics" | "sessions" | "clients", Ranking>>;
   readonly backups: { running: number };
@@ -55,7 +57,15 @@ export interface Operation {
   readonly method: "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
   /** `:name` stands for one segment, which `params` describes. */
   readonly path: string;
-  readonly tag: "topics" | "messages" | "streams" | "sessions" | "cluster" | "access" | "operations";
+  readonly tag:
+    | "topics"
+    | "messages"
+    | "streams"
+    | "sessions"
+    | "consumers"
+    | "cluster"
+    | "access"
+    | "operations";
   readonly summary: string;
   readonly requires: Requirement;
   readonly params?: Fields;
@@ -107,6 +117,8 @@ interface Declaration<
   readonly query?: Query;
   readonly body?: Body;
   readonly answer: Answer<Sent>;
+  /** Answers with another status, which the handler sets. */
+  readonly otherAnswers?: readonly Answer<Sent>[];
   /** A check of the route's own that comes before the validation of its input. */
   before?(request: IncomingMessage, context: RouteContext): void | Promise<void>;
   handle(
@@ -120,11 +132,17 @@ export function route<
   Query extends Fields = Record<never, never>,
   Body extends z.ZodType = z.ZodUndefined,
   Sent extends Content | undefined = undefined,
->({ answer, before, handle, ...operation }: Declaration<Params, Query, Body, Sent>): Route {
+>({
+  answer,
+  otherAnswers = [],
+  before,
+  handle,
+  ...operation
+}: Declaration<Params, Query, Body, Sent>): Route {
   const { path, params, query, body } = operation;
   return {
     ...operation,
-    answers: [answer],
+    answers: [answer, ...otherAnswers],
     async serve(request, reply, context) {
       if (before !== undefined) await before(request.raw, context);
       const url = request.raw.url ?? "";

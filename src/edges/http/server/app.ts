@@ -22,6 +22,7 @@ import { accessRoutes } from "../routes/access.js";
 import { backupRoute } from "../routes/backup.js";
 import { clientRoutes } from "../routes/clients.js";
 import { clusterRoutes } from "../routes/cluster.js";
+import { consumerRoutes } from "../routes/consumers.js";
 import { delayedRoutes } from "../routes/delayed.js";
 import { deleteTopicsRoute } from "../routes/delete-topics.js";
 import { guardRoutes } from "../routes/guarded-routes.js";
@@ -30,6 +31,7 @@ import { loginRoutes } from "../routes/login.js";
 import { openApiText } from "../routes/openapi.js";
 import { operatorRoutes } from "../routes/ops.js";
 import { addPageRoutes } from "../routes/pages.js";
+import { pullRoutes } from "../routes/pull.js";
 import { Ranking } from "../routes/ranking.js";
 import type { Operation, Route, RouteContext } from "../routes/route.js";
 import { sessionRoutes } from "../routes/sessions.js";
@@ -37,7 +39,6 @@ import { streamRoutes } from "../routes/subscribe.js";
 import { topicRoutes } from "../routes/topics.js";
 import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
-import type { EventStreams } from "../stream/streams.js";
 import { webSocketRoute } from "./websocket.js";
 
 declare module "fastify" {
@@ -54,6 +55,8 @@ const ROUTES: readonly Route[] = [
   deleteTopicsRoute,
   ...historyRoutes,
   ...delayedRoutes,
+  ...consumerRoutes,
+  ...pullRoutes,
   ...operatorRoutes,
   ...sessionRoutes,
   ...clientRoutes,
@@ -280,12 +283,15 @@ function addPublishRoutes(app: FastifyInstance, publish: PublishRoute): void {
   }
 }
 
-function addRoutes(app: FastifyInstance, edge: HttpContext, streams: EventStreams): void {
+/** The responses that stay open, which the edge ends when it stops. */
+type Lasting = Pick<RouteContext, "streams" | "pulls">;
+
+function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): void {
   const { broker, clock } = edge;
   let openApi: string | undefined;
   const context: RouteContext = {
     ...edge,
-    streams,
+    ...lasting,
     streamFormats: createStreamFormats(broker),
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
@@ -326,13 +332,13 @@ function takePublish(
   return isTaken;
 }
 
-export async function buildApp(context: HttpContext, streams: EventStreams): Promise<App> {
+export async function buildApp(context: HttpContext, lasting: Lasting): Promise<App> {
   const app = createApp(context);
   const routes = addRequestHandling(app, context);
   guardRoutes(app, context);
   const publish = new PublishRoute(context);
   addPublishRoutes(app, publish);
-  addRoutes(app, context, streams);
+  addRoutes(app, context, lasting);
   for (const path of addPageRoutes(app)) routes.add(["GET", "HEAD"], path);
   await app.ready();
   const problemBeforeRoute = (request: RequestHead): Problem | null =>

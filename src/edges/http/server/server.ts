@@ -3,10 +3,12 @@
  * routed, and work on Node's own request and response.
  */
 import { hostname } from "node:os";
+import { isLoopback } from "../../../config/hosts.js";
 import type { Edge } from "../../edge.js";
 import { Audit } from "../access/audit.js";
 import { Guard } from "../access/guard.js";
 import { AnswerBudget } from "../answer-budget.js";
+import { OpenPulls } from "../consumers/open-pulls.js";
 import type { HttpContext, NodeServices } from "../context.js";
 import { refuseUnread, refuseWaiting } from "../linger.js";
 import { problemOf } from "../problem.js";
@@ -31,6 +33,8 @@ export interface HttpEdgeOptions extends Omit<HttpListenerOptions, "logger" | "w
 /** `connectionsOpen` also counts publishers, which `clients()` does not list. */
 export interface HttpEdge extends Edge {
   readonly connectionsOpen: number;
+  /** Answers the pulls that wait, without messages. */
+  endPulls(): void;
 }
 
 const TOO_MANY_WAIT = problemOf(
@@ -45,6 +49,7 @@ class NodeHttpEdge implements HttpEdge {
   readonly #listener: HttpListener;
   readonly #pipeline = new Pipeline();
   readonly #streams: EventStreams;
+  readonly #pulls: OpenPulls;
   readonly #webSockets: WebSockets;
   readonly #context: HttpContext;
   #isStopping = false;
@@ -64,12 +69,14 @@ class NodeHttpEdge implements HttpEdge {
         hostname(),
         options.tls?.service.certificate,
       ),
+      listensBeyondLoopback: !isLoopback(options.host),
       isStopping: () => this.#isStopping,
       bodies: new BodyReader(options.clock),
       answers: new AnswerBudget(options.clock),
     };
     this.#listener = listener;
     this.#streams = new EventStreams(this.#context);
+    this.#pulls = new OpenPulls(this.#context);
     this.#webSockets = new WebSockets(this.#context, listener.connections, options.serveMqtt);
   }
 
@@ -79,7 +86,7 @@ class NodeHttpEdge implements HttpEdge {
 
   async start(): Promise<string> {
     const { clock, cors, metrics } = this.#context;
-    const { route, take } = await buildApp(this.#context, this.#streams);
+    const { route, take } = await buildApp(this.#context, { streams: this.#streams, pulls: this.#pulls });
     const answer: Service["answer"] = (request, response, before) => {
       if (this.#isStopping) response.shouldKeepAlive = false;
       if (this.#listener.connections.isRefused(request.socket)) {
@@ -103,6 +110,11 @@ class NodeHttpEdge implements HttpEdge {
   stopAccepting(): void {
     this.#isStopping = true;
     this.#listener.stopListening();
+    this.endPulls();
+  }
+
+  endPulls(): void {
+    this.#pulls.endAll();
   }
 
   async stop(): Promise<void> {

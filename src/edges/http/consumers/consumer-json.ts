@@ -1,0 +1,103 @@
+/** A consumer as the routes show it. */
+import * as z from "zod";
+import type { Login } from "../../../access/model.js";
+import { CONSUMER_STATES, stateOf } from "../../../overview/consumers.js";
+import { type LagTable, NO_LAG } from "../../../overview/lags.js";
+import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
+import { describeDestination } from "../../webhook/destination.js";
+import { mayName } from "../access/readable-topics.js";
+import type { HttpContext } from "../context.js";
+import { timestamp } from "../message/envelope.js";
+import { isWorker } from "./consumer-access.js";
+
+/** Stands for a text that the client may not see. */
+const HIDDEN = "***";
+
+const count = z.int().min(0);
+
+export const consumerSchema = z
+  .object({
+    name: z.string(),
+    filters: z
+      .array(z.string())
+      .describe("Those that the client may read wholly; all for the consumer's workers."),
+    to: z
+      .string()
+      .nullable()
+      .describe(
+        `The address, with all that may be secret masked; \`${HIDDEN}\` for a client that is no administrator; null if workers pull.`,
+      ),
+    body: z.enum(["record", "payload"]),
+    as: z.string().nullable(),
+    order: z.enum(["none", "topic"]),
+    maxOpen: count,
+    ackWaitSeconds: z.number(),
+    maxAttempts: count,
+    backoffSeconds: z.array(z.number()),
+    paused: z.boolean(),
+    state: z
+      .enum(CONSUMER_STATES)
+      .describe(
+        "`down`: its endpoint does not answer. `unauthorized`: its user may read none of its filters.",
+      ),
+    node: z.string().nullable().describe("The node that pushes it."),
+    lag: count.describe("Messages that are not finished, the open ones among them."),
+    lagExact: z.boolean().describe("False for an estimate."),
+    open: count.describe("Messages that are leased to a worker, or being pushed."),
+    waitingPulls: count,
+    done: count,
+    retried: count.describe("Failed attempts that were followed by another."),
+    lost: count.describe("Messages that retention removed while they waited for an attempt."),
+    dead: count.describe("Dead letters that have not been redriven."),
+    lastError: z
+      .object({ message: z.string(), at: timestamp })
+      .nullable()
+      .describe(
+        `The message is \`${HIDDEN}\` but for administrators, and for the workers that pull the consumer.`,
+      ),
+    createdAt: timestamp,
+    secret: z.string().optional().describe("The key of the signatures; only in the answer that made it."),
+  })
+  .meta({ id: "Consumer" });
+
+export type ConsumerJson = z.output<typeof consumerSchema>;
+
+export function consumerJson(
+  context: HttpContext,
+  login: Login,
+  consumer: Consumer,
+  lags: LagTable,
+): ConsumerJson {
+  const { name, settings, counts, lastError } = consumer;
+  const rights = context.gate.rightsOf(login);
+  const pushed = settings.destination === "" ? null : describeDestination(settings.destination);
+  const isOwn = isWorker(context, login, consumer);
+  const { lag, lagExact } = lags.get(name) ?? NO_LAG;
+  // The path of an address may be a secret too, and an error may quote the address or a message.
+  const maySeeError = rights.isAdmin || (isOwn && pushed === null);
+  return {
+    name,
+    filters: settings.filters.filter((filter) => isOwn || mayName(rights, filter)),
+    to: pushed && (rights.isAdmin ? pushed.to : HIDDEN),
+    body: pushed?.body ?? "record",
+    as: settings.user === "" ? null : settings.user,
+    order: settings.order,
+    maxOpen: settings.maxOpen,
+    ackWaitSeconds: settings.ackWaitMs / 1_000,
+    maxAttempts: settings.maxAttempts,
+    backoffSeconds: settings.backoffMs.map((ms) => ms / 1_000),
+    paused: consumer.isPaused,
+    state: stateOf(consumer),
+    node: consumer.owner?.node ?? null,
+    lag,
+    lagExact,
+    open: consumer.open.size,
+    waitingPulls: consumer.waitingPulls(context.broker.nowMs()),
+    done: counts.done,
+    retried: counts.retried,
+    lost: counts.lost,
+    dead: counts.dead,
+    lastError: lastError && { message: maySeeError ? lastError.message : HIDDEN, at: lastError.atMs },
+    createdAt: consumer.createdAtMs,
+  };
+}

@@ -1,0 +1,289 @@
+/** /consumers: lists, makes, changes and removes consumers. The routes of workers are in pull.ts. */
+import type { IncomingMessage } from "node:http";
+import * as z from "zod";
+import type { PutConsumerCommand } from "../../../commands/command.js";
+import { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
+import { rotateSecret, urlOf } from "../../webhook/destination.js";
+import { awaitConsistency, consistency } from "../consistency.js";
+import { consumerOfWorker, consumerParams, mayMonitor, notFound } from "../consumers/consumer-access.js";
+import { type ConsumerJson, consumerJson, consumerSchema } from "../consumers/consumer-json.js";
+import {
+  assertReadable,
+  millisecondsOf,
+  patched,
+  patchSchema,
+  positionOf,
+  putSchema,
+  replaced,
+  type Settled,
+  seconds,
+  wordsOfChange,
+} from "../consumers/consumer-settings.js";
+import { type HttpContext, loginOf, managed } from "../context.js";
+import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
+import { count, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
+
+const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
+const GRACE_SECONDS = 86_400;
+const GRACE_SECONDS_MAX = 365 * GRACE_SECONDS;
+/** How often a change is tried while other requests change the same consumer. */
+const TRIES_MAX = 8;
+const ONLY_LOCAL =
+  "this node asks for no login and listens beyond loopback, so only the local administrator may set a webhook: run `jangada consumer` on the node's machine, or add a user first";
+const CHANGE_ERRORS = ["consumer_not_found", "consumer_changed", ...WRITE_ERRORS] as const;
+
+type Change = Settled & Partial<Pick<PutConsumerCommand, "seek" | "isPaused" | "redrives">>;
+
+function existing(consumer: Consumer | undefined, name: string): Consumer {
+  if (consumer === undefined) throw notFound(name);
+  return consumer;
+}
+
+/** Otherwise any client that reaches an open node could make it call addresses inside its network, or learn a secret. */
+async function assertMaySet(
+  context: HttpContext,
+  request: IncomingMessage,
+  before: string,
+  after: string,
+): Promise<void> {
+  if (after === "" || after === before) return;
+  if (context.gate.isOpen && context.listensBeyondLoopback && !(await context.guard.hasLocalSecret(request)))
+    throw new JangadaError("not_authorized", ONLY_LOCAL);
+  if (before === "" || urlOf(before) !== urlOf(after)) await context.checkDestination(urlOf(after));
+}
+
+/** Submits the change that `make` derives from the consumer, and derives it anew if another change came first. The guard has passed a read barrier. */
+async function change<Made extends Change>(
+  context: HttpContext,
+  request: IncomingMessage,
+  name: string,
+  make: (before: Consumer | undefined) => Made,
+): Promise<Made> {
+  for (let tries = 1; ; tries += 1) {
+    const before = context.consumers.byName(name);
+    const revision = before?.revision ?? 0;
+    const made = make(before);
+    const { settings, seek = null, isPaused = null, redrives = false } = made;
+    await assertMaySet(context, request, before?.settings.destination ?? "", settings.destination);
+    try {
+      await managed(context, request, {
+        kind: "put-consumer",
+        name,
+        revision,
+        settings,
+        seek,
+        isPaused,
+        redrives,
+      });
+      return made;
+    } catch (error) {
+      if (!(error instanceof JangadaError && error.code === "consumer_changed") || tries === TRIES_MAX)
+        throw error;
+    }
+  }
+}
+
+/** The answer to a change. */
+async function changed(
+  context: HttpContext,
+  request: IncomingMessage,
+  name: string,
+  { secret }: Settled,
+): Promise<ConsumerJson> {
+  const consumer = existing(context.consumers.byName(name), name);
+  const lags = await context.overview.lags.ofConsumers([consumer]);
+  const json = consumerJson(context, await loginOf(context, request), consumer, lags);
+  return secret === null ? json : { ...json, secret };
+}
+
+export const consumerRoutes: readonly Route[] = [
+  route({
+    operationId: "listConsumers",
+    method: "GET",
+    path: "/consumers",
+    tag: "consumers",
+    summary: "Lists the consumers, oldest first",
+    requires: "monitor",
+    query: { ...pageQuery, consistency },
+    answer: {
+      status: 200,
+      description: "A page.",
+      body: z.object({ consumers: z.array(consumerSchema), next: nextCursor }).meta({ id: "ConsumerPage" }),
+    },
+    errors: ["no_leader"],
+    async handle({ query, request }, context) {
+      const after = Number(keyOfCursor(query.cursor, (key) => NUMBER.test(key)));
+      await awaitConsistency(context, query);
+      const later = [...context.consumers.all()].filter(({ number }) => number > after);
+      const { rows, next } = pageOf(later, query.limit, ({ number }) => String(number));
+      const lags = await context.overview.lags.ofConsumers(rows);
+      const login = await loginOf(context, request);
+      return { consumers: rows.map((consumer) => consumerJson(context, login, consumer, lags)), next };
+    },
+  }),
+
+  route({
+    operationId: "showConsumer",
+    method: "GET",
+    path: "/consumers/:name",
+    tag: "consumers",
+    summary: "Shows a consumer; this needs the right to read $SYS/#, or to pull from it",
+    requires: "admission",
+    params: consumerParams,
+    query: { consistency },
+    answer: { status: 200, description: "The consumer.", body: consumerSchema },
+    errors: ["not_authorized", "consumer_not_found", "no_leader"],
+    async handle({ params: { name }, query, request }, context) {
+      await awaitConsistency(context, query);
+      const login = await loginOf(context, request);
+      const find = (): Consumer =>
+        mayMonitor(context.gate, login)
+          ? existing(context.consumers.byName(name), name)
+          : consumerOfWorker(context, login, name, "see");
+      const lags = await context.overview.lags.ofConsumers([find()]);
+      // The right may have ended while the lag was counted.
+      return consumerJson(context, login, find(), lags);
+    },
+  }),
+
+  route({
+    operationId: "putConsumer",
+    method: "PUT",
+    path: "/consumers/:name",
+    tag: "consumers",
+    summary:
+      "Makes a consumer, or replaces the settings of one, which keeps its place, its pause and its secret",
+    requires: "admin",
+    params: consumerParams,
+    body: putSchema,
+    bodyBytesMax: limits.consumerBodyBytesMax,
+    answer: { status: 201, description: "It is new.", body: consumerSchema },
+    otherAnswers: [{ status: 200, description: "It was there.", body: consumerSchema }],
+    errors: ["invalid_filter", "invalid_cursor", "too_many_consumers", "upgrade_pending", ...CHANGE_ERRORS],
+    async handle({ params: { name }, body, request, reply }, context) {
+      const { audit, broker } = context;
+      const made = await change(context, request, name, (before) => {
+        const { settings, secret } = replaced(before?.settings, body);
+        audit.note(request, wordsOfChange(body, settings));
+        assertReadable(broker.access, settings);
+        const isNew = before === undefined;
+        return {
+          settings,
+          secret,
+          isNew,
+          seek: isNew ? positionOf(broker, "from", body.from ?? "latest") : null,
+        };
+      });
+      if (!made.isNew) reply.code(200);
+      return changed(context, request, name, made);
+    },
+  }),
+
+  route({
+    operationId: "changeConsumer",
+    method: "PATCH",
+    path: "/consumers/:name",
+    tag: "consumers",
+    summary:
+      "Changes some settings of a consumer, pauses or resumes it, or moves its cursor; null removes `to` or `as`",
+    requires: "admin",
+    params: consumerParams,
+    body: patchSchema,
+    bodyBytesMax: limits.consumerBodyBytesMax,
+    answer: { status: 200, description: "The consumer.", body: consumerSchema },
+    errors: ["invalid_filter", "invalid_cursor", ...CHANGE_ERRORS],
+    async handle({ params: { name }, body, request }, context) {
+      const { audit, broker } = context;
+      const made = await change(context, request, name, (before) => {
+        const { settings, secret } = patched(existing(before, name).settings, body);
+        audit.note(request, wordsOfChange(body, settings));
+        // A consumer whose user has lost a grant can still be paused or moved.
+        if (body.as !== undefined || body.filters !== undefined) assertReadable(broker.access, settings);
+        const seek = body.seek === undefined ? null : positionOf(broker, "seek", body.seek);
+        return { settings, secret, seek, isPaused: body.paused ?? null };
+      });
+      return changed(context, request, name, made);
+    },
+  }),
+
+  route({
+    operationId: "deleteConsumer",
+    method: "DELETE",
+    path: "/consumers/:name",
+    tag: "consumers",
+    summary: "Removes a consumer; its topics stay, and so does the topic of its dead letters",
+    requires: "admin",
+    params: consumerParams,
+    answer: NO_CONTENT,
+    errors: ["consumer_not_found", ...WRITE_ERRORS],
+    async handle({ params: { name }, request }, context) {
+      const { number } = existing(context.consumers.byName(name), name);
+      await managed(context, request, { kind: "delete-consumer", consumer: number });
+    },
+  }),
+
+  route({
+    operationId: "redrive",
+    method: "POST",
+    path: "/consumers/:name/redrive",
+    tag: "consumers",
+    summary: "Offers a consumer's dead letters again",
+    requires: "admin",
+    params: consumerParams,
+    answer: {
+      status: 200,
+      description: "The number of dead letters since the last redrive.",
+      body: z.object({ redriven: count }).meta({ id: "Redriven" }),
+    },
+    errors: CHANGE_ERRORS,
+    async handle({ params: { name }, request }, context) {
+      const { redriven } = await change(context, request, name, (before) => {
+        const { settings, counts } = existing(before, name);
+        return { settings, secret: null, redrives: true, redriven: counts.dead };
+      });
+      return { redriven };
+    },
+  }),
+
+  route({
+    operationId: "rotateSecret",
+    method: "POST",
+    path: "/consumers/:name/rotate",
+    tag: "consumers",
+    summary: "Makes a new secret for a consumer's webhooks",
+    requires: "admin",
+    params: consumerParams,
+    body: z
+      .strictObject({
+        graceSeconds: seconds(0, GRACE_SECONDS_MAX)
+          .optional()
+          .describe(
+            `For so long a push is signed with the old secret too; ${GRACE_SECONDS} unless it is set.`,
+          ),
+      })
+      .optional(),
+    answer: { status: 200, description: "The consumer, with `secret`.", body: consumerSchema },
+    errors: CHANGE_ERRORS,
+    async handle({ params: { name }, body, request }, context) {
+      const graceSeconds = body?.graceSeconds ?? GRACE_SECONDS;
+      context.audit.note(request, [`graceSeconds ${graceSeconds}`]);
+      const made = await change(context, request, name, (before) => {
+        const { settings } = existing(before, name);
+        if (settings.destination === "")
+          throw new JangadaError(
+            "invalid_request",
+            "workers pull this consumer, so it has no secret: only one with `to` has",
+          );
+        const { destination, secret } = rotateSecret(
+          settings.destination,
+          millisecondsOf(graceSeconds),
+          context.broker.nowMs(),
+        );
+        return { settings: { ...settings, destination }, secret };
+      });
+      return changed(context, request, name, made);
+    },
+  }),
+];
