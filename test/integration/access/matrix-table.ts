@@ -59,10 +59,15 @@ export const AFTER = table(`
   foreign     .       .      .     .       .       .      .       .       .     .     .     .      .
 `);
 
-/** The column that decides, the status for a permitted client, and the query and body of a request that changes nothing of the matrix. */
-export type RouteRow = readonly [act: Act | "public", status: number, query?: string, body?: unknown];
+/** The column that decides (of several, any), the status for a permitted client, and the query and body of a request that changes nothing of the matrix. */
+export type RouteRow = readonly [
+  act: Act | readonly Act[] | "public",
+  status: number,
+  query?: string,
+  body?: unknown,
+];
 
-/** By the names of /openapi.json. TOPIC is a topic of the client's with a retained message; for DELETE, one that does not exist. */
+/** By the names of /openapi.json. TOPIC is a topic of the client's with a retained message; for DELETE, one that does not exist. The same goes for {name}, a consumer of the client's topics. */
 export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /healthz": ["public", 200],
   "GET /readyz": ["public", 200],
@@ -88,6 +93,15 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /topic/retained": ["retained", 200, "topic=TOPIC"],
   "GET /topics/{topic}": ["list", 200],
   "GET /topic": ["list", 200, "topic=TOPIC"],
+  "GET /consumers": ["metrics", 200],
+  "GET /consumers/{name}": [["history", "metrics"], 200],
+  "POST /consumers/{name}/pull": ["history", 200],
+  "POST /consumers/{name}/ack": ["history", 200, "", {}],
+  "PUT /consumers/{name}": ["manage", 200, "", { filters: ["admin/kept/#"] }],
+  "PATCH /consumers/{name}": ["manage", 200, "", { paused: false }],
+  "DELETE /consumers/{name}": ["manage", 404],
+  "POST /consumers/{name}/redrive": ["manage", 200],
+  "POST /consumers/{name}/rotate": ["manage", 400],
   "POST /topics": ["manage", 409, "", { name: "admin/kept/a" }],
   "PATCH /topics/{topic}": ["manage", 200, "", { retention: {} }],
   "PATCH /topic": ["manage", 200, "topic=TOPIC", { retention: {} }],

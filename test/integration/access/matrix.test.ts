@@ -42,6 +42,7 @@ beforeAll(async () => {
     CLIENTS.flatMap((name) => pairOf(`${name}/kept`)),
     "&retain=true",
   );
+  for (const name of CLIENTS) await stage.do(`PUT /consumers/${name}`, { filters: [`${name}/kept/#`] });
   await stage.settled();
 });
 
@@ -81,13 +82,16 @@ function holds(table: typeof BEFORE, id: number): void {
         const { node, proof, refusal, kept, fresh } = cellOf(name, id);
         for (const [route, [act, status, query = "", body]] of Object.entries(ROUTES)) {
           const topic = encodeURIComponent(`${route.startsWith("DELETE") ? fresh : kept}/a`);
-          const request = `${route}?${query}`.replace(/\{topic\}|TOPIC/, topic).replace("{id}", "9");
+          const request = `${route}?${query}`
+            .replace(/\{topic\}|TOPIC/, topic)
+            .replace("{id}", "9")
+            .replace("{name}", route.startsWith("DELETE") ? "unknown" : name);
           const answer = await ask(node, proof, request, body);
           await (route.endsWith("/stream") ? answer.body?.cancel() : answer.arrayBuffer());
           const isPermitted =
             act === "public"
               ? route !== "GET /login" || !BAD_LOGINS.includes(name)
-              : table.get(name)!.has(act);
+              : [act].flat().some((one) => table.get(name)!.has(one));
           expect.soft(answer.status, `${name}: ${route}`).toBe(isPermitted ? status : refusal);
         }
       }),
