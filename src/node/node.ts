@@ -107,7 +107,7 @@ async function startInDirectory(
   tls?.register(metrics);
   const sockets = socketBudget(config, logger);
   const httpMetrics = metrics.edge("http");
-  const parts = { config, logger, directory, metrics, lifecycle };
+  const parts = { config, logger, directory, metrics, lifecycle, sockets };
   const listener = createListener(parts, sockets, httpMetrics, tls);
   const logins = createLogins(parts, local, () => core.serving.broker.access);
   const clusterSecret = clusterSecretOf(config);

@@ -6,6 +6,11 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
 import type { ServeConfig } from "../config/config.js";
 import type { Sender } from "../consumers/sender.js";
+import { envelopeJson } from "../edges/http/message/envelope.js";
+import { propertyHeaders } from "../edges/http/message/properties.js";
+import type { SocketBudget } from "../edges/socket-budget.js";
+import { systemAddresses } from "../edges/webhook/addresses.js";
+import { systemDial } from "../edges/webhook/connect.js";
 import { createWebhookSender } from "../edges/webhook/sender.js";
 import { type GivenMemory, limits } from "../limits/limits.js";
 import type { DataDirectory } from "../replica/data-directory.js";
@@ -93,6 +98,7 @@ export interface NodeParts {
   readonly logger: Logger;
   readonly directory: DataDirectory;
   readonly metrics: Metrics;
+  readonly sockets: SocketBudget;
   readonly lifecycle: Lifecycle;
 }
 
@@ -124,7 +130,12 @@ export function systemPorts(parts: NodeParts, storage: FileStorage): CorePorts {
     behaviour: NEWEST_BEHAVIOUR,
     clock: systemClock,
     uptimeMs: systemUptimeMs,
-    sender: createWebhookSender(),
+    sender: createWebhookSender({
+      ...systemAddresses(config.pushNetworks),
+      dial: systemDial,
+      sockets: parts.sockets,
+      forms: { envelopeJson, propertyHeaders },
+    }),
     nextTurn,
     random: systemRandom,
     memory: givenMemory(),

@@ -47,7 +47,8 @@ export function parseAddress(text: string): URL {
   return url;
 }
 
-function masked({ protocol, username, password, host, pathname, search }: URL): string {
+/** An address as lists and reasons show it. */
+export function masked({ protocol, username, password, host, pathname, search }: URL): string {
   const segments = pathname.split("/");
   const hiddenFrom = segments.findIndex((segment) => !PLAIN_SEGMENT.test(segment));
   const path = hiddenFrom === -1 ? pathname : [...segments.slice(0, hiddenFrom), MASK].join("/");

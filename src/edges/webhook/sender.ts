@@ -1,12 +1,161 @@
-/** Takes a consumer's messages to its address. */
-import type { Sender } from "../../consumers/sender.js";
+/** Takes a consumer's messages to its address: one request for each push, within its time, whatever the endpoint does. */
+import type { ClientRequest, IncomingMessage } from "node:http";
+import type { PushOutcome, Sender } from "../../consumers/sender.js";
+import { type Cancel, TIMER_MS_MAX } from "../../runtime/clock.js";
+import { Connecting, type ConnectParts } from "./connect.js";
+import { outcomeOfAnswer, outcomeOfError } from "./outcome.js";
+import { Pool } from "./pool.js";
+import { type MessageForms, requestOf, type WebhookRequest } from "./request.js";
 
-export function createWebhookSender(): Sender {
+export interface SenderParts extends ConnectParts {
+  readonly forms: MessageForms;
+}
+
+/** A connection may take at most half of a push's time too, so that a slow network does not pass for a slow endpoint. */
+const CONNECT_MS_MAX = 10_000;
+/** The body of an answer is read only to use the connection again. A longer or slower one is cut off, and its status counts. */
+const BODY_BYTES_MAX = 64 * 1024;
+const BODY_MS_MAX = 500;
+/** Answers of status 1xx before the final one. */
+const INTERIM_MAX = 100;
+
+export function createWebhookSender(parts: SenderParts): Sender {
+  const pool = new Pool();
   return {
-    send(_, done) {
-      const immediate = setImmediate(done, { kind: "down", reason: "this build cannot call an address" });
-      return () => clearImmediate(immediate);
+    send(push, done) {
+      try {
+        const request = requestOf(push, parts.forms, parts.clock.nowMs());
+        const call = new Call(parts, pool, request, Math.min(push.timeoutMs, TIMER_MS_MAX), done);
+        return () => call.cancel();
+      } catch (error) {
+        // The error's message might quote the destination.
+        const reason = `this node cannot make a request of the message (${(error as Error).name})`;
+        return parts.clock.soon(() => done({ kind: "down", reason }));
+      }
     },
-    close: () => undefined,
+    close: () => pool.destroy(),
   };
+}
+
+/** One push, from its request to its outcome. */
+class Call {
+  readonly #parts: SenderParts;
+  readonly #pool: Pool;
+  readonly #request: WebhookRequest;
+  readonly #timeoutMs: number;
+  readonly #done: (outcome: PushOutcome) => void;
+  readonly #connecting: Connecting;
+  readonly #timers: Cancel[] = [];
+  #asked: ClientRequest;
+  /** Known from the head of the answer, while its body is being read. */
+  #answered: PushOutcome | null = null;
+  #isOver = false;
+
+  constructor(
+    parts: SenderParts,
+    pool: Pool,
+    request: WebhookRequest,
+    timeoutMs: number,
+    done: (outcome: PushOutcome) => void,
+  ) {
+    this.#parts = parts;
+    this.#pool = pool;
+    this.#request = request;
+    this.#timeoutMs = timeoutMs;
+    this.#done = done;
+    this.#connecting = new Connecting(request.url, parts, Math.min(CONNECT_MS_MAX, timeoutMs / 2));
+    this.#asked = this.#ask();
+    this.#timers.push(parts.clock.after(timeoutMs, () => this.#timedOut()));
+  }
+
+  cancel(): void {
+    if (this.#isOver) return;
+    this.#stop();
+    this.#connecting.cancel();
+    this.#asked.destroy();
+  }
+
+  #stop(): void {
+    this.#isOver = true;
+    for (const cancel of this.#timers) cancel();
+  }
+
+  /** Ends the push and its connection. */
+  #cutOff(outcome: PushOutcome): void {
+    if (this.#isOver) return;
+    this.cancel();
+    this.#done(this.#answered ?? outcome);
+  }
+
+  #ask(): ClientRequest {
+    const asked = this.#pool.post(this.#request, this.#connecting);
+    let interim = 0;
+    return asked
+      .on("response", (answer) => this.#read(answer))
+      .on("upgrade", (answer, socket) => {
+        socket.destroy();
+        this.#cutOff(this.#outcomeOf(answer));
+      })
+      .on("information", () => {
+        interim += 1;
+        if (interim > INTERIM_MAX)
+          this.#cutOff({ kind: "failed", reason: "the endpoint sends answers of status 1xx without end" });
+      })
+      .on("error", (error) => {
+        if (asked === this.#asked && !this.#isOver) this.#broke(error);
+      });
+  }
+
+  #broke(error: NodeJS.ErrnoException): void {
+    const { url } = this.#request;
+    const isStale = this.#asked.reusedSocket && this.#answered === null && !error.code?.startsWith("HPE_");
+    if (!isStale) {
+      this.#cutOff(outcomeOfError(error, url));
+      return;
+    }
+    // The endpoint may have closed the connection while it was idle. With no idle one left, the repeat gets a new one, and is the last.
+    this.#pool.closeIdle(url);
+    this.#asked = this.#ask();
+  }
+
+  #timedOut(): void {
+    const { url } = this.#request;
+    const within = `within ${this.#timeoutMs / 1_000} s`;
+    // If the endpoint's machine has vanished, each of its idle connections would cost another attempt.
+    this.#pool.closeIdle(url);
+    this.#cutOff(
+      this.#asked.socket === null
+        ? outcomeOfError(new Error(`there was no connection ${within}`), url)
+        : { kind: "failed", reason: `the endpoint gave no answer ${within}, the consumer's ackWaitSeconds` },
+    );
+  }
+
+  #outcomeOf({ statusCode = 0, headers }: IncomingMessage): PushOutcome {
+    return outcomeOfAnswer(statusCode, headers, this.#request.url, this.#parts.clock.nowMs());
+  }
+
+  /** The outcome waits for the body, so that the pusher's count of pushes bounds the connections too. */
+  #read(answer: IncomingMessage): void {
+    if (this.#isOver) return;
+    const outcome = this.#outcomeOf(answer);
+    const cutOff = (): void => this.#cutOff(outcome);
+    this.#answered = outcome;
+    const wait = (): void => {
+      if (!this.#isOver) this.#timers.push(this.#parts.clock.after(BODY_MS_MAX, cutOff));
+    };
+    // An endpoint may accept a message first and read it afterwards.
+    if (outcome.kind === "done" && !this.#asked.writableFinished) this.#asked.once("finish", wait);
+    else wait();
+    let bytes = 0;
+    answer.on("error", cutOff).on("data", (chunk: Buffer) => {
+      bytes += chunk.length;
+      if (bytes > BODY_BYTES_MAX) cutOff();
+    });
+    // This comes once the request is written and the answer read. The connection is then idle or closed.
+    this.#asked.once("close", () => {
+      if (this.#isOver) return;
+      this.#stop();
+      this.#done(outcome);
+    });
+  }
 }

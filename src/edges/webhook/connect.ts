@@ -1,0 +1,116 @@
+/** Opens a connection to an endpoint. Only an IP address that the guard has just allowed is dialled, never a name. */
+import { once } from "node:events";
+import { connect as connectTcp, isIP, type Socket } from "node:net";
+import { connect as connectTls } from "node:tls";
+import type { SocketBudget } from "../socket-budget.js";
+import { type AddressParts, allowedAddresses, hostOf } from "./addresses.js";
+
+/** Begins a TCP connection to an IP address. */
+export type Dial = (address: string, port: number) => Socket;
+
+export interface ConnectParts extends AddressParts {
+  readonly dial: Dial;
+  /** Shared with the clients' connections, so that pushes cannot take the file descriptors that the log needs. */
+  readonly sockets: SocketBudget;
+}
+
+export const systemDial: Dial = (host, port) => connectTcp({ host, port, noDelay: true });
+
+/** How long an address may be silent when the host has another one. */
+const ADDRESS_MS_MAX = 2_000;
+
+/** Alternates between IPv6 and IPv4, so that a family without a route costs one try (RFC 8305, 4). */
+function interleaved(addresses: readonly string[]): readonly string[] {
+  const family = isIP(addresses[0] ?? "");
+  const first = addresses.filter((address) => isIP(address) === family);
+  const second = addresses.filter((address) => isIP(address) !== family);
+  return addresses.flatMap((_, at) => [first[at], second[at]]).filter((it) => it !== undefined);
+}
+
+/** One connection in the making. */
+export class Connecting {
+  readonly #url: URL;
+  readonly #parts: ConnectParts;
+  readonly #patienceMs: number;
+  #endMs = 0;
+  /** Fails the step that is under way. */
+  #interrupt: (error: Error) => void = () => undefined;
+  #isCancelled = false;
+
+  constructor(url: URL, parts: ConnectParts, patienceMs: number) {
+    this.#url = url;
+    this.#parts = parts;
+    this.#patienceMs = patienceMs;
+  }
+
+  /** Resolves after the TLS handshake, if there is one. So a rejection proves that nothing was sent. */
+  async open(): Promise<Socket> {
+    this.#endMs = this.#parts.clock.monotonicMs() + this.#patienceMs;
+    const host = hostOf(this.#url);
+    const isEncrypted = this.#url.protocol === "https:";
+    const port = Number(this.#url.port || (isEncrypted ? 443 : 80));
+    const found = allowedAddresses(host, this.#parts);
+    const addresses = await this.#step(found, this.#leftMs(), "the name server gave no answer");
+    const socket = await this.#dialAny(interleaved(addresses), port);
+    if (!isEncrypted) return socket;
+    // The name for the server is no IP address, and has no final dot (RFC 6066, 3).
+    const name = isIP(host) === 0 && { servername: host.replace(/\.$/, "") };
+    const secure = connectTls({ socket, host, ...name });
+    return await this.#ready(secure, "secureConnect", this.#leftMs(), "the TLS handshake did not end");
+  }
+
+  cancel(): void {
+    this.#isCancelled = true;
+    this.#interrupt(new Error("the push was cancelled"));
+  }
+
+  #leftMs(): number {
+    return Math.max(0, this.#endMs - this.#parts.clock.monotonicMs());
+  }
+
+  async #dialAny(addresses: readonly string[], port: number): Promise<Socket> {
+    let failure: unknown;
+    for (const [at, address] of addresses.entries()) {
+      if (this.#isCancelled) break;
+      const isLast = at === addresses.length - 1;
+      const waitMs = isLast ? this.#leftMs() : Math.min(ADDRESS_MS_MAX, this.#leftMs() / 2);
+      try {
+        return await this.#ready(this.#dial(address, port), "connect", waitMs, "there was no connection");
+      } catch (error) {
+        // A machine without IPv6 has no route to half of the addresses, which would hide the real cause.
+        const { code } = error as NodeJS.ErrnoException;
+        if (failure === undefined || (code !== "ENETUNREACH" && code !== "EADDRNOTAVAIL")) failure = error;
+      }
+    }
+    throw failure ?? new Error("the push was cancelled");
+  }
+
+  #dial(address: string, port: number): Socket {
+    const { sockets, dial } = this.#parts;
+    if (!sockets.take()) throw new Error("this node is at its limit of open files; raise it (ulimit -n)");
+    return dial(address, port).once("close", () => sockets.release());
+  }
+
+  async #ready(socket: Socket, event: string, waitMs: number, silence: string): Promise<Socket> {
+    // An error that comes before a request has taken the socket would otherwise end the process.
+    socket.on("error", () => undefined);
+    try {
+      await this.#step(once(socket, event), waitMs, silence);
+      return socket;
+    } catch (error) {
+      socket.destroy();
+      throw error;
+    }
+  }
+
+  #step<Result>(work: Promise<Result>, waitMs: number, silence: string): Promise<Result> {
+    let cancel = (): void => undefined;
+    return new Promise<Result>((resolve, reject) => {
+      const late = `${silence} within ${this.#patienceMs / 1_000} s`;
+      cancel = this.#parts.clock.after(waitMs, () => reject(new Error(late)));
+      this.#interrupt = reject;
+      work.then(resolve, reject);
+      if (this.#isCancelled) this.cancel();
+    }).finally(() => cancel());
+  }
+}

@@ -1,0 +1,91 @@
+/** A push as an HTTP request, signed as Standard Webhooks 1.0.0 has it. */
+import { createHash, createHmac } from "node:crypto";
+import type { Push } from "../../consumers/sender.js";
+import type { StoredMessage } from "../../state-machine/effects.js";
+import { type Destination, readDestination, SECRET_PREFIX } from "./destination.js";
+
+type Headers = Readonly<Record<string, string | string[]>>;
+
+/** How the HTTP edge writes a message. A receiver gets the same. */
+export interface MessageForms {
+  readonly envelopeJson: (message: StoredMessage, id: string) => string;
+  readonly propertyHeaders: (message: StoredMessage) => Headers;
+}
+
+export interface WebhookRequest {
+  readonly url: URL;
+  readonly headers: Headers;
+  readonly body: Uint8Array;
+}
+
+/** MQTT lets any text be a content type, but a header takes only this. */
+const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\x20-\x7e]+$/;
+
+const encoded = (text: string): string => encodeURIComponent(text.toWellFormed()).replaceAll("%2F", "/");
+
+/**
+ * The same at every attempt and node. It differs between consumers, so that a service that two of them call does not take the second
+ * call for a repeat. The name is hashed, because the id must have no full stop.
+ */
+function webhookId({ id, consumer }: Push): string {
+  return `msg_${id}_${createHash("sha256").update(consumer).digest("hex").slice(0, 12)}`;
+}
+
+function signatures(
+  { secret, previous }: Destination,
+  head: string,
+  body: Uint8Array,
+  nowMs: number,
+): string {
+  const secrets = previous !== undefined && nowMs < previous.untilMs ? [secret, previous.secret] : [secret];
+  return secrets
+    .map((it) => Buffer.from(it.slice(SECRET_PREFIX.length), "base64"))
+    .map((key) => `v1,${createHmac("sha256", key).update(head).update(body).digest("base64")}`)
+    .join(" ");
+}
+
+/** Decodes by hand, because `decodeURIComponent` throws for a password with a bare %. */
+function basicLogin({ username, password }: URL): Headers {
+  if (username === "" && password === "") return {};
+  const bytes = `${username}:${password}`.replace(/%([\da-f]{2})/gi, (_, hex: string) =>
+    String.fromCharCode(Number.parseInt(hex, 16)),
+  );
+  return { Authorization: `Basic ${Buffer.from(bytes, "latin1").toString("base64")}` };
+}
+
+/** What the record would have said. */
+function payloadHeaders({ message, id }: Push, forms: MessageForms): Headers {
+  return {
+    "Content-Type": MEDIA_TYPE.test(message.contentType) ? message.contentType : "application/octet-stream",
+    "Jangada-Id": id,
+    "Jangada-Topic": encoded(message.topic.name),
+    "Jangada-Offset": String(message.offset),
+    "Jangada-Timestamp": String(message.timestampMs),
+    ...(message.retain && { "Jangada-Retain": "true" }),
+    ...forms.propertyHeaders(message),
+  };
+}
+
+/** `nowMs` is the wall clock, not the log's time: a receiver compares the timestamp with its own clock. */
+export function requestOf(push: Push, forms: MessageForms, nowMs: number): WebhookRequest {
+  const destination = readDestination(push.destination);
+  const url = new URL(destination.url);
+  const isRecord = destination.body === "record";
+  const body = isRecord ? Buffer.from(forms.envelopeJson(push.message, push.id)) : push.message.payload;
+  const id = webhookId(push);
+  const timestamp = String(Math.floor(nowMs / 1_000));
+  const headers = {
+    // Some firewalls refuse a request without these two.
+    "User-Agent": "jangada",
+    Accept: "*/*",
+    ...basicLogin(url),
+    ...(isRecord ? { "Content-Type": "application/json" } : payloadHeaders(push, forms)),
+    "Content-Length": String(body.length),
+    "Jangada-Consumer": encoded(push.consumer),
+    "Jangada-Attempt": String(push.attempt),
+    "webhook-id": id,
+    "webhook-timestamp": timestamp,
+    "webhook-signature": signatures(destination, `${id}.${timestamp}.`, body, nowMs),
+  };
+  return { url, headers, body };
+}

@@ -1,0 +1,77 @@
+/** Endpoints for pushes, on free ports of 127.0.0.1. They end with their test. */
+import { once } from "node:events";
+import { createServer, type IncomingHttpHeaders, type RequestListener, type ServerResponse } from "node:http";
+import { type AddressInfo, createServer as createTcpServer, type Server, type Socket } from "node:net";
+import { buffer } from "node:stream/consumers";
+import { Webhook } from "standardwebhooks";
+import { onTestFinished } from "vitest";
+
+export interface Call {
+  readonly path: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+export interface Endpoint {
+  /** Without a path. */
+  readonly url: string;
+  readonly port: number;
+  /** Every connection so far. */
+  readonly sockets: readonly Socket[];
+  close(): Promise<void>;
+}
+
+export async function listening(server: Server, port = 0): Promise<Endpoint> {
+  const sockets: Socket[] = [];
+  server.on("connection", (socket) => sockets.push(socket.on("error", () => undefined)));
+  await once(server.listen(port, "127.0.0.1"), "listening");
+  const bound = (server.address() as AddressInfo).port;
+  const close = async (): Promise<void> => {
+    for (const socket of sockets) socket.destroy();
+    await new Promise((closed) => server.close(closed));
+  };
+  onTestFinished(close);
+  return { url: `http://127.0.0.1:${bound}`, port: bound, sockets, close };
+}
+
+/** Answers with the status that `answer` returns. Without one, `answer` writes the response itself, or leaves it open. */
+export async function receiver(
+  answer: (call: Call, response: ServerResponse) => number | undefined = () => 204,
+  { port = 0, create = (listener: RequestListener): Server => createServer(listener) } = {},
+): Promise<Endpoint & { readonly calls: readonly Call[] }> {
+  const calls: Call[] = [];
+  const server = create(async (request, response) => {
+    const body = await buffer(request).catch(() => null);
+    if (body === null) return;
+    const call = { path: request.url ?? "", headers: request.headers, body };
+    calls.push(call);
+    const status = answer(call, response);
+    if (status !== undefined) response.writeHead(status).end();
+  });
+  return { ...(await listening(server, port)), calls };
+}
+
+/** Calls `act` when the first bytes of a connection have come. */
+export function rawEndpoint(act: (socket: Socket) => unknown): Promise<Endpoint> {
+  return listening(createTcpServer((socket) => socket.once("data", () => act(socket))));
+}
+
+/** Writes `head`, and then `piece` for as long as it is read. */
+export function withoutEnd(head: string, piece: string): (socket: Socket) => void {
+  return (socket) => {
+    const more = (): void => void socket.write(piece, (error) => error || setImmediate(more));
+    socket.write(head, more);
+  };
+}
+
+/** As the Standard Webhooks library judges it. */
+export function isSigned(call: Call | undefined, secret: string): boolean {
+  try {
+    new Webhook(secret).verify(call?.body ?? "", call?.headers as Record<string, string>, {
+      jsonParse: false,
+    });
+    return true;
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,52 @@
+/** Addresses and secrets, as the state keeps them and as lists show them. */
+import { expect, it } from "vitest";
+import { describeDestination, makeDestination, urlOf } from "../../../src/edges/webhook/destination.js";
+
+const make = (url: string, before = "") => makeDestination({ url, body: "record" }, before);
+
+it.each([
+  ["https://crm.example/hook", "https://crm.example/hook"],
+  [" HTTP://Crm.Example:8080 ", "http://crm.example:8080/"],
+  ["https://ann:sesame@crm.example/api/v1/events?key=sesame", "https://***@crm.example/api/v1/events?***"],
+  ["https://sesame@crm.example/", "https://***@crm.example/"],
+  ["https://chat.example/services/T0/B0/sesame", "https://chat.example/services/***"],
+  ["https://chat.example/api/webhooks/1/sesame", "https://chat.example/api/webhooks/***"],
+  ["https://notify.example/sesame", "https://notify.example/***"],
+  ["http://[::1]:81/sesame/hook", "http://[::1]:81/***"],
+])("%s is shown as %s, which stands for it when it is written back", (url, to) => {
+  const { destination } = make(url);
+  expect(describeDestination(destination)).toEqual({ to, body: "record" });
+  expect(urlOf(make(to, destination).destination)).toBe(new URL(url).href);
+});
+
+it.each([
+  ["crm.example/sesame", "must begin with http:// or https://"],
+  ["ftp://crm.example/sesame", "must begin with http:// or https://"],
+  ["http:///sesame", "and a host"],
+  ["https://crm.example:99999/sesame", "no valid host and port"],
+  ["https://ann:sesame/x@crm.example", "in a password"],
+  ["https://crm.example:0/sesame", "the port"],
+  ["https://crm.example/sesame\r\nX: y", "control character"],
+  ["https://crm.example/?key=a#sesame", "%23"],
+  ["https://crm.example/***?sesame", "give the whole address"],
+])("%j is refused without being repeated", (url, cause) => {
+  const refusal = { code: "invalid_request", message: expect.stringContaining(cause) };
+  expect(() => make(url)).toThrow(expect.objectContaining(refusal));
+  expect(() => make(url)).not.toThrow("sesame");
+});
+
+it("refuses an address that is too long, and a masked one of another host", () => {
+  expect(() => make(`https://crm.example/${"a".repeat(8_000)}`)).toThrow("longer than 8000");
+  const { destination } = make("https://crm.example/sesame");
+  expect(() => make("https://other.example/***", destination)).toThrow("give the whole address");
+});
+
+it("makes a secret once, and keeps it when the address changes", () => {
+  const first = make("https://crm.example/");
+  expect(first.secret).toMatch(/^whsec_[A-Za-z0-9+/]{43}=$/);
+  expect(make("https://crm.example/").secret).not.toBe(first.secret);
+  expect(make("https://other.example/", first.destination)).toEqual({
+    destination: expect.stringContaining(String(first.secret)),
+    secret: null,
+  });
+});

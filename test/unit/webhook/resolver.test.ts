@@ -1,0 +1,55 @@
+/** Look-ups that hang take one thread, and keep as few endpoints waiting as they can. */
+import { setImmediate as turn } from "node:timers/promises";
+import { expect, it } from "vitest";
+import { oneAtATime } from "../../../src/edges/webhook/resolver.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+function stage() {
+  const clock = new ManualClock();
+  const begun: string[] = [];
+  const open: ((address: string | Error) => void)[] = [];
+  const resolve = oneAtATime((name) => {
+    begun.push(name);
+    return new Promise((found, failed) =>
+      open.push((it) => (it instanceof Error ? failed(it) : found([it]))),
+    );
+  }, clock);
+  const answer = async (address: string | Error, afterMs = 0): Promise<void> => {
+    await turn();
+    expect(open).toHaveLength(1);
+    clock.advance(afterMs);
+    open.pop()?.(address);
+    await turn();
+  };
+  const ask = (name: string) => resolve(name).then(String, (error: Error) => error.message);
+  return { clock, begun, ask, answer };
+}
+
+it("one look-up runs at a time, and serves all who ask for its name", async () => {
+  const { begun, ask, answer } = stage();
+  const asked = Promise.all(["a", "b", "a", "c", "b"].map(ask));
+  for (const address of ["10.0.0.1", new Error("none"), "10.0.0.3"]) await answer(address);
+  expect(await asked).toEqual(["10.0.0.1", "none", "10.0.0.1", "10.0.0.3", "none"]);
+  expect(begun).toEqual(["a", "b", "c"]);
+});
+
+it("a known name gets its last addresses while another hangs, and its new ones afterwards", async () => {
+  const { clock, ask, answer } = stage();
+  await Promise.all([ask("a"), answer("10.0.0.1")]);
+  void ask("hangs");
+  const meanwhile = ask("a");
+  clock.advance(1_000);
+  expect(await meanwhile).toBe("10.0.0.1");
+  await answer(new Error("late"));
+  const later = ask("a");
+  await answer("10.0.0.2");
+  expect(await later).toBe("10.0.0.2");
+});
+
+it("a name that hung goes last", async () => {
+  const { begun, ask, answer } = stage();
+  await Promise.all([ask("hangs"), answer(new Error("late"), 10_000)]);
+  for (const name of ["a", "hangs", "b"]) void ask(name);
+  for (let left = 3; left > 0; left -= 1) await answer("10.0.0.1");
+  expect(begun).toEqual(["hangs", "a", "b", "hangs"]);
+});

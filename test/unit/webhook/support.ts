@@ -1,0 +1,46 @@
+/** A sender whose resolver and dialer are the test's: whatever address it is given, it can reach only 127.0.0.1. */
+import { onTestFinished } from "vitest";
+import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
+import type { Push, PushOutcome } from "../../../src/consumers/sender.js";
+import { envelopeJson } from "../../../src/edges/http/message/envelope.js";
+import { propertyHeaders } from "../../../src/edges/http/message/properties.js";
+import { SocketBudget } from "../../../src/edges/socket-budget.js";
+import { systemDial } from "../../../src/edges/webhook/connect.js";
+import { makeDestination } from "../../../src/edges/webhook/destination.js";
+import { createGuard } from "../../../src/edges/webhook/guard.js";
+import { createWebhookSender, type SenderParts } from "../../../src/edges/webhook/sender.js";
+import { systemClock } from "../../../src/runtime/clock.js";
+import type { StoredMessage } from "../../../src/state-machine/effects.js";
+
+export const MESSAGE: StoredMessage = {
+  ...{ position: 7, offset: 3, topic: { id: 1, name: "orders/1" }, timestampMs: 1_234 },
+  ...{ payload: Buffer.from("olá"), contentType: "", properties: new Uint8Array() },
+  ...{ qos: 1, retain: false, expiresAtMs: 0, publisher: 0 },
+};
+
+export function pushTo(url: string, other: Partial<Push> = {}): Push {
+  const { destination } = makeDestination({ url, body: "record" }, "");
+  const delivery = { message: MESSAGE, id: "7-0-abcd", attempt: 1 };
+  return { ...delivery, consumer: "crm", destination, timeoutMs: 25_000, ...other };
+}
+
+export function testSender(other: Partial<SenderParts> = {}) {
+  const dialled: string[] = [];
+  const parts: SenderParts = {
+    guard: createGuard(ADDRESS_CLASSES),
+    resolve: async () => ["127.0.0.1"],
+    dial: (address, port) => {
+      dialled.push(address);
+      return systemDial("127.0.0.1", port);
+    },
+    clock: systemClock,
+    sockets: new SocketBudget(Number.POSITIVE_INFINITY),
+    forms: { envelopeJson, propertyHeaders },
+    ...other,
+  };
+  const sender = createWebhookSender(parts);
+  onTestFinished(() => sender.close());
+  const send = (url: string, push: Partial<Push> = {}): Promise<PushOutcome> =>
+    new Promise((done) => sender.send(pushTo(url, push), done));
+  return { sender, send, dialled, sockets: parts.sockets };
+}
