@@ -101,6 +101,7 @@ export class Member {
       },
       watched: () => this.#listener.watched(),
       onRestored: (before) => this.#listener.onRestored(before),
+      ceilings: limits.ceilings,
       memory,
       diskLeftBytes: () => storage.space.leftBytes(),
       segmentBytes: limits.messageSegmentBytes,

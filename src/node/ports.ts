@@ -23,6 +23,7 @@ import type { Logger } from "../runtime/logger.js";
 import type { Metrics } from "../runtime/metrics.js";
 import { type Random, systemRandom } from "../runtime/random.js";
 import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import type { MachineOptions } from "../state-machine/machine.js";
 import type { FanoutLimits } from "../topics/registry.js";
 import type { Lifecycle } from "./lifecycle.js";
 import { type PeerPorts, systemNetwork } from "./peers.js";
@@ -78,6 +79,8 @@ export interface MemberPorts extends PeerPorts {
 export interface MemberLimits
   extends Pick<HousekeepingOptions, "checkpointPeriodMs" | "checkpointAt" | "retentionPeriodMs"> {
   readonly raft: RaftNodeLimits;
+  /** The simulator lowers the state machine's ceilings, so that a short run reaches them. */
+  readonly ceilings?: MachineOptions;
   readonly messageSegmentBytes: number;
   readonly checkpointSliceRecords: number;
   readonly nodeGoneAfterMs: number;

@@ -12,7 +12,12 @@ import { assertInvariant, FatalError } from "../errors.js";
 import { canHold, type GivenMemory, limits } from "../limits/limits.js";
 import type { Applied, Effect } from "../state-machine/effects.js";
 import { tooLittleMemory } from "../state-machine/footprint.js";
-import { Machine, type StateChange, type StateRecord } from "../state-machine/machine.js";
+import {
+  Machine,
+  type MachineOptions,
+  type StateChange,
+  type StateRecord,
+} from "../state-machine/machine.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
 import type { StateStore } from "../store/state/state-store.js";
 import { AccessEvents, type Remnant, remnantOf, type Watched } from "./edge-events.js";
@@ -28,6 +33,8 @@ export interface ReplicaOptions {
   readonly onRestored?: (before: Remnant) => void;
   /** The parts of `before` that `onRestored` asks about. */
   readonly watched?: () => Watched;
+  /** In place of those in limits.ts. */
+  readonly ceilings?: MachineOptions | undefined;
   /** A state that does not fit stops the node with `memory_too_small`, before V8 aborts it. */
   readonly memory?: GivenMemory;
   /** Free bytes of an almost full disk, otherwise `null`. Snapshots are then replaced sooner. */
@@ -266,7 +273,7 @@ export class Replica implements StateMachine {
         else yield record;
       }
     }
-    this.#machine = Machine.load(records(), {}, memory);
+    this.#machine = Machine.load(records(), this.#options.ceilings, memory);
     const { isHollow: needsSnapshot = false, ...mark } = stored;
     this.#mark = mark;
     this.#needsSnapshot = needsSnapshot;

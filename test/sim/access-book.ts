@@ -69,6 +69,10 @@ export class AccessBook {
     return this.#versions[this.version]!;
   }
 
+  permitsAt(version: number, user: string, right: "read" | "write", topic: string): boolean {
+    return permits(this.#versions[version]!, user, right, topic);
+  }
+
   applied(command: Command, result: CommandResult | undefined): void {
     if (command.kind === "publish" && result !== undefined) this.#published(command, result);
     if (result === undefined || result.kind === "failed") return;

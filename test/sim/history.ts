@@ -9,6 +9,9 @@ import type { CommittedEntry } from "../../cluster/state-machine.js";
 import { reachedByMajority } from "../../cluster/wall-clocks.js";
 import { decodeEnvelope } from "../../src/commands/codec/decode.js";
 import { Machine } from "../../src/state-machine/machine.js";
+import { ConsumerBook } from "./consumers/consumer-book.js";
+import { DelayBook } from "./delays/delay-book.js";
+import { mayTrim, type Profile } from "./profile.js";
 import { SessionBook } from "./session-book.js";
 import { EPOCH_MS } from "./sim-clock.js";
 import { tagOf } from "./sim-disk.js";
@@ -18,9 +21,11 @@ import type { World } from "./world.js";
 const FIRST_INDEX = 2;
 
 export class History {
-  readonly machine = new Machine();
+  readonly machine: Machine;
   readonly time: LogTimeRule;
   readonly book: SessionBook;
+  readonly consumers: ConsumerBook;
+  readonly delays: DelayBook;
   readonly voters: Set<NodeId>;
   readonly learners = new Set<NodeId>();
   /** Who was removed, by which entry. */
@@ -31,11 +36,15 @@ export class History {
   readonly #entries: CommittedEntry[] = [];
   readonly #changes = new Map<number, string>();
 
-  constructor(world: World, voters: readonly NodeId[]) {
+  constructor(world: World, profile: Profile) {
+    const { voters, ceilings } = profile;
+    this.machine = new Machine(ceilings);
     this.#world = world;
     this.voters = new Set(voters);
     this.time = new LogTimeRule(world, () => this.voters);
     this.book = new SessionBook(world);
+    this.consumers = new ConsumerBook(world, this.machine, this.book.access, mayTrim(profile));
+    this.delays = new DelayBook(world, this.book.access, ceilings.delayedMessagesMax);
     // A group of one knows its own from the beginning.
     if (voters.length === 1) for (const id of voters) this.tags.set(id, tagOf(id, 0));
   }
@@ -85,7 +94,10 @@ export class History {
       const envelope = decodeEnvelope(data.slice());
       const applied = this.machine.apply(envelope, index);
       this.time.logIs(this.machine.timeMs);
-      if (applied.outcome === "applied") this.book.applied(envelope, applied);
+      if (applied.outcome !== "applied") return;
+      this.delays.applied(envelope, applied);
+      this.book.applied(envelope, applied);
+      this.consumers.applied(envelope, applied, index);
     }
   }
 

@@ -37,9 +37,14 @@ export function identityOf({ contentType, payload }: Pick<StoredMessage, "conten
   return contentType === "" ? Buffer.from(payload).toString("latin1") : idOf(contentType);
 }
 
+export function isDeadLetter({ topic }: StoredMessage): boolean {
+  return topic.name.startsWith("$dead/");
+}
+
 function factOf(message: StoredMessage): Fact {
   const { position, offset, topic, timestampMs, qos, retain, payload, expiresAtMs, publisher } = message;
-  const id = identityOf(message);
+  // A dead letter has the body of its original. The consumer book checks that it is not one too many.
+  const id = isDeadLetter(message) ? `letter ${position}` : identityOf(message);
   const bytes = payload.byteLength;
   const named = { topicId: topic.id, topic: topic.name };
   return { id, position, offset, ...named, timestampMs, qos, retain, bytes, expiresAtMs, publisher };
@@ -112,7 +117,7 @@ export class Ledger {
   observe(who: string, message: StoredMessage): void {
     const fact = factOf(message);
     // Every time: where it is read from may be another place than before.
-    const isIntact = Buffer.compare(message.payload, payloadOf(fact.id, fact.bytes)) === 0;
+    const isIntact = Buffer.compare(message.payload, payloadOf(identityOf(message), fact.bytes)) === 0;
     this.#world.check(isIntact, () => `${who} has ${describe(fact)} with other bytes`);
     const known = this.at(fact.position);
     if (known !== undefined) {

@@ -9,6 +9,7 @@ import type { RaftNode } from "../../cluster/node.js";
 import type { Login } from "../../src/access/model.js";
 import type { ClusterControl } from "../../src/cluster-control.js";
 import type { Command } from "../../src/commands/command.js";
+import type { Consumers } from "../../src/consumers/consumers.js";
 import type { MqttEdge } from "../../src/edges/mqtt/server.js";
 import { PAUSED } from "../../src/errors.js";
 import { type Core, createCore, startCore, stopCore } from "../../src/node/core.js";
@@ -36,6 +37,7 @@ export class Life {
   readonly raft: RaftNode;
   readonly cluster: ClusterControl;
   readonly broker: LocalBroker;
+  readonly consumers: Consumers;
   /** Its clients may use it. */
   isServing = false;
   /** Restores that began and restores that are over: odd while a snapshot replaces the state. */
@@ -50,7 +52,7 @@ export class Life {
     this.#host = host;
     this.scope = host.scope;
     const { world, profile } = host.setting;
-    const ports = simPorts(host, spaceOf(this));
+    const ports = simPorts(host, spaceOf(this), host.setting.endpoint.senderOf(this));
     intercept(ports.lifecycle, "fail", (fail) => (error) => {
       fail(error);
       this.#failed(error);
@@ -62,6 +64,7 @@ export class Life {
     this.raft = member.raft;
     this.cluster = member.cluster;
     this.broker = serving.broker;
+    this.consumers = serving.consumers.pulls;
     this.#watchEntries();
     this.#watchEffects();
     this.#mqtt = createSimEdge({

@@ -20,6 +20,12 @@ export interface Profile {
   readonly roamers: number;
   /** And those that are in one share. */
   readonly members: number;
+  /** Workers that pull. With any, an operator manages consumers, of which some are pushed. */
+  readonly workers: number;
+  /** Whether publishes are delayed. */
+  readonly hasDelays: boolean;
+  /** With a small `jobsMax`, consumers switch all the time between taking publishes at once and being filled by the leader. */
+  readonly ceilings: { readonly jobsMax: number; readonly delayedMessagesMax: number };
   /** Whether the cluster is closed, with users whose rights come and go. The other clients then work by grants to `@anonymous`. */
   readonly hasUsers: boolean;
   /** Whether disks run out of room, so that members pause. */
@@ -164,6 +170,15 @@ function roamersOf(chance: Chance): Pick<Profile, "roamers" | "members"> {
   return { roamers: chance.pick([0, 1, 1, 2]), members: chance.pick([0, 0, 0, 2, 3]) };
 }
 
+function workOf(chance: Chance, length: Length): Pick<Profile, "workers" | "hasDelays" | "ceilings"> {
+  const share = length === "short" ? 0.1 : 0.3;
+  return {
+    workers: chance.of(share) ? chance.whole(1, 3) : 0,
+    hasDelays: chance.of(share),
+    ceilings: { jobsMax: chance.pick([3, 12, 10_000]), delayedMessagesMax: chance.pick([8, 10_000]) },
+  };
+}
+
 /** Whether the group is one node, and stays so. */
 export function isAlone({ voters, membershipChance }: Profile): boolean {
   return voters.length === 1 && membershipChance === 0;
@@ -193,6 +208,7 @@ export function profileOf(
     subscribers: chance.whole(1, 4),
     clients: chance.whole(0, 3),
     ...roamersOf(chance.stream("roamers")),
+    ...workOf(chance.stream("work"), length),
     hasUsers: chance.stream("users").of(length === "short" ? 0.05 : 0.25),
     hasFullDisks: chance.stream("full disks").of(length === "short" ? 0.05 : 0.2),
     packetIds: chance.stream("packet identifiers").pick([31, 65_535]),

@@ -5,7 +5,7 @@
 import { type Command, type Envelope, SESSION_NEVER_EXPIRES } from "../../src/commands/command.js";
 import type { Applied, CommandResult } from "../../src/state-machine/effects.js";
 import { AccessBook } from "./access-book.js";
-import { identityOf } from "./ledger.js";
+import { identityOf, isDeadLetter } from "./ledger.js";
 import { ShareBook } from "./share-book.js";
 import type { World } from "./world.js";
 
@@ -113,7 +113,8 @@ export class SessionBook {
       if (command.kind === "change-access") this.#revoke(envelope.commands.slice(i + 1), effects);
     }
     const appended = effects.flatMap((effect) => (effect.kind === "append" ? effect.messages : []));
-    this.#compareWills(appended.map(identityOf).filter((id) => this.#isWill(id)));
+    const published = appended.filter((message) => !isDeadLetter(message));
+    this.#compareWills(published.map(identityOf).filter((id) => this.#isWill(id)));
     this.#head = appended.at(-1)?.position ?? this.#head;
     this.access.appended(this.#head);
     this.shares.ends(appended, this.#head);

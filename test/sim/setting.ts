@@ -3,6 +3,7 @@ import type { CrashPoint } from "../../cluster/ready-loop.js";
 import type { JoinTicket, NewMember } from "../../src/cluster-control.js";
 import type { CorePorts } from "../../src/node/ports.js";
 import type { Random } from "../../src/runtime/random.js";
+import type { SimEndpoint } from "./consumers/sim-endpoint.js";
 import type { Scope } from "./event-queue.js";
 import type { History } from "./history.js";
 import type { Ledger } from "./ledger.js";
@@ -22,6 +23,7 @@ export interface Setting {
   readonly network: SimNetwork;
   readonly history: History;
   readonly ledger: Ledger;
+  readonly endpoint: SimEndpoint;
   readonly strokes: Strokes;
 }
 

@@ -12,7 +12,7 @@ const ELECTION_TICKS = 10;
 const UNCOUNTED = { inc: () => undefined };
 const UNTIMED = { observe: () => undefined };
 
-export function simPorts(host: Host, space: StorageSpace): CorePorts {
+export function simPorts(host: Host, space: StorageSpace, sender: CorePorts["sender"]): CorePorts {
   const { clock, setting } = host;
   const { world, profile } = setting;
   return {
@@ -24,7 +24,7 @@ export function simPorts(host: Host, space: StorageSpace): CorePorts {
     incarnation: host.incarnation,
     behaviour: host.behaviour,
     clock,
-    sender: { send: () => () => undefined, close: () => undefined },
+    sender,
     uptimeMs: () => clock.monotonicMs(),
     // A turn takes time, so that entries are applied within most checkpoints.
     nextTurn: () => clock.sleep(1),
@@ -80,6 +80,7 @@ function limitsOf(profile: Profile): CorePorts["limits"] {
       snapshotLogBytes: profile.snapshotLogBytes,
       snapshotBytesPerSecondMax: 1e9,
     },
+    ceilings: profile.ceilings,
     submit: profile.submit,
     fanout: profile.fanout,
     historyBytesMax: 1 << 20,

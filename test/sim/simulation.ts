@@ -1,4 +1,8 @@
 /** One run: a seed, a hostile time, calm, and then everything has to be right, and stay right over one more restart. */
+import { SimEndpoint } from "./consumers/sim-endpoint.js";
+import { SimOperator } from "./consumers/sim-operator.js";
+import { SimWorker } from "./consumers/sim-worker.js";
+import { SimDelayer } from "./delays/sim-delayer.js";
 import type { FaultCounts } from "./fault-kind.js";
 import { Group } from "./group.js";
 import { History } from "./history.js";
@@ -87,7 +91,7 @@ class Simulation {
   readonly #nemesis: Nemesis;
   readonly #publishers: readonly Publisher[];
   readonly #subscribers: readonly SimSubscriber[];
-  readonly #clients: readonly (SessionClient | Roamer | SimUser)[];
+  readonly #clients: readonly (SessionClient | Roamer | SimUser | SimWorker)[];
   /** Those of the clients that are in a share. */
   readonly #members: readonly Roamer[];
   readonly #readers: readonly Reader[];
@@ -98,12 +102,14 @@ class Simulation {
     const drawn = profileOf(world.chance.stream("profile"), nodes, length, seams.stores);
     const profile = { ...drawn, hostileMs: drawn.hostileMs * HOSTILE_FACTOR[mode], ...given };
     const network = new SimNetwork(world, profile.encodeFrames, profile.tickMs);
+    const history = new History(world, profile);
     const setting = {
       world,
       profile,
       seams,
       network,
-      history: new History(world, profile.voters),
+      history,
+      endpoint: new SimEndpoint(world, profile, history),
       ledger: new Ledger(world),
       strokes: new Strokes(world.chance.stream("strokes"), new Set(leftOut)),
     };
@@ -124,12 +130,15 @@ class Simulation {
     const admitting = (): Life[] =>
       serving().filter(({ broker }) => broker.access.isClosed === profile.hasUsers);
     if (profile.hasUsers) new SimAdministrator(setting, serving).start();
+    if (profile.workers > 0) new SimOperator(setting, serving).start();
+    if (profile.hasDelays) new SimDelayer(setting, serving).start();
     const share = ["group", world.chance.stream("share").pick(SHARED_FILTERS)] as const;
     this.#members = named("m", profile.members).map((name) => new Roamer(name, setting, admitting, share));
     this.#clients = [
       ...named("c", profile.clients).map((name) => new SessionClient(name, setting, admitting)),
       ...named("o", profile.roamers).map((name) => new Roamer(name, setting, admitting, null)),
       ...this.#members,
+      ...named("w", profile.workers).map((name) => new SimWorker(name, setting, serving)),
       ...(profile.hasUsers ? ROLES.map((role) => new SimUser(role, setting, admitting)) : []),
     ];
     const readers = world.chance.stream("readers").whole(1, READERS_MAX);
@@ -271,8 +280,9 @@ class Simulation {
   }
 
   async #everyClientHasEverything(): Promise<void> {
+    const { book, consumers, delays } = this.#setting.history;
     const lacking = (): string[] =>
-      [...this.#clients, this.#setting.history.book].flatMap(({ name, lacks }) =>
+      [...this.#clients, book, consumers, delays].flatMap(({ name, lacks }) =>
         lacks === null ? [] : [`${name} lacks ${lacks}`],
       );
     const endMs = this.#world.nowMs + CLIENTS_MS;

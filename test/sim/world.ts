@@ -70,6 +70,17 @@ export interface Counts {
   "read by passing rights": number;
   "wills without the right": number;
   "publishes after a revocation": number;
+  leases: number;
+  "redriven leases": number;
+  fills: number;
+  "stale receipts": number;
+  "dead letters": number;
+  pushes: number;
+  "pushes into an outage": number;
+  "delayed publishes": number;
+  "delays replaced": number;
+  "delays cancelled": number;
+  "delayed without the right": number;
 }
 
 export const NO_COUNTS: Readonly<Counts> = {
@@ -97,6 +108,17 @@ export const NO_COUNTS: Readonly<Counts> = {
   "read by passing rights": 0,
   "wills without the right": 0,
   "publishes after a revocation": 0,
+  leases: 0,
+  "redriven leases": 0,
+  fills: 0,
+  "stale receipts": 0,
+  "dead letters": 0,
+  pushes: 0,
+  "pushes into an outage": 0,
+  "delayed publishes": 0,
+  "delays replaced": 0,
+  "delays cancelled": 0,
+  "delayed without the right": 0,
 };
 
 /** Rounds of `process.nextTick` after an event: each begins when no promise can go on, so streams within streams come to rest. */

@@ -46,8 +46,8 @@ async function objectionOfSound(assignment: Assignment): Promise<string | null> 
 /** Goes through seeds until it shows, or there are no more to be tried. */
 export async function hunt(quarry: Quarry, seedsMax: number): Promise<Finding> {
   const { nodes, conditions, shows, directory, plant } = quarry;
-  // Users would only make the hunt for another bug slower, and move the seed where it shows.
-  const profile = { hasUsers: false, ...conditions?.profile };
+  // Users, consumers and delays would only make the hunt for another bug slower, and move the seed where it shows.
+  const profile = { hasUsers: false, workers: 0, hasDelays: false, ...conditions?.profile };
   let worker = new Worker(directory, HANG_MS);
   let deaths = 0;
   let otherwise = 0;

@@ -1,0 +1,320 @@
+/**
+ * Consumers as the committed log has them. It feeds each consumer's model (consumer-model.ts) with the log's commands and leases,
+ * and compares what workers and endpoints get with it.
+ */
+import {
+  type AckCommand,
+  type BuryCommand,
+  type Command,
+  type Envelope,
+  type PutConsumerCommand,
+  SEEK_LATEST,
+} from "../../../src/commands/command.js";
+import { readMessageProperties } from "../../../src/commands/message-properties.js";
+import type { Delivery } from "../../../src/consumers/consumers.js";
+import {
+  type Applied,
+  type CommandResult,
+  type Lease,
+  leaseOf,
+  type StoredMessage,
+} from "../../../src/state-machine/effects.js";
+import type { Machine } from "../../../src/state-machine/machine.js";
+import type { AccessBook } from "../access-book.js";
+import { isDeadLetter } from "../ledger.js";
+import type { World } from "../world.js";
+import { ConsumerModel, type Grant, type Moment, type Work } from "./consumer-model.js";
+
+export class ConsumerBook implements Moment {
+  readonly name = "a consumer";
+  readonly world: World;
+  index = 0;
+  timeMs = 0;
+  version = 0;
+  readonly deletedTopics = new Set<number>();
+  /** By number, with the deleted ones: a node that lags may still deliver for them. */
+  readonly #all = new Map<number, ConsumerModel>();
+  readonly #live = new Map<number, ConsumerModel>();
+  /** Gives new consumers' numbers, and the leases of pushes, which no result or effect names. */
+  readonly #machine: Machine;
+  readonly #access: AccessBook;
+  readonly #mayTrim: boolean;
+  /** By position - 1, to the end of the present envelope. */
+  readonly #messages: StoredMessage[] = [];
+  /** The stream is at least this long at the present command. */
+  #head = 0;
+  /**
+   * Wills, delayed messages and letters have no result that places them within their envelope. Up to here, they may lie before or
+   * behind a change of consumers or rights.
+   */
+  #unsureThrough = 0;
+  /** Of the present envelope, not yet matched with a command. */
+  #letters: StoredMessage[] = [];
+  /** What the endpoint answered under a lease. */
+  readonly #heard = new WeakMap<Grant, Set<string>>();
+
+  constructor(world: World, machine: Machine, access: AccessBook, mayTrim: boolean) {
+    this.world = world;
+    this.#machine = machine;
+    this.#access = access;
+    this.#mayTrim = mayTrim;
+  }
+
+  /** What is still to be done; `null` for nothing. */
+  get lacks(): string | null {
+    for (const [number, model] of this.#live) {
+      for (const work of model.unfinished.values()) {
+        if (model.isOwed(work) && this.#mayRead(model, work.original.topic.name))
+          return `the end of ${work.stored.position} at ${model.name}, which is ${work.state}`;
+      }
+      if (this.hasWork(number)) return `an empty table and backlog at ${model.name}`;
+    }
+    return null;
+  }
+
+  /** By the product's own account. */
+  hasWork(number: number): boolean {
+    const consumer = this.#machine.consumers.byNumber(number);
+    if (consumer === undefined || consumer.isUnauthorized) return false;
+    return consumer.size > 0 || consumer.backlog !== null || consumer.redrive !== null;
+  }
+
+  /** The access book must have seen the envelope. */
+  applied(envelope: Envelope, { results, effects }: Applied, index: number): void {
+    this.index = index;
+    this.timeMs = Math.max(this.timeMs, envelope.timeMs);
+    for (const effect of effects) {
+      if (effect.kind === "topic-deleted") this.deletedTopics.add(effect.topic.id);
+      else if (effect.kind === "append") this.#messages.push(...effect.messages);
+    }
+    this.#letters = this.#messages.slice(this.#head).filter(isDeadLetter);
+    for (const model of this.#live.values()) model.expire();
+    const origin = `${envelope.origin}/${envelope.incarnation}`;
+    for (const [at, command] of envelope.commands.entries()) {
+      const result = results[at]!;
+      if (result.kind === "failed") continue;
+      if (command.kind === "put-consumer" || command.kind === "change-access")
+        this.#unsure(results.slice(at));
+      this.#command(command, result, origin);
+    }
+    this.#advanceTo(this.#messages.length);
+    for (const effect of effects) if (effect.kind === "leased") this.#leased(effect.consumer, effect.leases);
+    for (const [number, model] of this.#live) this.#compare(number, model);
+    const [extra] = this.#letters;
+    this.world.check(extra === undefined, () => `the dead letter at ${extra?.position} is one too many`);
+  }
+
+  /** A worker gets a message. `user` is its login, or "". */
+  pulled(consumer: number, delivery: Delivery, user: string): void {
+    const model = this.#all.get(consumer)!;
+    const [job, lease] = delivery.receipt.split(".").slice(2).map(Number);
+    const grant = model.grants.findLast((it) => it.number === job && it.lease === lease);
+    this.#delivered(model, grant, delivery);
+    if (grant === undefined) return;
+    this.world.check(!this.#heard.has(grant), () => `two workers get the receipt ${delivery.receipt}`);
+    this.#heard.set(grant, new Set());
+    for (const reader of [model.settings.user, user]) this.#checkRight(reader, grant, grant.version);
+  }
+
+  /**
+   * A node that has applied `index` and the access rules `version` begins a push. The result takes the endpoint's answer; it is the
+   * same for pushes under one lease.
+   */
+  pushed(consumer: number, push: Omit<Delivery, "receipt">, index: number, version: number): Set<string> {
+    const model = this.#all.get(consumer)!;
+    const { position } = push.message;
+    const grant = model.grants.findLast(
+      (it) => it.position === position && it.index <= index && index < it.endIndex,
+    );
+    this.#delivered(model, grant, push);
+    if (grant === undefined) return new Set();
+    this.#checkRight(model.settings.user, grant, version);
+    if (!this.#heard.has(grant)) this.#heard.set(grant, new Set());
+    return this.#heard.get(grant)!;
+  }
+
+  #delivered(model: ConsumerModel, grant: Grant | undefined, delivery: Omit<Delivery, "receipt">): void {
+    const { message, attempt, id } = delivery;
+    const what = `consumer ${model.name} delivers ${message.position}`;
+    if (grant?.position !== message.position || grant.attempt !== attempt) {
+      this.world.fail(`${what} without a lease`);
+      return;
+    }
+    const { original } = grant.work;
+    const isSame =
+      hasBodyOf(message, original) &&
+      Buffer.compare(message.properties, original.properties) === 0 &&
+      message.topic.name === original.topic.name &&
+      message.offset === original.offset &&
+      message.timestampMs === original.timestampMs &&
+      namesPosition(id, original);
+    this.world.check(isSame, () => `${what} otherwise than it was published at ${original.position}`);
+  }
+
+  #checkRight(user: string, { work, position }: Grant, since: number): void {
+    const topic = work.original.topic.name;
+    let hasRight = user === "";
+    for (let version = since; !hasRight && version <= this.version; version += 1)
+      hasRight = this.#access.permitsAt(version, user, "read", topic);
+    this.world.check(hasRight, () => `${user} consumes ${position} of ${topic} without the right`);
+  }
+
+  #command(command: Command, result: CommandResult, origin: string): void {
+    if (result.kind === "published") this.#advanceTo(result.firstPosition + result.count - 1);
+    if (command.kind === "put-consumer") this.#put(command);
+    if (command.kind === "change-access") {
+      this.version += 1;
+      for (const model of this.#live.values()) this.#narrow(model);
+    }
+    if (!("consumer" in command)) return;
+    const model = this.#live.get(command.consumer)!;
+    if (command.kind === "delete-consumer") this.#live.delete(command.consumer);
+    else if (command.kind === "claim-push") model.claim(origin);
+    else if (command.kind === "report-push") model.isPaused ||= command.endpoint === "gone";
+    else if (command.kind === "bury") this.#bury(model, command);
+    else if (command.kind === "fill") this.world.counts.fills += 1;
+    else if (result.kind === "leased") this.#leased(command.consumer, result.leases);
+    else if (command.kind === "ack" && result.kind === "acked")
+      this.#ack(model, command, result.stale, origin);
+  }
+
+  #unsure(later: readonly CommandResult[]): void {
+    const next = later.find((result) => result.kind === "published" && !result.replayed);
+    this.#unsureThrough = next?.kind === "published" ? next.firstPosition - 1 : this.#messages.length;
+  }
+
+  #put({ name, revision, settings, seek, isPaused, redrives }: PutConsumerCommand): void {
+    if (revision === 0) {
+      const { number } = this.#machine.consumers.byName(name)!;
+      const made = new ConsumerModel(this, name, settings);
+      for (const index of [this.#all, this.#live]) index.set(number, made);
+    }
+    const model = [...this.#live.values()].find((it) => it.name === name)!;
+    const unread = this.#messages.slice(0, this.#head).filter(({ topic }) => !model.matches(topic.name));
+    model.configure(settings);
+    if (seek !== null || revision === 0) {
+      model.seek();
+      // Retention owes nothing to a consumer that was not there.
+      for (const message of this.#messages.slice(seek ?? SEEK_LATEST, this.#head))
+        this.#offer(model, message, this.#mayTrim);
+    } else {
+      // New filters may reach back into the backlog.
+      for (const message of unread) if (!model.knows(message.position)) this.#offer(model, message, true);
+    }
+    if (isPaused !== null) model.isPaused = isPaused;
+    if (redrives) model.redrive();
+    this.#narrow(model);
+  }
+
+  #advanceTo(head: number): void {
+    for (; this.#head < head; this.#head += 1) {
+      const message = this.#messages[this.#head]!;
+      for (const model of this.#live.values()) this.#offer(model, message, this.#head < this.#unsureThrough);
+    }
+  }
+
+  #offer(model: ConsumerModel, message: StoredMessage, isOptional: boolean): void {
+    const { name } = message.topic;
+    // An unsure message may have been taken by the filters from before a change.
+    if (isDeadLetter(message) || !(model.matches(name) || message.position <= this.#unsureThrough)) return;
+    model.add(message, message, isOptional || !this.#keeps(model, name));
+  }
+
+  /** What the consumer's filters or rights do not cover now is not owed any more. */
+  #narrow(model: ConsumerModel): void {
+    for (const work of model.unfinished.values())
+      work.isOptional ||= !this.#keeps(model, work.original.topic.name);
+  }
+
+  /** The backlog of a consumer that may read nothing waits for a grant. */
+  #keeps(model: ConsumerModel, topic: string): boolean {
+    const isOnlyTopic = model.settings.filters.every((filter) => filter === topic);
+    return model.matches(topic) && (isOnlyTopic || this.#mayRead(model, topic));
+  }
+
+  #mayRead({ settings: { user } }: ConsumerModel, topic: string): boolean {
+    return user === "" || this.#access.permitsAt(this.version, user, "read", topic);
+  }
+
+  #leased(consumer: number, leases: readonly Lease[]): void {
+    for (const lease of leases) {
+      this.#advanceTo(lease.position);
+      this.#live.get(consumer)!.leased(lease);
+    }
+  }
+
+  #ack(model: ConsumerModel, { acks }: AckCommand, stale: readonly number[], origin: string): void {
+    const { world } = this;
+    for (const [at, ack] of acks.entries()) {
+      const work = model.workOf(ack, origin);
+      world.check(
+        stale.includes(at) === (work === null),
+        () =>
+          `consumer ${model.name} takes a ${work === null ? "stale receipt for good" : "good receipt for stale"}`,
+      );
+      if (work === null) world.counts["stale receipts"] += 1;
+      if (work === null) continue;
+      const needed = { done: "done", retry: "failed" }[ack.outcome as string];
+      world.check(
+        !model.isPushed || needed === undefined || this.#heard.get(work.grant!)?.has(needed) === true,
+        () =>
+          `consumer ${model.name} counts ${work.stored.position} as ${needed}, which its endpoint never said`,
+      );
+      model.answered(work, ack);
+    }
+  }
+
+  #bury(model: ConsumerModel, command: BuryCommand): void {
+    const work = model.dying(command.job);
+    if (work === null) return;
+    if (command.letter === null) {
+      model.drop(work, "no dead letter");
+      return;
+    }
+    const letter = this.#letters.shift();
+    const isRight = letter?.topic.name === `$dead/${model.name}` && isLetterOf(letter, work);
+    this.world.check(
+      isRight,
+      () => `consumer ${model.name} has no true dead letter of ${work.stored.position}`,
+    );
+    if (letter === undefined) return;
+    this.world.counts["dead letters"] += 1;
+    this.#advanceTo(letter.position);
+    model.buried(work, letter);
+  }
+
+  /** At the end of an envelope. */
+  #compare(number: number, model: ConsumerModel): void {
+    const consumer = this.#machine.consumers.byNumber(number)!;
+    const open = model.isPushed ? [...consumer.open] : [];
+    this.#leased(number, open.filter((job) => !model.isGranted(job)).map(leaseOf));
+    const { done } = consumer.counts;
+    this.world.check(
+      done === model.done,
+      () => `consumer ${model.name} counts ${done} done of ${model.done}`,
+    );
+  }
+}
+
+function hasBodyOf(message: StoredMessage, original: StoredMessage): boolean {
+  return (
+    message.contentType === original.contentType && Buffer.compare(message.payload, original.payload) === 0
+  );
+}
+
+function namesPosition(eventId: string, { position }: StoredMessage): boolean {
+  return eventId.startsWith(`${position}-`);
+}
+
+function isLetterOf(letter: StoredMessage, { original, attempts, reason }: Work): boolean {
+  const said = new Map(readMessageProperties(letter.properties).userProperties);
+  return (
+    hasBodyOf(letter, original) &&
+    said.get("jangada-topic") === original.topic.name &&
+    namesPosition(said.get("jangada-id") ?? "", original) &&
+    said.get("jangada-offset") === String(original.offset) &&
+    said.get("jangada-timestamp") === String(original.timestampMs) &&
+    said.get("jangada-attempts") === String(attempts) &&
+    (reason === "" || said.get("jangada-reason") === reason)
+  );
+}

@@ -1,0 +1,233 @@
+/**
+ * The rules of one consumer, in a model that shares no code with the product. It has no cursor, window or fill: it knows which
+ * messages are owed, and judges each lease, answer and dead letter in the order of the log.
+ */
+import type { Acknowledgement, ConsumerSettings } from "../../../src/commands/command.js";
+import type { Lease, StoredMessage } from "../../../src/state-machine/effects.js";
+import { filterMatches } from "../../../src/topic-names/topic-name.js";
+import type { World } from "../world.js";
+
+/** A message on its way through one consumer. A seek or a redrive makes a new one of the same message. */
+export interface Work {
+  /** As stored: for a redrive, the dead letter. */
+  readonly stored: StoredMessage;
+  readonly original: StoredMessage;
+  /** The consumer may pass over it, for example because its filters or rights once did not cover it. */
+  isOptional: boolean;
+  state: "waiting" | "leased" | "dying" | "done" | "dead" | "dropped";
+  attempts: number;
+  /** When its lease ends, or before when it must not be leased. */
+  dueMs: number;
+  /** The lease whose receipt still counts. */
+  grant: Grant | null;
+  /** What its worker or endpoint said of the last failure. */
+  reason: string;
+}
+
+export interface Grant extends Lease {
+  readonly work: Work;
+  /** The entries that began and ended it. */
+  readonly index: number;
+  endIndex: number;
+  /** Of the access rules when it began. */
+  readonly version: number;
+  /** It was made under the present topic order. */
+  isOrdered: boolean;
+}
+
+/** Where the log stands. */
+export interface Moment {
+  readonly world: World;
+  readonly index: number;
+  readonly timeMs: number;
+  readonly version: number;
+  readonly deletedTopics: ReadonlySet<number>;
+}
+
+export class ConsumerModel {
+  readonly name: string;
+  settings: ConsumerSettings;
+  isPaused = false;
+  /** The process that pushes it. */
+  owner: string | null = null;
+  done = 0;
+  readonly grants: Grant[] = [];
+  /** By the stored position. */
+  readonly unfinished = new Map<number, Work>();
+  readonly #now: Moment;
+  readonly #finished = new Map<number, Work>();
+  readonly #byJob = new Map<number, Work>();
+  readonly #open = new Set<Work>();
+  /** Since the last redrive. */
+  #letters: Pick<Work, "stored" | "original">[] = [];
+
+  constructor(now: Moment, name: string, settings: ConsumerSettings) {
+    this.#now = now;
+    this.name = name;
+    this.settings = settings;
+  }
+
+  get isPushed(): boolean {
+    return this.settings.destination !== "";
+  }
+
+  matches(topic: string): boolean {
+    return this.settings.filters.some((filter) => filterMatches(filter, topic));
+  }
+
+  knows(position: number): boolean {
+    return this.unfinished.has(position) || this.#finished.has(position);
+  }
+
+  isOwed({ isOptional, stored }: Work): boolean {
+    return !isOptional && stored.expiresAtMs === 0 && !this.#now.deletedTopics.has(stored.topic.id);
+  }
+
+  add(stored: StoredMessage, original: StoredMessage, isOptional: boolean): void {
+    const fresh = { state: "waiting", attempts: 0, dueMs: 0, grant: null, reason: "" } as const;
+    this.unfinished.set(stored.position, { stored, original, isOptional, ...fresh });
+  }
+
+  configure(settings: ConsumerSettings): void {
+    if (this.isPushed !== (settings.destination !== "")) this.claim(null);
+    if (settings.order === "none") for (const { grant } of this.#open) grant!.isOrdered = false;
+    this.settings = settings;
+  }
+
+  /** Forgets all work. Redriven letters that the consumer has not begun may still come. */
+  seek(): void {
+    const redriven = [...this.unfinished.values()].filter(({ stored, original }) => stored !== original);
+    for (const work of this.#open) this.#endLease(work, "dropped");
+    for (const index of [this.unfinished, this.#finished, this.#byJob]) index.clear();
+    for (const { stored, original, grant, attempts } of redriven)
+      if (grant === null && attempts === 0) this.add(stored, original, true);
+  }
+
+  redrive(): void {
+    for (const { stored, original } of this.#letters) this.add(stored, original, false);
+    this.#letters = [];
+  }
+
+  /** Open leases end, and spend no attempt. */
+  claim(owner: string | null): void {
+    for (const work of this.#open) this.#release(work);
+    this.owner = owner;
+  }
+
+  expire(): void {
+    for (const work of this.#open) if (work.dueMs <= this.#now.timeMs) this.#fail(work, "", 0, false);
+  }
+
+  isGranted({ number, lease }: Lease): boolean {
+    return this.#byJob.get(number)?.grant?.lease === lease;
+  }
+
+  leased(lease: Lease): void {
+    const { world, index, timeMs, version } = this.#now;
+    const work = this.unfinished.get(lease.position);
+    const objection = this.#objectionTo(lease, work);
+    if (objection !== null) world.fail(`consumer ${this.name} leases ${lease.position} ${objection}`);
+    if (work === undefined) return;
+    const isOrdered = this.settings.order === "topic";
+    work.grant = { ...lease, work, index, endIndex: Number.POSITIVE_INFINITY, version, isOrdered };
+    work.state = "leased";
+    work.attempts += 1;
+    work.dueMs = this.isPushed ? Number.POSITIVE_INFINITY : timeMs + this.settings.ackWaitMs;
+    this.grants.push(work.grant);
+    this.#open.add(work);
+    this.#byJob.set(lease.number, work);
+    world.counts[lease.isRedriven ? "redriven leases" : "leases"] += 1;
+  }
+
+  /** The work that an answer counts for; `null` for a stale receipt. A late "done" counts until the next lease. */
+  workOf({ job, lease, outcome }: Acknowledgement, origin: string): Work | null {
+    const work = this.#byJob.get(job);
+    if (work?.grant?.lease !== lease || (this.isPushed && origin !== this.owner)) return null;
+    return work.state === "leased" || outcome === "done" ? work : null;
+  }
+
+  answered(work: Work, { outcome, afterMs, reason }: Acknowledgement): void {
+    const { backoffMs, ackWaitMs } = this.settings;
+    if (outcome === "extend") work.dueMs = this.#now.timeMs + ackWaitMs;
+    else if (outcome === "release") this.#release(work);
+    else if (outcome === "retry" || outcome === "dead") {
+      const restMs = afterMs ?? backoffMs[Math.min(work.attempts, backoffMs.length) - 1] ?? 0;
+      this.#fail(work, reason, restMs, outcome === "dead");
+      work.grant = null;
+    } else if (outcome === "done") {
+      this.done += 1;
+      this.#finish(work, "done");
+    } else this.drop(work, outcome);
+  }
+
+  dying(job: number): Work | null {
+    const work = this.#byJob.get(job);
+    return work?.state === "dying" ? work : null;
+  }
+
+  buried(work: Work, letter: StoredMessage): void {
+    this.#letters.push({ stored: letter, original: work.original });
+    this.#finish(work, "dead");
+  }
+
+  drop(work: Work, why: string): void {
+    this.#now.world.check(
+      !this.isOwed(work),
+      () => `consumer ${this.name} drops ${work.stored.position} (${why}), which it owes`,
+    );
+    this.#finish(work, "dropped");
+  }
+
+  #objectionTo({ position, attempt }: Lease, work: Work | undefined): string | null {
+    const finished = this.#finished.get(position);
+    if (finished !== undefined) return `again, though it is ${finished.state}`;
+    if (work === undefined) return "that it was never to read";
+    if (work.state === "leased") return "twice at a time";
+    if (work.state === "dying") return "after its last attempt";
+    if (attempt !== work.attempts + 1) return `as attempt ${attempt} after ${work.attempts} attempts`;
+    if (work.dueMs > this.#now.timeMs) return "before its back-off is over";
+    if (this.isPaused) return "while it is paused";
+    if (this.#open.size >= this.settings.maxOpen) return "beyond maxOpen";
+    return this.settings.order === "topic" ? this.#objectionOfOrder(work) : null;
+  }
+
+  /** A redriven letter has no place among the topic's messages, but is not open beside one. */
+  #objectionOfOrder(work: Work): string | null {
+    const { topic, position } = work.original;
+    if (this.#now.deletedTopics.has(topic.id)) return null;
+    for (const other of this.unfinished.values()) {
+      if (other.original.topic.id !== topic.id || other === work) continue;
+      const isPlain = work.stored === work.original && other.stored === other.original;
+      const isBefore = isPlain && other.stored.position < position && this.isOwed(other);
+      const isBeside = other.state === "leased" && other.grant?.isOrdered === true && this.isOwed(other);
+      if (isBefore || (isBeside && this.isOwed(work)))
+        return `out of order: ${other.stored.position} of ${topic.name} is ${other.state}`;
+    }
+    return null;
+  }
+
+  #release(work: Work): void {
+    this.#endLease(work, "waiting");
+    work.attempts -= 1;
+    work.grant = null;
+  }
+
+  #fail(work: Work, reason: string, restMs: number, isLast: boolean): void {
+    this.#endLease(work, isLast || work.attempts >= this.settings.maxAttempts ? "dying" : "waiting");
+    work.reason = reason;
+    work.dueMs = this.#now.timeMs + restMs;
+  }
+
+  #finish(work: Work, state: Work["state"]): void {
+    this.#endLease(work, state);
+    work.grant = null;
+    this.unfinished.delete(work.stored.position);
+    this.#finished.set(work.stored.position, work);
+  }
+
+  #endLease(work: Work, state: Work["state"]): void {
+    if (this.#open.delete(work)) work.grant!.endIndex = this.#now.index;
+    work.state = state;
+    work.dueMs = 0;
+  }
+}

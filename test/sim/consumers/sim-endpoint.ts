@@ -1,0 +1,86 @@
+/** The address that consumers push to. It takes or refuses messages, is slow, goes down for a while, or says that it is gone. */
+import type { Push, PushOutcome, Sender } from "../../../src/consumers/sender.js";
+import type { StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Chance } from "../chance.js";
+import type { History } from "../history.js";
+import type { Life } from "../life.js";
+import type { Profile } from "../profile.js";
+import type { World } from "../world.js";
+
+/** No worker and no endpoint gets these done. A redriven letter has the offset of its original. */
+export function alwaysFails({ offset }: StoredMessage): boolean {
+  return offset % 11 === 3;
+}
+
+export class SimEndpoint {
+  readonly #world: World;
+  readonly #profile: Profile;
+  readonly #history: History;
+  readonly #chance: Chance;
+  /** By the consumer's name. */
+  readonly #downUntilMs = new Map<string, number>();
+
+  constructor(world: World, profile: Profile, history: History) {
+    this.#world = world;
+    this.#profile = profile;
+    this.#history = history;
+    this.#chance = world.chance.stream("endpoint");
+  }
+
+  senderOf(life: Life): Sender {
+    const world = this.#world;
+    /** The leases whose push is under way, as the book stands for them. */
+    const underWay = new Set<Set<string>>();
+    const send: Sender["send"] = (push, done) => {
+      if (!life.scope.alive) return () => undefined;
+      const heard = this.#check(life, push);
+      const what = `push of ${push.message.position}#${push.attempt} for ${push.consumer}`;
+      world.check(!underWay.has(heard), () => `node ${life.id} has the ${what} under way twice`);
+      underWay.add(heard);
+      const isSlow = !world.isCalm && this.#chance.of(0.05);
+      const tookMs = Math.min(push.timeoutMs, this.#chance.around(isSlow ? 5 * this.#profile.whimMs : 2));
+      const answer = (): void => {
+        const outcome = this.#outcomeOf(push);
+        underWay.delete(heard);
+        heard.add(outcome.kind);
+        world.counts[outcome.kind === "down" ? "pushes into an outage" : "pushes"] += 1;
+        world.tell(`n${life.id}`, `${what} -> ${outcome.kind}`);
+        done(outcome);
+      };
+      const cancel = world.after(tookMs, answer, life.scope);
+      return () => {
+        underWay.delete(heard);
+        cancel();
+      };
+    };
+    return { send, close: () => undefined };
+  }
+
+  /** A node that was cut off may push by an old state, but never against the state that it has. */
+  #check(life: Life, push: Push): Set<string> {
+    const { appliedIndex, access, consumers } = life.replica.machine;
+    const { number, isPaused, owner, settings } = consumers.byName(push.consumer)!;
+    const isItsTurn = !isPaused && owner?.node === life.id && settings.destination === push.destination;
+    this.#world.check(
+      isItsTurn,
+      () => `node ${life.id} pushes ${push.consumer}, which is paused or not its own`,
+    );
+    return this.#history.consumers.pushed(number, push, appliedIndex, access.revision);
+  }
+
+  #outcomeOf({ consumer, message }: Push): PushOutcome {
+    const { nowMs, isCalm } = this.#world;
+    const chance = this.#chance;
+    const { whimMs } = this.#profile;
+    if (!isCalm && chance.of(0.02)) this.#downUntilMs.set(consumer, nowMs + chance.around(5 * whimMs));
+    if (!isCalm && nowMs <= (this.#downUntilMs.get(consumer) ?? -1))
+      return {
+        kind: "down",
+        reason: "503",
+        retryAfterMs: chance.of(0.5) ? undefined : chance.pick([0, 1_500]),
+      };
+    if (!isCalm && chance.of(0.01)) return { kind: "gone", reason: "410" };
+    const fails = alwaysFails(message) || (!isCalm && chance.of(0.15));
+    return fails ? { kind: "failed", reason: `500 for ${message.position}` } : { kind: "done" };
+  }
+}

@@ -1,0 +1,107 @@
+/** Adds, changes, pauses, seeks, redrives and deletes consumers at any node. When the faults are over, it resumes them all. */
+import {
+  type Command,
+  type ConsumerSettings,
+  type PutConsumerCommand,
+  SEEK_LATEST,
+} from "../../../src/commands/command.js";
+import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
+import type { Chance } from "../chance.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+import { ALWAYS, PASSING } from "../sim-user.js";
+
+const NAMES = ["one", "two", "three"];
+const FILTERS = [["#"], ["#"], ["keep/+"], [PASSING], [ALWAYS, PASSING], ["keep/b/#", "keep/+", "temp/a"]];
+/** Their rights come and go, but they are never blocked. */
+const USERS = ["", "wide", "exact"];
+
+export class SimOperator {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #nodes: () => readonly Life[];
+
+  constructor(setting: Setting, nodes: () => readonly Life[]) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream("operator");
+    this.#nodes = nodes;
+  }
+
+  start(): void {
+    const { world, profile } = this.#setting;
+    world.after(this.#chance.around(profile.whimMs), () => {
+      const lives = this.#nodes();
+      if (lives.length > 0) this.#act(this.#chance.pick(lives), this.#chance.pick(NAMES));
+      this.start();
+    });
+  }
+
+  /** Answers do not matter: the book learns from the log what was done. */
+  #act(life: Life, name: string): void {
+    const { world } = this.#setting;
+    const consumer = life.consumers.byName(name);
+    let command: Command | null = null;
+    if (consumer?.isPaused === true && this.#chance.of(0.7)) command = putOf(consumer, { isPaused: false });
+    else if (!world.isCalm)
+      command = consumer === undefined ? this.#add(life, name) : this.#change(life, consumer);
+    if (command === null) return;
+    world.tell("oper", `at node ${life.id}: ${JSON.stringify(command)}`);
+    life.submit(command, () => undefined);
+  }
+
+  #add(life: Life, name: string): Command {
+    const user = life.broker.access.isClosed ? this.#chance.pick(USERS) : "";
+    const seek = this.#chance.pick([null, this.#position(life)]);
+    return putOf({ name, revision: 0, settings: this.#settings(user) }, { seek });
+  }
+
+  /** Mostly nothing, so that work gets done in between. */
+  #change(life: Life, consumer: Consumer): Command | null {
+    const chance = this.#chance;
+    const { settings, number, name } = consumer;
+    const what = chance.unit();
+    if (what < 0.02) return { kind: "delete-consumer", consumer: number };
+    if (what < 0.03) return { kind: "delete-topic", topic: `$dead/${name}` };
+    if (what < 0.06) return putOf(consumer, { seek: this.#position(life) });
+    if (what < 0.11) return putOf(consumer, { isPaused: true });
+    if (what < 0.26) return putOf(consumer, { redrives: true });
+    if (what >= 0.36) return null;
+    const field = chance.pick(Object.keys(settings) as (keyof ConsumerSettings)[]);
+    return putOf(consumer, { settings: { ...settings, [field]: this.#settings(settings.user)[field] } });
+  }
+
+  #position(life: Life): number {
+    return this.#chance.pick([0, SEEK_LATEST, this.#chance.whole(0, life.replica.machine.head)]);
+  }
+
+  #settings(user: string): ConsumerSettings {
+    const chance = this.#chance;
+    const { whimMs } = this.#setting.profile;
+    return {
+      filters: chance.pick(FILTERS),
+      user,
+      order: chance.pick(["none", "topic"]),
+      maxOpen: chance.pick([2, 5, 1_000]),
+      ackWaitMs: whimMs * chance.pick([2, 6]),
+      maxAttempts: chance.whole(1, 4),
+      backoffMs: chance.pick([[], [10], [0, whimMs]]),
+      destination: chance.pick(["", "", "", "here", "there"]),
+    };
+  }
+}
+
+function putOf(
+  { name, revision, settings }: Pick<Consumer, "name" | "revision" | "settings">,
+  change: Partial<PutConsumerCommand>,
+): Command {
+  return {
+    kind: "put-consumer",
+    name,
+    revision,
+    settings,
+    seek: null,
+    isPaused: null,
+    redrives: false,
+    ...change,
+  };
+}

@@ -1,0 +1,151 @@
+/**
+ * A worker: pulls at any node, with and without waiting, and sometimes hangs up. It answers at once or late, at any node, twice or
+ * never. The consumer book judges what it gets.
+ */
+import { type Login, NO_LOGIN } from "../../../src/access/model.js";
+import type { Answer, Delivery } from "../../../src/consumers/consumers.js";
+import { JangadaError } from "../../../src/errors.js";
+import { type Consumer, mayPull } from "../../../src/state-machine/consumers/consumer-view.js";
+import type { Chance } from "../chance.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+import { alwaysFails } from "./sim-endpoint.js";
+
+/** A user whose rights come and go. */
+const USER = "screen1";
+const REQUESTS_MAX = 4;
+const OUTCOMES = ["done", "done", "done", "done", "retry", "retry", "extend", "dead", "release"] as const;
+
+interface Request {
+  readonly life: Life;
+  readonly what: string;
+}
+
+export class SimWorker {
+  readonly name: string;
+  /** Pulls only where there is work, and answers at once. */
+  isCalm = false;
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #nodes: () => readonly Life[];
+  readonly #requests = new Set<Request>();
+
+  constructor(name: string, setting: Setting, nodes: () => readonly Life[]) {
+    this.name = name;
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream(`worker ${name}`);
+    this.#nodes = nodes;
+    this.#think();
+  }
+
+  /** No request may hang. */
+  get lacks(): string | null {
+    const [request] = this.#requests;
+    return request === undefined ? null : `the answer to ${request.what}`;
+  }
+
+  lost(life: Life): void {
+    for (const request of this.#requests) if (request.life === life) this.#requests.delete(request);
+  }
+
+  #think(): void {
+    const { world, profile } = this.#setting;
+    world.after(this.#chance.around(this.isCalm ? Math.min(profile.whimMs, 50) : profile.whimMs), () => {
+      const lives = this.#nodes();
+      if (lives.length > 0 && this.#requests.size < REQUESTS_MAX) this.#act(this.#chance.pick(lives));
+      this.#think();
+    });
+  }
+
+  #act(life: Life): void {
+    const { history, profile, world } = this.#setting;
+    const chance = this.#chance;
+    const pulled = [...life.consumers.all()].filter(
+      ({ settings, number }) =>
+        settings.destination === "" && (!this.isCalm || history.consumers.hasWork(number)),
+    );
+    if (pulled.length === 0) return;
+    const consumer = chance.pick(pulled);
+    const login = this.#loginFor(life, consumer);
+    const max = this.isCalm ? 100 : chance.pick([1, 2, 5, 100]);
+    const waitMs = this.isCalm || chance.of(0.4) ? 0 : chance.whole(1, 10 * profile.whimMs);
+    const pull = life.consumers.pull(consumer, { max, waitMs, ...(login && { login }) });
+    if (!this.isCalm && chance.of(0.2))
+      world.after(chance.around(profile.whimMs / 2), pull.cancel, life.scope);
+    this.#await(
+      { life, what: `a pull of ${consumer.name} at node ${life.id}` },
+      pull.deliveries,
+      (deliveries) => {
+        world.check(
+          deliveries.length <= max,
+          () => `${this.name} asks for ${max} and gets ${deliveries.length}`,
+        );
+        for (const delivery of deliveries)
+          history.consumers.pulled(consumer.number, delivery, login?.user ?? "");
+        if (deliveries.length > 0) this.#work(consumer.name, deliveries);
+        return deliveries.map(({ message, attempt }) => `${message.position}#${attempt}`);
+      },
+    );
+  }
+
+  /** The HTTP edge checks the right before it pulls. */
+  #loginFor({ broker: { access } }: Life, { settings }: Consumer): Login | undefined {
+    if (this.isCalm || !access.isClosed || this.#chance.of(0.5)) return undefined;
+    const login = { ...NO_LOGIN, by: "password", user: USER, revision: access.revision } as const;
+    return mayPull(access, login, settings) ? login : undefined;
+  }
+
+  #work(name: string, deliveries: readonly Delivery[]): void {
+    const { world, profile } = this.#setting;
+    const chance = this.#chance;
+    if (!this.isCalm && chance.of(0.1)) return;
+    const answers = deliveries.map((delivery) => this.#answerTo(delivery));
+    const workMs = this.isCalm ? 0 : chance.around(profile.whimMs * chance.pick([0.1, 0.1, 3]));
+    world.after(workMs, () => {
+      this.#ack(name, answers);
+      const again = deliveries.filter((_, at) => answers[at]?.outcome === "extend" || chance.of(0.1));
+      if (again.length > 0) this.#work(name, again);
+    });
+  }
+
+  #answerTo({ receipt, message }: Delivery): Answer {
+    const chance = this.#chance;
+    const drawn = this.isCalm ? "done" : chance.pick(OUTCOMES);
+    const outcome = drawn === "done" && alwaysFails(message) ? "retry" : drawn;
+    const afterMs = chance.of(0.5) ? undefined : chance.whole(0, 2 * this.#setting.profile.whimMs);
+    return {
+      receipt,
+      outcome,
+      afterMs,
+      reason: chance.pick(["", `${this.name} fails at ${receipt}`]),
+    };
+  }
+
+  #ack(name: string, answers: readonly Answer[]): void {
+    const lives = this.#nodes();
+    const life = lives.length === 0 ? undefined : this.#chance.pick(lives);
+    const consumer = life?.consumers.byName(name);
+    if (life === undefined || consumer === undefined) return;
+    const what = `${answers.map(({ outcome, receipt }) => `${outcome} ${receipt}`).join(", ")} at node ${life.id}`;
+    this.#await({ life, what }, life.consumers.ack(consumer, answers), (stale) => stale);
+  }
+
+  /** `take` returns what the story tells of the result. */
+  #await<Result>(request: Request, work: Promise<Result>, take: (result: Result) => readonly string[]): void {
+    const { world } = this.#setting;
+    const { life, what } = request;
+    this.#requests.add(request);
+    work.then(
+      (result) => {
+        if (this.#requests.delete(request)) world.tell(this.name, `${what} -> [${take(result).join(" ")}]`);
+      },
+      (error: unknown) => {
+        if (!this.#requests.delete(request)) return;
+        world.tell(this.name, `${what} -> ${String(error)}`);
+        const isRefusal =
+          error instanceof JangadaError && !["internal", "invalid_request"].includes(error.code);
+        world.check(isRefusal || life.explains(error), () => `${what} fails: ${String(error)}`);
+      },
+    );
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * Delayed publishes as the committed log has them, in a model that shares no code with the product. Each is published by the first
+ * entry at or after its due time, unless it was replaced or cancelled before or its user has lost the right. No other is.
+ */
+import type { Command, DelayCommand, Envelope } from "../../../src/commands/command.js";
+import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { AccessBook } from "../access-book.js";
+import { identityOf, isDeadLetter } from "../ledger.js";
+import type { World } from "../world.js";
+
+/** The identity of every delayed message begins with this. */
+export const DELAYED = "later-";
+
+interface Waiting {
+  readonly command: DelayCommand;
+  readonly user: string;
+  readonly dueMs: number;
+}
+
+export class DelayBook {
+  readonly name = "the log";
+  readonly #world: World;
+  readonly #access: AccessBook;
+  readonly #messagesMax: number;
+  /** By topic and key, in the order of arrival. */
+  readonly #waiting = new Map<string, Waiting>();
+  /** The due time that each Idempotency-Key was first answered with. */
+  readonly #answered = new Map<string, number>();
+  #timeMs = 0;
+
+  constructor(world: World, access: AccessBook, messagesMax: number) {
+    this.#world = world;
+    this.#access = access;
+    this.#messagesMax = messagesMax;
+  }
+
+  /** What is still to happen by itself; `null` for nothing. */
+  get lacks(): string | null {
+    const [key] = this.#waiting.keys();
+    return key === undefined ? null : `the delayed publish ${key}`;
+  }
+
+  /** The access book must not have seen the envelope yet: what is due comes before its commands. */
+  applied({ timeMs, commands }: Envelope, { results, effects }: Applied): void {
+    this.#timeMs = Math.max(this.#timeMs, timeMs);
+    const expected = this.#takeDue().join(", ");
+    const published = effects
+      .flatMap((effect) => (effect.kind === "append" ? effect.messages : []))
+      .filter((message) => !isDeadLetter(message) && identityOf(message).startsWith(DELAYED))
+      .map((message) => describe(message, message.topic.name, message.timestampMs, message.expiresAtMs))
+      .join(", ");
+    this.#world.check(
+      published === expected,
+      () => `delayed: [${published}] appear where [${expected}] are due`,
+    );
+    for (const [at, command] of commands.entries()) this.#command(command, results[at]!);
+  }
+
+  #takeDue(): string[] {
+    const timeMs = this.#timeMs;
+    const { counts } = this.#world;
+    const due = [...this.#waiting].filter(([, { dueMs }]) => dueMs <= timeMs);
+    return due
+      .sort(([, a], [, b]) => a.dueMs - b.dueMs)
+      .flatMap(([key, { command, user }]) => {
+        const { topic, messages, expirySeconds } = command;
+        this.#waiting.delete(key);
+        const { version } = this.#access;
+        // What was delayed while the cluster was open goes by the grants of `@anonymous`, which cover everything.
+        const hasRight = user === "" || this.#access.permitsAt(version, user, "write", topic);
+        counts[hasRight ? "delayed publishes" : "delayed without the right"] += 1;
+        const expiresAtMs = expirySeconds === null ? 0 : timeMs + 1_000 * expirySeconds;
+        return hasRight ? messages.map((message) => describe(message, topic, timeMs, expiresAtMs)) : [];
+      });
+  }
+
+  #command(command: Command, result: CommandResult): void {
+    if (command.kind !== "delay" && command.kind !== "cancel-delay") return;
+    const world = this.#world;
+    const key = `${command.topic} ${command.key}`;
+    const said = result.kind === "failed" ? result.code : result.kind;
+    if (command.kind === "cancel-delay") {
+      const waits = this.#waiting.delete(key);
+      if (waits) world.counts["delays cancelled"] += 1;
+      world.check(
+        said === (waits ? "done" : "delayed_not_found"),
+        () => `delayed: cancelling ${key} gives ${said}`,
+      );
+      return;
+    }
+    const others = [...this.#waiting].filter(([other]) => other !== key);
+    const count = others.reduce((sum, [, it]) => sum + it.command.messages.length, command.messages.length);
+    const isFull = count > this.#messagesMax;
+    if (result.kind !== "delayed") {
+      const isTrue =
+        said === "delayed_full" ? isFull : said === "not_authorized" && command.actor !== undefined;
+      world.check(isTrue, () => `delayed: ${key} is refused with ${said}`);
+      return;
+    }
+    const firstMs = this.#answered.get(command.idempotency?.key ?? "");
+    const dueMs = firstMs ?? Math.max(this.#timeMs + command.delayMs, command.atMs);
+    world.check(result.dueMs === dueMs, () => `delayed: ${key} is due at ${result.dueMs}, not at ${dueMs}`);
+    if (firstMs !== undefined) return;
+    if (command.idempotency !== null) this.#answered.set(command.idempotency.key, dueMs);
+    if (this.#waiting.delete(key)) world.counts["delays replaced"] += 1;
+    else world.check(!isFull, () => `delayed: ${key} is taken beyond the quota`);
+    this.#waiting.set(key, { command, user: command.actor?.login?.user ?? "", dueMs });
+  }
+}
+
+type Body = Pick<StoredMessage, "contentType" | "payload" | "qos" | "retain">;
+
+function describe(message: Body, topic: string, atMs: number, expiresAtMs: number): string {
+  const { qos, retain, payload } = message;
+  return [identityOf(message), topic, atMs, expiresAtMs, qos, retain, payload.byteLength].join(" ");
+}

@@ -1,0 +1,95 @@
+/** Delays publishes at any node, replaces and cancels them by their keys, and repeats requests. The delay book judges the log. */
+import { type Login, NO_LOGIN } from "../../../src/access/model.js";
+import { type DelayCommand, NO_PROPERTIES } from "../../../src/commands/command.js";
+import type { Chance } from "../chance.js";
+import { contentTypeOf, payloadOf } from "../ledger.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+import { ALWAYS, PASSING } from "../sim-user.js";
+import { DELAYED } from "./delay-book.js";
+
+const TOPICS = [ALWAYS, PASSING, "temp/a"];
+const KEYS = ["hall", "door"];
+/** A user whose rights come and go. */
+const USER = "exact";
+
+export class SimDelayer {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #nodes: () => readonly Life[];
+  #number = 0;
+  /** The last one with an Idempotency-Key. */
+  #repeatable: DelayCommand | null = null;
+
+  constructor(setting: Setting, nodes: () => readonly Life[]) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream("delayer");
+    this.#nodes = nodes;
+  }
+
+  start(): void {
+    const { world, profile } = this.#setting;
+    world.after(this.#chance.around(profile.whimMs), () => {
+      if (world.isCalm) return;
+      const lives = this.#nodes();
+      if (lives.length > 0) this.#act(this.#chance.pick(lives));
+      this.start();
+    });
+  }
+
+  #act(life: Life): void {
+    const chance = this.#chance;
+    const topic = chance.pick(TOPICS);
+    if (chance.of(0.2)) life.submit({ kind: "cancel-delay", topic, key: chance.pick(KEYS) }, () => undefined);
+    else if (this.#repeatable !== null && chance.of(0.1)) this.#send(life, this.#repeatable);
+    else
+      for (let left = chance.pick([1, 1, 3]); left > 0; left -= 1) this.#send(life, this.#delay(life, topic));
+  }
+
+  #delay(life: Life, topic: string): DelayCommand {
+    const chance = this.#chance;
+    this.#number += 1;
+    const name = `${DELAYED}${this.#number}`;
+    const messages = Array.from({ length: chance.pick([1, 1, 1, 3]) }, (_, at) => ({
+      // The machine holds small and large bodies differently.
+      payload: payloadOf(`${name}-${at}`, chance.of(0.05) ? 900 : chance.whole(15, 40)),
+      contentType: contentTypeOf(`${name}-${at}`),
+      qos: chance.pick([0, 1] as const),
+      retain: chance.of(0.1),
+      expiresAtMs: 0,
+      properties: NO_PROPERTIES,
+    }));
+    const ms = this.#setting.profile.whimMs * chance.pick([0, 1, 5, 5, 15]);
+    const time = chance.of(0.3) ? { delayMs: 0, atMs: life.broker.nowMs() + ms } : { delayMs: ms, atMs: 0 };
+    return {
+      kind: "delay",
+      topic,
+      key: chance.pick([...KEYS, name]),
+      messages,
+      ...time,
+      expirySeconds: chance.of(0.1) ? 1 : null,
+      idempotency: chance.of(0.2) ? { key: name, digest: name } : null,
+      autoCreate: true,
+      clientId: "",
+      publisher: 0,
+      receipt: null,
+    };
+  }
+
+  #send(life: Life, command: DelayCommand): void {
+    const { world } = this.#setting;
+    const { topic, key, idempotency, messages } = command;
+    if (idempotency !== null) this.#repeatable = command;
+    life.submit(
+      command,
+      (result) => world.tell("delay", `${messages[0]?.contentType} as ${key}: ${JSON.stringify(result)}`),
+      this.#loginFor(life, topic),
+    );
+  }
+
+  /** An edge checks the right before it submits. */
+  #loginFor({ broker: { access } }: Life, topic: string): Login | undefined {
+    const login = { ...NO_LOGIN, by: "password", user: USER, revision: access.revision } as const;
+    return access.isClosed && access.rightsOf(login, "").mayWrite(topic) ? login : undefined;
+  }
+}
