@@ -31,7 +31,8 @@ export function ask(nodes: Nodes, request: Request, timeoutMs = TIMEOUT_MS): Pro
   return retrying(askCurrent, { waitMs }, request.signal);
 }
 
-async function askAt(node: URL, request: Request): Promise<unknown> {
+/** One attempt at one node. */
+export async function askAt(node: URL, request: Request): Promise<unknown> {
   try {
     return await answerOf(node, request);
   } catch (failure) {

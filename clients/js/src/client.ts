@@ -1,9 +1,20 @@
 /** The client of a node or cluster: publishes, subscribes and reads history, with failover between nodes. */
 import { topicPath } from "./address.js";
 import { ask } from "./ask.js";
+import { type ConsumeOptions, consume, type Job } from "./consume.js";
 import { followWithCookie } from "./cookie-stream.js";
 import { type Credentials, checkedCredentials, type Token, usesCookie } from "./credentials.js";
+import {
+  checkDelays,
+  type Delayed,
+  type DelayOptions,
+  delayedIn,
+  delayQuery,
+  isDelayed,
+  type NoDelay,
+} from "./delays.js";
 import { JangadaError } from "./errors.js";
+import type { Request } from "./exchange.js";
 import { type ConnectionState, follow } from "./follow.js";
 import { type Identity, identityAt, logIn, logOut } from "./login.js";
 import { checkedRecord, TopicMessage } from "./message.js";
@@ -73,6 +84,7 @@ export class Jangada {
   readonly topics: Topics;
   readonly #nodes: Nodes;
   readonly #credentials: Credentials;
+  #knowsDelays = false;
 
   /**
    * Takes the HTTP address of one node or of several: all serve the same, and when one dies the client goes on with the next. Left out: the
@@ -102,12 +114,20 @@ export class Jangada {
     return identityAt(this.#nodes, { credentials: this.#credentials, signal });
   }
 
+  /** Stores a message that is published when it is due, exactly once. Throws `JangadaError`. */
+  publish(topic: string, payload: Payload, options: PublishOptions & DelayOptions): Promise<Delayed>;
   /**
    * Publishes a message, and resolves once it is on the disks of a majority. Retries never publish it twice.
    * Throws `JangadaError`.
    */
-  async publish(topic: string, payload: Payload, options: PublishOptions = {}): Promise<Published> {
+  publish(topic: string, payload: Payload, options?: PublishOptions & NoDelay): Promise<Published>;
+  async publish(
+    topic: string,
+    payload: Payload,
+    options: PublishOptions & (DelayOptions | NoDelay) = {},
+  ): Promise<Published | Delayed> {
     const request = { ...(await publishOne(payload, options)), path: topicPath(topic, "/messages") };
+    if (isDelayed(options)) return this.#publishLater(topic, request, options);
     return shaped<Published>(
       await ask(this.#nodes, { ...request, credentials: this.#credentials }, options.timeoutMs),
       {
@@ -119,16 +139,28 @@ export class Jangada {
     );
   }
 
+  /** Stores payloads that are published together when they are due. Throws `JangadaError`. */
+  publishBatch(
+    topic: string,
+    payloads: readonly Payload[],
+    options: BatchOptions & DelayOptions,
+  ): Promise<Delayed>;
   /**
    * Publishes up to 10,000 payloads atomically and in order. Each is one line of text or a JSON value. Throws
    * `JangadaError`.
    */
+  publishBatch(
+    topic: string,
+    payloads: readonly Payload[],
+    options?: BatchOptions & NoDelay,
+  ): Promise<PublishedBatch>;
   async publishBatch(
     topic: string,
     payloads: readonly Payload[],
-    options: BatchOptions = {},
-  ): Promise<PublishedBatch> {
+    options: BatchOptions & (DelayOptions | NoDelay) = {},
+  ): Promise<PublishedBatch | Delayed> {
     const request = { ...publishLines(payloads, options), path: topicPath(topic, "/messages") };
+    if (isDelayed(options)) return this.#publishLater(topic, request, options);
     return shaped<PublishedBatch>(
       await ask(this.#nodes, { ...request, credentials: this.#credentials }, options.timeoutMs),
       {
@@ -140,6 +172,30 @@ export class Jangada {
         lastOffset: "number",
       },
     );
+  }
+
+  /**
+   * Cancels a delayed message. Resolves with false if none waits under this topic and key. Throws `JangadaError`, with
+   * `mayBeDone` if the message is gone and a lost answer leaves open whether this call removed it.
+   */
+  async cancelDelayed(topic: string, key: string, { signal }: Cancellable = {}): Promise<boolean> {
+    try {
+      await this.#cancel(topic, key, signal);
+      return true;
+    } catch (failure) {
+      const isNone = failure instanceof JangadaError && failure.code === "delayed_not_found";
+      if (isNone && !failure.mayBeDone) return false;
+      throw failure;
+    }
+  }
+
+  /**
+   * The jobs of a consumer, shared with its other workers. The loop survives lost connections and dead nodes, and extends
+   * a job's lease until the job is answered or the loop goes on. A job without an answer is never done: it comes again.
+   * Throws `JangadaError` for a permanent refusal.
+   */
+  consume(consumer: string, options: ConsumeOptions = {}): AsyncGenerator<Job, void, void> {
+    return consume(this.#nodes, this.#credentials, consumer, options);
   }
 
   /**
@@ -194,6 +250,25 @@ export class Jangada {
       if (isNone) return undefined;
       throw failure;
     }
+  }
+
+  async #publishLater(
+    topic: string,
+    request: Request,
+    options: BatchOptions & DelayOptions,
+  ): Promise<Delayed> {
+    const { signal, timeoutMs } = options;
+    if (!this.#knowsDelays) await checkDelays((key) => this.#cancel(topic, key, signal, timeoutMs));
+    this.#knowsDelays = true;
+    const query = { ...request.query, ...delayQuery(options) };
+    return delayedIn(
+      await ask(this.#nodes, { ...request, query, credentials: this.#credentials }, timeoutMs),
+    );
+  }
+
+  #cancel(topic: string, key: string, signal: AbortSignal | undefined, timeoutMs?: number): Promise<unknown> {
+    const request = { path: "delayed", query: { topic, key }, signal, credentials: this.#credentials };
+    return ask(this.#nodes, { method: "DELETE", ...request }, timeoutMs);
   }
 
   #items(filters: readonly string[], options: SubscribeOptions): AsyncGenerator<StreamItem, void, void> {

@@ -10,6 +10,12 @@ export type ClientErrorCode =
   | "bad_answer"
   /** The browser did not keep the cookie of a login. */
   | "cookie_refused"
+  /** The node is too old for `delay` and `at`. Nothing was published. */
+  | "delay_unsupported"
+  /** A delayed message was published at once. */
+  | "delay_ignored"
+  /** The reason of a job's `signal`. */
+  | "lease_lost"
   /** The arguments cannot be sent as a request. */
   | "invalid_request";
 

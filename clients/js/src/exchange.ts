@@ -21,7 +21,7 @@ export interface Request {
 }
 
 /** Above a node's own deadline of 10 s. */
-const ANSWER_MS_MAX = 12_000;
+export const ANSWER_MS_MAX = 12_000;
 /** Extends the timeout for the upload, assuming 128 kbit/s. */
 const SENT_BYTES_PER_MS = 16;
 

@@ -6,7 +6,9 @@ export {
   type PublishedBatch,
   type SubscribeOptions,
 } from "./client.js";
+export type { ConsumeOptions, Job, RetryOptions } from "./consume.js";
 export type { Token } from "./credentials.js";
+export type { Delayed, DelayOptions } from "./delays.js";
 export { type ClientErrorCode, JangadaError } from "./errors.js";
 export type { ConnectionState } from "./follow.js";
 export type { Identity } from "./login.js";

@@ -2,12 +2,15 @@
 import { expectTypeOf, it } from "vitest";
 import {
   type ConnectionState,
+  type Delayed,
   type Gap,
   Jangada,
   JangadaError,
+  type Job,
   type Payload,
   type Published,
   type PublishedBatch,
+  type PublishOptions,
   type Topic,
   type TopicMessage,
 } from "../../../clients/js/src/index.js";
@@ -30,11 +33,33 @@ it("a payload is anything but undefined", () => {
 });
 
 it("what is awaited has its type", () => {
-  expectTypeOf(client.publish).returns.resolves.toEqualTypeOf<Published>();
-  expectTypeOf(client.publishBatch).returns.resolves.toEqualTypeOf<PublishedBatch>();
+  expectTypeOf<ReturnType<typeof client.publish>>().resolves.toEqualTypeOf<Published>();
+  expectTypeOf<ReturnType<typeof client.publishBatch>>().resolves.toEqualTypeOf<PublishedBatch>();
   expectTypeOf(client.retained).returns.resolves.toEqualTypeOf<TopicMessage | undefined>();
   expectTypeOf(client.topics.create).returns.resolves.toEqualTypeOf<Topic>();
   expectTypeOf(client.topics.delete).returns.resolves.toBeVoid();
+});
+
+it("a publish has the result that its options lead to", () => {
+  const plain: PublishOptions = { retain: true };
+  expectTypeOf(() => client.publish("a", "b")).returns.resolves.toEqualTypeOf<Published>();
+  expectTypeOf(() => client.publish("a", "b", plain)).returns.resolves.toEqualTypeOf<Published>();
+  expectTypeOf(() =>
+    client.publish("a", "b", { ...plain, delay: "10m", key: "k" }),
+  ).returns.resolves.toEqualTypeOf<Delayed>();
+  expectTypeOf(() =>
+    client.publishBatch("a", ["b"], { at: new Date() }),
+  ).returns.resolves.toEqualTypeOf<Delayed>();
+  // @ts-expect-error A key needs a delay.
+  void (() => client.publish("a", "b", { key: "k" }));
+  // @ts-expect-error Only one of the two.
+  void (() => client.publish("a", "b", { delay: 1, at: 2 }));
+});
+
+it("a job is a message that can be answered", () => {
+  expectTypeOf(client.consume).returns.toExtend<AsyncIterable<Job>>();
+  expectTypeOf<Job>().toExtend<TopicMessage>();
+  expectTypeOf<Job["done"]>().returns.resolves.toBeBoolean();
 });
 
 it("a subscription is a loop over messages", () => {

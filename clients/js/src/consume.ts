@@ -1,0 +1,114 @@
+/** `Jangada.consume`: a consumer's jobs from any of the client's nodes. */
+import { ask, askAt } from "./ask.js";
+import type { Credentials } from "./credentials.js";
+import { isRetryable, JangadaError } from "./errors.js";
+import { ANSWER_MS_MAX } from "./exchange.js";
+import type { ConnectionState } from "./follow.js";
+import { TopicMessage } from "./message.js";
+import type { Nodes } from "./nodes.js";
+import { consumerPath, type HeldJob, type JobSource, pulling } from "./pulling.js";
+import { fullJitterMs } from "./retry.js";
+
+export interface ConsumeOptions {
+  /** How many jobs are pulled at a time (1), up to 1,000. More is faster, but other workers cannot take those that wait here. */
+  readonly max?: number;
+  /** Ends the loop before the next job. The present one keeps its lease and can be answered. */
+  readonly signal?: AbortSignal;
+  /** A node serves the loop, or has failed; the loop goes on by itself. */
+  readonly onConnection?: (state: ConnectionState) => void;
+}
+
+export interface RetryOptions {
+  /** The wait before the next attempt, in place of the consumer's `backoffSeconds`; at most 7 days. */
+  readonly afterSeconds?: number;
+  /** A text or an error. It becomes the consumer's last error, and stands in the dead letter. */
+  readonly reason?: unknown;
+}
+
+const FIRST_WAIT_MS_MAX = 1_000;
+const AFTER_SECONDS_MAX = 7 * 24 * 3_600;
+
+/**
+ * A message that is leased to this worker. Each answer resolves once it is committed: with true, or with false if the
+ * receipt was stale, so that the job may run again. Only the first answer is sent. An answer throws `JangadaError` if no
+ * node takes it within a minute.
+ */
+export class Job extends TopicMessage {
+  /** From 1. */
+  readonly attempt: number;
+  /** Aborted when the lease turns out to be lost, so that long work can stop. */
+  readonly signal: AbortSignal;
+  readonly #answer: HeldJob["answer"];
+
+  constructor({ record, attempt, lost, answer }: HeldJob) {
+    super(record);
+    this.attempt = attempt;
+    this.signal = lost;
+    this.#answer = answer;
+  }
+
+  /** The job is finished and never comes again. */
+  done(): Promise<boolean> {
+    return this.#answer({ outcome: "done" });
+  }
+
+  /** The job comes again later, or becomes a dead letter if this was its last attempt. */
+  retry({ afterSeconds, reason }: RetryOptions = {}): Promise<boolean> {
+    // A node would refuse the whole batch, with the answers for other jobs.
+    if (afterSeconds !== undefined && !(afterSeconds >= 0 && afterSeconds <= AFTER_SECONDS_MAX)) {
+      const rule = `afterSeconds is a number from 0 to ${AFTER_SECONDS_MAX}`;
+      return Promise.reject(new JangadaError("invalid_request", rule));
+    }
+    const seconds = afterSeconds === undefined ? undefined : Number(afterSeconds);
+    return this.#answer({ outcome: "retry", afterSeconds: seconds, reason: textOf(reason) });
+  }
+
+  /** The job becomes a dead letter now, whatever attempts it has left. */
+  dead({ reason }: Pick<RetryOptions, "reason"> = {}): Promise<boolean> {
+    return this.#answer({ outcome: "dead", reason: textOf(reason) });
+  }
+}
+
+function textOf(reason: unknown): string | undefined {
+  return reason === undefined ? undefined : String(reason);
+}
+
+export async function* consume(
+  nodes: Nodes,
+  credentials: Credentials,
+  name: string,
+  { max = 1, signal, onConnection }: ConsumeOptions,
+): AsyncGenerator<Job, void, void> {
+  const path = consumerPath(name);
+  let node = nodes.current;
+  const source: JobSource = {
+    pull(wait) {
+      node = nodes.current;
+      const answerMsMax = wait * 1_000 + ANSWER_MS_MAX;
+      const query = { max, wait };
+      return askAt(node, { method: "POST", path: `${path}/pull`, query, answerMsMax, credentials, signal });
+    },
+    ack: (acks, extension) =>
+      ask(nodes, {
+        method: "POST",
+        path: `${path}/ack`,
+        headers: { "content-type": "application/json" },
+        body: new TextEncoder().encode(JSON.stringify(acks)),
+        credentials,
+        ...extension,
+      }),
+    onOpen: () => onConnection?.({ state: "open", node: node.origin }),
+    onLost(attempt, failure) {
+      if (failure.code === "not_found") {
+        const advice = `the node at ${node.origin} has no consumers: upgrade it, or check the address`;
+        throw new JangadaError(failure.code, advice, { status: failure.status });
+      }
+      if (!isRetryable(failure)) throw failure;
+      nodes.leave(node);
+      const retryInMs = (failure.retryAfterMs ?? 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
+      onConnection?.({ state: "lost", code: failure.code, reason: failure.message, retryInMs });
+      return retryInMs;
+    },
+  };
+  for await (const held of pulling(source, signal)) yield new Job(held);
+}

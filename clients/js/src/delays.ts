@@ -1,0 +1,81 @@
+/** Delayed publishes: their options and answer, and the checks against a node that does not know delays. */
+import type { Query } from "./address.js";
+import { JangadaError } from "./errors.js";
+import { shaped } from "./shape.js";
+
+export type DelayOptions = (
+  | {
+      /** Seconds, or a time with a unit such as `"10m"`. */
+      readonly delay: number | string;
+      readonly at?: undefined;
+    }
+  | {
+      /** A date, milliseconds since 1970, or RFC 3339 with a zone. A time that has passed means now. */
+      readonly at: Date | number | string;
+      readonly delay?: undefined;
+    }
+) & {
+  /** Replaces the waiting message of this topic and key. By default the node makes a key. */
+  readonly key?: string;
+};
+
+export interface NoDelay {
+  readonly delay?: undefined;
+  readonly at?: undefined;
+}
+
+/** A message that waits. It gets its id and offset when it is due. */
+export interface Delayed {
+  readonly topic: string;
+  /** With the topic, it replaces or cancels the message. */
+  readonly key: string;
+  /** Milliseconds since 1970. */
+  readonly due: number;
+}
+
+export function isDelayed<Options extends DelayOptions | NoDelay>(
+  options: Options,
+): options is Options & DelayOptions {
+  return options.delay !== undefined || options.at !== undefined;
+}
+
+export function delayQuery({ delay, at, key }: DelayOptions): Query {
+  return {
+    // A tiny number would be written with an exponent.
+    delay: typeof delay === "number" ? `${Math.ceil(delay * 1_000)}ms` : delay,
+    at: at instanceof Date ? at.getTime() : typeof at === "number" ? Math.ceil(at) : at,
+    key,
+  };
+}
+
+/** Of a key that no waiting message has. */
+const UNUSED_KEY_BYTES = 16;
+
+/**
+ * An older node ignores `?delay=` and publishes at once. So `cancel` is first asked for a key that does not exist: the
+ * answer `delayed_not_found` comes only from a cluster whose nodes all know delays, whichever of them a proxy picks next.
+ * Throws `delay_unsupported`, or the failure of `cancel`.
+ */
+export async function checkDelays(cancel: (key: string) => Promise<unknown>): Promise<void> {
+  const key = crypto.getRandomValues(new Uint8Array(UNUSED_KEY_BYTES)).join("-");
+  try {
+    await cancel(key);
+  } catch (failure) {
+    if (!(failure instanceof JangadaError)) throw failure;
+    const { code, message, status, retryAfterMs, cause } = failure;
+    if (code === "delayed_not_found") return;
+    // Without `mayBeDone`: whatever became of this request, nothing was published.
+    if (code !== "not_found") throw new JangadaError(code, message, { status, retryAfterMs, cause });
+    const advice = "the node does not know delays, so nothing was published: upgrade all nodes";
+    throw new JangadaError("delay_unsupported", advice, { status });
+  }
+}
+
+/** Throws `delay_ignored` for the answer to an ordinary publish, and `bad_answer`. */
+export function delayedIn(answer: unknown): Delayed {
+  if (typeof answer === "object" && answer !== null && ("id" in answer || "firstId" in answer)) {
+    const advice = "the message was published at once: an older node took it, or a proxy dropped the query";
+    throw new JangadaError("delay_ignored", advice, { mayBeDone: true });
+  }
+  return shaped<Delayed>(answer, { topic: "string", key: "string", due: "number" });
+}

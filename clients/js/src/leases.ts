@@ -1,0 +1,179 @@
+/** The jobs that a worker holds: extends their leases until they are answered, and sends the answers in batches. */
+import { JangadaError } from "./errors.js";
+import type { MessageRecord } from "./message.js";
+import { shaped } from "./shape.js";
+
+type Outcome = "done" | "retry" | "dead";
+
+export interface Answer {
+  readonly outcome: Outcome;
+  readonly afterSeconds?: number | undefined;
+  readonly reason?: string | undefined;
+}
+
+/** For a job that was not worked on. */
+export const GIVE_BACK: Answer = {
+  outcome: "retry",
+  afterSeconds: 0,
+  reason: "the worker stopped before it did the job",
+};
+
+/** The body of `POST /consumers/NAME/ack`. */
+export type Acks = Partial<Record<Outcome | "extend", unknown[]>>;
+
+/** Resolves with the node's answer. With `extension`, it should give up when the signal is aborted. */
+export type SendAcks = (acks: Acks, extension?: Extension) => Promise<unknown>;
+
+export interface Extension {
+  readonly signal: AbortSignal;
+  /** A silent node must be left while there is still time to ask another. */
+  readonly answerMsMax: number;
+}
+
+/** One attempt at one message. */
+export interface Lease {
+  readonly record: MessageRecord;
+  readonly receipt: string;
+  readonly attempt: number;
+  /** Aborted when an extension finds the receipt stale. */
+  readonly lost: AbortController;
+  /** The result of its first answer. */
+  counted?: Promise<boolean>;
+}
+
+interface Batch {
+  readonly acks: Acks;
+  /** The stale receipts. */
+  readonly stale: Promise<ReadonlySet<unknown>>;
+  size: number;
+}
+
+/** Far below a node's limits for one request, also with the longest reasons. */
+const BATCH_ANSWERS_MAX = 250;
+/** A node keeps no more of a reason. */
+const REASON_LENGTH_MAX = 500;
+/** Two extensions may fail before a lease ends. */
+const EXTENSIONS_PER_LEASE = 3;
+/** Also a long lease is extended this often, so that the worker soon learns of a seek or a removal. */
+const EXTEND_MS_MAX = 10_000;
+const ANSWER_MS_MIN = 1_000;
+
+export class Leases {
+  readonly #send: SendAcks;
+  readonly #held = new Set<Lease>();
+  /** Ends the extension under way when nothing is held any more. */
+  #holding = new AbortController();
+  #everyMs = EXTEND_MS_MAX;
+  #extendAtMs = 0;
+  #timer: ReturnType<typeof setTimeout> | undefined;
+  #extending: Promise<void> | undefined;
+  /** Collects answers while the batch before it is under way. */
+  #filling: Batch | undefined;
+  #sent: Promise<unknown> = Promise.resolve();
+
+  constructor(send: SendAcks) {
+    this.#send = send;
+  }
+
+  /** Takes the leases of one pull. Those of the pull before must have been answered or dropped. */
+  hold(leases: readonly Lease[], ackWaitSeconds: number): void {
+    for (const lease of leases) this.#held.add(lease);
+    this.#holding = new AbortController();
+    this.#everyMs = Math.min(EXTEND_MS_MAX, (ackWaitSeconds * 1_000) / EXTENSIONS_PER_LEASE);
+    this.#extendAtMs = performance.now() + this.#everyMs;
+    this.#plan();
+  }
+
+  has(lease: Lease): boolean {
+    return this.#held.has(lease);
+  }
+
+  /** The lease is not extended any more. */
+  drop(lease: Lease): void {
+    if (!this.#held.delete(lease) || this.#held.size > 0) return;
+    clearTimeout(this.#timer);
+    this.#holding.abort();
+  }
+
+  /** Work that never yields to the event loop keeps the timer from firing, so the loop calls this between jobs. */
+  async extendIfDue(): Promise<void> {
+    if (performance.now() >= this.#extendAtMs) await this.#extend();
+  }
+
+  /** Resolves with false for a stale receipt. Only a lease's first answer is sent. */
+  answer(lease: Lease, answer: Answer): Promise<boolean> {
+    if (lease.counted === undefined) {
+      this.drop(lease);
+      lease.counted = this.#queue(lease.receipt, answer).then((stale) => !stale.has(lease.receipt));
+      // A worker need not await its answers. If one fails, the job comes again.
+      lease.counted.catch(() => undefined);
+    }
+    return lease.counted;
+  }
+
+  /** Gives back what is still held, and resolves when all answers have arrived or failed. */
+  async end(): Promise<void> {
+    for (const lease of this.#held) void this.answer(lease, GIVE_BACK);
+    await this.#sent;
+  }
+
+  #queue(receipt: string, { outcome, afterSeconds, reason }: Answer): Batch["stale"] {
+    if (this.#filling === undefined || this.#filling.size === BATCH_ANSWERS_MAX) {
+      const acks: Acks = {};
+      const stale = this.#sent.then(async () => {
+        if (this.#filling?.acks === acks) this.#filling = undefined;
+        return staleIn(await this.#send(acks));
+      });
+      this.#sent = stale.catch(() => undefined);
+      this.#filling = { acks, stale, size: 0 };
+    }
+    const batch = this.#filling;
+    const isBare = afterSeconds === undefined && reason === undefined;
+    const entries = batch.acks[outcome] ?? [];
+    entries.push(isBare ? receipt : { receipt, afterSeconds, reason: reason?.slice(0, REASON_LENGTH_MAX) });
+    batch.acks[outcome] = entries;
+    batch.size += 1;
+    return batch.stale;
+  }
+
+  #plan(): void {
+    clearTimeout(this.#timer);
+    if (this.#held.size === 0) return;
+    this.#timer = setTimeout(() => void this.#extend(), this.#extendAtMs - performance.now());
+  }
+
+  #extend(): Promise<void> {
+    this.#extending ??= this.#extendHeld().finally(() => {
+      this.#extending = undefined;
+      this.#plan();
+    });
+    return this.#extending;
+  }
+
+  async #extendHeld(): Promise<void> {
+    const leases = [...this.#held];
+    if (leases.length === 0) return;
+    this.#extendAtMs = performance.now() + this.#everyMs;
+    const extension = { signal: this.#holding.signal, answerMsMax: Math.max(ANSWER_MS_MIN, this.#everyMs) };
+    const extend = leases.map(({ receipt }) => receipt);
+    const stale = await this.#send({ extend }, extension)
+      .then(staleIn)
+      // After any other failure the leases may still hold, and the next extension tries again.
+      .catch((failure: unknown) => new Set<unknown>(isGone(failure) ? extend : []));
+    for (const lease of leases) {
+      if (!stale.has(lease.receipt) || !this.#held.has(lease)) continue;
+      this.drop(lease);
+      lease.lost.abort(
+        new JangadaError("lease_lost", "the job's lease has ended: another worker may get it"),
+      );
+    }
+  }
+}
+
+function isGone(failure: unknown): boolean {
+  return failure instanceof JangadaError && failure.code === "consumer_not_found";
+}
+
+function staleIn(answer: unknown): ReadonlySet<unknown> {
+  return new Set(shaped<{ readonly stale: readonly unknown[] }>(answer, { stale: "object" }).stale);
+}

@@ -1,0 +1,111 @@
+/** A worker's loop: pulls a consumer's jobs across lost connections, and holds their leases while it has them. */
+import { JangadaError } from "./errors.js";
+import { type Answer, type Lease, Leases, type SendAcks } from "./leases.js";
+import { checkedRecord } from "./message.js";
+import { pause } from "./retry.js";
+import { shaped } from "./shape.js";
+
+/** Where `pulling` gets its jobs. The command line has a source of its own, with its logins and TLS. */
+export interface JobSource {
+  /** One request, which the node may hold for `waitSeconds`. Resolves with the answer's JSON. */
+  pull(waitSeconds: number): Promise<unknown>;
+  readonly ack: SendAcks;
+  onOpen(): void;
+  /** Returns the wait before the next pull in milliseconds, or throws to give up. `attempt` counts failures in a row. */
+  onLost(attempt: number, failure: JangadaError): number;
+}
+
+/** A job in the hands of the loop's body. */
+export interface HeldJob extends Pick<Lease, "record" | "attempt"> {
+  readonly lost: AbortSignal;
+  /** Resolves with false for a stale receipt. */
+  answer(answer: Answer): Promise<boolean>;
+}
+
+/** Below the 30 s after which many proxies end a silent request. */
+const WAIT_SECONDS = 25;
+/** A node that stops, or a proxy, may end each wait at once. */
+const EMPTY_PULL_MS_MIN = 250;
+const LEFT: Answer = { outcome: "retry", reason: "the worker left its loop without an answer" };
+
+/** `consumers/NAME` followed by `rest`. Throws `invalid_request` for a name that a URL would drop. */
+export function consumerPath(name: string, rest = ""): string {
+  if (/^\.{0,2}$/.test(name))
+    throw new JangadaError("invalid_request", "a consumer's name begins with a letter or a digit");
+  return `consumers/${encodeURIComponent(name)}${rest}`;
+}
+
+/**
+ * Ends when `signal` is aborted or the caller leaves, after all answers were sent. A job is extended until it is
+ * answered or the next one is asked for.
+ */
+export async function* pulling(source: JobSource, signal?: AbortSignal): AsyncGenerator<HeldJob, void, void> {
+  const leases = new Leases(source.ack);
+  let inHand: Lease | undefined;
+  try {
+    for await (const { pulled, ackWaitSeconds } of pulls(source, signal)) {
+      leases.hold(pulled, ackWaitSeconds);
+      for (const lease of pulled) {
+        await leases.extendIfDue();
+        if (signal?.aborted === true) return;
+        if (!leases.has(lease)) continue;
+        inHand = lease;
+        const { record, attempt, lost } = lease;
+        yield { record, attempt, lost: lost.signal, answer: (answer) => leases.answer(lease, answer) };
+        inHand = undefined;
+        leases.drop(lease);
+      }
+    }
+  } finally {
+    if (inHand !== undefined) void leases.answer(inHand, LEFT);
+    await leases.end();
+  }
+}
+
+interface Pull {
+  readonly pulled: readonly Lease[];
+  readonly ackWaitSeconds: number;
+}
+
+async function* pulls(source: JobSource, signal: AbortSignal | undefined): AsyncGenerator<Pull, void, void> {
+  const isOver = (): boolean => signal?.aborted === true;
+  let isOpen = false;
+  let failures = 0;
+  while (!isOver()) {
+    const startMs = performance.now();
+    const wasOpen = isOpen;
+    let pull: Pull;
+    try {
+      // The first pull at a node does not wait, so that the caller learns at once that the node serves it.
+      pull = pullIn(await source.pull(wasOpen ? WAIT_SECONDS : 0));
+    } catch (failure) {
+      if (isOver()) return;
+      if (!(failure instanceof JangadaError)) throw failure;
+      isOpen = false;
+      failures += 1;
+      await pause(source.onLost(failures, failure), signal);
+      continue;
+    }
+    isOpen = true;
+    failures = 0;
+    if (!wasOpen) source.onOpen();
+    if (pull.pulled.length > 0) yield pull;
+    else if (wasOpen) await pause(Math.max(0, startMs + EMPTY_PULL_MS_MIN - performance.now()), signal);
+  }
+}
+
+/** Throws `bad_answer`. */
+function pullIn(answer: unknown): Pull {
+  const { messages, ackWaitSeconds } = shaped<{ messages: readonly unknown[]; ackWaitSeconds: number }>(
+    answer,
+    { messages: "object", ackWaitSeconds: "number" },
+  );
+  const pulled = messages.map((message): Lease => {
+    const { receipt, attempt, ...record } = shaped<Pick<Lease, "receipt" | "attempt">>(message, {
+      receipt: "string",
+      attempt: "number",
+    });
+    return { record: checkedRecord(record), receipt, attempt, lost: new AbortController() };
+  });
+  return { pulled, ackWaitSeconds };
+}

@@ -1,0 +1,190 @@
+/** `jangada consumer`: manages the named cursors that workers pull from, or that the cluster pushes. */
+import { consumerPath } from "../../../clients/js/src/pulling.js";
+import type { Advice } from "../../config/flags.js";
+import { oneOf, text } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
+import { textOf } from "../../runtime/http-request.js";
+import { jsonOption, report } from "../access/api.js";
+import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import { note, print } from "../base/output.js";
+import { askedVerb, type Verb, type Verbs } from "../base/verbs.js";
+import { described, rowsOf } from "../remote/answers.js";
+import {
+  address,
+  type Fields,
+  fieldsOf,
+  jsonOf,
+  open,
+  request,
+  SILENCE_MS_MAX,
+  withRetryAfter,
+} from "../remote/http.js";
+import { logIn, nodeOptions } from "../remote/log-in.js";
+import { explained, withJson } from "./api.js";
+import { bodyOf, settings, time } from "./settings.js";
+
+const options = {
+  from: {
+    kind: text("earliest|latest|ID"),
+    help: "add: begin with all that is kept, now, or after this event id (latest)",
+  },
+  ...settings,
+  unset: { kind: oneOf(["to", "as"]), help: "set: remove the address, so that workers pull, or the user" },
+  grace: { kind: time(), help: "rotate: the old secret signs too for so long (1d); 0 ends it now" },
+  json: jsonOption,
+  ...nodeOptions,
+};
+
+type ConsumerOptions = Given<typeof options>;
+type Run = Verb<ConsumerOptions>["run"];
+
+const ADVICE: Advice = [
+  [["t", "topic", "filter", "filters"], "the filters are arguments: jangada consumer add jobs 'jobs/#'"],
+  [["webhook", "endpoint", "push"], "did you mean --to?"],
+  [["max-deliver", "retries"], "did you mean --max-attempts?"],
+  [["exec"], "a worker is started with jangada sub --consumer NAME --exec COMMAND"],
+];
+
+const verbs: Verbs<ConsumerOptions> = {
+  command: "consumer",
+  words: new Map([
+    ["add", { takes: ["CONSUMER", "FILTER..."], run: add }],
+    ["set", { takes: ["CONSUMER", "[FILTER...]"], run: set }],
+    ["ls", { takes: [], run: list }],
+    ["show", { takes: ["CONSUMER"], run: show }],
+    ["pause", { takes: ["CONSUMER"], run: pausing(true) }],
+    ["resume", { takes: ["CONSUMER"], run: pausing(false) }],
+    ["seek", { takes: ["CONSUMER", "earliest|latest|ID"], run: seek }],
+    ["redrive", { takes: ["CONSUMER"], run: redrive }],
+    ["rotate", { takes: ["CONSUMER"], run: rotate }],
+    ["rm", { takes: ["CONSUMER"], run: remove }],
+  ]),
+  onlyWith: {
+    ...Object.fromEntries(Object.keys(settings).map((flag) => [flag, ["add", "set"]])),
+    from: ["add"],
+    unset: ["set"],
+    grace: ["rotate"],
+  },
+};
+
+const USAGE = `consumer add CONSUMER FILTER... [flags]     a new one; one that exists gets these settings and keeps its place
+consumer set CONSUMER [FILTER...] [flags]   change the given settings and keep the others
+consumer ls
+consumer show CONSUMER
+consumer pause|resume CONSUMER              while it is paused, its messages wait
+consumer seek CONSUMER earliest|latest|ID   repeat messages, or skip them
+consumer redrive CONSUMER                   offer its dead letters again
+consumer rotate CONSUMER [--grace TIME]     make a new secret for its pushes
+consumer rm CONSUMER
+
+A worker is jangada sub --consumer CONSUMER --exec COMMAND. The secret that signs pushes is printed once, when it is made.`;
+
+export const consumer: CliCommand = {
+  name: "consumer",
+  usage: "consumer add|ls|show|rm|... [CONSUMER]",
+  summary: "share messages between workers, or push them to an address",
+  options,
+  verbs,
+  details: () => `${USAGE}\n\n${optionsHelp(options)}`,
+  async run(argv) {
+    const { options: given, positionals } = readArguments(argv, options, ADVICE);
+    const { verb, args } = askedVerb(verbs, positionals, given);
+    const base = await logIn(given);
+    await verb.run(base, args, given).catch((failure: unknown) => {
+      throw explained(failure, base, "consumers");
+    });
+    return 0;
+  },
+};
+
+async function send(base: URL, method: string, path: string, body: object): Promise<Fields> {
+  return fieldsOf(jsonOf(await request(address(base, path), withJson(method, body))));
+}
+
+/** A new secret stands alone on standard output, so that a script can keep it. */
+async function reportChange(given: ConsumerOptions, answer: Fields, line: string): Promise<void> {
+  const { secret } = answer;
+  if (typeof secret === "string" && given.json !== true)
+    note(`${line}. Give this secret to the receiver; it is not shown again`);
+  await report(given, answer, [typeof secret === "string" ? secret : line]);
+}
+
+async function add(
+  base: URL,
+  [name = "", ...filters]: readonly string[],
+  given: ConsumerOptions,
+): Promise<void> {
+  const parts = withJson("PUT", { filters, from: given.from, ...bodyOf(given) });
+  const url = address(base, consumerPath(name));
+  const { head, body } = await withRetryAfter(() => open(url, parts, SILENCE_MS_MAX));
+  const answer = fieldsOf(jsonOf(await textOf(body)));
+  const isNew = head.statusCode === 201;
+  if (!isNew && given.from !== undefined)
+    note(`${name} exists and keeps its place, whatever --from says; jangada consumer seek moves it`);
+  await reportChange(given, answer, isNew ? `added ${name}` : `replaced the settings of ${name}`);
+}
+
+async function set(
+  base: URL,
+  [name = "", ...filters]: readonly string[],
+  given: ConsumerOptions,
+): Promise<void> {
+  const { unset } = given;
+  if (unset !== undefined && given[unset] !== undefined)
+    throw new ConfigError(`flag --unset: not together with --${unset}`);
+  const change = {
+    ...bodyOf(given),
+    ...(filters.length > 0 && { filters }),
+    ...(unset && { [unset]: null }),
+  };
+  if (Object.values(change).every((value) => value === undefined))
+    throw new ConfigError("consumer set needs filters or a flag to change, such as --max-attempts 10");
+  await reportChange(given, await send(base, "PATCH", consumerPath(name), change), `changed ${name}`);
+}
+
+async function list(base: URL, _args: readonly string[], given: ConsumerOptions): Promise<void> {
+  for await (const row of rowsOf(base, "consumers")) {
+    const { name, state, filters, to, lag, open: opened, dead } = row;
+    const counts = [`lag ${lag}`, `open ${opened}`, `dead ${dead}`];
+    const way = typeof to === "string" ? `pushed to ${to}` : "pulled";
+    await report(given, row, [[String(name), String(state), ...counts, [filters].flat().join(" "), way]]);
+  }
+}
+
+async function show(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
+  const answer = fieldsOf(jsonOf(await request(address(base, consumerPath(name)))));
+  await print(given.json === true ? `${JSON.stringify(answer)}\n` : described(answer, ""));
+}
+
+function pausing(paused: boolean): Run {
+  return async (base, [name = ""], given) => {
+    const answer = await send(base, "PATCH", consumerPath(name), { paused });
+    await report(given, answer, [`${paused ? "paused" : "resumed"} ${name}`]);
+  };
+}
+
+async function seek(
+  base: URL,
+  [name = "", place = ""]: readonly string[],
+  given: ConsumerOptions,
+): Promise<void> {
+  const answer = await send(base, "PATCH", consumerPath(name), { seek: place });
+  await report(given, answer, [`moved ${name} to ${place}`]);
+}
+
+async function redrive(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
+  const answer = await send(base, "POST", consumerPath(name, "/redrive"), {});
+  const { redriven } = answer;
+  const letters = redriven === 1 ? "1 dead letter" : `${redriven} dead letters`;
+  await report(given, answer, [`offered ${letters} again`]);
+}
+
+async function rotate(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
+  const answer = await send(base, "POST", consumerPath(name, "/rotate"), { graceSeconds: given.grace });
+  await reportChange(given, answer, `rotated the secret of ${name}`);
+}
+
+async function remove(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
+  await request(address(base, consumerPath(name)), { method: "DELETE" });
+  await report(given, { name }, [`removed ${name}`]);
+}

@@ -1,0 +1,76 @@
+/** A consumer's jobs with the loop of `@jangada/client`, over the command line's own requests. */
+import type { JangadaError } from "../../../clients/js/src/errors.js";
+import { type Answer, GIVE_BACK } from "../../../clients/js/src/leases.js";
+import { consumerPath, type HeldJob, type JobSource, pulling } from "../../../clients/js/src/pulling.js";
+import { retrying } from "../../../clients/js/src/retry.js";
+import { note, oneLine } from "../base/output.js";
+import { withJson } from "../consumers/api.js";
+import { address, jsonOf, requestOnce, SILENCE_MS_MAX } from "../remote/http.js";
+import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
+
+/** How long an answer is tried again: through the restart of a node, but briefly once the user has asked to stop. */
+const ANSWER_MS_MAX = 60_000;
+const STOPPING_ANSWER_MS_MAX = 3_000;
+
+export interface Work {
+  readonly base: URL;
+  readonly consumer: string;
+  /** The command ends after so many jobs. */
+  readonly count: number;
+}
+
+/** `max` gives the size of the next pull. The loop throws `JangadaError` when the node refuses for good. */
+export function jobsOf(
+  { base, consumer }: Work,
+  max: () => number,
+  signal: AbortSignal,
+): AsyncGenerator<HeldJob> {
+  const path = consumerPath(consumer);
+  let hasAnswered = false;
+  const source: JobSource = {
+    async pull(wait) {
+      const url = address(base, `${path}/pull`, { max: max(), wait });
+      return jsonOf(await requestOnce(url, { method: "POST", signal }, wait * 1_000 + SILENCE_MS_MAX));
+    },
+    async ack(acks, extension) {
+      const startMs = performance.now();
+      const parts = { ...withJson("POST", acks), ...(extension && { signal: extension.signal }) };
+      const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
+        const isInTime =
+          performance.now() - startMs < (signal.aborted ? STOPPING_ANSWER_MS_MAX : ANSWER_MS_MAX);
+        return isInTime && isWorthRetrying(failure, true)
+          ? retryWaitMs(attempt, failure.retryAfterMs)
+          : undefined;
+      };
+      const send = (): Promise<string> =>
+        requestOnce(address(base, `${path}/ack`), parts, extension?.answerMsMax);
+      return jsonOf(await retrying(send, { waitMs }, extension?.signal));
+    },
+    onOpen() {
+      hasAnswered = true;
+    },
+    onLost(attempt, failure) {
+      if (!isWorthRetrying(failure, hasAnswered)) throw failure;
+      note(`${oneLine(failure.message)}; trying again`);
+      return retryWaitMs(attempt, failure.retryAfterMs);
+    },
+  };
+  return pulling(source, signal);
+}
+
+/** Sends an answer, and tells the user if it may not have counted. Resolves with whether a node took it. Never rejects. */
+export async function answer(job: HeldJob, given: Answer): Promise<boolean> {
+  try {
+    if (!(await job.answer(given)) && given !== GIVE_BACK)
+      note(`${nameOf(job)}: its lease had ended before the answer, so it may come again`);
+    return true;
+  } catch (failure) {
+    const reason = failure instanceof Error ? failure.message : String(failure);
+    note(`${nameOf(job)}: the answer was not confirmed, so it may come again: ${oneLine(reason)}`);
+    return false;
+  }
+}
+
+export function nameOf({ record, attempt }: HeldJob): string {
+  return oneLine(`message ${record.id} of ${record.topic}, attempt ${attempt}`);
+}
