@@ -16,6 +16,8 @@ import { certs } from "./certs/certs.js";
 import { chat } from "./chat/chat.js";
 import { cluster } from "./cluster.js";
 import { completionOf } from "./completion/completion.js";
+import { consumer } from "./consumers/consumer.js";
+import { delayed } from "./consumers/delayed.js";
 import { doctor } from "./doctor/doctor.js";
 import { pub } from "./pub/pub.js";
 import { serve } from "./serve/serve.js";
@@ -68,6 +70,8 @@ const COMMANDS: readonly CliCommand[] = [
   pub,
   sub,
   topics,
+  consumer,
+  delayed,
   sessions,
   cluster,
   backup,

@@ -18,7 +18,7 @@ const TOO_EARLY: ReadonlySet<string> = new Set([
   "upgrade_pending",
 ]);
 
-/** `code` is the node's own, or `unreachable`, `connection_lost`, `no_answer`, `bad_answer`, `input_failed`, `output_unread`, `output_failed`. */
+/** `code` is the node's own, or `unreachable`, `connection_lost`, `no_answer`, `bad_answer`, `input_failed`, `output_unread`, `output_failed`, `exec_failed`. */
 export class ClientFailure extends JangadaError {
   /** The node asks to wait, or the outcome is unknown: a retry may succeed. */
   readonly retryable: boolean;

@@ -49,6 +49,25 @@ export async function print(bytes: string | Uint8Array): Promise<void> {
   });
 }
 
+/**
+ * As `print`, but waits until the system has taken these very bytes. "unread": the reader has gone, or `signal` was
+ * aborted first.
+ */
+export function printThrough(
+  bytes: string | Uint8Array,
+  signal: AbortSignal,
+): Promise<"written" | "unread" | "failed"> {
+  const safe = typeof bytes === "string" && process.stdout.isTTY ? escaped(bytes) : bytes;
+  return new Promise((resolve) => {
+    const giveUp = (): void => resolve("unread");
+    signal.addEventListener("abort", giveUp);
+    process.stdout.write(safe, (error?: NodeJS.ErrnoException | null) => {
+      signal.removeEventListener("abort", giveUp);
+      resolve(error ? (error.code === "EPIPE" ? "unread" : "failed") : "written");
+    });
+  });
+}
+
 /** Text from elsewhere, fit for one line of a terminal: control characters are gone. */
 export function oneLine(text: string): string {
   return text.replace(/\p{Cc}+/gu, " ");

@@ -4,7 +4,7 @@ import { ConfigError } from "../../errors.js";
 
 /** A subcommand. `Base` is its target: a node's address, or a folder. */
 export interface Verb<Given, Base = URL> {
-  /** Names of the arguments; a name in brackets may be left out. */
+  /** Names of the arguments; a name in brackets may be left out, and one with `...` repeated. */
   readonly takes: readonly string[];
   run(base: Base, args: readonly string[], given: Given): Promise<void>;
 }
@@ -41,7 +41,7 @@ export function askedVerb<Given extends object, Base>(
 
 /** Throws `ConfigError`. */
 export function checkCount(command: string, takes: readonly string[], args: readonly string[]): void {
-  const surplus = args[takes.length];
+  const surplus = takes.at(-1)?.includes("...") ? undefined : args[takes.length];
   if (surplus !== undefined) throw new ConfigError(`${command}: too many arguments: ${surplus}`);
   const missing = takes[args.length];
   if (missing !== undefined && !missing.startsWith("[")) {

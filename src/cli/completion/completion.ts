@@ -123,6 +123,7 @@ const TOPICS: Listing = {
   takes: ["consistency", "limit", "prefix"],
 };
 const USERS: Listing = { path: "access/users", rows: "users", field: "name", takes: ["limit", "prefix"] };
+const CONSUMERS: Listing = { path: "consumers", rows: "consumers", field: "name", takes: ["limit"] };
 /** By the name of the argument, as usage has it. */
 const LISTINGS: Readonly<Record<string, Listing>> = {
   TOPIC: TOPICS,
@@ -130,6 +131,7 @@ const LISTINGS: Readonly<Record<string, Listing>> = {
   NAME: TOPICS,
   "CLIENT-ID": { path: "sessions", rows: "sessions", field: "clientId", takes: ["consistency", "limit"] },
   ID: { path: "cluster", rows: "members", field: "id", takes: ["consistency"] },
+  CONSUMER: CONSUMERS,
   USER: USERS,
   WHO: USERS,
   GROUP: {
@@ -172,6 +174,9 @@ async function within(
   const takesFlags = !args.includes("--");
   const inline = /^--[\w-]+=/.exec(last)?.[0] ?? "";
   const placeholder = flags.get(/^--([\w-]+)$/.exec(inline.slice(0, -1) || (args.at(-1) ?? ""))?.[1] ?? "");
+  const given = Object.fromEntries(Object.entries(values).filter(([, value]) => typeof value === "string"));
+  if (takesFlags && placeholder === "CONSUMER")
+    return (await namesAt(given, CONSUMERS, "").catch(() => [])).map((word) => inline + word);
   if (takesFlags && placeholder) {
     return FILE_PLACEHOLDERS.includes(placeholder)
       ? "files"
@@ -186,14 +191,13 @@ async function within(
     verbs === undefined
       ? takes
       : [[...verbs.words.keys()].join("|"), ...(verbs.words.get(verb ?? "")?.takes ?? [])];
-  const argument = (wanted[positionals.length] ?? wanted.find((one) => one.endsWith("...")) ?? "").replace(
+  const argument = (wanted[positionals.length] ?? wanted.find((one) => one.includes("...")) ?? "").replace(
     /[[\].]/g,
     "",
   );
   if (FILE_PLACEHOLDERS.includes(argument)) return "files";
   const listing = LISTINGS[argument === "WHO" && last.startsWith("@") ? "GROUP" : argument];
   if (listing === undefined) return choicesOf(argument);
-  const given = Object.fromEntries(Object.entries(values).filter(([, value]) => typeof value === "string"));
   // An error message would land in the line that the user is typing.
   const names = await namesAt(given, listing, last).catch(() => []);
   // Any client can name a topic "--url=...": before `--` the command would take it for a flag.

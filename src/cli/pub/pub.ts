@@ -1,5 +1,6 @@
 /** `jangada pub`: publishes over HTTP, with an Idempotency-Key so that it may try again without publishing twice. */
 
+import { checkDelays, delayedIn } from "../../../clients/js/src/delays.js";
 import type { Advice } from "../../config/flags.js";
 import { count, path, printable, seconds, toggle } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
@@ -8,7 +9,10 @@ import { systemRandom } from "../../runtime/random.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { inputOf, readAll } from "../base/input.js";
-import { deferOutputErrors, print } from "../base/output.js";
+import { deferOutputErrors, oneLine, print } from "../base/output.js";
+import { explained } from "../consumers/api.js";
+import { cancelDelayed } from "../consumers/delayed.js";
+import { timeText } from "../remote/answers.js";
 import { address, topicPath } from "../remote/http.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { type LineKind, PAYLOADS, publishLines, RECORDS, resumeAdvice } from "./pub-lines.js";
@@ -30,9 +34,15 @@ const options = {
     kind: count(0, Number.MAX_SAFE_INTEGER),
     help: "with --ndjson or --records: leave out the first N lines",
   },
+  delay: { kind: printable("TIME"), help: "publish it after so long, such as 90s or 10m" },
+  at: { kind: printable("TIME"), help: "publish it at this time, such as 2030-01-31T18:00:00Z" },
   key: {
     kind: printable("KEY"),
-    help: "Idempotency-Key: the same one again publishes nothing new (a fresh one)",
+    help: "with --delay or --at: replace the waiting message of this key; else the same as --idempotency-key",
+  },
+  "idempotency-key": {
+    kind: printable("KEY"),
+    help: "the same one again publishes nothing new (a fresh one)",
   },
   json: { kind: toggle(), help: "print the node's whole answer" },
   ...nodeOptions,
@@ -61,6 +71,7 @@ export const pub: CliCommand = {
   takes: ["TOPIC"],
   details: () =>
     `Without MESSAGE, or with -, the payload is standard input or the file, byte for byte. Prints the event id once it is committed.\n` +
+    `With --delay or --at it prints the key and the due time; jangada delayed lists and cancels such messages.\n` +
     `A message that begins with - goes after --. With --ndjson or --records it waits for a node that restarts, once that node has answered.\n\n${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options, ADVICE);
@@ -77,13 +88,21 @@ export const pub: CliCommand = {
       );
     if (lines !== null && message !== undefined && message !== "-")
       throw new ConfigError(`flag --${lines.flag}: reads standard input or --file, so there is no MESSAGE`);
+    const givenKey = idempotencyKeyOf(given, lines);
     const base = await logIn(given);
     const publisher = new Publisher((part) => targetOf(base, topicPath(topic, part), given));
-    const key = given.key ?? systemRandom.tag(KEY_LENGTH);
+    const key = givenKey ?? systemRandom.tag(KEY_LENGTH);
     deferOutputErrors();
     if (lines !== null)
-      await publishLines(publisher, lines, { ...given, key, isAgain: given.key !== undefined });
-    else await publishOne(publisher, await payloadOf(message, given.file), key, given);
+      await publishLines(publisher, lines, { ...given, key, isAgain: givenKey !== undefined });
+    else if (isDelayed(given)) {
+      const payload = await payloadOf(message, given.file);
+      await checkDelays((unused) => cancelDelayed(base, topic, unused))
+        .then(() => publishOne(publisher, payload, key, given))
+        .catch((failure: unknown) => {
+          throw explained(failure, base, "delays");
+        });
+    } else await publishOne(publisher, await payloadOf(message, given.file), key, given);
     return 0;
   },
 };
@@ -97,11 +116,34 @@ function linesOf(given: PubOptions): LineKind | null {
   return kind;
 }
 
+function isDelayed({ delay, at }: PubOptions): boolean {
+  return delay !== undefined || at !== undefined;
+}
+
+/** The key of a delay is not one: the same command again must renew the delay. Throws `ConfigError`. */
+function idempotencyKeyOf(given: PubOptions, lines: LineKind | null): string | undefined {
+  const { key, "idempotency-key": idempotencyKey } = given;
+  if (!isDelayed(given)) {
+    if (key !== undefined && idempotencyKey !== undefined)
+      throw new ConfigError(
+        "flag --key: without --delay or --at it is the same as --idempotency-key; give one",
+      );
+    return idempotencyKey ?? key;
+  }
+  if (given.delay !== undefined && given.at !== undefined)
+    throw new ConfigError("flag --at: not together with --delay");
+  // The lines go in several requests, and each would replace the one before it.
+  if (lines !== null)
+    throw new ConfigError(`flag --${lines.flag}: not with --delay or --at, which take one message`);
+  return idempotencyKey;
+}
+
 function targetOf(base: URL, route: string, given: PubOptions): URL {
   return address(base, route, {
     retain: given.retain === true ? "true" : undefined,
     expires: given.expires,
     qos: given.qos,
+    ...(isDelayed(given) && { delay: given.delay, at: given.at, key: given.key }),
   });
 }
 
@@ -123,7 +165,13 @@ async function publishOne(
   const headers: Post["headers"] = type === undefined ? {} : { "content-type": type };
   const answer = await publisher.post({ body: payload, headers }, key).catch((failure: unknown) => {
     if (!(failure instanceof ClientFailure && failure.mayBeDone)) throw failure;
-    throw new ClientFailure(failure.code, `${failure.message}; ${resumeAdvice(0, key)}`);
+    const advice = isDelayed(given)
+      ? `the same command with --idempotency-key ${key} publishes nothing twice`
+      : resumeAdvice(0, key);
+    throw new ClientFailure(failure.code, `${failure.message}; ${advice}`);
   });
-  await print(`${given.json === true ? JSON.stringify(answer) : field(answer, "id")}\n`);
+  const waiting = isDelayed(given) ? delayedIn(answer) : undefined;
+  if (given.json === true) await print(`${JSON.stringify(answer)}\n`);
+  else
+    await print(`${waiting ? `${oneLine(waiting.key)}\t${timeText(waiting.due)}` : field(answer, "id")}\n`);
 }

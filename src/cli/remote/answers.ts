@@ -6,7 +6,7 @@ import { oneLine } from "../base/output.js";
 import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";
 
 /** Fields that are times, in milliseconds since 1970. */
-const TIMES: ReadonlySet<string> = new Set(["createdAt", "since", "endsAt"]);
+const TIMES: ReadonlySet<string> = new Set(["createdAt", "since", "endsAt", "at"]);
 
 /** The rows of the list `name` at the path of that name, page after page. Throws `ClientFailure`. */
 export async function* rowsOf(

@@ -74,6 +74,11 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ["GET /sessions lists them", "jangada sessions ls lists them"],
   ["DELETE /sessions/:id", "end them with jangada sessions rm"],
   ["GET /cluster lists them", "jangada cluster status lists them"],
+  ["GET /delayed lists them", "jangada delayed ls lists them"],
+  ["with DELETE /delayed", "with jangada delayed rm"],
+  ["?delay=", "--delay"],
+  ["?at=", "--at"],
+  ["?key=", "--key"],
   // The command adds a remedy of its own.
   [": send a name and password (curl -u NAME) or a bearer token, or log in on the dashboard", ""],
   [": an administrator can grant it", ""],
