@@ -18,6 +18,10 @@ await launch("campaign", {
   ),
   sessions: here("sessions", "kept sessions, QoS 2 and wills while nodes die"),
   delays: here("delays", "100,000 delayed messages while leaders die and all nodes restart"),
+  webhooks: here(
+    "webhooks",
+    "pushes to a receiver that is down for a minute, while the pushing node is killed",
+  ),
   jobs: here("jobs", "workers that pull from a consumer while they and the leader are killed"),
   crowd: here("crowd", "thousands of clients that arrive and return at once"),
   memory: here("memory", "nodes whose memory fills"),

@@ -1,0 +1,71 @@
+/** What needs a process of its own: a node that trusts a private CA, and the receiver of docs/webhooks.md. */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { createServer } from "node:https";
+import { join } from "node:path";
+import type { TLSSocket } from "node:tls";
+import { expect, it, onTestFinished } from "vitest";
+import { startServer } from "../../../load/lib/server.js";
+import { accepts, freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { makeDestination } from "../../../src/edges/webhook/destination.js";
+import { receiver } from "../../support/endpoints.js";
+import { readText } from "../../tidy/source.js";
+import { testSender } from "../../unit/webhook/support.js";
+import { ask } from "../http/access/closed-host.js";
+import { certify, root } from "../tls/certificates.js";
+import { eventually } from "../tls/support.js";
+
+it("a node trusts NODE_EXTRA_CA_CERTS, and checks the certificate against the name and its dates", async () => {
+  const folder = temporaryDirectory("webhooks");
+  onTestFinished(() => removeDirectory(folder));
+  writeFileSync(join(folder, "ca.pem"), root.cert);
+  const launcher = ["env", `NODE_EXTRA_CA_CERTS=${join(folder, "ca.pem")}`];
+  const node = await startServer({ dataDir: join(folder, "data"), launcher });
+  onTestFinished(async () => void (await node.child.stop("SIGKILL")));
+  const url = `http://${node.http.host}:${node.http.port}`;
+  const secure = async (wish: Parameters<typeof certify>[1]) => {
+    const pair = await certify("CN=endpoint", { by: root, ...wish });
+    const server = createServer(pair);
+    const names: unknown[] = [];
+    server.on("secureConnection", (socket: TLSSocket) => names.push(socket.servername));
+    return {
+      names,
+      ...(await receiver(undefined, { create: (listener) => server.on("request", listener) })),
+    };
+  };
+  const named = await secure({ names: ["localhost"] });
+  const numbered = await secure({ names: ["127.0.0.1"] });
+  const old = await secure({ names: ["127.0.0.1"], days: [-9, -1] });
+  const down = (cause: string) => ({ state: "down", lastError: { message: expect.stringContaining(cause) } });
+  const cases = [
+    [`localhost:${named.port}`, { done: 2 }],
+    [`127.0.0.1:${numbered.port}`, { done: 2 }],
+    [`localhost:${numbered.port}`, down("is for another name")],
+    [`127.0.0.1:${old.port}`, down("has expired")],
+  ] as const;
+  for (const [at, [host]] of cases.entries())
+    await ask(url, `PUT /consumers/c${at}`, {}, { filters: ["a"], to: `https://${host}` });
+  for (const payload of ["1", "2"]) await ask(url, "POST /topic/messages?topic=a", {}, payload);
+  await eventually(async () => {
+    expect((await ask(url, "GET /consumers")).json.consumers).toMatchObject(cases.map(([, shown]) => shown));
+  });
+  expect([named.names, numbered.calls.length, old.calls]).toEqual([["localhost"], 2, []]);
+});
+
+it("the page's receiver takes what is signed with its secret, and nothing else", async () => {
+  const port = await freePort();
+  const url = `http://127.0.0.1:${port}/hook`;
+  const { destination, secret } = makeDestination({ url, body: "record" }, "");
+  const [, code = ""] = /^```js\n([\s\S]*?)^```/m.exec(readText("docs/webhooks.md")) ?? [];
+  const child = spawn(process.execPath, ["--input-type=module", "-e", code.replace("3000", `${port}`)], {
+    env: { WEBHOOK_SECRET: String(secret) },
+  });
+  onTestFinished(() => void child.kill());
+  const printed = once(child.stdout, "data");
+  await eventually(async () => expect(await accepts(port)).toBe(true));
+  const { send } = testSender();
+  expect(await send(url)).toMatchObject({ kind: "down", reason: expect.stringContaining("401") });
+  expect(await send(url, { destination })).toEqual({ kind: "done" });
+  expect(String(await printed)).toBe("orders/1 olá\n");
+});

@@ -1,0 +1,155 @@
+/** Consumers with an address, on a whole node. */
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { type Call, isSigned, rawEndpoint, receiver, withoutEnd } from "../../support/endpoints.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { until } from "../../support/until.js";
+import { ask } from "../http/access/closed-host.js";
+import { eventually, startTlsNode } from "../tls/support.js";
+
+let node: TestNode;
+beforeAll(async () => {
+  node = await startTestNode();
+});
+afterAll(() => node.close());
+
+const payloadOf = ({ body }: Call): string => JSON.parse(String(body)).payload;
+
+/** A consumer of the topics below its name. */
+async function consumer(name: string, settings: object, url = node.url) {
+  const send = async (line: string, body?: unknown) => (await ask(url, line, {}, body)).json;
+  const path = `/consumers/${name}`;
+  const { secret } = await send(`PUT ${path}`, { filters: [`${name}/#`], ...settings });
+  // It must not call its endpoint's port after the test.
+  onTestFinished(async () => void (await send(`DELETE ${path}`)));
+  return {
+    secret: secret as string,
+    send,
+    publish: (payload: string, topic = "a") => send(`POST /topic/messages?topic=${name}/${topic}`, payload),
+    shows: (state: object) =>
+      eventually(async () => {
+        const shown = await send(`GET ${path}`);
+        expect(shown).toMatchObject(state);
+        return shown;
+      }),
+  };
+}
+
+it("a topic's messages come in order, and one that waits holds up no other topic", async () => {
+  let release = (): unknown => undefined;
+  const { url, calls } = await receiver((call, response) => {
+    if (payloadOf(call) !== "a1") return 200;
+    release = () => response.end();
+    return undefined;
+  });
+  const { secret, publish, shows } = await consumer("order", { to: url });
+  for (const payload of ["a1", "b1", "a2", "b2", "a3", "b3"]) await publish(payload, payload[0]);
+  await shows({ done: 3, open: 1 });
+  expect(calls.map(payloadOf).sort()).toEqual(["a1", "b1", "b2", "b3"]);
+  release();
+  await shows({ done: 6, lag: 0 });
+  const payloads = calls.map(payloadOf).filter((payload) => payload !== "a1");
+  expect(payloads).toEqual(["b1", "b2", "b3", "a2", "a3"]);
+  expect(calls.filter((call) => !isSigned(call, secret))).toEqual([]);
+});
+
+it("an outage spends no attempt, and its reason and the log have no secret", async () => {
+  const own = await startTlsNode();
+  onTestFinished(() => own.close());
+  let status = 503;
+  const { url, calls } = await receiver((_, response) => {
+    response.setHeader("Retry-After", "3600");
+    return status;
+  });
+  const to = `${url.replace("//", "//ann:sesame@")}/sesame?sesame`;
+  const settings = { to, maxAttempts: 1 };
+  const { secret, publish, shows, send } = await consumer("outage", settings, `http://${own.node.http}`);
+  await publish("1");
+  await publish("2");
+  const shown = await shows({ state: "down", lastError: { message: expect.stringContaining("503") } });
+  status = 200;
+  // A change ends the pause.
+  await send("PATCH /consumers/outage", { maxOpen: 2 });
+  await shows({ state: "active", done: 2, dead: 0, retried: 0 });
+  expect(calls.map((call) => `${payloadOf(call)}#${call.headers["jangada-attempt"]}`)).toEqual([
+    "1#1",
+    "1#1",
+    "2#1",
+  ]);
+  const seen = JSON.stringify([shown, await send("GET /consumers"), own.lines]);
+  expect(seen).toContain("endpoint is down");
+  for (const hidden of ["sesame", secret]) expect(seen).not.toContain(hidden);
+});
+
+it("410 pauses the consumer, and the message comes when it is resumed", async () => {
+  const statuses = [410, 200];
+  const { url, calls } = await receiver(() => statuses.shift());
+  const { publish, shows, send } = await consumer("gone", { to: url, maxAttempts: 1 });
+  await publish("1");
+  await shows({ state: "paused", lastError: { message: expect.stringContaining("410") } });
+  await send("PATCH /consumers/gone", { paused: false });
+  await shows({ state: "active", done: 1, dead: 0 });
+  expect(calls.map(payloadOf)).toEqual(["1", "1"]);
+});
+
+it("500 leads to a dead letter, and its id stays through the attempts and a redrive", async () => {
+  const statuses = [500, 500, 200];
+  const { url, calls } = await receiver(() => statuses.shift());
+  const { publish, shows, send } = await consumer("bad", { to: url, maxAttempts: 2, backoffSeconds: [0] });
+  await publish("poison");
+  await shows({ dead: 1, lag: 0 });
+  const { messages } = await send("GET /topic/messages?topic=$dead/bad");
+  expect(messages).toMatchObject([{ payload: "poison" }]);
+  expect(Object.fromEntries(messages[0].userProperties)).toMatchObject({
+    "jangada-attempts": "2",
+    "jangada-reason": "the endpoint answered 500 Internal Server Error",
+  });
+  await send("POST /consumers/bad/redrive");
+  await shows({ done: 1 });
+  expect(calls.map(({ headers }) => headers["jangada-attempt"])).toEqual(["1", "2", "1"]);
+  expect(new Set(calls.map(({ headers, body }) => `${headers["webhook-id"]} ${body}`)).size).toBe(1);
+});
+
+it("both secrets verify during the grace of a rotation, and only the new one without", async () => {
+  const { url, calls } = await receiver();
+  const { secret, publish, send } = await consumer("rotate", { to: url, body: "payload" });
+  const secrets = [secret];
+  for (const [at, body] of [{}, { graceSeconds: 0 }].entries()) {
+    secrets.push((await send("POST /consumers/rotate/rotate", body)).secret);
+    await publish("bare");
+    await until(() => calls.length > at);
+  }
+  expect(calls.map((call) => [String(call.body), ...secrets.map((it) => isSigned(call, it))])).toEqual([
+    ["bare", true, true, false],
+    ["bare", false, false, true],
+  ]);
+});
+
+it("an endpoint that hangs spends the attempts, and one that answers without end is cut off", async () => {
+  const hanging = await rawEndpoint(() => undefined);
+  const endless = await rawEndpoint(withoutEnd("HTTP/1.1 200 OK\r\n\r\n", "a".repeat(4_096)));
+  const first = await consumer("hangs", { to: hanging.url, ackWaitSeconds: 1, maxAttempts: 1 });
+  const second = await consumer("endless", { to: endless.url });
+  await Promise.all([first.publish("1"), second.publish("1")]);
+  await second.shows({ done: 1 });
+  await first.shows({ dead: 1, lastError: { message: expect.stringContaining("no answer within 1 s") } });
+  await until(() => [...hanging.sockets, ...endless.sockets].every(({ destroyed }) => destroyed));
+});
+
+it("--push-networks refuses an address when it is set, and keeps the backlog of one that was set before", async () => {
+  const { url, sockets } = await receiver();
+  const before = await startTestNode();
+  const settings = { filters: ["#"], to: url };
+  expect((await ask(before.url, "PUT /consumers/old", {}, settings)).status).toBe(201);
+  await before.stop();
+  const narrow = await startTestNode({ dataDir: before.dataDir, pushNetworks: ["public"] });
+  onTestFinished(() => narrow.close());
+  const remedy = expect.stringContaining("127.0.0.1 is a loopback address, which --push-networks");
+  const refused = await ask(narrow.url, "PUT /consumers/new", {}, settings);
+  expect([refused.status, refused.json.detail]).toEqual([400, remedy]);
+  await ask(narrow.url, "POST /topic/messages?topic=a", {}, "1");
+  await eventually(async () => {
+    const { json } = await ask(narrow.url, "GET /consumers/old");
+    expect(json).toMatchObject({ state: "down", lag: 1, dead: 0, lastError: { message: remedy } });
+  });
+  expect(sockets).toEqual([]);
+});
