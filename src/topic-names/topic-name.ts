@@ -50,6 +50,23 @@ export function isTopicName(name: string): boolean {
   return isPlausible(name) && !isWildcard(name) && (!name.startsWith("$") || bridgeOf(name) !== null);
 }
 
+/** Whether a topic of this name may exist: one that clients publish to, or that of a consumer's dead letters, which they only read. */
+export function isStoredName(name: string): boolean {
+  return isTopicName(name) || consumerOfDeadTopic(name) !== null;
+}
+
+export const DEAD_PREFIX = "$dead/";
+
+export function isConsumerName(name: string): boolean {
+  return /^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/.test(name);
+}
+
+/** The name of the consumer whose dead letters a topic holds; `null` for any other topic. */
+export function consumerOfDeadTopic(topic: string): string | null {
+  const name = topic.startsWith(DEAD_PREFIX) ? topic.slice(DEAD_PREFIX.length) : "";
+  return isConsumerName(name) ? name : null;
+}
+
 const BRIDGE_STATE = /^\$SYS\/broker\/connection\/([^/]+)\/state$/;
 
 /** The client id in `$SYS/broker/connection/ID/state`, where a bridge of mosquitto says whether it is up; `null` for any other name. */

@@ -1,7 +1,7 @@
 /** What changes elsewhere in the state mean for consumers. */
 
+import { consumerOfDeadTopic } from "../../topic-names/topic-name.js";
 import type { ConsumerState } from "../consumers/consumer-state.js";
-import { consumerOfDeadTopic } from "../consumers/consumer-view.js";
 import type { State } from "../state.js";
 
 const COPIED =

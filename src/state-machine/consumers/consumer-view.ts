@@ -4,7 +4,7 @@ import type { Rights } from "../../access/rights.js";
 import type { AccessRules } from "../../access/rules.js";
 import type { ConsumerSettings, JobSource } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
-import { isTopicFilter } from "../../topic-names/topic-name.js";
+import { DEAD_PREFIX, isConsumerName, isTopicFilter } from "../../topic-names/topic-name.js";
 import type { SessionOwner } from "../effects.js";
 
 /** The order is part of the stored format. A "resting" job waits for its next attempt, a "dying" one for its dead letter to be written. */
@@ -81,16 +81,8 @@ export interface Consumer {
   waitingPulls(nowMs: number): number;
 }
 
-const DEAD = "$dead/";
-const NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$/;
-
 export function deadTopicOf(consumer: string): string {
-  return DEAD + consumer;
-}
-
-/** The name of the consumer whose dead letters a topic holds; `null` for any other topic. */
-export function consumerOfDeadTopic(topic: string): string | null {
-  return topic.startsWith(DEAD) && NAME.test(topic.slice(DEAD.length)) ? topic.slice(DEAD.length) : null;
+  return DEAD_PREFIX + consumer;
 }
 
 /** The rights with which a consumer reads as this user. Groups that only a token or a certificate confers do not count. */
@@ -107,7 +99,7 @@ export function mayPull(access: AccessRules, login: Login, { user, filters }: Co
 
 /** Why a consumer cannot have this name; `null` if it can. */
 export function problemOfName(name: string): string | null {
-  return NAME.test(name)
+  return isConsumerName(name)
     ? null
     : "a consumer's name has 1 to 128 letters, digits, '.', '_' and '-', and begins with a letter or a digit";
 }
@@ -117,7 +109,7 @@ export function problemOfFilter(filter: string): string | null {
   const quoted = JSON.stringify(filter.slice(0, 200));
   if (!isTopicFilter(filter))
     return `${quoted} is not a topic filter: '#' only as the last level, '+' only as a whole level, at most 1024 bytes`;
-  if (filter.startsWith("$") && !filter.startsWith(DEAD))
+  if (filter.startsWith("$") && !filter.startsWith(DEAD_PREFIX))
     return `${quoted} names no stored topics: of the names under '$', a consumer reads only $dead/`;
   return null;
 }

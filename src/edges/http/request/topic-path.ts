@@ -6,7 +6,12 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { ERROR_CODES, JangadaError } from "../../../errors.js";
-import { isTopicFilter, isTopicName } from "../../../topic-names/topic-name.js";
+import {
+  consumerOfDeadTopic,
+  isStoredName,
+  isTopicFilter,
+  isTopicName,
+} from "../../../topic-names/topic-name.js";
 import { type Fields, Query, type ValuesOf } from "./query.js";
 
 export const TOPICS_PREFIX = "/topics/";
@@ -14,6 +19,8 @@ export const TOPICS_PREFIX = "/topics/";
 const BELOW_TOPIC: ReadonlySet<string | undefined> = new Set(["messages", "records", "retained", "stream"]);
 /** Only short paths of printable ASCII are echoed in an error. */
 const REPEATABLE = /^[\x21-\x7e]{1,200}$/;
+const ONLY_DEAD_LETTERS =
+  "only the cluster writes to a topic under $dead/: a worker gives a message up by acknowledging it as `dead`";
 const EXAMPLE = { inPath: "/topics/room%2F1/messages", inQuery: "/topic/messages?topic=room/1" };
 
 /** The path of a request target, still escaped; proxies may put scheme and host before it (RFC 9112, 3.2.2). */
@@ -80,7 +87,7 @@ export function paramsOf<Declared extends Fields>(
 export const topicParams = {
   topic: z
     .string()
-    .refine(isTopicName, { message: ERROR_CODES.invalid_topic, params: { code: "invalid_topic" } })
+    .refine(isStoredName, { message: ERROR_CODES.invalid_topic, params: { code: "invalid_topic" } })
     .describe(
       "An MQTT topic name, percent-encoded: `sensors/a` is `sensors%2Fa`. Behind proxies that change paths it stands in the query: see `/topic`.",
     ),
@@ -108,10 +115,23 @@ export function topicSpellings(url: string): { readonly inPath: string; readonly
   return isRepeatable ? { inPath, inQuery: `/topic${end}?topic=${levels.join("/")}` } : EXAMPLE;
 }
 
-/** The valid topic name in a request target. Throws `invalid_topic`. */
+/** Throws `invalid_topic` unless clients may publish to a topic of this name, or create it. */
+export function assertWritable(name: string): void {
+  if (isTopicName(name)) return;
+  throw new JangadaError("invalid_topic", consumerOfDeadTopic(name) === null ? undefined : ONLY_DEAD_LETTERS);
+}
+
+/** The topic of a request target that publishes. Throws `invalid_topic`. */
 export function topicNameOf(url: string): string {
   const name = topicSegment(url);
-  if (!isTopicName(name)) throw new JangadaError("invalid_topic");
+  assertWritable(name);
+  return name;
+}
+
+/** The topic of a request target that reads. Throws `invalid_topic`. */
+export function storedNameOf(url: string): string {
+  const name = topicSegment(url);
+  if (!isStoredName(name)) throw new JangadaError("invalid_topic");
   return name;
 }
 

@@ -9,7 +9,7 @@ import { isJoinProof, JOIN_PROOF_HEADER } from "../../../security/join-proof.js"
 import type { Actor } from "../access/audit.js";
 import { assertMet, isRefusal, type Requirement } from "../access/requirement.js";
 import { type HttpContext, isReading } from "../context.js";
-import { topicNameOf } from "../request/topic-path.js";
+import { storedNameOf } from "../request/topic-path.js";
 
 declare module "fastify" {
   interface FastifyContextConfig {
@@ -48,7 +48,7 @@ async function check(
 ): Promise<Actor> {
   const { audit, gate, guard } = context;
   const { raw } = request;
-  const topic = requirement === "read" || requirement === "write" ? topicNameOf(raw.url ?? "") : "";
+  const topic = requirement === "read" || requirement === "write" ? storedNameOf(raw.url ?? "") : "";
   let actor: Actor = NO_LOGIN;
   try {
     if (isJoining(request, requirement)) return joiningNode(context, request);

@@ -8,7 +8,12 @@ import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
-import { isTopicFilter, isTopicName, isWildcard } from "../../../topic-names/topic-name.js";
+import {
+  consumerOfDeadTopic,
+  isStoredName,
+  isTopicFilter,
+  isWildcard,
+} from "../../../topic-names/topic-name.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { readableFilters } from "../access/stream-rights.js";
 import { caughtUp, isLost, positionHeader, positionHeaderSchema } from "../consistency.js";
@@ -41,7 +46,7 @@ function filtersOf(names: readonly string[]): FilterSet {
   for (const name of names) {
     if (name.startsWith("$share/")) throw new JangadaError("invalid_topic", NO_SHARES);
     if (!isTopicFilter(name)) throw new JangadaError("invalid_filter");
-    if (!isWildcard(name) && !isTopicName(name)) throw new JangadaError("invalid_topic");
+    if (!isWildcard(name) && !isStoredName(name)) throw new JangadaError("invalid_topic");
   }
   return new FilterSet(names.map((filter) => ({ filter, qos: 0 })));
 }
@@ -123,7 +128,9 @@ function startOf(
 async function assertTopicsExist(context: HttpContext, filters: FilterSet): Promise<void> {
   if (context.autoCreate) return;
   for (const { filter } of filters.filters) {
-    if (!isWildcard(filter)) await caughtUp(context, () => topicNamed(context.broker, filter));
+    // The topic of dead letters comes with the first of them, whatever the setting.
+    if (!isWildcard(filter) && consumerOfDeadTopic(filter) === null)
+      await caughtUp(context, () => topicNamed(context.broker, filter));
   }
 }
 

@@ -2,13 +2,13 @@
 import * as z from "zod";
 import type { Broker, TopicView } from "../../../broker.js";
 import { JangadaError } from "../../../errors.js";
-import { isTopicName } from "../../../topic-names/topic-name.js";
+import { isStoredName } from "../../../topic-names/topic-name.js";
 import { readableTopics } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { type HttpContext, managed, rightsOf } from "../context.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
-import { publicPath, topicParams } from "../request/topic-path.js";
+import { assertWritable, publicPath, topicParams } from "../request/topic-path.js";
 import { rate, sortBy } from "./ranking.js";
 import { count, type Json, NO_CONTENT, positive, type Route, route, WRITE_ERRORS } from "./route.js";
 
@@ -64,7 +64,7 @@ export const topicRoutes: readonly Route[] = [
     },
     errors: ["invalid_topic", "topic_exists", "too_many_topics", ...WRITE_ERRORS],
     async handle({ body: { name, retention = {} }, request, reply }, context) {
-      if (!isTopicName(name)) throw new JangadaError("invalid_topic");
+      assertWritable(name);
       context.audit.note(request, [`create topic ${name}`]);
       await managed(context, request, { kind: "create-topic", topic: name, retention, ifMissing: false });
       const topic = context.broker.topic(name);
@@ -108,7 +108,7 @@ export const topicRoutes: readonly Route[] = [
         const topics = rows.filter(shown).flatMap((name) => broker.topic(name) ?? []);
         return { topics: topics.map((topic) => topicJson(context, topic)), next };
       }
-      const after = keyOfCursor(cursor, isTopicName);
+      const after = keyOfCursor(cursor, isStoredName);
       await awaitConsistency(context, query);
       const found = await context.guard.admit(request, (login) =>
         readableTopics(broker, context.gate.rightsOf(login), { prefix, after, limit: limit + 1 }),
