@@ -84,7 +84,7 @@ groups:
         expr: increase(jangada_session_messages_lost_total[10m]) > 0
         labels: { severity: page }
         annotations:
-          summary: "retention removed {{ $value }} messages that sessions on {{ $labels.instance }} had not got"
+          summary: "retention removed {{ $value }} messages that sessions or consumers on {{ $labels.instance }} had not got"
 
       - alert: JangadaRetentionCutShort
         expr: increase(jangada_retention_early_messages_total{retention="topic"}[10m]) > 0
@@ -97,7 +97,48 @@ groups:
         for: 5m
         labels: { severity: ticket }
         annotations:
-          summary: "sessions that are behind hold {{ $value | humanize1024 }}B on {{ $labels.instance }}, more than is free"
+          summary: "sessions and consumers that are behind hold {{ $value | humanize1024 }}B on {{ $labels.instance }}, more than is free"
+
+      # Every node reports the same consumers, so these take the highest value of a cluster.
+      - alert: JangadaEndpointDown
+        expr: max by (job, namespace, consumer) (jangada_consumer_down) == 1
+        for: 10m
+        labels: { severity: page }
+        annotations:
+          summary: "the endpoint of the consumer {{ $labels.consumer }} is down: its messages wait"
+
+      - alert: JangadaConsumerPaused
+        expr: max by (job, namespace, consumer) (jangada_consumer_paused == 1 and jangada_consumer_lag_messages > 0)
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the consumer {{ $labels.consumer }} is paused, and messages wait for it"
+
+      - alert: JangadaConsumerUnauthorized
+        expr: max by (job, namespace, consumer) (jangada_consumer_unauthorized) == 1
+        for: 5m
+        labels: { severity: ticket }
+        annotations:
+          summary: "the user of the consumer {{ $labels.consumer }} may read none of its filters"
+
+      - alert: JangadaConsumerStalled
+        # Messages wait, none was finished, and no other alert tells why.
+        expr: >
+          max by (job, namespace, consumer) (
+            jangada_consumer_lag_messages > 0
+            and increase(jangada_consumer_done_total[5m]) == 0
+            unless jangada_consumer_down + jangada_consumer_paused + jangada_consumer_unauthorized > 0
+          )
+        for: 15m
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $value }} messages wait for the consumer {{ $labels.consumer }}, and it finishes none"
+
+      - alert: JangadaDeadLetters
+        expr: max by (job, namespace, consumer) (jangada_consumer_dead_messages) > 0
+        labels: { severity: ticket }
+        annotations:
+          summary: "the consumer {{ $labels.consumer }} has {{ $value }} dead letters"
 
       - alert: JangadaOverloaded
         expr: sum by (job, instance) (rate(jangada_refused_total{code="overloaded"}[5m])) > 0

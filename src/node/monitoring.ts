@@ -5,6 +5,7 @@ import type { TlsService } from "../edges/listen/tls-service.js";
 import type { SocketBudget } from "../edges/socket-budget.js";
 import { clientBytesOf, limits } from "../limits/limits.js";
 import { nodeCeiling, stateCeilings } from "../overview/ceilings.js";
+import { registerConsumerMetrics } from "../overview/consumer-metrics.js";
 import { registerLagGauge } from "../overview/lags.js";
 import { Meters, STEP_MS } from "../overview/meters.js";
 import { Overview } from "../overview/overview.js";
@@ -54,6 +55,7 @@ export function startMonitoring(
   });
   serving.brokers.onPublish = (messages) => meters.applied(messages);
   registerLagGauge(metrics, overview.lags, clock);
+  registerConsumerMetrics(metrics, () => member.replica.machine.consumers.all(), overview.lags, clock);
   return { meters, overview, stop: clock.every(STEP_MS, () => void overview.step()) };
 }
 

@@ -6,6 +6,7 @@ import type { Ceiling } from "./problems.js";
 const DELETE_TOPICS = "Delete unused topics (`jangada topics delete --prefix PREFIX`)";
 const END_SESSIONS = "End unused sessions (`jangada sessions rm CLIENT-ID`), or set `--max-session-expiry`.";
 const CLEAR_RETAINED = `${DELETE_TOPICS}, or clear their retained messages with empty ones.`;
+const REMOVE_CONSUMERS = "Remove unused consumers (`jangada consumer rm NAME`).";
 const MORE_MEMBERS = "Start more members of the shares that lag.";
 
 export function stateCeilings(machine: Machine, topicsMax: number): Ceiling[] {
@@ -15,6 +16,7 @@ export function stateCeilings(machine: Machine, topicsMax: number): Ceiling[] {
     ["topics", machine.topicCount, topicsMax, `${DELETE_TOPICS}, or raise \`--max-topics\`.`],
     ["sessions", sessions, limits.sessionsInStateMax, END_SESSIONS],
     ["subscriptions in sessions", subscriptions, limits.subscriptionsInStateMax, END_SESSIONS],
+    ["consumers", machine.consumers.size, limits.consumersMax, REMOVE_CONSUMERS],
     ["retained messages", machine.retainedCount, limits.retainedMessagesMax, CLEAR_RETAINED],
     ["bytes of retained messages", machine.retainedBytes, limits.retainedBytesMax, CLEAR_RETAINED],
     ["unacknowledged messages of shares", held, limits.sharedHeldInStateMax, MORE_MEMBERS],
@@ -29,7 +31,7 @@ const NODE_REMEDIES = {
   sockets: "Raise the limit of open files (`LimitNOFILE`, `ulimit -n`), and restart the node.",
   "commands waiting for commit": "Publish in batches, spread publishers over the nodes, and check the disks.",
   "bytes held for sessions":
-    "End unused sessions (`jangada sessions ls --sort lag`), or raise `--session-backlog-bytes`.",
+    "Remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`), or raise `--session-backlog-bytes`.",
 };
 
 export function nodeCeiling(subject: keyof typeof NODE_REMEDIES, used: number, max: number): Ceiling {

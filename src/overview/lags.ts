@@ -70,6 +70,8 @@ export class Lags {
   readonly ofConnections: () => Promise<LagTable>;
   /** By client id. */
   readonly ofAllSessions: () => Promise<LagTable>;
+  /** By name. */
+  readonly ofAllConsumers: () => Promise<LagTable>;
   readonly #sources: LagSources;
   readonly #counter: UnreadCounter;
   readonly #looks = new Map<string, { older: Look | null; newer: Look }>();
@@ -80,6 +82,9 @@ export class Lags {
     this.#sources = sources;
     this.#counter = new UnreadCounter(sources);
     this.ofConnections = rationed(clock, REST_FACTOR, () => this.#countConnections());
+    this.ofAllConsumers = rationed(clock, REST_FACTOR, () =>
+      this.ofConsumers([...machine().consumers.all()]),
+    );
     this.ofAllSessions = rationed(clock, REST_FACTOR, () =>
       this.ofSessions(machine().sessions(0, Number.POSITIVE_INFINITY)),
     );
@@ -256,24 +261,34 @@ function termsOf(access: AccessRules, consumer: Consumer): readonly Term[] {
 const SCRAPE_REST_FACTOR = 100;
 const PATIENCE_MS = 50;
 
-/** The highest lags as a metric. A scrape starts the count, and gets the previous result if that takes long. */
-export function registerLagGauge(metrics: Metrics, lags: Lags, clock: Clock): void {
-  const worst = (table: LagTable): number => highest(table.values(), 1, ({ lag }) => lag)[0]?.lag ?? 0;
-  let latest = {};
-  const count = rationed(clock, SCRAPE_REST_FACTOR, async () => {
-    latest = {
-      connection: worst(await lags.ofConnections()),
-      session: worst(await lags.ofOfflineSessions()),
-      share: worst(lags.ofShares()),
-    };
+/** For a metric: a scrape starts the count, and gets the previous result if that takes long. */
+export function forScrapes<Result>(
+  clock: Clock,
+  first: Result,
+  count: () => Promise<Result>,
+): () => Promise<Result> {
+  let latest = first;
+  const recount = rationed(clock, SCRAPE_REST_FACTOR, async () => {
+    latest = await count();
   });
-  const help = "The highest lag of this node's connections, of offline sessions and of shares";
-  metrics.gauges("lag_messages", help, "reader", async () => {
+  return async () => {
     await new Promise<void>((resolve) => {
       const cancel = clock.after(PATIENCE_MS, resolve);
       // A failed read of the store must not cost the scrape its other metrics.
-      void count().then(resolve, resolve).finally(cancel);
+      void recount().then(resolve, resolve).finally(cancel);
     });
-    return Object.entries<number>(latest);
-  });
+    return latest;
+  };
+}
+
+/** The highest lags as a metric. */
+export function registerLagGauge(metrics: Metrics, lags: Lags, clock: Clock): void {
+  const worst = (table: LagTable): number => highest(table.values(), 1, ({ lag }) => lag)[0]?.lag ?? 0;
+  const count = async (): Promise<[string, number][]> => [
+    ["connection", worst(await lags.ofConnections())],
+    ["session", worst(await lags.ofOfflineSessions())],
+    ["share", worst(lags.ofShares())],
+  ];
+  const help = "The highest lag of this node's connections, of offline sessions and of shares";
+  metrics.gauges("lag_messages", help, "reader", forScrapes(clock, [], count));
 }

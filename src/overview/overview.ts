@@ -1,6 +1,7 @@
 /** Puts the overview together from the reports of all members. Without a request it only samples, once a step. */
 import type { NodeStatus } from "../broker.js";
 import type { MemoryUse } from "../limits/limits.js";
+import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
 import { type LagSources, Lags, NO_LAG } from "./lags.js";
 import { type Metered, STEP_MS } from "./meters.js";
@@ -55,7 +56,7 @@ export class Overview {
     mayRead: (name: string) => boolean,
     isAdmin: boolean,
   ): Promise<OverviewReport> {
-    const { clock, disks, memories, reportAt } = this.#sources;
+    const { clock, disks, machine, memories, reportAt } = this.#sources;
     const status = this.#sources.status();
     const answers = await Promise.all(status.members.map(({ id }) => reportAt(id)));
     const reports = answers.filter((report) => report !== null);
@@ -67,6 +68,8 @@ export class Overview {
     }));
     const shares = highest(waiting, ROWS, ({ name, lag }) => (name === "" ? 0 : lag));
     const unnamed = highest(waiting, 1, ({ name, lag }) => (name === "" ? lag : 0));
+    const consumerLags = await this.lags.ofAllConsumers();
+    const consumers = [...machine().consumers.all()];
     const problems = [
       ...memberProblems(status),
       ...diskProblems(disks()),
@@ -74,6 +77,7 @@ export class Overview {
       ...reports.flatMap((report) => report.problems),
       ...floodProblems(reports),
       ...slowProblems(slow, [...shares, ...unnamed]),
+      ...consumerProblems(consumers, consumerLags, { nowMs: clock.nowMs(), isAdmin }),
     ];
     // Every member reports the replicated ceilings.
     const distinct = new Map(problems.map((it) => [`${it.kind} ${it.node} ${it.subject}`, it]));
@@ -96,6 +100,7 @@ export class Overview {
       subscribers: highest(clients, ROWS, ({ rates }) => rates.messagesOut),
       slow,
       shares,
+      consumers: consumerRows(consumers, consumerLags, ROWS),
       topics: await this.#busiestTopics(mayRead),
     };
   }

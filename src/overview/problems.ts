@@ -11,8 +11,8 @@ const HIGH = 0.8;
 /** A flood is at least one of these a second, and so many times the average of all other clients. */
 const FLOOD = { messagesIn: 500, bytesIn: 5 * 1024 * 1024, times: 10 };
 /** A reader is slow when it lags by so many messages, and by more than it takes in so many seconds. */
-const SLOW = { messages: 1_000, seconds: 2 };
-const HOUR_MS = 3_600_000;
+export const SLOW = { messages: 1_000, seconds: 2 };
+export const HOUR_MS = 3_600_000;
 /** The kind of problem that only administrators see, as only they may read limits. */
 export const USER_LIMIT = "user_limit";
 /** A smaller limit, such as one connection for a device, is meant to be used up. */
@@ -36,7 +36,7 @@ export interface DiskUse {
   readonly totalBytes: number;
 }
 
-function problem(
+export function problem(
   kind: string,
   isCritical: boolean,
   fields: Pick<Problem, "cause" | "remedy"> & Partial<Problem>,
@@ -52,7 +52,7 @@ function problem(
   };
 }
 
-const whole = (value: number): string => formatNumber(Math.round(value));
+export const whole = (value: number): string => formatNumber(Math.round(value));
 const percent = (part: number): string => `${Math.floor(100 * part)}%`;
 
 export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iterable<Problem> {
@@ -187,8 +187,9 @@ export function* removalProblems(
   if (lost > 0)
     yield problem("messages_lost", true, {
       node,
-      cause: `In the last hour node ${node} removed up to ${whole(lost)} messages that sessions or shares still needed.`,
-      remedy: "Raise `--session-backlog-bytes`, or end unused sessions (`jangada sessions ls --sort lag`).",
+      cause: `In the last hour node ${node} removed up to ${whole(lost)} messages that sessions, shares or consumers still needed.`,
+      remedy:
+        "Raise `--session-backlog-bytes`, or remove unused sessions (`jangada sessions ls --sort lag`) and consumers (`jangada consumer ls`).",
     });
 }
 
@@ -198,7 +199,7 @@ function nameOf({ edge, id, node }: ClientRow): string {
   return `${EDGE_NAMES[edge]} ${id} on node ${node}`;
 }
 
-function trendOf({ lagTrend }: Lag): string {
+export function trendOf({ lagTrend }: Lag): string {
   if (lagTrend === null || Math.abs(lagTrend) < 1) return "";
   return `, ${whole(Math.abs(lagTrend))} ${lagTrend > 0 ? "more" : "fewer"} each second`;
 }

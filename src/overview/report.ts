@@ -24,7 +24,7 @@ const problem = z.object({
   kind: z.string(),
   severity: z.enum(["critical", "warning"]),
   node: z.string().nullable().describe("Null for the whole cluster."),
-  subject: z.string().describe("The client, share, user or ceiling; may be empty."),
+  subject: z.string().describe("The client, share, consumer, user or ceiling; may be empty."),
   cause: z.string(),
   remedy: z.string(),
   topics: z.array(z.string()).describe("Affected topics that the user may read."),
@@ -56,6 +56,16 @@ const nodeReport = z.object({
   clientCount: z.number(),
 });
 
+export const CONSUMER_STATES = ["active", "paused", "down", "unauthorized"] as const;
+
+const consumerRow = z.object({
+  name: z.string(),
+  state: z.string().describe(`One of ${CONSUMER_STATES.join(", ")}.`),
+  ...lag.shape,
+  open: z.number(),
+  dead: z.number().describe("Dead letters that have not been redriven."),
+});
+
 const overview = z.object({
   nodeId: z.string(),
   at: z.number(),
@@ -74,6 +84,12 @@ const overview = z.object({
   subscribers: z.array(clientRow),
   slow: z.array(clientRow),
   shares: z.array(z.object({ name: z.string(), ...lag.shape })),
+  consumers: z
+    .array(consumerRow)
+    .optional()
+    .describe(
+      "Those that are not active or have dead letters first, then by lag. An older release leaves the field out.",
+    ),
   topics: z.array(z.object({ name: z.string(), rates: rates.pick({ messagesIn: true, bytesIn: true }) })),
 });
 
@@ -83,6 +99,7 @@ export type Rates = z.infer<typeof rates>;
 export type Lag = z.infer<typeof lag>;
 export type ClientName = z.infer<typeof clientName>;
 export type ClientRow = z.infer<typeof clientRow>;
+export type ConsumerRow = z.infer<typeof consumerRow>;
 export type Problem = z.infer<typeof problem>;
 export type Point = z.infer<typeof point>;
 export type NodeReport = z.infer<typeof nodeReport>;

@@ -47,6 +47,20 @@ export function topicTable(topics: OverviewReport["topics"]): string {
   );
 }
 
+/** A node of an older release reports no consumers. */
+export function consumerTable(consumers: OverviewReport["consumers"] = []): string {
+  return table(
+    ["lag", "open", "dead", "state", "consumer"],
+    consumers.map(({ name, state, open, dead, ...lag }) => [
+      lagText(lag),
+      String(open),
+      String(dead),
+      state,
+      name,
+    ]),
+  );
+}
+
 /** The name comes last and unpadded, so that a long one moves no column. */
 function table(titles: readonly string[], rows: readonly (readonly string[])[]): string {
   if (rows.length === 0) return "";

@@ -12,13 +12,13 @@ import { print } from "../base/output.js";
 import { leaderLine, memberTable } from "../cluster.js";
 import { address, fieldsOf, jsonOf, request } from "../remote/http.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
-import { clientTable, problemsText, topicTable } from "./overview-text.js";
+import { clientTable, consumerTable, problemsText, topicTable } from "./overview-text.js";
 
 const options = {
   every: { kind: duration(100, 3_600_000), help: "how often it looks (2s)" },
   count: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "end after so many looks" },
   sort: { kind: oneOf(["in", "out", "lag"]), help: "rank clients by publishes, deliveries or lag (in)" },
-  rows: { kind: count(0, 10), help: "show so many clients and topics (5)" },
+  rows: { kind: count(0, 10), help: "show so many clients, topics and consumers (5)" },
   ...nodeOptions,
 };
 
@@ -82,7 +82,8 @@ async function screenText(
   const problems = overview === null ? "" : problemsText(overview);
   const clients = clientTable(overview?.[LISTS[sort]].slice(0, rows) ?? []);
   const topics = topicTable(overview?.topics.slice(0, rows) ?? []);
-  return `${leaderLine(group)}\n\n${problems}${lines.join("")}\n${clients}${topics}${memberTable(group, group["nodeId"] === group["leaderId"])}`;
+  const consumers = consumerTable(overview?.consumers?.slice(0, rows));
+  return `${leaderLine(group)}\n\n${problems}${lines.join("")}\n${clients}${topics}${consumers}${memberTable(group, group["nodeId"] === group["leaderId"])}`;
 }
 
 const NAME_WIDTH = 16;

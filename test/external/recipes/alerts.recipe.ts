@@ -22,8 +22,20 @@ const PROCESS: Series = {
   process_open_fds: 100,
   process_max_fds: 1_000,
 };
+const ofConsumer = (figures: Series): Series =>
+  Object.fromEntries(
+    Object.entries(figures).map(([name, values]) => [`jangada_consumer_${name}{consumer="jobs"}`, values]),
+  );
 const FOLLOWER: Series = {
   ...PROCESS,
+  ...ofConsumer({
+    lag_messages: 5,
+    done_total: rising(10),
+    dead_messages: 0,
+    down: 0,
+    paused: 0,
+    unauthorized: 0,
+  }),
   jangada_raft_has_leader: 1,
   jangada_raft_is_leader: 0,
   jangada_raft_voters: 3,
@@ -60,6 +72,9 @@ const gone = (node: Series): Series =>
   );
 const down = (node: Series): Series => ({ ...gone(node), up: `1 1 0x${MINUTES_MAX}` });
 const withLeader = (changes: Series): Series[] => [{ ...LEADER, ...changes }, FOLLOWER, FOLLOWER];
+/** All nodes report the same of a consumer. */
+const withIdleConsumer = (figures: Series): Series[] =>
+  HEALTHY.map((node) => ({ ...node, ...ofConsumer({ done_total: 7, ...figures }) }));
 
 /** The alert, what happens, the three nodes, and the minute of the check. */
 type Case = readonly [alerts: string, cause: string, nodes: readonly Series[], minute?: number];
@@ -96,6 +111,14 @@ const CASES: readonly Case[] = [
     "more than is free",
     withLeader({ 'jangada_store_held_bytes{reason="sessions"}': 600 }),
   ],
+  ["", "a consumer has nothing to do", withIdleConsumer({ lag_messages: 0 })],
+  ["", "a paused consumer has no backlog", withIdleConsumer({ lag_messages: 0, paused: 1 })],
+  ["", "an endpoint was down for minutes", withIdleConsumer({ lag_messages: 0, down: "0x14 1x9" })],
+  ["EndpointDown", "the gauge says so", withIdleConsumer({ down: 1 })],
+  ["ConsumerPaused", "messages wait", withIdleConsumer({ paused: 1 })],
+  ["ConsumerUnauthorized", "the gauge says so", withIdleConsumer({ unauthorized: 1 })],
+  ["ConsumerStalled", "no worker pulls", withIdleConsumer({})],
+  ["DeadLetters", "there is one", withIdleConsumer({ lag_messages: 0, dead_messages: 1 })],
   ["Overloaded", "refusals go on", withLeader({ 'jangada_refused_total{code="overloaded"}': rising(1) })],
   ["SlowDisk", "a tenth is slow", withLeader({ 'jangada_log_append_seconds_bucket{le="0.01"}': rising(90) })],
   ["FallingBehind", "20,000 entries", withLeader({ jangada_raft_applied_index: 30_000 })],

@@ -1,8 +1,9 @@
 /** A consumer as the routes show it. */
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
-import { CONSUMER_STATES, stateOf } from "../../../overview/consumers.js";
+import { stateOf } from "../../../overview/consumers.js";
 import { type LagTable, NO_LAG } from "../../../overview/lags.js";
+import { CONSUMER_STATES } from "../../../overview/report.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
 import { describeDestination } from "../../webhook/destination.js";
 import { mayName } from "../access/readable-topics.js";
