@@ -5,6 +5,7 @@ import { afterAll, beforeAll, expect, it } from "vitest";
 import { Jangada, type SubscribeOptions } from "../../../clients/js/src/index.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { addConsumer } from "../../integration/clients/consumer-admin.js";
 import { serveClientPage } from "./client-page.js";
 import { launchBrowser } from "./support.js";
 
@@ -117,4 +118,22 @@ it("tabs that may have no channels, as where a site may keep nothing, read each 
   await expect.poll(() => openStreams("blocked"), { timeout: 15_000 }).toBe(2);
   await client.publish("blocked", "1");
   for (const tab of tabs) await expect.poll(() => textsIn(tab)).toEqual(["1"]);
+});
+
+it("a page publishes a job with a delay, and works it off", async () => {
+  await addConsumer(urlOf(server), "jobs");
+  const page = await browser.newPage();
+  await page.goto(pages.origin);
+  const outcome = await page.evaluate(
+    `import("@jangada/client").then(async ({ Jangada }) => {
+      const jangada = new Jangada(${JSON.stringify(urlOf(server))});
+      await jangada.publish("jobs/1", "later", { delay: 0.05 });
+      for await (const job of jangada.consume("jobs")) {
+        if (job.attempt === 2) return [job.text(), await job.done()];
+        await job.retry();
+      }
+    })`,
+  );
+  expect(outcome).toEqual(["later", true]);
+  await page.close();
 });

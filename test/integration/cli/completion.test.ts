@@ -7,20 +7,30 @@ import { candidatesFor } from "../../../src/cli/completion/completion.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
 import { commandNamed } from "../../../src/cli/program.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { addConsumer } from "../clients/consumer-admin.js";
 import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
 import { json, node, PROGRAM, run } from "./support.js";
 
 const AWKWARD = "a b/$(echo x)`echo y`;*{1,2}!! \\ \"é'";
 const TOPICS = ["room/1", "room/2", "mac:0a=1@b/c", "--retain", "~/x", AWKWARD];
-const COMMANDS = ["serve", "pub", "sub", "topics", "sessions", "cluster", "doctor", "completion"].map(
-  commandNamed,
-);
+const COMMANDS = [
+  "serve",
+  "pub",
+  "sub",
+  "topics",
+  "sessions",
+  "cluster",
+  "consumer",
+  "doctor",
+  "completion",
+].map(commandNamed);
 
 let broker: TestNode;
 beforeAll(async () => {
   broker = await startTestNode();
   for (const topic of TOPICS)
     await fetch(`${broker.url}/topics/${encodeURIComponent(topic)}/messages`, { method: "POST", body: "x" });
+  await addConsumer(broker.url, "jobs");
 });
 afterAll(() => broker.close());
 
@@ -42,6 +52,11 @@ it.each([
   ["cluster URL transfer ", ["1"]],
   ["topics URL show ro", ["room/1", "room/2"]],
   ["sub URL a 'ro", ["room/1", "room/2"]],
+  ["consumer URL pause ", ["jobs"]],
+  ["consumer URL seek jobs ", ["earliest", "latest"]],
+  ["consumer URL set jobs a ro", ["room/1", "room/2"]],
+  ["sub URL --consumer j", ["jobs"]],
+  ["sub URL --consumer=", ["--consumer=jobs"]],
   ["pub URL room/1 ", []],
   ["pub URL -- -", ["--retain"]],
   ["nothing ", []],

@@ -1,0 +1,84 @@
+/** `jangada consumer`, `delayed` and a delayed `pub`, at a real node. */
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { freePort } from "../../../load/lib/support.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { jangada, run } from "./in-process.js";
+import { node, problem } from "./support.js";
+
+let broker: TestNode;
+beforeAll(async () => {
+  broker = await startTestNode();
+});
+afterAll(() => broker.close());
+
+const say = (line: string) => jangada(line, { JANGADA_DATA_DIR: broker.dataDir });
+const out = async (line: string) => (await say(line)).out;
+const json = async (line: string) => JSON.parse(await out(`${line} --json`));
+
+it("a consumer is added, changed, paused, moved and removed", async () => {
+  await say("pub jobs/1 x");
+  expect(await out("consumer add jobs jobs/# mail/+ --ack-wait 2m --backoff 0,500ms,1m --order topic")).toBe(
+    "added jobs\n",
+  );
+  expect(await json("consumer set jobs --max-attempts 9 --max-open 3")).toMatchObject({
+    filters: ["jobs/#", "mail/+"],
+    ackWaitSeconds: 120,
+    backoffSeconds: [0, 0.5, 60],
+    order: "topic",
+    maxAttempts: 9,
+    maxOpen: 3,
+    lag: 0,
+  });
+  expect(await say("consumer add jobs jobs/# --from earliest")).toEqual({
+    out: "replaced the settings of jobs\n",
+    notes: expect.stringContaining("keeps its place"),
+  });
+  await say("consumer pause jobs");
+  await say("consumer seek jobs earliest");
+  expect(await out("consumer ls")).toBe("jobs\tpaused\tlag 1\topen 0\tdead 0\tjobs/#\tpulled\n");
+  await say("consumer resume jobs");
+  expect(await out("consumer show jobs")).toMatch(/^maxAttempts: 5$.*^state: active$/ms);
+  expect(await out("consumer redrive jobs")).toBe("offered 0 dead letters again\n");
+  expect(await out("consumer rm jobs")).toBe("removed jobs\n");
+  await expect(say("consumer show jobs")).rejects.toMatchObject({ code: "consumer_not_found" });
+});
+
+it("a secret is printed once, alone on standard output", async () => {
+  const { out: secret, notes } = await say(
+    `consumer add crm orders/# --to http://127.0.0.1:${await freePort()}/hook`,
+  );
+  expect(secret).toMatch(/^whsec_\S+\n$/);
+  expect(notes).toContain("not shown again");
+  for (const line of ["ls", "show crm", "show crm --json", "set crm --body payload"])
+    expect(await out(`consumer ${line}`)).not.toContain("whsec_");
+  const next = await out("consumer rotate crm --grace 0");
+  expect(next).toMatch(/^whsec_\S+\n$/);
+  expect(next).not.toBe(secret);
+  expect(await json("consumer set crm --unset to")).toMatchObject({ to: null });
+});
+
+it("the same delayed pub again renews the delay, unless it has an idempotency key", async () => {
+  const line = "pub lamp/off now --key hall";
+  const first = await json(`${line} --delay 10m --idempotency-key once`);
+  expect(await json(`${line} --delay 10m --idempotency-key once`)).toEqual(first);
+  const { due } = await json(`${line} --delay 1h`);
+  await expect.poll(async () => (await json(`${line} --delay 1h`)).due).toBeGreaterThan(due);
+  const at = new Date(Date.now() + 86_400_000).toISOString();
+  expect(await out(`${line} --at ${at}`)).toBe(`hall\t${at}\n`);
+  expect(await out("delayed ls lamp/#")).toMatch(new RegExp(`^lamp/off\thall\t${at}\t3 ?B?.*\n$`));
+  expect(await out("delayed rm lamp/off hall")).toBe("cancelled hall of lamp/off\n");
+  await expect(say("delayed rm lamp/off hall")).rejects.toThrow("jangada delayed ls lists them");
+  await expect(say(`${line} --at tomorrow`)).rejects.toThrow("--at is a time with its zone");
+  await expect(say("topics show lamp/off")).rejects.toMatchObject({ code: "topic_not_found" });
+});
+
+it.each([
+  ["pub a b --delay 1m", "delay_unsupported: the node does not know delays, so nothing was published"],
+  ["delayed ls", "has no delays: upgrade it"],
+  ["consumer ls", "has no consumers: upgrade it"],
+])("%s names the cause at an older node", async (line, cause) => {
+  const old = await node((_, response) => problem(response, 404, "not_found", "nothing is here"));
+  const outcome = await run([...line.split(" "), "--url", old.url]);
+  expect(outcome).toMatchObject({ code: 1, stderr: expect.stringContaining(cause) });
+  expect(old.seen.filter(({ method }) => method === "POST")).toEqual([]);
+});

@@ -1,0 +1,114 @@
+/** `jangada sub --consumer`, with and without `--exec`, as a process at a real node. */
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { environmentOf } from "../../../src/cli/sub/job-command.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { addConsumer, askConsumer } from "../clients/consumer-admin.js";
+import { emptyFolder } from "./pseudo-terminal.js";
+import { outcomeOf, saying, start } from "./support.js";
+
+let broker: TestNode;
+let client: Jangada;
+beforeAll(async () => {
+  broker = await startTestNode();
+  client = new Jangada(broker.url);
+});
+afterAll(() => broker.close());
+
+async function queue(name: string, payloads: readonly string[], settings: object = {}): Promise<void> {
+  await addConsumer(broker.url, name, settings);
+  if (payloads.length > 0) await client.publishBatch(`${name}/a`, payloads);
+}
+
+function worker(name: string, flags: readonly string[], env: Record<string, string> = {}) {
+  const child = start(["sub", "--url", broker.url, "--consumer", name, ...flags], env);
+  onTestFinished(() => void child.kill("SIGKILL"));
+  return child;
+}
+
+const stateOf = (name: string) => askConsumer(broker.url, name);
+const PATIENT = { timeout: 20_000, interval: 20 };
+
+describe("printing", () => {
+  it("acknowledges what it has printed, and takes no more than --count", async () => {
+    await queue("print", ["1", "2", "3"]);
+    const { code, stdout } = await outcomeOf(worker("print", ["--count", "2", "--format", "%t %p"]));
+    expect([code, stdout.toString()]).toEqual([0, "print/a 1\nprint/a 2\n"]);
+    expect(await stateOf("print")).toMatchObject({ done: 2, open: 0, lag: 1, retried: 0 });
+  });
+
+  it("acknowledges nothing that a closed pipe has not taken", async () => {
+    await queue("closed", ["1", "2"]);
+    const child = worker("closed", []);
+    child.stdout.destroy();
+    expect(await outcomeOf(child)).toMatchObject({ code: 0, stderr: "" });
+    expect(await stateOf("closed")).toMatchObject({ done: 0, open: 0, lag: 2 });
+  });
+});
+
+describe("--exec", () => {
+  it("gets the bytes and the variables as they are, and no login", async () => {
+    const folder = emptyFolder();
+    await queue("bytes", []);
+    const topic = 'bytes/$(touch "$D/run"); `touch $D/run` \'é';
+    const payload = Uint8Array.from({ length: 300_000 }, (_, nth) => nth);
+    const { id } = await client.publish(topic, payload);
+    const command =
+      'cat /dev/stdin > "$D/payload"; echo "$JANGADA_TOPIC|$JANGADA_ID|$JANGADA_ATTEMPT|$JANGADA_PASSWORD"';
+    const env = { D: folder, JANGADA_PASSWORD: "secret" };
+    const { code, stdout } = await outcomeOf(worker("bytes", ["--count", "1", "--exec", command], env));
+    expect([code, stdout.toString()]).toEqual([0, `${topic}|${id}|1|\n`]);
+    expect(readFileSync(join(folder, "payload")).equals(payload)).toBe(true);
+    expect(existsSync(join(folder, "run"))).toBe(false);
+    expect(await stateOf("bytes")).toMatchObject({ done: 1, lag: 0 });
+  });
+
+  it("passes on a login in the address only when asked", () => {
+    const base = new URL("http://ann:secret@127.0.0.1:1/");
+    expect(environmentOf(base, "c", false)["JANGADA_URL"]).toBe("http://127.0.0.1:1");
+    expect(environmentOf(base, "c", true)["JANGADA_URL"]).toBe("http://ann:secret@127.0.0.1:1");
+  });
+
+  it("retries with the exit status as the reason, also when the input is not read", async () => {
+    await queue("failing", ["x".repeat(500_000)], { maxAttempts: 2 });
+    const { code, stderr } = await outcomeOf(worker("failing", ["--count", "2", "--exec", "exit 3"]));
+    expect([code, stderr]).toEqual([0, expect.stringContaining("of failing/a, attempt 2: exit status 3\n")]);
+    expect(await stateOf("failing")).toMatchObject({ dead: 1, lastError: { message: "exit status 3" } });
+  });
+
+  it("stops at a command that cannot be started", async () => {
+    await queue("missing", ["1", "2", "3"]);
+    const { code, stderr } = await outcomeOf(worker("missing", ["--exec", join(emptyFolder(), "work.sh")]));
+    expect([code, stderr]).toEqual([
+      1,
+      expect.stringContaining("exec_failed: the command of --exec cannot be started"),
+    ]);
+    expect(await stateOf("missing")).toMatchObject({ dead: 0, open: 0, lag: 3 });
+  });
+
+  it("runs --concurrency commands at a time, and lets them finish after a signal", async () => {
+    const gate = join(emptyFolder(), "gate");
+    await queue("slow", ["1", "2", "3"]);
+    const command = 'echo begun >&2; until [ -e "$GATE" ]; do sleep 0.05; done';
+    const child = worker("slow", ["--concurrency", "2", "--exec", command], { GATE: gate });
+    await saying(child.stderr, "begun\nbegun\n");
+    child.kill("SIGTERM");
+    await saying(child.stderr, "stopping when the running commands have finished");
+    writeFileSync(gate, "");
+    expect((await outcomeOf(child)).code).toBe(0);
+    expect(await stateOf("slow")).toMatchObject({ done: 2, open: 0, lag: 1, retried: 0 });
+  });
+
+  it("ends the command at a further signal, and gives its job back", async () => {
+    await queue("stuck", ["1"]);
+    const child = worker("stuck", ["--exec", "echo begun; sleep 25; echo finished"]);
+    await saying(child.stdout, "begun");
+    // Its output closes only when `sleep` has ended too.
+    const outcome = outcomeOf(child);
+    await expect.poll(() => !child.kill("SIGINT"), PATIENT).toBe(true);
+    expect((await outcome).stdout.toString()).toBe("");
+    expect(await stateOf("stuck")).toMatchObject({ done: 0, open: 0, lag: 1 });
+  });
+});

@@ -1,0 +1,231 @@
+/** `consume` and delayed publishes, at a real node and at played ones. */
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { type ConnectionState, Jangada, type Job } from "../../../clients/js/src/index.js";
+import { type JobSource, pulling } from "../../../clients/js/src/pulling.js";
+import { TcpProxy } from "../../support/tcp-proxy.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { addConsumer, askConsumer } from "./consumer-admin.js";
+import { answer, hangUp, playNode } from "./played-node.js";
+
+let node: TestNode;
+let client: Jangada;
+beforeAll(async () => {
+  node = await startTestNode();
+  client = new Jangada(node.url);
+});
+afterAll(() => node.close());
+afterEach(() => {
+  vi.restoreAllMocks();
+  vi.useRealTimers();
+});
+
+async function queue(name: string, payloads: readonly string[], settings: object = {}): Promise<void> {
+  await addConsumer(node.url, name, settings);
+  await client.publishBatch(`${name}/a`, payloads);
+}
+
+async function nextOf(jobs: AsyncGenerator<Job, void>): Promise<Job> {
+  const { value } = await jobs.next();
+  if (value === undefined) throw new Error("the loop has ended");
+  return value;
+}
+
+const stateOf = (name: string) => askConsumer(node.url, name);
+const refused = (status: number, code: string) => answer(status, { code, detail: code });
+
+describe("a job", () => {
+  it("is done, retried or given up, and only its first answer counts", async () => {
+    await queue("answers", ["good", "flaky", "bad"], { order: "topic", backoffSeconds: [600] });
+    const seen: string[] = [];
+    for await (const job of client.consume("answers")) {
+      seen.push(`${job.topic} ${job.text()} ${job.attempt}`);
+      await expect(job.retry({ afterSeconds: -1 })).rejects.toMatchObject({ code: "invalid_request" });
+      if (job.text() === "flaky" && job.attempt === 1) await job.retry({ afterSeconds: 0 });
+      if (job.text() === "bad") await job.dead({ reason: new Error("no such user") });
+      expect(await job.done()).toBe(true);
+      if (job.text() === "bad") break;
+    }
+    expect(seen).toEqual(["answers/a good 1", "answers/a flaky 1", "answers/a flaky 2", "answers/a bad 1"]);
+    expect(await stateOf("answers")).toMatchObject({ done: 2, retried: 1, dead: 1, lag: 0 });
+    const { value: letter } = await client.history("$dead/answers").next();
+    expect(letter?.userProperties).toContainEqual(["jangada-reason", "Error: no such user"]);
+  });
+
+  it("whose receipt is stale says so, by its signal and by its answer", async () => {
+    await queue("stale", ["1", "2"], { ackWaitSeconds: 0.3 });
+    for await (const job of client.consume("stale", { max: 2 })) {
+      await askConsumer(node.url, "stale", "PATCH", { seek: "latest" });
+      await expect.poll(() => job.signal.reason?.code, { timeout: 10_000 }).toBe("lease_lost");
+      expect(await job.done()).toBe(false);
+      break;
+    }
+  });
+
+  it("without an answer comes again, when the loop goes on and when it throws", async () => {
+    await queue("silent", ["x"], { ackWaitSeconds: 0.3 });
+    const failing = async (): Promise<void> => {
+      for await (const job of client.consume("silent")) if (job.attempt >= 2) throw new Error("a bug");
+    };
+    await expect(failing()).rejects.toThrow("a bug");
+    expect(await stateOf("silent")).toMatchObject({ done: 0, open: 0, lag: 1, retried: 2 });
+  });
+});
+
+describe("the loop", () => {
+  it("gives back the jobs that it has pulled ahead, and sends the answers that were not awaited", async () => {
+    await queue("ahead", ["1", "2", "3", "4"]);
+    const ended = new AbortController();
+    for await (const job of client.consume("ahead", { max: 10, signal: ended.signal })) {
+      if (job.text() === "2") ended.abort();
+      void job.done();
+    }
+    expect(await stateOf("ahead")).toMatchObject({ done: 2, open: 0, lag: 2 });
+  });
+
+  it("ends its waiting pull when it is aborted", async () => {
+    await addConsumer(node.url, "idle");
+    const ended = new AbortController();
+    const next = client.consume("idle", { signal: ended.signal }).next();
+    await expect.poll(() => stateOf("idle"), { timeout: 10_000 }).toMatchObject({ waitingPulls: 1 });
+    ended.abort();
+    expect((await next).done).toBe(true);
+    await expect.poll(() => stateOf("idle"), { timeout: 10_000 }).toMatchObject({ waitingPulls: 0 });
+  });
+
+  it("answers and pulls at another address when its own is gone", async () => {
+    vi.spyOn(Math, "random").mockReturnValue(0);
+    await queue("moving", ["1"]);
+    const cable = () => TcpProxy.to(`127.0.0.1:${node.httpPort}`);
+    const [first, second] = [await cable(), await cable()];
+    const states: ConnectionState["state"][] = [];
+    const worker = new Jangada([`http://${first.address}`, `http://${second.address}`, node.url]);
+    const jobs = worker.consume("moving", { onConnection: ({ state }) => states.push(state) });
+    onTestFinished(async () => void (await jobs.return()));
+    const job = await nextOf(jobs);
+    await first.close();
+    expect(await job.done()).toBe(true);
+    await second.close();
+    await client.publish("moving/a", Uint8Array.of(0xff));
+    expect((await nextOf(jobs)).bytes()).toEqual(Uint8Array.of(0xff));
+    expect(states).toEqual(["open", "lost", "open"]);
+  });
+
+  it("throws for a consumer that is missing, and for a node without consumers", async () => {
+    await expect(client.consume("missing").next()).rejects.toMatchObject({ code: "consumer_not_found" });
+    await expect(client.consume("..").next()).rejects.toMatchObject({ code: "invalid_request" });
+    const old = await playNode(refused(404, "not_found"));
+    await expect(new Jangada(old.url).consume("a").next()).rejects.toThrow("has no consumers: upgrade it");
+  });
+});
+
+describe("leases", () => {
+  /** Each pull gives `count` jobs with leases of 3 s. */
+  function played(count: number, stale: readonly string[] = []) {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+    const record = { topic: "t", offset: 0, timestamp: 1, payload: "", attempt: 1 };
+    const messages = Array.from({ length: count }, (_, nth) => ({
+      ...record,
+      id: `${nth}`,
+      receipt: `r${nth}`,
+    }));
+    const ack = vi.fn<JobSource["ack"]>(async () => ({ stale }));
+    const pull = async () => ({ messages, ackWaitSeconds: 3 });
+    const jobs = pulling({ pull, ack, onOpen: () => undefined, onLost: () => 0 });
+    return { jobs, ack, sent: () => ack.mock.calls.map(([acks]) => acks) };
+  }
+
+  it("of the present job and of those ahead are extended, also after a failure, and no timer outlives the loop", async () => {
+    const { jobs, ack, sent } = played(2);
+    const { value: job } = await jobs.next();
+    ack.mockRejectedValueOnce(new Error("no node"));
+    await vi.advanceTimersByTimeAsync(2_000);
+    await job?.answer({ outcome: "done" });
+    await vi.advanceTimersByTimeAsync(1_000);
+    const both = { extend: ["r0", "r1"] };
+    expect(sent()).toEqual([both, both, { done: ["r0"] }, { extend: ["r1"] }]);
+    await jobs.return();
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it("that were lost while their jobs waited are passed over, though the work has kept timers from firing", async () => {
+    const { jobs } = played(3, ["r1"]);
+    await jobs.next();
+    vi.spyOn(performance, "now").mockReturnValue(performance.now() + 5_000);
+    expect((await jobs.next()).value?.record.id).toBe("2");
+    await jobs.return();
+  });
+
+  it("are answered in batches of a bounded size", async () => {
+    const { jobs, ack, sent } = played(600);
+    const first = Promise.resolve().then(
+      () => new Promise((resolve) => setTimeout(resolve, 1, { stale: [] })),
+    );
+    ack.mockReturnValueOnce(first);
+    for (let nth = 0; nth < 600; nth += 1) void (await jobs.next()).value?.answer({ outcome: "done" });
+    await Promise.all([jobs.return(), vi.advanceTimersByTimeAsync(1)]);
+    expect(sent().map(({ done }) => done?.length)).toEqual([1, 250, 250, 99]);
+  });
+});
+
+describe("a delayed publish", () => {
+  const waiting = { topic: "t", key: "k", due: 5 };
+
+  it("is replaced by its key, cancelled, and published when it is due", async () => {
+    await addConsumer(node.url, "lamp");
+    const at = new Date(Date.now() + 3_600_000);
+    expect(await client.publish("lamp/off", "old", { at, key: "hall" })).toEqual({
+      topic: "lamp/off",
+      key: "hall",
+      due: at.getTime(),
+    });
+    const { key } = await client.publishBatch("lamp/off", ["never"], { delay: "1h" });
+    expect([
+      await client.cancelDelayed("lamp/off", key),
+      await client.cancelDelayed("lamp/off", key),
+    ]).toEqual([true, false]);
+    const { due } = await client.publish("lamp/off", "new", { delay: 0.05, key: "hall" });
+    for await (const job of client.consume("lamp")) {
+      expect(job.text()).toBe("new");
+      expect(job.publishedAt.getTime()).toBeGreaterThanOrEqual(due);
+      break;
+    }
+    expect(await (await fetch(`${node.url}/delayed`)).json()).toMatchObject({ delayed: [] });
+    await expect(client.publish("lamp/off", "x", { at: new Date("never") })).rejects.toMatchObject({
+      code: "invalid_request",
+    });
+  });
+
+  it("is not sent to a node that would publish it at once", async () => {
+    const old = await playNode(refused(404, "not_found"));
+    await expect(new Jangada(old.url).publish("t", "x", { delay: 5 })).rejects.toMatchObject({
+      code: "delay_unsupported",
+      mayBeDone: false,
+    });
+    expect(old.asked).toEqual([expect.stringMatching(/^\/delayed\?/)]);
+  });
+
+  it("checks the cluster once, repeats with one idempotency key, and tells of an ignored delay", async () => {
+    const keys: unknown[] = [];
+    const noting =
+      (deed: typeof hangUp): typeof hangUp =>
+      (request, response) => {
+        keys.push(request.headers["idempotency-key"]);
+        deed(request, response);
+      };
+    const played = await playNode(
+      refused(404, "delayed_not_found"),
+      noting(hangUp),
+      noting(answer(201, waiting)),
+      answer(201, { id: "1" }),
+    );
+    const publisher = new Jangada(played.url);
+    expect(await publisher.publish("t", "x", { delay: 5 })).toEqual(waiting);
+    expect(keys).toEqual([expect.any(String), keys[0]]);
+    await expect(publisher.publish("t", "x", { delay: 5 })).rejects.toMatchObject({ code: "delay_ignored" });
+  });
+
+  it("is not said to be missing when a lost answer may have cancelled it", async () => {
+    const played = await playNode(hangUp, refused(404, "delayed_not_found"));
+    await expect(new Jangada(played.url).cancelDelayed("t", "k")).rejects.toMatchObject({ mayBeDone: true });
+  });
+});

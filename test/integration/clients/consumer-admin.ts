@@ -1,0 +1,22 @@
+/** Consumers for the tests of clients and commands, made over HTTP at an open node. */
+import { vi } from "vitest";
+
+type Fields = Readonly<Record<string, unknown>>;
+
+export async function askConsumer(url: string, name: string, method = "GET", body?: object): Promise<Fields> {
+  const headers = body && { "content-type": "application/json" };
+  const answer = await fetch(`${url}/consumers/${name}`, {
+    method,
+    ...(headers && { headers }),
+    body: JSON.stringify(body),
+  });
+  const text = await answer.text();
+  if (!answer.ok) throw new Error(text);
+  return JSON.parse(text || "{}");
+}
+
+/** Reads the topics `NAME/#`, and retries without a wait. Waits until a fresh node takes consumers. */
+export async function addConsumer(url: string, name: string, settings: object = {}): Promise<void> {
+  const body = { filters: [`${name}/#`], backoffSeconds: [0], ...settings };
+  await vi.waitFor(() => askConsumer(url, name, "PUT", body), 20_000);
+}
