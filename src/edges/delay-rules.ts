@@ -7,9 +7,6 @@ import { isPrintable, utf8Bytes } from "../topic-names/topic-name.js";
 export const DELAY_RULE = `a number of seconds or a time with a unit, such as 600, 10m or 1h30m, up to ${limits.delayDaysMax} days`;
 export const KEY_RULE = `1 to ${limits.delayKeyBytesMax} bytes without control characters`;
 
-/** The length of a made key, in characters of [a-z0-9]: too many for two to be equal by chance. */
-export const MADE_KEY_LENGTH = 20;
-
 /** `undefined` for a text that breaks `DELAY_RULE`. */
 export function delayMsOf(text: string): number | undefined {
   const delayMs = parseDurationMs(text, 1_000);

@@ -111,7 +111,7 @@ function createLogClock({ clock, uptimeMs, logger, metrics }: ServingPorts, { re
 }
 
 function createBroker(
-  { config, limits, lifecycle }: ServingPorts,
+  { config, limits, lifecycle, clock: wallClock }: ServingPorts,
   { group, replica, store, liveness, status }: Upstream,
   { clock, ...parts }: Parts,
 ): LocalBroker {
@@ -130,7 +130,7 @@ function createBroker(
     isPaused: () => lifecycle.isPaused,
     readiness: () => lifecycle.readiness(),
     nowMs: () => clock.nowMs(),
-    wallOffsetMs: () => clock.wallOffsetMs,
+    wallMs: () => wallClock.nowMs(),
     historyBytesMax: limits.historyBytesMax,
     topicsMax: config.topicsMax,
   });

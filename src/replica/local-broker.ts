@@ -51,8 +51,8 @@ export interface LocalBrokerOptions {
   readonly readiness: () => Readiness;
   readonly status: () => NodeStatus;
   readonly nowMs: () => number;
-  /** See `LogClock.wallOffsetMs`. */
-  readonly wallOffsetMs: () => number;
+  /** This node's wall clock; `nowMs` is the log's time. */
+  readonly wallMs: () => number;
   readonly historyBytesMax: number;
   readonly topicsMax: number;
 }
@@ -262,9 +262,11 @@ export class LocalBroker implements Broker, Management {
    */
   #notEarly(command: DelayCommand): DelayCommand {
     if (command.delayMs === 0) return command;
-    const { nowMs, wallOffsetMs } = this.#options;
-    const lagMs = Math.min(Math.max(0, wallOffsetMs()), DELAY_CORRECTION_MS_MAX);
-    return { ...command, atMs: Math.max(command.atMs, nowMs() + lagMs + command.delayMs + 1) };
+    const { nowMs, wallMs } = this.#options;
+    // Each clock is read once, so that a client's messages of equal delay keep their order.
+    const logMs = nowMs();
+    const startMs = Math.min(Math.max(logMs, wallMs()), logMs + DELAY_CORRECTION_MS_MAX);
+    return { ...command, atMs: Math.max(command.atMs, startMs + command.delayMs + 1) };
   }
 
   /** The highest position above `after` that retention took of topics that ended; 0 for none. */

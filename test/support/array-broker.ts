@@ -62,7 +62,7 @@ export abstract class ArrayBroker extends LocalBroker {
       readiness: () => this.ready,
       status: () => ({ nodeId: "1", leaderId: "1", term: 1, commitIndex: 0, appliedIndex: 0, members: [] }),
       nowMs: () => this.nowMs(),
-      wallOffsetMs: () => 0,
+      wallMs: () => 0,
       historyBytesMax: 1_000_000,
       topicsMax: Number.POSITIVE_INFINITY,
     });

@@ -12,6 +12,7 @@ import type { ConnectionLog } from "../connection-log.js";
 import type { TransportOptions } from "../listen/ports.js";
 import type { SocketBudget } from "../socket-budget.js";
 import type { ConnectionContext } from "./connection.js";
+import type { MadeKeys } from "./delayed-topic.js";
 import type { DeliveryContext } from "./delivery/context.js";
 import type { TopicCache } from "./packets/topic-cache.js";
 import type { RefusedConnects } from "./refusal-notices.js";
@@ -54,6 +55,7 @@ export interface MqttEdgeOptions extends TransportOptions {
 
 export interface EdgeContext extends MqttEdgeOptions, Omit<ConnectionContext, "metrics"> {
   readonly topics: TopicCache;
+  readonly madeKeys: MadeKeys;
   readonly delivery: DeliveryContext;
   readonly closer: SessionCloser;
   readonly lostOpens: LostOpens;

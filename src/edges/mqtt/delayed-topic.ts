@@ -2,6 +2,7 @@
 
 import { readMessageProperties } from "../../commands/message-properties.js";
 import { ERROR_CODES } from "../../errors.js";
+import type { Random } from "../../runtime/random.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
 import { DELAY_RULE, delayMsOf, isDelayKey, KEY_RULE } from "../delay-rules.js";
 import type { MessageFault } from "./packets/publish.js";
@@ -10,6 +11,8 @@ export const DELAYED_PREFIX = "$delayed/";
 const KEY_PROPERTY = "jangada-key";
 /** No delay needs more characters, and the parser's work grows with them. */
 const DELAY_LENGTH_MAX = 64;
+/** In characters of [a-z0-9]: too many for two nodes, or two starts of one, to draw the same. */
+const KEY_PREFIX_LENGTH = 14;
 
 export interface DelayedTopic {
   readonly topic: string;
@@ -43,4 +46,21 @@ export function delayKeyOf(properties: Uint8Array): string | MessageFault | null
   const key = keys[0]?.[1];
   if (key === undefined) return null;
   return keys.length === 1 && isDelayKey(key) ? key : BAD_KEY;
+}
+
+/** Keys for messages that have none: one random prefix and a count, because drawing a whole key costs many times a publish. */
+export class MadeKeys {
+  readonly #random: Random;
+  #prefix = "";
+  #count = 0;
+
+  constructor(random: Random) {
+    this.#random = random;
+  }
+
+  next(): string {
+    this.#prefix ||= this.#random.tag(KEY_PREFIX_LENGTH);
+    this.#count += 1;
+    return `${this.#prefix}-${this.#count}`;
+  }
 }

@@ -5,7 +5,6 @@
 import { ERROR_CODES } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
-import { MADE_KEY_LENGTH } from "../delay-rules.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";
 import { type DelayedTopic, delayedTopicOf, delayKeyOf } from "./delayed-topic.js";
@@ -106,7 +105,7 @@ export class Publisher {
       if (this.#admit(packet, target, payloadBytes, isOverRate)) this.#submit(packet, target);
     } else if ("code" in target) this.#refuse(packet, topicForLog(packet, bytes), payloadBytes, target);
     else {
-      const key = delayKeyOf(packet.properties) ?? this.#client.context.random.tag(MADE_KEY_LENGTH);
+      const key = delayKeyOf(packet.properties) ?? this.#client.context.madeKeys.next();
       if (typeof key !== "string") this.#refuse(packet, target.topic, payloadBytes, key);
       else if (this.#admit(packet, target.topic, payloadBytes, isOverRate))
         this.#submitDelayed(packet, target, key);

@@ -15,6 +15,7 @@ import { Ports } from "../listen/ports.js";
 import { type ClientContext, ClientRegistry } from "./client.js";
 import { Connection, ReplyFlusher } from "./connection.js";
 import type { EdgeContext, MqttEdgeOptions } from "./context.js";
+import { MadeKeys } from "./delayed-topic.js";
 import { createDeliveryContext } from "./delivery/context.js";
 import { Handshake, PendingConnects } from "./handshake.js";
 import { TopicCache } from "./packets/topic-cache.js";
@@ -85,6 +86,7 @@ class MqttServer implements MqttEdge, SessionListener {
       }),
       clients,
       topics: new TopicCache(),
+      madeKeys: new MadeKeys(options.random),
       flusher: new ReplyFlusher(),
       departures: new TurnBudget(clock),
       delivery: createDeliveryContext({

@@ -51,6 +51,15 @@ it.each([3, 4, 5] as const)("protocol level %i, at every QoS", async (protocolVe
   expect(await waiting(topic)).toMatchObject([{ bytes: 10 }]);
 });
 
+it("a client's messages of equal delay keep their order", async () => {
+  const packets = await listen("order");
+  const client = await connect();
+  const sent = Array.from({ length: 2_000 }, (_, n) => `${n}`);
+  for (const payload of sent) client.publish("$delayed/5ms/order", payload);
+  await until(() => packets.length === sent.length);
+  expect(packets.map(({ payload }) => `${payload}`)).toEqual(sent);
+});
+
 it("mosquitto_pub", async (context) => {
   const program = findProgram("mosquitto_pub") ?? context.skip("mosquitto_pub is not installed here");
   const publish = (delay: string, payload: string) =>

@@ -60,7 +60,7 @@ class Home {
       readiness: unused,
       status: unused,
       nowMs: () => driver.timeMs,
-      wallOffsetMs: () => this.wallOffsetMs,
+      wallMs: () => driver.timeMs + this.wallOffsetMs,
       historyBytesMax: 1e6,
       topicsMax: 1e6,
     });
