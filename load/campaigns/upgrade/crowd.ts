@@ -89,7 +89,7 @@ async function retainedComplaints(
   });
 }
 
-const TOPICS = ["upgrade/a", "upgrade/b/deep/er", "upgrade/praça"];
+export const TOPICS = ["upgrade/a", "upgrade/b/deep/er", "upgrade/praça"];
 /** Each has one publisher, so that it is known which message is the last. */
 const LAST_TOPICS = {
   http: ["upgrade/last/1", "upgrade/last/2"],

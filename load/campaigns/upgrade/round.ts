@@ -11,6 +11,7 @@ import { freePort, isReady, waitUntil } from "../../lib/support.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
 import { Campaign, type Violation } from "../harness/campaign.js";
 import { stopCleanly } from "../harness/node-ends.js";
+import { ConsumersAndDelays } from "./consumers.js";
 import { admitMortal, Crowd } from "./crowd.js";
 
 const WORKS = "works";
@@ -159,6 +160,8 @@ class Round {
     await this.#crowd.begin();
     this.#crowd.startLoad();
     await this.#crowd.waitForProgress(BETWEEN);
+    const consumers = new ConsumersAndDelays(this.#cluster, (detail) => this.#crowd.report(detail));
+    await consumers.begin();
     const killedAt = order === "killed" ? Math.floor(random() * NODES) : -1;
     const left = new Set(this.#cluster.nodes);
     for (let step = 0; left.size > 0; step++) {
@@ -166,6 +169,12 @@ class Round {
       left.delete(node);
       this.#terrain.give(node.id, to);
       await this.#restart(node, step === killedAt);
+      if (left.size > 0) {
+        await consumers.expectRefusal(node);
+        await this.#crowd.waitForProgress(BETWEEN);
+        for (const { id, running } of left)
+          if (!running) throw new Error(`node ${id} of the older build has ended`);
+      }
       const isFirstOfMany = step === 0 && order === "leader-last";
       if (isFirstOfMany && (await this.#goBack(node)) !== WORKS) {
         this.#crowd.report(`node ${node.id} cannot go back, though others have not been replaced yet`);
@@ -175,12 +184,14 @@ class Round {
     if (behaviour === null)
       this.#crowd.report("the group adopted no behaviour, though all its members know one");
     else this.#options.log(`  all nodes are replaced, and the group works by behaviour ${behaviour}`);
+    await consumers.use();
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
     // Whether it works or refuses: it may harm nothing.
     await this.#goBack(await this.#cluster.follower());
     await this.#admitOlder();
     await this.#crowd.stopLoad();
     await this.#crowd.check();
+    this.#options.log(`  ${await consumers.check()}`);
   }
 
   /** The leader comes first, or as late as can be; where a node is killed, chance decides. */
