@@ -7,7 +7,17 @@ import { PART_NAMES, runPart } from "./parts/catalogue.js";
 import { isProved, type Row } from "./report.js";
 import type { Settings } from "./rounds.js";
 
-const SIZES = ["subs", "windows", "bytes", "devices", "connections", "clients", "duration"];
+const SIZES = [
+  "subs",
+  "windows",
+  "bytes",
+  "devices",
+  "connections",
+  "clients",
+  "duration",
+  "jobs",
+  "consumers",
+];
 
 runMain(async () => {
   const given = new Options(["parts", "only", "rounds", "seconds", "old", ...SIZES], ["quick"]);

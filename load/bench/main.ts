@@ -16,6 +16,10 @@ await launch("bench", {
   ),
   fleet: comparison("pairs,share,broadcast,streams", "up to 18,000 clients that each send little"),
   cluster: comparison("cluster", "three nodes beside NATS JetStream, where installed"),
+  consumers: comparison(
+    "pulling,idle-consumers,waiting-pull",
+    "workers beside NATS JetStream, idle consumers, a waiting pull",
+  ),
   qos2: comparison("mqtt-qos2", "QoS 2 across nodes, beside mosquitto"),
   demo: comparison("live-app", "one live app, built in three ways"),
   "catch-up": here("catch-up", "elections and a publisher's waits while a member returns 400 MiB behind"),

@@ -6,6 +6,7 @@ import { newOverOld, type Row, tableOf } from "../report.js";
 import type { Settings } from "../rounds.js";
 import { grants, logins } from "./access.js";
 import { cluster } from "./cluster.js";
+import { idleConsumers, pulling, waitingPull } from "./consumers.js";
 import { broadcast, pairs, share, streams } from "./fleet.js";
 import { http } from "./http.js";
 import { liveApp } from "./live-app.js";
@@ -24,6 +25,9 @@ export const PARTS = {
   "mqtt-qos1": qos1,
   cluster,
   "mqtt-qos2": qos2,
+  pulling,
+  "idle-consumers": idleConsumers,
+  "waiting-pull": waitingPull,
   grants,
   logins,
 };

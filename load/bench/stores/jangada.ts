@@ -1,11 +1,12 @@
 /** The cluster under test with its default configuration: every commit is fsynced on a quorum before it is acknowledged. */
+import { type ConsumerView, JSON_BODY } from "../../lib/consumer-api.js";
 import { askOnce, HttpConnection, readHistory, topicPath } from "../../lib/http-client.js";
 import type { Address, Server } from "../../lib/server.js";
 import { waitUntil } from "../../lib/support.js";
 import { sequenceIn, WARM_UP_BASE } from "../clients/sequence.js";
 import { type Build, builds, type Contestant, freePorts, type Group, HOST } from "../contestants.js";
 import type { Settings } from "../rounds.js";
-import { at, judgeStored, NODES, type Store } from "./store.js";
+import { at, judgeStored, NODES, type Queue, type Store } from "./store.js";
 
 const LEADER_MS = 20_000;
 /** Up to here the whole history is read, on every node; above it, the topic's own count is taken. */
@@ -94,6 +95,33 @@ export function jangadaStore(settings: Settings): Contestant<Store>[] {
         const proof = await prove(servers, channel, acknowledged);
         // The figures would be those of a follower.
         return proof === "ok" && (await leaderOf(servers)) !== leader ? "THE LEADER CHANGED" : proof;
+      },
+    };
+  });
+}
+
+/** Three nodes, with the workers on the leader. */
+export function jangadaQueue(settings: Settings): Contestant<Queue>[] {
+  return builds(settings, "", async (group, build) => {
+    const servers = await startThree(group, build);
+    let leader = 0;
+    return {
+      protocol: "http",
+      route: async () => at(servers, await leaderOf(servers)).http,
+      async addConsumer(channel) {
+        leader = await leaderOf(servers);
+        const { http } = at(servers, leader);
+        const consumer = JSON.stringify({ filters: [channel], from: "earliest" });
+        const { status, body } = await askOnce(http, "PUT", `/consumers/${channel}`, consumer, JSON_BODY);
+        if (status !== 201) throw new Error(`no consumer: ${status} ${body}`);
+        return http;
+      },
+      async prove(channel, jobs) {
+        const done = async ({ http }: Server): Promise<number> => {
+          const view = await askJson<ConsumerView>(http, `/consumers/${channel}`);
+          return view?.lag === 0 ? view.done : 0;
+        };
+        return (await leaderOf(servers)) === leader ? judgeStored(servers, done, jobs) : "THE LEADER CHANGED";
       },
     };
   });

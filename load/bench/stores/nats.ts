@@ -1,12 +1,18 @@
 /** NATS JetStream: a stream of three replicas in files, with every write synced. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type JetStreamManager, jetstreamManager, StorageType, type StreamInfo } from "@nats-io/jetstream";
+import {
+  AckPolicy,
+  type JetStreamManager,
+  jetstreamManager,
+  StorageType,
+  type StreamInfo,
+} from "@nats-io/jetstream";
 import { connect } from "@nats-io/transport-node";
 import type { Address } from "../../lib/server.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import { type Contestant, freePorts, type Group, HOST, installed } from "../contestants.js";
-import { at, judgeStored, NODES, type Store } from "./store.js";
+import { at, judgeStored, NODES, type Queue, type Store } from "./store.js";
 
 const CURRENT_MS = 10_000;
 const REQUEST_MS = 10_000;
@@ -41,11 +47,11 @@ function configOf({ name, port, routePort, routes, directory }: NodeOptions): st
 /** Asks the stream's leader, through any node. */
 async function ask<Answer>(
   { host, port }: Address,
-  request: (streams: JetStreamManager["streams"]) => Promise<Answer>,
+  request: (manager: JetStreamManager) => Promise<Answer>,
 ): Promise<Answer> {
   const client = await connect({ servers: `${host}:${port}`, reconnect: false });
   try {
-    return await request((await jetstreamManager(client, { checkAPI: false, timeout: REQUEST_MS })).streams);
+    return await request(await jetstreamManager(client, { checkAPI: false, timeout: REQUEST_MS }));
   } finally {
     await client.close();
   }
@@ -54,18 +60,18 @@ async function ask<Answer>(
 /** Resolves with the name of the stream's leader. */
 async function createStream(node: Address, name: string): Promise<string> {
   const config = { name, subjects: [name], storage: StorageType.File, num_replicas: NODES };
-  const { cluster } = await ask(node, (streams) => streams.add(config));
+  const { cluster } = await ask(node, ({ streams }) => streams.add(config));
   if (cluster?.leader === undefined) throw new Error("the stream has no leader");
   return cluster.leader;
 }
 
 async function prove(node: Address, channel: string, acknowledged: number): Promise<string> {
-  const info = (): Promise<StreamInfo> => ask(node, (streams) => streams.info(channel));
+  const info = (): Promise<StreamInfo> => ask(node, ({ streams }) => streams.info(channel));
   const counted = await judgeStored([node], async () => (await info()).state.messages, acknowledged);
   const areCurrent = async (): Promise<boolean> =>
     (await info()).cluster?.replicas?.filter(({ current }) => current).length === NODES - 1;
   const proof = (await waitUntil(areCurrent, CURRENT_MS, 200)) ? counted : "A REPLICA IS BEHIND";
-  await ask(node, (streams) => streams.delete(channel));
+  await ask(node, ({ streams }) => streams.delete(channel));
   return proof;
 }
 
@@ -79,21 +85,46 @@ async function startThree(group: Group): Promise<readonly Address[]> {
     writeFileSync(file, configOf({ name: `n${index}`, port, routePort, routes, directory }));
     await group.spawn("nats-server", ["-c", file]);
   }
-  return clients.map((port) => ({ host: HOST, port }));
+  const nodes = clients.map((port) => ({ host: HOST, port }));
+  // JetStream takes streams once its own group has a leader, and leaves earlier requests unanswered.
+  await group.until(() => Promise.race([createStream(at(nodes, 0), "first"), delay(1_000)]).then(Boolean));
+  return nodes;
+}
+
+function contestantOf<Ends>(endsOf: (nodes: readonly Address[]) => Ends): Contestant<Ends> {
+  const program = installed("nats-server");
+  const start = async (group: Group): Promise<Ends> => endsOf(await startThree(group));
+  const tooOld = / 2\.\d\./.test(program.version ?? "") ? { missing: "needs nats-server 2.10" } : {};
+  return { key: "nats", name: "NATS, sync always", ...program, ...tooOld, start };
+}
+
+function named(nodes: readonly Address[], name: string): Address {
+  return at(nodes, Number(name.slice(1)));
 }
 
 export function nats(): Contestant<Store> {
-  const program = installed("nats-server");
-  const start = async (group: Group): Promise<Store> => {
-    const nodes = await startThree(group);
-    // JetStream takes streams once its own group has a leader, and leaves earlier requests unanswered.
-    await group.until(() => Promise.race([createStream(at(nodes, 0), "first"), delay(1_000)]).then(Boolean));
-    return {
-      protocol: "nats",
-      route: async (channel) => at(nodes, Number((await createStream(at(nodes, 0), channel)).slice(1))),
-      prove: (channel, acknowledged) => prove(at(nodes, 0), channel, acknowledged),
-    };
-  };
-  const tooOld = / 2\.\d\./.test(program.version ?? "") ? { missing: "needs nats-server 2.10" } : {};
-  return { key: "nats", name: "NATS, sync always", ...program, ...tooOld, start };
+  return contestantOf((nodes) => ({
+    protocol: "nats",
+    route: async (channel) => named(nodes, await createStream(at(nodes, 0), channel)),
+    prove: (channel, acknowledged) => prove(at(nodes, 0), channel, acknowledged),
+  }));
+}
+
+/** The defaults of its consumers are those of Jangada's: 1,000 open messages, for 30 seconds each. */
+export function natsQueue(): Contestant<Queue> {
+  return contestantOf((nodes) => ({
+    protocol: "nats",
+    route: async (channel) => named(nodes, await createStream(at(nodes, 0), channel)),
+    async addConsumer(channel) {
+      const config = { durable_name: channel, ack_policy: AckPolicy.Explicit, num_replicas: NODES };
+      const { cluster } = await ask(at(nodes, 0), ({ consumers }) => consumers.add(channel, config));
+      if (cluster?.leader === undefined) throw new Error("the consumer has no leader");
+      return named(nodes, cluster.leader);
+    },
+    prove(channel, jobs) {
+      const done = async (node: Address): Promise<number> =>
+        (await ask(node, ({ consumers }) => consumers.info(channel, channel))).ack_floor.stream_seq;
+      return judgeStored([at(nodes, 0)], done, jobs);
+    },
+  }));
 }

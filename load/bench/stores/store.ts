@@ -15,6 +15,16 @@ export interface Store {
   prove(channel: string, acknowledged: number): Promise<string>;
 }
 
+/** Servers that keep a consumer for each channel. */
+export interface Queue {
+  readonly protocol: "http" | "nats";
+  route: Store["route"];
+  /** Makes a consumer of the channel's name, from its first message, and gives the node that leads it. */
+  addConsumer(channel: string): Promise<Address>;
+  /** "ok" when the consumer counts exactly that many jobs as acknowledged and has none left, or the fault. */
+  prove(channel: string, jobs: number): Promise<string>;
+}
+
 export function at<T>(list: readonly T[], index: number): T {
   const value = list[index];
   if (value === undefined) throw new Error(`there is no element ${index}`);
