@@ -92,7 +92,11 @@ export function closedMachine(): Machine {
 }
 
 export function closedRecords(): [string, Buffer][] {
-  return closedMachine()
+  return recordsIn(closedMachine());
+}
+
+export function recordsIn(machine: Machine): [string, Buffer][] {
+  return machine
     .takeChanges()
     .flatMap(({ key, value }): [string, Buffer][] => (value === null ? [] : [[key, Buffer.from(value)]]));
 }

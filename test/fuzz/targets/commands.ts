@@ -12,6 +12,7 @@ import { Machine } from "../../../src/state-machine/machine.js";
 import { ACCESS_COMMANDS, ACCESS_WORDS, closedMachine } from "../closed-machine.js";
 import { goldenCases } from "../golden.js";
 import { must, said, type Target } from "../target.js";
+import { WORK_COMMANDS, WORK_WORDS, workingMachine } from "../working-machine.js";
 
 const CODES: ReadonlySet<string> = new Set(["invalid_command", "command_version"]);
 
@@ -66,15 +67,16 @@ export const target: Target = {
   name: "commands",
   inputBytesMax: 1_024,
   seeds: () => [
-    ...[1, 2, 3, 4]
+    ...[1, 2, 3, 4, 5, 6]
       .flatMap((version) => [...goldenCases(`envelopes-v${version}.txt`)])
       .map(([, bytes]) => bytes),
-    ...ACCESS_COMMANDS.map((command) =>
+    ...[...ACCESS_COMMANDS, ...WORK_COMMANDS].map((command) =>
       Buffer.from(encoded({ origin: "1", incarnation: 1, sequence: 2, timeMs: 2_000, commands: [command] })),
     ),
   ],
   dictionary: [
     ...ACCESS_WORDS,
+    ...WORK_WORDS,
     "a",
     "b/#",
     "+",
@@ -92,6 +94,7 @@ export const target: Target = {
     if (envelope.commands.some((it) => it.kind === "adopt-behaviour" && it.behaviour > NEWEST_BEHAVIOUR))
       return;
     apply(envelope, openMachine());
+    apply(envelope, workingMachine());
     const closed = closedMachine();
     apply(envelope, closed);
     must(closed.access.isClosed, "a command opens a closed cluster");

@@ -8,9 +8,10 @@ import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
 import { FatalError } from "../../../src/errors.js";
 import { readStateFile, STATE_FILE } from "../../../src/replica/state-file.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
-import { ACCESS_WORDS, closedRecords, REVOCATION } from "../closed-machine.js";
+import { ACCESS_WORDS, closedRecords, REVOCATION, recordsIn } from "../closed-machine.js";
 import { goldenCases } from "../golden.js";
 import { must, type Target } from "../target.js";
+import { WORK_COMMANDS, WORK_WORDS, workingMachine } from "../working-machine.js";
 
 const CODES: ReadonlySet<string> = new Set(["snapshot_corrupt", "store_corrupt", "store_version"]);
 const GOLDEN = ["state-v1.txt", "state-v2.txt", "state-v2-shares.txt", "state-v3.txt", "state-v4-listed.txt"];
@@ -56,13 +57,18 @@ function use(machine: Machine): void {
   const { appliedIndex } = machine;
   const before = machine.stateHash();
   must(machine.stateHash() === before, "a hash changes by being asked for");
-  if (appliedIndex >= Number.MAX_SAFE_INTEGER - 1) return;
+  if (appliedIndex >= Number.MAX_SAFE_INTEGER - 2) return;
   const { incarnation, sequence } = machine.lastProposalOf("fuzz");
   const timeMs = machine.timeMs;
   machine.apply(
     { origin: "fuzz", incarnation, sequence: sequence + 1, timeMs, commands: [{ kind: "tick" }, REVOCATION] },
     appliedIndex + 1,
   );
+  // Leases end and delayed publishes are due before these commands.
+  if (machine.consumers.size + machine.delayedCounts().messages > 0) {
+    const later = { origin: "fuzz", incarnation, sequence: sequence + 2, timeMs: machine.nextDueMs() };
+    machine.apply({ ...later, commands: WORK_COMMANDS }, appliedIndex + 2);
+  }
   machine.listTopics("", null, 10);
   machine.sessions(0, 10);
   machine.sessionCounts();
@@ -84,12 +90,15 @@ export const target: Target = {
   name: "state-file",
   inputBytesMax: 4_096,
   seeds: () =>
-    [...GOLDEN.map(goldenCases), closedRecords()].flatMap((cases) => {
+    [...GOLDEN.map(goldenCases), closedRecords(), recordsIn(workingMachine())].flatMap((cases) => {
       const meta = cases.filter(([key]) => key === "m");
       return [fileOf(cases), ...cases.map((one) => fileOf([...meta, one]))];
     }),
   dictionary: [
     ...ACCESS_WORDS,
+    ...WORK_WORDS,
+    "c/00000001",
+    "d/00000001",
     "a/s/ann",
     "a/i/idp",
     "t/00000001",

@@ -254,9 +254,11 @@ export class ConsumerBook implements Moment {
       );
       if (work === null) world.counts["stale receipts"] += 1;
       if (work === null) continue;
+      // A worker's late "done" still counts after the consumer was given an address.
+      const isPush = model.isPushed && work.state === "leased";
       const needed = { done: "done", retry: "failed" }[ack.outcome as string];
       world.check(
-        !model.isPushed || needed === undefined || this.#heard.get(work.grant!)?.has(needed) === true,
+        !isPush || needed === undefined || this.#heard.get(work.grant!)?.has(needed) === true,
         () =>
           `consumer ${model.name} counts ${work.stored.position} as ${needed}, which its endpoint never said`,
       );

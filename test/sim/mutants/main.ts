@@ -74,7 +74,7 @@ async function main(): Promise<number> {
   const bugs = plantable(chosen);
   const isWhole = bugs.length === chosen.length;
   print(`${bugs.length} of ${chosen.length} bugs can be planted.`);
-  if (!isWhole) print("Update the search texts of the others in test/sim/mutants/mutants.ts.");
+  if (!isWhole) print("Update the search texts of the others in test/sim/mutants/.");
   if (given.has("check")) return isWhole ? 0 : 1;
   const found = await huntAll(bugs, jobs, seedsMax);
   print(`${chosen.length} planted bugs, ${chosen.length - found} not found`);

@@ -75,6 +75,16 @@ export const USERS: Conditions = {
   profile: { ...PUBLISHERS, publishers: 1, hasUsers: true, topicEmptyMs: 20 },
 };
 
+const WORK = { ...PUBLISHERS, publishers: 1, workers: 2, topicEmptyMs: 20, files: null } as const;
+/** Workers, an endpoint and an operator of consumers. `more` overrides the profile. */
+export function consuming(more: Partial<Profile> = {}): Conditions {
+  return { profile: { ...WORK, ...more } };
+}
+/** Publishes that are delayed, replaced and cancelled. */
+export function delaying(more: Partial<Profile> = {}): Conditions {
+  return { profile: { ...WORK, workers: 0, hasDelays: true, ...more } };
+}
+
 export interface Mutant {
   readonly name: string;
   /** The rule that it breaks, and where that is written. */

@@ -13,6 +13,7 @@ import {
   SHARE_MEMBERS,
   USERS,
 } from "./mutant.js";
+import { WORK } from "./work-mutants.js";
 
 const ENGINE = "node_modules/@coaty/consensus.raft/ported";
 const LOOP = "dist/cluster/ready-loop.js";
@@ -295,8 +296,8 @@ const SESSIONS: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       `${MQTT}/publisher.js`,
-      "this.#submit(packet, topic);",
-      "if (qos === 2) this.#window.answer(PacketType.Pubrec, packetId); this.#submit(packet, topic);",
+      "this.#submit(packet, target);",
+      "{ if (packet.qos === 2) this.#window.answer(PacketType.Pubrec, packet.packetId); this.#submit(packet, target); }",
     ),
     shows: /pubrec for/,
   },
@@ -528,4 +529,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...SHARES,
   ...ACCESS,
   ...UPKEEP,
+  ...WORK,
 ];

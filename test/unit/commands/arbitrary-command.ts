@@ -3,6 +3,7 @@ import fc from "fast-check";
 import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
 import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
 import type {
+  Acknowledgement,
   Command,
   Envelope,
   OutgoingMessage,
@@ -12,6 +13,7 @@ import type {
   SubscriptionOptions,
   Will,
 } from "../../../src/commands/command.js";
+import { ACK_OUTCOMES, ENDPOINT_STATES } from "../../../src/commands/command.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
 
 const safeNumber = fc.maxSafeNat();
@@ -124,6 +126,96 @@ const sessionCommand: fc.Arbitrary<SessionCommand> = fc.oneof(
   fc.record({ kind: fc.constant("tick") }),
 );
 
+/** A number that may be missing goes into the bytes plus one. */
+const optionalNumber = fc.option(safeNumber.map((n) => Math.floor(n / 2)));
+const few = { maxLength: 4 };
+
+const delayCommand: fc.Arbitrary<Command> = fc.oneof(
+  fc.record({ kind: fc.constant("cancel-delay"), topic: text, key: text }),
+  fc
+    .tuple(
+      publish,
+      fc.record({
+        key: text,
+        delayMs: safeNumber,
+        atMs: safeNumber,
+        expirySeconds: fc.option(seconds),
+        clientId: text,
+      }),
+    )
+    .map(([command, delay]): Command => ({ ...command, ...delay, kind: "delay" })),
+);
+
+/** Only a failure has a pause and a reason. */
+const acknowledgement: fc.Arbitrary<Acknowledgement> = fc
+  .record({
+    job: safeNumber,
+    lease: safeNumber,
+    outcome: fc.constantFrom(...ACK_OUTCOMES),
+    afterMs: optionalNumber,
+    reason: text,
+  })
+  .map((ack) =>
+    ack.outcome === "retry" || ack.outcome === "dead" ? ack : { ...ack, afterMs: null, reason: "" },
+  );
+
+const consumerCommand: fc.Arbitrary<Command> = fc.oneof(
+  fc.record({
+    kind: fc.constant("put-consumer"),
+    name: text,
+    revision: safeNumber,
+    settings: fc.record({
+      filters: fc.array(text, few),
+      user: text,
+      order: fc.constantFrom("none", "topic"),
+      maxOpen: safeNumber,
+      ackWaitMs: safeNumber,
+      maxAttempts: safeNumber,
+      backoffMs: fc.array(safeNumber, few),
+      destination: text,
+    }),
+    seek: optionalNumber,
+    isPaused: fc.option(fc.boolean()),
+    redrives: fc.boolean(),
+  }),
+  fc.record({ kind: fc.constant("delete-consumer"), consumer: safeNumber }),
+  fc.record({ kind: fc.constant("claim-push"), consumer: safeNumber }),
+  fc.record({
+    kind: fc.constant("pull"),
+    consumer: safeNumber,
+    pull: safeNumber,
+    max: safeNumber,
+    waitMs: safeNumber,
+  }),
+  fc.record({ kind: fc.constant("ack"), consumer: safeNumber, acks: fc.array(acknowledgement, few) }),
+  fc.record({
+    kind: fc.constant("fill"),
+    consumer: safeNumber,
+    revision: safeNumber,
+    isRedrive: fc.boolean(),
+    after: safeNumber,
+    through: safeNumber,
+    hasGap: fc.boolean(),
+    jobs: fc.array(
+      fc.record({ position: safeNumber, topicId: safeNumber, lane: safeNumber, bytes: safeNumber }),
+      few,
+    ),
+  }),
+  fc.record({
+    kind: fc.constant("bury"),
+    consumer: safeNumber,
+    job: safeNumber,
+    letter: fc.option(fc.record({ payload, contentType: text, properties: payload })),
+  }),
+  fc.record({
+    kind: fc.constant("report-push"),
+    consumer: safeNumber,
+    revision: safeNumber,
+    endpoint: fc.constantFrom(...ENDPOINT_STATES),
+    reason: text,
+  }),
+);
+
 export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: publish, weight: 5 },
   {
@@ -147,6 +239,8 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
     weight: 1,
   },
   { arbitrary: sessionCommand, weight: 10 },
+  { arbitrary: consumerCommand, weight: 8 },
+  { arbitrary: delayCommand, weight: 2 },
   { arbitrary: fc.record({ kind: fc.constant("delete-topic"), topic: text }), weight: 1 },
   {
     arbitrary: fc.record(

@@ -1,0 +1,115 @@
+/** A state with consumers, jobs in every state and delayed publishes, and commands that change it: where the fuzzers begin. */
+import {
+  ACK_OUTCOMES,
+  type Command,
+  type ConsumerSettings,
+  NO_PROPERTIES,
+  type PublishCommand,
+  type PutConsumerCommand,
+} from "../../src/commands/command.js";
+import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+import { Machine } from "../../src/state-machine/machine.js";
+import { must } from "./target.js";
+
+export const WORK_WORDS: readonly string[] = ["jobs", "hook", "idle", "$dead/jobs", "$dead/#", "hall"];
+
+/** A consumer's number and its revision each take the next number. */
+const JOBS = 1;
+const HOOK = 3;
+const IDLE = 5;
+
+const BODY = { payload: Buffer.from("x"), contentType: "", properties: NO_PROPERTIES };
+const MESSAGE = { ...BODY, qos: 1, retain: false, expiresAtMs: 0 } as const;
+const PUBLISH: PublishCommand = {
+  kind: "publish",
+  topic: "a",
+  messages: [MESSAGE, MESSAGE],
+  autoCreate: true,
+  idempotency: null,
+  publisher: 0,
+  receipt: null,
+};
+
+function put(
+  name: string,
+  more: Partial<ConsumerSettings>,
+  change: Partial<PutConsumerCommand> = {},
+): Command {
+  const limits = { maxOpen: 5, ackWaitMs: 5_000, maxAttempts: 2, backoffMs: [3_000] };
+  const settings = { filters: ["a"], user: "", order: "none", destination: "", ...limits, ...more } as const;
+  return {
+    kind: "put-consumer",
+    name,
+    revision: 0,
+    settings,
+    seek: null,
+    isPaused: null,
+    redrives: false,
+    ...change,
+  };
+}
+
+function ack(job: number, outcome: (typeof ACK_OUTCOMES)[number]): Command {
+  return { kind: "ack", consumer: JOBS, acks: [{ job, lease: 1, outcome, afterMs: null, reason: "" }] };
+}
+
+function delay(key: string, delayMs: number): Command {
+  return { ...PUBLISH, kind: "delay", key, delayMs, atMs: 0, expirySeconds: 1, clientId: "" };
+}
+
+const SETUP: readonly Command[] = [
+  put("jobs", {}),
+  put("hook", { order: "topic", destination: "{}" }),
+  PUBLISH,
+  put("idle", { filters: ["b/#"] }, { seek: 0 }),
+  PUBLISH,
+  PUBLISH,
+  { kind: "claim-push", consumer: HOOK },
+  { kind: "pull", consumer: IDLE, pull: 1, max: 1, waitMs: 9_000 },
+  { kind: "pull", consumer: JOBS, pull: 2, max: 4, waitMs: 0 },
+  ack(1, "dead"),
+  { kind: "bury", consumer: JOBS, job: 1, letter: BODY },
+  ack(2, "dead"),
+  ack(3, "retry"),
+  delay("hall", 5_000),
+  delay("door", 500),
+];
+
+export const WORK_COMMANDS: readonly Command[] = [
+  ...SETUP,
+  ...ACK_OUTCOMES.map((outcome) => ack(4, outcome)),
+  put("jobs", { order: "topic", user: "ann" }, { revision: JOBS + 1, redrives: true }),
+  put("hook", {}, { revision: HOOK + 1, seek: 1, isPaused: true }),
+  {
+    kind: "fill",
+    consumer: IDLE,
+    revision: IDLE + 1,
+    isRedrive: false,
+    after: 0,
+    through: 2,
+    hasGap: true,
+    jobs: [{ position: 1, topicId: 1, lane: 1, bytes: 1 }],
+  },
+  { kind: "bury", consumer: JOBS, job: 2, letter: BODY },
+  { kind: "report-push", consumer: HOOK, revision: HOOK + 1, endpoint: "down", reason: "503" },
+  { kind: "delete-consumer", consumer: JOBS },
+  { kind: "delete-topic", topic: "$dead/jobs" },
+  { kind: "cancel-delay", topic: "a", key: "hall" },
+];
+
+/** Has applied entry 1, the first proposal of node "1". */
+export function workingMachine(): Machine {
+  const machine = new Machine();
+  const commands: Command[] = [
+    { kind: "genesis", streamTag: "k3x9" },
+    { kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR },
+    { kind: "node-up", mqtt: "" },
+    ...SETUP,
+  ];
+  const { results } = machine.apply({ origin: "1", incarnation: 1, sequence: 1, timeMs: 1_000, commands }, 1);
+  must(
+    results.every(({ kind }) => kind !== "failed") && machine.consumers.byNumber(JOBS)?.counts.dead === 1,
+    "the state with consumers cannot be set up",
+  );
+  return machine;
+}

@@ -1,0 +1,233 @@
+/** The bugs that are planted in consumers, pushes and delays. */
+import { consuming, delaying, edit, type Mutant } from "./mutant.js";
+
+const MACHINE = "dist/src/state-machine";
+const SERVICE = "dist/src/consumers";
+const SMALL_WINDOW = { jobsMax: 3, delayedMessagesMax: 8 };
+
+const CONSUMERS: readonly Mutant[] = [
+  {
+    name: "consumers: a message that finds the table full is passed over",
+    rule: "delivery is at least once",
+    nodes: 1,
+    conditions: consuming({ ceilings: SMALL_WINDOW }),
+    edits: edit(
+      `${MACHINE}/consumers/consumer-state.js`,
+      "this.cursor = hasRoom ? position : position - 1;",
+      "this.cursor = position;",
+    ),
+    shows: /lacks the end of|out of order/,
+  },
+  {
+    name: "consumers: a fill leaves the cursor one short",
+    rule: "what was acknowledged never comes again",
+    nodes: 1,
+    conditions: consuming({ ceilings: SMALL_WINDOW }),
+    edits: edit(
+      `${MACHINE}/commands/consumer-commands.js`,
+      "consumer.cursor = through;",
+      "consumer.cursor = Math.max(after + 1, through - 1);",
+    ),
+    shows: /again, though it is|twice at a time/,
+  },
+  {
+    name: "consumers: the receipt of an earlier lease counts",
+    rule: "a message is leased to one worker",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(`${MACHINE}/consumers/consumer-state.js`, " || job.lease !== lease", ""),
+    shows: /stale receipt for good/,
+  },
+  {
+    name: "consumers: a lease does not end",
+    rule: "a message is offered again after ackWaitSeconds",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(`${MACHINE}/consumers/consumer-state.js`, "isPushed ? 0 : nowMs + settings.ackWaitMs", "0"),
+    shows: /stale receipt for good|lacks the end of/,
+  },
+  {
+    name: "consumers: one more is open than maxOpen",
+    rule: "at most maxOpen messages are open",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(
+      `${MACHINE}/consumers/consumer-state.js`,
+      "table.open.size < settings.maxOpen",
+      "table.open.size <= settings.maxOpen",
+    ),
+    shows: /beyond maxOpen/,
+  },
+  {
+    name: "consumers: a job gets an attempt too many",
+    rule: "after maxAttempts a message is a dead letter",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(
+      `${MACHINE}/consumers/consumer-state.js`,
+      "job.attempt >= this.settings.maxAttempts",
+      "job.attempt > this.settings.maxAttempts",
+    ),
+    shows: /after its last attempt/,
+  },
+  {
+    name: "consumers: topic order is lost at a restart",
+    rule: "with topic order, each topic has one open message",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(
+      `${MACHINE}/consumers/consumer-state.js`,
+      'this.table.setOrdered(made.settings.order === "topic");',
+      "",
+    ),
+    shows: /another state|without a lease/,
+  },
+  {
+    name: "consumers: a dead letter leaves its job in the table",
+    rule: "a dead letter is written in the entry that moves the cursor",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(`${MACHINE}/commands/consumer-commands.js`, "consumer.table.remove(job);", ""),
+    shows: /one too many|no true dead letter|out of order/,
+  },
+  {
+    name: "consumers: retention does not wait for the jobs in the table",
+    rule: "a consumer holds its backlog from retention",
+    nodes: 1,
+    conditions: consuming({ retentionAgeMs: 50, retentionPeriodMs: 50 }),
+    edits: edit(`${MACHINE}/consumers/consumers.js`, "position = Math.min(position, job.position);", ";"),
+    shows: /which it owes/,
+  },
+  {
+    name: "consumers: a job is delivered after its right was revoked",
+    rule: "a consumer reads with the grants of its user",
+    nodes: 1,
+    conditions: consuming({ hasUsers: true }),
+    edits: edit(`${SERVICE}/job-reader.js`, " || !consumer.reads(original.message.topic.name)", ""),
+    shows: /without the right/,
+  },
+];
+
+const PUSHES: readonly Mutant[] = [
+  {
+    name: "pushes: an outage spends attempts",
+    rule: "an outage is a backlog, not dead letters",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(
+      `${SERVICE}/pusher.js`,
+      'else if (outcome?.kind === "failed")',
+      'else if (outcome?.kind === "failed" || outcome?.kind === "down")',
+    ),
+    shows: /which its endpoint never said/,
+  },
+  {
+    name: "pushes: a claim leaves the leases of the process before",
+    rule: "a change of pusher spends no attempt, and ends the old leases",
+    nodes: 3,
+    conditions: consuming(),
+    edits: edit(
+      `${MACHINE}/commands/consumer-commands.js`,
+      "consumer.releaseAll();\n            consumer.owner = origin;",
+      "consumer.owner = origin;",
+    ),
+    shows: /without a lease|stale receipt for good|twice at a time|as attempt/,
+  },
+  {
+    name: "pushes: a job is pushed again while its push is under way",
+    rule: "each open message has one push under way",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(
+      `${SERVICE}/pusher.js`,
+      ".filter(({ number }) => !this.#busy.has(number))",
+      ".filter(({ number }) => !this.#busy.has(number) || (this.#load.pushes === 1 && this.#outages === 0))",
+    ),
+    shows: /under way twice/,
+  },
+  {
+    name: "pushes: the next of a topic goes while one rests",
+    rule: "with topic order, a topic's messages come in order",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(
+      `${MACHINE}/consumers/job-table.js`,
+      "return this.#lanes === null || this.#lanes.get(job.lane)?.[0] === job;",
+      'return this.#lanes === null || this.#lanes.get(job.lane)?.[0] === job || (this.#lanes.get(job.lane)?.[0].state === "resting" && !this.#ready.length);',
+    ),
+    shows: /out of order/,
+  },
+  {
+    name: "pushes: nothing is tried after an outage",
+    rule: "an endpoint that is back gets everything",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(`${SERVICE}/pusher.js`, "this.#cancelPause = null;\n            this.look();", ""),
+    shows: /lacks the end of/,
+  },
+];
+
+const DELAYS: readonly Mutant[] = [
+  {
+    name: "delays: a publish comes early",
+    rule: "a delayed message is never early",
+    nodes: 1,
+    conditions: delaying(),
+    edits: edit(
+      `${MACHINE}/commands/delay-commands.js`,
+      "delays.takeDue(state.timeMs)",
+      "delays.takeDue(state.timeMs + 20)",
+    ),
+    shows: /appear where/,
+  },
+  {
+    name: "delays: a replaced publish still comes",
+    rule: "the same topic and key replace a waiting message",
+    nodes: 1,
+    conditions: delaying(),
+    edits: edit(`${MACHINE}/delays/delays.js`, "this.remove(replaced);", ";"),
+    shows: /appear where/,
+  },
+  {
+    name: "delays: a publish that has come stays in the checkpoint",
+    rule: "a delayed message gets its position exactly once",
+    nodes: 1,
+    conditions: delaying(),
+    edits: edit(`${MACHINE}/delays/delays.js`, "this.#removed.push(waiting.number);", ";"),
+    shows: /another state|a second time|was seen before|two delayed publishes/,
+  },
+  {
+    name: "delays: a checkpoint leaves out what waits",
+    rule: "a delayed message is durable when it is acknowledged",
+    nodes: 3,
+    conditions: delaying(),
+    edits: edit(`${MACHINE}/delays/delays.js`, "this.#added.push(waiting);", ""),
+    shows: /another state|was seen before|was due/,
+  },
+  {
+    name: "delays: the leader does not tick for a due publish",
+    rule: "a delayed message is published when it is due",
+    nodes: 3,
+    conditions: delaying(),
+    edits: edit(
+      `${MACHINE}/machine.js`,
+      "earlier(sessions.nextDueMs(), delays.nextDueMs())",
+      "sessions.nextDueMs()",
+    ),
+    shows: /lacks the delayed publish/,
+  },
+  {
+    name: "delays: the right is not checked when the time has come",
+    rule: "rights are checked both times",
+    nodes: 1,
+    conditions: delaying({ hasUsers: true }),
+    edits: edit(
+      `${MACHINE}/commands/delay-commands.js`,
+      "!state.access.rightsOf(login, clientId).mayWrite(topic, clientId)",
+      "false",
+    ),
+    shows: /appear where/,
+  },
+];
+
+export const WORK: readonly Mutant[] = [...CONSUMERS, ...PUSHES, ...DELAYS];

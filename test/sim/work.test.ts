@@ -1,0 +1,32 @@
+/** Simulated lives with consumers and delayed publishes, beside the usual faults. */
+import { expect, test } from "vitest";
+import { sample } from "../support/effort.js";
+import { consuming } from "./mutants/mutant.js";
+import { type RunResult, run } from "./simulation.js";
+import { SLICE_TIMEOUT_MS, total, violations } from "./slice.js";
+
+const SEEDS = sample(8, 60);
+const WAYS = [
+  "leases",
+  "redriven leases",
+  "fills",
+  "stale receipts",
+  "dead letters",
+  "pushes",
+  "pushes into an outage",
+  "delayed publishes",
+  "delays replaced",
+  "delays cancelled",
+] as const;
+
+test("each job is done or a dead letter, and each delayed message comes once and on time", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
+  const results: RunResult[] = [];
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
+    const conditions = consuming({ hasDelays: true, hasUsers: seed % 8 === 4, hostileMs: 1_200 });
+    results.push(await run({ length: "short", seed, nodes: seed % 3 === 0 ? 3 : 1, ...conditions }));
+  }
+  expect(violations(results)).toEqual([]);
+  expect(WAYS.filter((way) => total(results, way) === 0)).toEqual([]);
+});
