@@ -1,4 +1,5 @@
 /** The ports of one life's core (src/node/ports.ts): virtual time, seeded randomness, a simulated disk and network, and small limits. */
+import { JangadaError } from "../../src/errors.js";
 import { Lifecycle } from "../../src/node/lifecycle.js";
 import type { PeerGate, PeerNetwork } from "../../src/node/peers.js";
 import type { CorePorts } from "../../src/node/ports.js";
@@ -133,7 +134,7 @@ function networkOf({ id, scope, setting, join }: Host, gate: PeerGate): PeerNetw
 }
 
 /** The node's log lines go into the story. A line that carries an error breaks a rule, unless a fault of the disk explains it. */
-function loggerOf({ id, scope, setting: { world }, explains }: Host): Logger {
+function loggerOf({ id, scope, setting: { world, profile }, explains }: Host): Logger {
   const line = (
     facts: { readonly error?: unknown; readonly err?: unknown; readonly index?: number },
     text: string,
@@ -141,7 +142,10 @@ function loggerOf({ id, scope, setting: { world }, explains }: Host): Logger {
     if (!scope.alive) return;
     world.tell(`n${id}`, facts.index === undefined ? text : `${text} (entry ${facts.index})`);
     const error = facts.error ?? facts.err;
-    if (error !== undefined && !explains(error)) world.fail(`node ${id} warned: ${text}: ${String(error)}`);
+    // A full disk holds up dead letters, and the leader says so.
+    const isFull = profile.hasFullDisks && error instanceof JangadaError && error.code === "disk_full";
+    if (error !== undefined && !isFull && !explains(error))
+      world.fail(`node ${id} warned: ${text}: ${String(error)}`);
   };
   return { debug: () => undefined, info: line, warn: line, error: line, fatal: line };
 }

@@ -290,6 +290,13 @@ export class ConsumerBook implements Moment {
     const consumer = this.#machine.consumers.byNumber(number)!;
     const open = model.isPushed ? [...consumer.open] : [];
     this.#leased(number, open.filter((job) => !model.isGranted(job)).map(leaseOf));
+    const isAsked = model.owner !== null || consumer.waitingPulls(this.timeMs) > 0;
+    const isCaughtUp = consumer.backlog === null && consumer.redrive === null && !consumer.isUnauthorized;
+    const ready = isAsked && isCaughtUp ? model.ready() : undefined;
+    this.world.check(
+      ready === undefined,
+      () => `consumer ${model.name} keeps ${ready?.stored.position} from a taker that waits`,
+    );
     const { done } = consumer.counts;
     this.world.check(
       done === model.done,

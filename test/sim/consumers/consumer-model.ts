@@ -139,6 +139,14 @@ export class ConsumerModel {
     world.counts[lease.isRedriven ? "redriven leases" : "leases"] += 1;
   }
 
+  /** Owed work that could be leased now, whatever else is in the table. */
+  ready(): Work | undefined {
+    if (this.isPaused || this.settings.order === "topic" || this.#open.size >= this.settings.maxOpen)
+      return undefined;
+    const isReady = (work: Work): boolean => work.state === "waiting" && work.dueMs <= this.#now.timeMs;
+    return [...this.unfinished.values()].find((work) => isReady(work) && this.isOwed(work));
+  }
+
   /** The work that an answer counts for; `null` for a stale receipt. A late "done" counts until the next lease. */
   workOf({ job, lease, outcome }: Acknowledgement, origin: string): Work | null {
     const work = this.#byJob.get(job);

@@ -47,6 +47,18 @@ const CONSUMERS: readonly Mutant[] = [
     shows: /stale receipt for good|lacks the end of/,
   },
   {
+    name: "consumers: a publish does not wake a waiting pull",
+    rule: "the entry that publishes a message also leases it",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(
+      `${MACHINE}/consumers/consumers.js`,
+      "if (consumer.take(message))",
+      "if (consumer.take(message) && consumer.pulls.length === 0)",
+    ),
+    shows: /from a taker that waits/,
+  },
+  {
     name: "consumers: one more is open than maxOpen",
     rule: "at most maxOpen messages are open",
     nodes: 1,
@@ -122,16 +134,16 @@ const PUSHES: readonly Mutant[] = [
     shows: /which its endpoint never said/,
   },
   {
-    name: "pushes: a claim leaves the leases of the process before",
-    rule: "a change of pusher spends no attempt, and ends the old leases",
+    name: "pushes: a change of pusher spends an attempt",
+    rule: "only an answer of the endpoint spends an attempt",
     nodes: 3,
     conditions: consuming(),
     edits: edit(
       `${MACHINE}/commands/consumer-commands.js`,
       "consumer.releaseAll();\n            consumer.owner = origin;",
-      "consumer.owner = origin;",
+      "for (const job of consumer.open) job.attempt += 1; consumer.releaseAll(); consumer.owner = origin;",
     ),
-    shows: /without a lease|stale receipt for good|twice at a time|as attempt/,
+    shows: /as attempt/,
   },
   {
     name: "pushes: a job is pushed again while its push is under way",
