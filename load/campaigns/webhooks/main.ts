@@ -36,6 +36,10 @@ interface Shown {
   readonly lastError: { readonly message: string } | null;
 }
 
+function tell(event: string): void {
+  console.log(`${String(Math.round(performance.now() / 1_000)).padStart(4)} s  ${event}`);
+}
+
 /** Repeats a request, at one node after the other, while they are dead or have no leader. */
 async function ask({ nodes }: Cluster, path: string, init: RequestInit = {}, first = 0): Promise<Answer> {
   for (let at = first; ; at += 1) {
@@ -67,7 +71,7 @@ async function killPusher(cluster: Cluster, when: string): Promise<Shown> {
   const shown = await askJson<Shown>(cluster, CONSUMER);
   const node = shown.node === null ? await cluster.leader() : cluster.node(Number(shown.node));
   await node.kill();
-  console.log(`killed node ${node.id}, which pushed, ${when}: ${shown.state}, lag ${shown.lag}`);
+  tell(`killed node ${node.id}, which pushed, ${when}: ${shown.state}, lag ${shown.lag}`);
   await delay(DOWN_MS);
   await node.start();
   return shown;
@@ -83,7 +87,8 @@ async function isWhole(cluster: Cluster, receiver: Receiver, count: number): Pro
   await waitUntil(async () => (await askJson<Shown>(cluster, CONSUMER)).lag === 0, 30_000, RETRY_MS);
   const { state, lag, done, dead, lost } = await askJson<Shown>(cluster, CONSUMER);
   const letters = await ask(cluster, "/topic/messages?topic=$dead/crm");
-  const stored = letters.status === 404 ? 0 : (JSON.parse(letters.body) as { messages: [] }).messages.length;
+  if (letters.status !== 200 && letters.status !== 404) throw new Error(`$dead/crm: ${letters.body}`);
+  const stored = (JSON.parse(letters.body) as { messages?: unknown[] }).messages?.length ?? 0;
   console.log(
     `consumer: ${state}, ${done} done, lag ${lag}, ${dead} dead, ${lost} lost; ${stored} in $dead/crm`,
   );
@@ -117,7 +122,7 @@ async function main(): Promise<number> {
   const firstKill = received(0.05).then(() => killPusher(cluster, "before the outage"));
   await received(0.25);
   receiver.stop();
-  console.log(`the receiver is down, after ${receiver.ids.size} messages`);
+  tell(`the receiver is down, after ${receiver.ids.size} messages`);
   const secondKill = Promise.all([firstKill, delay(outageMs / 2)]).then(() =>
     killPusher(cluster, "in the outage"),
   );
@@ -127,10 +132,11 @@ async function main(): Promise<number> {
     delay(outageMs),
   ]);
   await receiver.start();
-  console.log(`the receiver is back; the last error was: ${during.lastError?.message}`);
+  tell(`the receiver is back; the last error was: ${during.lastError?.message}`);
   await received(0.5);
   const draining = await killPusher(cluster, "while the backlog drains");
   await received(1);
+  tell(`the receiver has ${receiver.ids.size} messages`);
 
   const isTried = during.state === "down" && draining.lag > 0;
   if (!isTried) console.log("a kill came too early or too late: raise --messages and --seconds");

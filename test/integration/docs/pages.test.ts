@@ -64,6 +64,11 @@ const CHAPTERS: readonly Chapter[] = [
   },
   { page: "docs/http.md", sections: ["Publishing", "Streams", "History and state"], begins: "with one node" },
   { page: "docs/delays.md", sections: ["Over HTTP", "Over MQTT"], begins: "with one node" },
+  {
+    page: "docs/webhooks.md",
+    sections: ["Setting up", "Rotating the secret", "After a restore"],
+    begins: "with one node",
+  },
   { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
   {
     page: "docs/cluster.md",

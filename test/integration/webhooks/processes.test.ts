@@ -58,7 +58,7 @@ it("the page's receiver takes what is signed with its secret, and nothing else",
   const url = `http://127.0.0.1:${port}/hook`;
   const { destination, secret } = makeDestination({ url, body: "record" }, "");
   const [, code = ""] = /^```js\n([\s\S]*?)^```/m.exec(readText("docs/webhooks.md")) ?? [];
-  const child = spawn(process.execPath, ["--input-type=module", "-e", code.replace("3000", `${port}`)], {
+  const child = spawn(process.execPath, ["--input-type=module", "-e", code.replace("8000", `${port}`)], {
     env: { WEBHOOK_SECRET: String(secret) },
   });
   onTestFinished(() => void child.kill());
