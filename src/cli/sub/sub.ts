@@ -144,11 +144,12 @@ async function consume(consumer: string, filters: readonly string[], given: SubO
       return await new Worker(work, command).run(given.concurrency ?? 1);
     }
     for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => ended.abort());
-    return await printJobs(work, lineOf, ended.signal);
+    const code = await printJobs(work, lineOf, ended.signal);
+    // A line that is still unread is no loss: its job was given back.
+    if (ended.signal.aborted) setTimeout(() => process.exit(code), STOP_MS_MAX);
+    return code;
   } catch (failure) {
     throw explained(failure, base, "consumers");
-  } finally {
-    if (ended.signal.aborted) endWithin(STOP_MS_MAX);
   }
 }
 

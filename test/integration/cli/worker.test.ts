@@ -1,4 +1,5 @@
 /** `jangada sub --consumer`, with and without `--exec`, as a process at a real node. */
+import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
@@ -45,6 +46,16 @@ describe("printing", () => {
     child.stdout.destroy();
     expect(await outcomeOf(child)).toMatchObject({ code: 0, stderr: "" });
     expect(await stateOf("closed")).toMatchObject({ done: 0, open: 0, lag: 2 });
+  });
+
+  it("does not acknowledge a line that is still being written when it is stopped", async () => {
+    await queue("unread", ["x".repeat(1_000_000)]);
+    const child = worker("unread", []);
+    await once(child.stdout, "readable");
+    child.kill("SIGTERM");
+    await expect.poll(() => stateOf("unread"), PATIENT).toMatchObject({ done: 0, open: 0, lag: 1 });
+    child.stdout.destroy();
+    expect((await outcomeOf(child)).code).toBe(0);
   });
 });
 
