@@ -23,10 +23,13 @@ export interface TestNode {
 }
 
 /** Starts a node; `overrides` change the default configuration (ports are free ones unless given). */
-export async function startTestNode(overrides: Partial<ServeConfig> = {}): Promise<TestNode> {
+export async function startTestNode(
+  overrides: Partial<ServeConfig> = {},
+  logger = silentLogger,
+): Promise<TestNode> {
   const dataDir = overrides.dataDir ?? (await mkdtemp(join(tmpdir(), "jangada-test-")));
   const config: ServeConfig = { ...defaultConfig(), mqttPort: 0, httpPort: 0, ...overrides, dataDir };
-  const node = await startNode(config, { logger: silentLogger });
+  const node = await startNode(config, { logger });
   const portOf = (address: string): number => Number(address.slice(address.lastIndexOf(":") + 1));
   const stop = (): Promise<void> => node.stop();
   return {

@@ -1,0 +1,96 @@
+/** The routes of consumers as one login calls them at one node. */
+import { expect, vi } from "vitest";
+import type { ConsumerJson } from "../../../src/edges/http/consumers/consumer-json.js";
+import { ask, type Headers } from "../http/access/closed-host.js";
+
+export interface Job {
+  readonly id: string;
+  readonly topic: string;
+  readonly payload: string;
+  readonly receipt: string;
+  readonly attempt: number;
+}
+
+const PATIENT = { timeout: 20_000, interval: 10 };
+
+export const payloadsOf = (jobs: readonly Pick<Job, "payload">[]): string[] =>
+  jobs.map(({ payload }) => payload);
+export const receiptsOf = (jobs: readonly Job[]): string[] => jobs.map(({ receipt }) => receipt);
+
+export class Api {
+  readonly url: string;
+  readonly headers: Headers;
+
+  constructor(url: string, headers: Headers = {}) {
+    this.url = url;
+    this.headers = headers;
+  }
+
+  /** `line` is a method and a path. */
+  ask(line: string, body?: unknown): ReturnType<typeof ask> {
+    return ask(this.url, line, this.headers, body);
+  }
+
+  /** The JSON of a request that must succeed. */
+  async do(line: string, body?: unknown): Promise<Awaited<ReturnType<typeof ask>>["json"]> {
+    const { status, json } = await this.ask(line, body);
+    expect(status, `${line}: ${json.detail}`).toBeLessThan(300);
+    return json;
+  }
+
+  async text(path: string): Promise<string> {
+    return (await fetch(`${this.url}${path}`, { headers: this.headers })).text();
+  }
+
+  /** Its filter is `NAME/#` unless the settings have another. */
+  add(name: string, settings: object = {}): Promise<ConsumerJson> {
+    return this.do(`PUT /consumers/${name}`, { filters: [`${name}/#`], ...settings });
+  }
+
+  show(name: string): Promise<ConsumerJson> {
+    return this.do(`GET /consumers/${name}`);
+  }
+
+  /** Waits until the consumer has these fields. */
+  async shows(name: string, fields: object): Promise<void> {
+    await vi.waitFor(async () => expect(await this.show(name)).toMatchObject(fields), PATIENT);
+  }
+
+  /** One after the other; gives their ids. */
+  async publish(topic: string, ...payloads: readonly string[]): Promise<string[]> {
+    const ids: string[] = [];
+    for (const payload of payloads)
+      ids.push((await this.do(`POST /topic/messages?topic=${topic}`, payload)).id);
+    return ids;
+  }
+
+  /** The payloads are the numbers from 0. */
+  async publishMany(topic: string, count: number): Promise<void> {
+    const lines = Array.from({ length: count }, (_, at) => at).join("\n");
+    const headers = { ...this.headers, "content-type": "application/x-ndjson" };
+    expect((await ask(this.url, `POST /topic/messages?topic=${topic}`, headers, lines)).status).toBe(201);
+  }
+
+  async pull(name: string, query = "max=100"): Promise<Job[]> {
+    return (await this.do(`POST /consumers/${name}/pull?${query}`)).messages;
+  }
+
+  /** Gives the stale receipts. */
+  async ack(name: string, answers: object): Promise<string[]> {
+    return (await this.do(`POST /consumers/${name}/ack`, answers)).stale;
+  }
+
+  /** Pulls and acknowledges until nothing is left. */
+  async drain(name: string): Promise<Job[]> {
+    const jobs = await this.pull(name, "max=1000");
+    if (jobs.length === 0) return [];
+    expect(await this.ack(name, { done: receiptsOf(jobs) })).toEqual([]);
+    return [...jobs, ...(await this.drain(name))];
+  }
+
+  /** Publishes to `NAME/x`, and gives the messages up. */
+  async bury(name: string, ...payloads: readonly string[]): Promise<void> {
+    await this.publish(`${name}/x`, ...payloads);
+    expect(await this.ack(name, { dead: receiptsOf(await this.pull(name)) })).toEqual([]);
+  }
+}

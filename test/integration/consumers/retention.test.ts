@@ -1,0 +1,53 @@
+/** A consumer holds its backlog and its dead letters from retention, up to the cap that sessions have. */
+import { afterEach, expect, it } from "vitest";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { Api, payloadsOf } from "./api.js";
+
+let node: TestNode;
+afterEach(() => node.close());
+
+/** Retention has its first round when a node starts. */
+async function restarted(overrides: Parameters<typeof startTestNode>[0]): Promise<Api> {
+  await node.stop();
+  node = await startTestNode({ ...overrides, dataDir: node.dataDir });
+  return new Api(node.url);
+}
+
+it("what is too old stays until it is done, and a dead letter until it is redriven", async () => {
+  node = await startTestNode();
+  let api = new Api(node.url);
+  const kept = (topics: readonly string[]) =>
+    Promise.all(topics.map(async (topic) => (await api.ask(`GET /topic?topic=${topic}`)).json.messages ?? 0));
+  await api.add("jobs");
+  await api.bury("jobs", "poison");
+  await api.publish("other", "1");
+  await api.publish("jobs/a", "1", "2");
+
+  api = await restarted({ retentionAgeMs: 1 });
+  expect(await kept(["jobs/a", "$dead/jobs", "jobs/x", "other"])).toEqual([2, 1, 0, 0]);
+  await api.do("POST /consumers/jobs/redrive");
+  expect(payloadsOf(await api.drain("jobs")).sort()).toEqual(["1", "2", "poison"]);
+
+  api = await restarted({ retentionAgeMs: 1 });
+  expect(await kept(["jobs/a", "$dead/jobs"])).toEqual([0, 0]);
+});
+
+it("past the cap the oldest go: the loss is counted and shown, and the rest comes in order", async () => {
+  const small = { messageSegmentBytes: 200_000, retentionBytes: 500_000 };
+  node = await startTestNode(small);
+  let api = new Api(node.url);
+  await api.add("jobs");
+  const payloads = Array.from({ length: 40 }, (_, at) => `${at}`.padEnd(64_000));
+  await api.publish("jobs/a", ...payloads);
+
+  api = await restarted({ ...small, sessionBacklogBytes: 500_000 });
+  const received = payloadsOf(await api.drain("jobs")).map(Number);
+  const lost = payloads.length - received.length;
+  expect(lost).toBeGreaterThan(0);
+  expect(received).toEqual(payloads.slice(lost).map(Number));
+  await api.shows("jobs", { lag: 0, lost });
+  expect((await api.do("GET /overview")).problems).toContainEqual(
+    expect.objectContaining({ kind: "consumer_lost", severity: "critical", subject: "jobs" }),
+  );
+  expect(await api.text("/metrics")).toContain(`jangada_consumer_lost_total{consumer="jobs"} ${lost}\n`);
+});
