@@ -52,6 +52,9 @@ export function assertParsable(text: string, entriesMax: number): void {
 const COMPLAINT_LENGTH_MAX = 300;
 const CHARSET = /;\s*charset="?([\w-]+)/i;
 
+/** Found once: it takes a read of the container's limit, and every acknowledgement has a body. */
+let ownEntriesMax: number | undefined;
+
 /** Decodes UTF-8 (RFC 8259, 8.1) or the declared charset, strictly: replacement characters would change a name. */
 function textOf(body: unknown, type: string): string {
   if (!Buffer.isBuffer(body)) return "";
@@ -71,7 +74,8 @@ export function bodyOf<Shape>(request: FastifyRequest, shape: z.ZodType<Shape>):
   if (isEmpty && shape instanceof z.ZodOptional) return undefined;
   const type = request.headers["content-type"] ?? "";
   const text = textOf(request.body, type);
-  assertParsable(text, documentEntriesMax(givenMemory()));
+  ownEntriesMax ??= documentEntriesMax(givenMemory());
+  assertParsable(text, ownEntriesMax);
   let json: unknown;
   try {
     json = JSON.parse(text);
