@@ -234,6 +234,7 @@ describe("a publish target", () => {
       expiresSeconds: 0,
       qos: 1,
       acknowledged: true,
+      delay: null,
     });
   });
 
@@ -247,6 +248,7 @@ describe("a publish target", () => {
       expiresSeconds: 60,
       qos: 0,
       acknowledged: false,
+      delay: null,
     });
   });
 

@@ -45,7 +45,11 @@ it("every route but the public ones refuses a client without a login or a right,
     "POST /logout",
   ];
   expect(passed[401]?.sort()).toEqual(open);
-  expect(passed[403]?.sort()).toEqual([...open, "GET /node", "GET /topics", "POST /login"].sort());
+  // These are refused first for what the request lacks; the access matrix sends whole ones.
+  const incomplete = ["POST /login", "DELETE /delayed", "POST /consumers/{name}/ack"];
+  expect(passed[403]?.sort()).toEqual(
+    [...open, ...incomplete, "GET /node", "GET /topics", "GET /delayed"].sort(),
+  );
 });
 
 it("monitoring needs $SYS/#, and no cache may keep a protected answer", async () => {
