@@ -52,15 +52,18 @@ beforeAll(async () => {
 afterAll(() => host.close());
 
 describe("numbers in queries", () => {
-  it("are those of pages, of a message's time and of its QoS", () => {
+  it("are those of pages and pulls, of a message's time and of its QoS", () => {
     expect(numbers.map(([method, path, name]) => `${method} ${path}?${name}`).sort()).toEqual([
       "GET /access/users?limit",
       "GET /clients?limit",
+      "GET /consumers?limit",
+      "GET /delayed?limit",
       "GET /overview?since",
       "GET /sessions?limit",
       "GET /topic/messages?limit",
       "GET /topics/a/messages?limit",
       "GET /topics?limit",
+      "POST /consumers/a/pull?max",
       "POST /topic/messages?expires",
       "POST /topic/messages?qos",
       "POST /topic/records?expires",
