@@ -12,7 +12,9 @@ const SEEDS = 8;
 async function runAbout(mode: Mode, nodes: Size, seeds: number): Promise<RunResult[]> {
   const results: RunResult[] = [];
   for (let seed = 1; seed <= seeds; seed += 1)
-    results.push(await run({ mode, length: "short", seed, nodes }));
+    results.push(
+      await run({ mode, length: "short", seed, nodes, profile: { workers: 0, hasDelays: false } }),
+    );
   return results;
 }
 

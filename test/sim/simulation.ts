@@ -68,6 +68,8 @@ const RECOVERY_MS = 10_000;
 const CLIENTS_MS = 60_000;
 /** And within which whoever was to come and to go has: an ask that was lost is only given up after ten seconds. */
 const SETTLING_MS = 15_000;
+/** And within which the longest delay is over. It is below the minute after which a leader logs the time anyway. */
+const DELAYS_MS = 25_000;
 
 /** A node that was asked for a command is waited for so long. */
 const ASKED_MS = 2_500;
@@ -95,6 +97,7 @@ class Simulation {
   /** Those of the clients that are in a share. */
   readonly #members: readonly Roamer[];
   readonly #readers: readonly Reader[];
+  readonly #delayer: SimDelayer | null;
 
   constructor({ mode = "both", leftOut = [], seams = SOUND, ...options }: RunOptions) {
     const { seed, nodes, length, profile: given, print } = options;
@@ -131,7 +134,8 @@ class Simulation {
       serving().filter(({ broker }) => broker.access.isClosed === profile.hasUsers);
     if (profile.hasUsers) new SimAdministrator(setting, serving).start();
     if (profile.workers > 0) new SimOperator(setting, serving).start();
-    if (profile.hasDelays) new SimDelayer(setting, serving).start();
+    this.#delayer = profile.hasDelays ? new SimDelayer(setting, serving) : null;
+    this.#delayer?.start();
     const share = ["group", world.chance.stream("share").pick(SHARED_FILTERS)] as const;
     this.#members = named("m", profile.members).map((name) => new Roamer(name, setting, admitting, share));
     this.#clients = [
@@ -258,6 +262,9 @@ class Simulation {
     await this.#until("open commands are answered", () => this.#answered());
     await this.#until("a publish after the faults is answered", this.#probed());
     await this.#until("what was cut off is answered when it is asked again", () => this.#askedAgain());
+    const [life] = group.serving();
+    if (this.#delayer !== null && life !== undefined)
+      await this.#until("a delayed publish comes by itself", this.#delayer.probed(life), DELAYS_MS);
     const reads = this.#readers.map(({ answered }) => answered);
     await this.#until("reads after the faults are answered", () =>
       this.#readers.every(({ answered }, nth) => answered > (reads[nth] ?? 0)),

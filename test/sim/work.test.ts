@@ -30,3 +30,17 @@ test("each job is done or a dead letter, and each delayed message comes once and
   expect(violations(results)).toEqual([]);
   expect(WAYS.filter((way) => total(results, way) === 0)).toEqual([]);
 });
+
+test("with consumers and delays too, the same seed gives the same run", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
+  const options = {
+    length: "short",
+    seed: 1,
+    nodes: 1,
+    ...consuming({ hasDelays: true, hostileMs: 600 }),
+  } as const;
+  const first = await run(options);
+  expect(first.counts.leases).toBeGreaterThan(0);
+  expect(await run(options)).toEqual(first);
+});

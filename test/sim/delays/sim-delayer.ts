@@ -37,6 +37,17 @@ export class SimDelayer {
     });
   }
 
+  /** Delays one more publish while little else is written. The result tells whether it and all before it have come. */
+  probed(life: Life): () => boolean {
+    const { history, profile } = this.#setting;
+    const command = { ...this.#delay(life, ALWAYS), delayMs: 5 * profile.whimMs, atMs: 0 };
+    let isAnswered = false;
+    life.submit(command, () => {
+      isAnswered = true;
+    });
+    return () => (isAnswered || !life.scope.alive) && history.delays.lacks === null;
+  }
+
   #act(life: Life): void {
     const chance = this.#chance;
     const topic = chance.pick(TOPICS);

@@ -219,14 +219,14 @@ const DELAYS: readonly Mutant[] = [
   {
     name: "delays: the leader does not tick for a due publish",
     rule: "a delayed message is published when it is due",
-    nodes: 3,
+    nodes: 1,
     conditions: delaying(),
     edits: edit(
       `${MACHINE}/machine.js`,
       "earlier(sessions.nextDueMs(), delays.nextDueMs())",
       "sessions.nextDueMs()",
     ),
-    shows: /lacks the delayed publish/,
+    shows: /comes by itself/,
   },
   {
     name: "delays: the right is not checked when the time has come",
