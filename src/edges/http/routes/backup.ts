@@ -12,6 +12,8 @@ const HEADERS = { "Content-Type": TYPE, "Cache-Control": "no-store", "X-Accel-Bu
 const NO_PAGES = "a web page may not take a backup, whatever --cors-origins says: use jangada backup";
 const NO_STRANGERS =
   "this node is open but has rules of access, so its backup holds the key of future logins: take it on the node's machine, or add a user first";
+const NO_SECRETS =
+  "this node is open and listens beyond loopback, and its backup holds the secrets of webhooks: take it on the node's machine, or add a user first";
 
 export const backupRoute: Route = route({
   operationId: "backup",
@@ -56,6 +58,7 @@ async function sendBackup(
       if (!reply.sent) {
         // Checked once the state is pinned: the first user may have been added meanwhile.
         if (isStranger && broker.access.key !== "") throw new JangadaError("login_required", NO_STRANGERS);
+        if (isStranger && hasExposedSecrets(context)) throw new JangadaError("login_required", NO_SECRETS);
         reply.hijack().raw.writeHead(200, HEADERS);
       }
       await send(context, reply.raw, bytes);
@@ -68,6 +71,11 @@ async function sendBackup(
     }
     throw error;
   }
+}
+
+/** The same nodes take a destination only from the local administrator. */
+function hasExposedSecrets({ listensBeyondLoopback, consumers }: HttpContext): boolean {
+  return listensBeyondLoopback && [...consumers.all()].some(({ settings }) => settings.destination !== "");
 }
 
 /** Resolves when the system has taken the bytes. */
