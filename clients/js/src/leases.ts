@@ -3,7 +3,7 @@ import { JangadaError } from "./errors.js";
 import type { MessageRecord } from "./message.js";
 import { shaped } from "./shape.js";
 
-type Outcome = "done" | "retry" | "dead";
+type Outcome = "done" | "retry" | "dead" | "release";
 
 export interface Answer {
   readonly outcome: Outcome;
@@ -11,12 +11,8 @@ export interface Answer {
   readonly reason?: string | undefined;
 }
 
-/** For a job that was not worked on. */
-export const GIVE_BACK: Answer = {
-  outcome: "retry",
-  afterSeconds: 0,
-  reason: "the worker stopped before it did the job",
-};
+/** For a job that was not worked on. It spends no attempt. */
+export const GIVE_BACK: Answer = { outcome: "release" };
 
 /** The body of `POST /consumers/NAME/ack`. */
 export type Acks = Partial<Record<Outcome | "extend", unknown[]>>;

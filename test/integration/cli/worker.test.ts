@@ -41,7 +41,7 @@ describe("printing", () => {
   });
 
   it("acknowledges nothing that a closed pipe has not taken", async () => {
-    await queue("closed", ["1", "2"]);
+    await queue("closed", ["1", "2"], { maxAttempts: 1 });
     const child = worker("closed", []);
     child.stdout.destroy();
     expect(await outcomeOf(child)).toMatchObject({ code: 0, stderr: "" });
@@ -90,7 +90,7 @@ describe("--exec", () => {
   });
 
   it("stops at a command that cannot be started", async () => {
-    await queue("missing", ["1", "2", "3"]);
+    await queue("missing", ["1", "2", "3"], { maxAttempts: 1 });
     const { code, stderr } = await outcomeOf(worker("missing", ["--exec", join(emptyFolder(), "work.sh")]));
     expect([code, stderr]).toEqual([
       1,
@@ -113,7 +113,7 @@ describe("--exec", () => {
   });
 
   it("ends the command at a further signal, and gives its job back", async () => {
-    await queue("stuck", ["1"]);
+    await queue("stuck", ["1"], { maxAttempts: 1 });
     const child = worker("stuck", ["--exec", "echo begun; sleep 25; echo finished"]);
     await saying(child.stdout, "begun");
     // Its output closes only when `sleep` has ended too.

@@ -73,7 +73,7 @@ describe("a job", () => {
 
 describe("the loop", () => {
   it("gives back the jobs that it has pulled ahead, and sends the answers that were not awaited", async () => {
-    await queue("ahead", ["1", "2", "3", "4"]);
+    await queue("ahead", ["1", "2", "3", "4"], { maxAttempts: 1 });
     const ended = new AbortController();
     for await (const job of client.consume("ahead", { max: 10, signal: ended.signal })) {
       if (job.text() === "2") ended.abort();

@@ -73,12 +73,16 @@ const ackSchema = z
       .describe("These failed, and come again until `maxAttempts` is reached."),
     extend: z.array(receipt, LIST).nullish().describe("Their leases begin anew."),
     dead: z.array(failure, LIST).nullish().describe("These go to `$dead/NAME` at once."),
+    release: z
+      .array(receipt, LIST)
+      .nullish()
+      .describe("These were not worked on: they come again at once, and spend no attempt."),
   })
   .meta({ id: "Acknowledgement" });
 
 function answersOf(body: z.output<typeof ackSchema>): readonly Answer[] {
   const answers: Answer[] = [];
-  for (const outcome of ["done", "retry", "extend", "dead"] as const) {
+  for (const outcome of ["done", "retry", "extend", "dead", "release"] as const) {
     for (const one of body[outcome] ?? []) {
       if (typeof one === "string") answers.push({ receipt: one, outcome });
       else {
