@@ -186,4 +186,8 @@ it("an open node that listens beyond loopback takes a destination only from the 
   }
   expect(await stranger.do("PATCH /consumers/pushed", { paused: true })).toMatchObject({ paused: true });
   expect(await local.do("POST /consumers/pushed/rotate")).toHaveProperty("secret");
+  expect((await stranger.ask("POST /backup")).json).toMatchObject({
+    status: 401,
+    detail: expect.stringContaining("secrets of webhooks"),
+  });
 });
