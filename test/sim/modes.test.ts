@@ -7,14 +7,12 @@ import { type Mode, type RunResult, run } from "./simulation.js";
 import { SLICE_TIMEOUT_MS, totalFaults, violations } from "./slice.js";
 
 /** Seeds differ by a factor of three in their crashes: a few of them say little about the others. */
-const SEEDS = 8;
+const SEEDS = 10;
 
 async function runAbout(mode: Mode, nodes: Size, seeds: number): Promise<RunResult[]> {
   const results: RunResult[] = [];
   for (let seed = 1; seed <= seeds; seed += 1)
-    results.push(
-      await run({ mode, length: "short", seed, nodes, profile: { workers: 0, hasDelays: false } }),
-    );
+    results.push(await run({ mode, length: "short", seed, nodes }));
   return results;
 }
 
