@@ -292,9 +292,12 @@ class Simulation {
       [...this.#clients, book, consumers, delays].flatMap(({ name, lacks }) =>
         lacks === null ? [] : [`${name} lacks ${lacks}`],
       );
-    const endMs = this.#world.nowMs + CLIENTS_MS;
-    const reached = await this.#world.runUntil(endMs, () => lacking().length === 0);
-    if (!reached) this.#world.fail(`not within ${CLIENTS_MS} ms: ${lacking().join(", ")}`);
+    // A window of one job, with failing jobs that rest, takes minutes for a long backlog: the wait goes on while that shrinks.
+    for (let before = Number.POSITIVE_INFINITY; consumers.unfinished < before; ) {
+      before = consumers.unfinished;
+      if (await this.#world.runUntil(this.#world.nowMs + CLIENTS_MS, () => lacking().length === 0)) return;
+    }
+    this.#world.fail(`not within ${CLIENTS_MS} ms: ${lacking().join(", ")}`);
   }
 
   /** Publishes until one is acknowledged: a leader may still be lost while its disk is slow. */

@@ -72,6 +72,11 @@ export class ConsumerBook implements Moment {
     return null;
   }
 
+  /** The messages that consumers have yet to finish or may pass over. It only falls once nothing is published or changed. */
+  get unfinished(): number {
+    return [...this.#live.values()].reduce((sum, { unfinished }) => sum + unfinished.size, 0);
+  }
+
   /** By the product's own account. */
   hasWork(number: number): boolean {
     const consumer = this.#machine.consumers.byNumber(number);
