@@ -398,8 +398,8 @@ export interface FillCommand extends OfConsumer {
   /** `jobs` are all its messages above `after` and up to `through`. */
   readonly after: number;
   readonly through: number;
-  /** Retention has removed some of them. */
-  readonly hasGap: boolean;
+  /** The highest position above `after` at which the leader's retention has removed a matching message; 0 for none. */
+  readonly trimmedThrough: number;
   readonly jobs: readonly JobSource[];
 }
 

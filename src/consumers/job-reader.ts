@@ -68,7 +68,6 @@ export function judge(
   const job = consumer.job(lease.number);
   if (job?.state !== "leased" || job.lease !== lease.lease) return null;
   if (consumer.isUnauthorized || consumer.isPaused) return "release";
-  if (parts.machine().topicById(lease.topicId) === undefined) return "skip";
   if (message === undefined) return "lost";
   const original = originalAt(parts, lease, message);
   return hasExpired(parts, message) || !consumer.reads(original.message.topic.name) ? "skip" : original;

@@ -75,7 +75,7 @@ export class Keeper {
 
   async #fill(consumer: Consumer): Promise<void> {
     const parts = this.#parts;
-    const { number, revision, wanted, redrive, soughtAt, settings } = consumer;
+    const { number, revision, wanted, redrive, settings } = consumer;
     const range = redrive ?? consumer.backlog;
     if (wanted === 0 || range === null) return;
     const isRedrive = redrive !== null;
@@ -91,9 +91,18 @@ export class Keeper {
     if (consumer.isUnauthorized) return;
     const jobs = messages.flatMap((message) => this.#jobOf(consumer, message, isRedrive) ?? []);
     const { after } = range;
-    const hasGap = parts.broker.trimmedThrough(filters, isRedrive ? after : Math.max(after, soughtAt)) > 0;
+    const trimmedThrough = parts.broker.trimmedThrough(filters, after);
     const through = Math.min(next, range.through);
-    await this.#submit({ kind: "fill", consumer: number, revision, isRedrive, after, through, hasGap, jobs });
+    await this.#submit({
+      kind: "fill",
+      consumer: number,
+      revision,
+      isRedrive,
+      after,
+      through,
+      trimmedThrough,
+      jobs,
+    });
   }
 
   #jobOf(consumer: Consumer, message: StoredMessage, isRedrive: boolean): JobSource | null {

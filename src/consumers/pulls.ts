@@ -2,6 +2,7 @@
 import type { Login } from "../access/model.js";
 import type { Acknowledgement } from "../commands/command.js";
 import { JangadaError } from "../errors.js";
+import { limits } from "../limits/limits.js";
 import type { Cancel } from "../runtime/clock.js";
 import { type Consumer, mayPull } from "../state-machine/consumers/consumer-view.js";
 import type { Effect, Lease } from "../state-machine/effects.js";
@@ -15,6 +16,8 @@ const LEADER_WAIT_MS = 2_000;
 
 interface Running extends PullRequest {
   readonly consumer: number;
+  /** How many leases to ask for. It grows while all are passed over, so that a run of expired jobs takes few commits. */
+  asks: number;
   isCancelled: boolean;
   /** Ends the present wait. */
   withdraw: Cancel;
@@ -41,7 +44,13 @@ export class Pulls implements Consumers {
   }
 
   pull({ number }: Consumer, request: PullRequest): Pull {
-    const running: Running = { ...request, consumer: number, isCancelled: false, withdraw: () => undefined };
+    const running: Running = {
+      ...request,
+      consumer: number,
+      asks: request.max,
+      isCancelled: false,
+      withdraw: () => undefined,
+    };
     return {
       deliveries: this.#run(running),
       cancel(): void {
@@ -105,6 +114,7 @@ export class Pulls implements Consumers {
         throw error;
       });
       if (deliveries.length > 0) return deliveries;
+      running.asks = Math.min(4 * running.asks, limits.pullMessagesMax);
     }
     return [];
   }
@@ -127,7 +137,7 @@ export class Pulls implements Consumers {
     isOver = (_: Consumer): boolean => false,
   ): Promise<readonly Lease[]> {
     const { broker, clock, machine } = this.#parts;
-    const { consumer, max, login } = running;
+    const { consumer, asks: max, login } = running;
     this.#lastPull += 1;
     const pull = this.#lastPull;
     return new Promise((resolve, reject) => {
@@ -182,9 +192,10 @@ export class Pulls implements Consumers {
     const deliveries: Delivery[] = [];
     const acks: Acknowledgement[] = [];
     for (const lease of leases) {
-      const verdict = running.isCancelled
-        ? "release"
-        : judge(parts, consumer, lease, messages.get(lease.position));
+      const verdict =
+        running.isCancelled || deliveries.length === running.max
+          ? "release"
+          : judge(parts, consumer, lease, messages.get(lease.position));
       if (typeof verdict === "string") acks.push(ackOf(lease, verdict));
       else if (verdict !== null) {
         const receipt = formatReceipt(streamTag, consumer.number, lease);

@@ -14,6 +14,8 @@ import type { PushOutcome, Sender } from "./sender.js";
 /** One consumer may take this part of the node's pushes, so that an endpoint that hangs does not hold up the others. */
 const SHARE_MAX = 1 / 4;
 
+type Verdict = Exclude<PushOutcome, { kind: "dropped" }>;
+
 /** Counts pushes that are under way. */
 class Load {
   pushes = 0;
@@ -92,6 +94,9 @@ class Run {
   readonly #busy = new Map<number, Cancel>();
   /** Jobs that met an outage, oldest first. They go last, so that an answer about one message cannot hold up the others. */
   readonly #bounced = new Set<number>();
+  /** The pushes that the endpoint has taken, and that count when it last dropped a job. */
+  #taken = 0;
+  readonly #droppedAt = new Map<number, number>();
   #revision = 0;
   /** The tries that have found the endpoint down; 0 while it is up. */
   #outages = 0;
@@ -149,8 +154,8 @@ class Run {
     );
     for (const number of this.#bounced) {
       const job = idle.get(number);
-      if (job === undefined) this.#bounced.delete(number);
-      else if (idle.delete(number)) idle.set(number, job);
+      if (job !== undefined && idle.delete(number)) idle.set(number, job);
+      else for (const known of [this.#bounced, this.#droppedAt]) known.delete(number);
     }
     return [...idle.values()];
   }
@@ -178,7 +183,7 @@ class Run {
     const round = this.#round;
     const revision = this.#revision;
     this.#count(bytes, 1);
-    const outcome = await this.#send(lease).catch((error: unknown): PushOutcome => {
+    const outcome = await this.#send(lease).catch((error: unknown): Verdict => {
       return { kind: "down", reason: `this node cannot read the message: ${(error as Error).message}` };
     });
     const isAnswer = outcome !== null && typeof outcome !== "string";
@@ -192,7 +197,7 @@ class Run {
     if (isAnswer && outcome.kind === "gone") await reported;
   }
 
-  async #send(lease: Lease): Promise<PushOutcome | "release" | "skip" | "lost" | null> {
+  async #send(lease: Lease): Promise<Verdict | "release" | "skip" | "lost" | null> {
     const { parts, sender } = this.#shared;
     const messages = await readJobs(parts, [lease]);
     const consumer = this.#consumer();
@@ -202,12 +207,23 @@ class Run {
     const { destination, ackWaitMs: timeoutMs } = consumer.settings;
     const push = { ...verdict, attempt: lease.attempt, consumer: consumer.name, destination, timeoutMs };
     return new Promise((resolve) => {
-      const cancel = sender.send(push, resolve);
+      const cancel = sender.send(push, (outcome) => resolve(this.#verdictOn(lease, outcome)));
       this.#busy.set(lease.number, () => {
         cancel();
         resolve(null);
       });
     });
+  }
+
+  /** A message that crashes the endpoint's handler would otherwise be an outage for ever, and slow all others down. */
+  #verdictOn({ number }: Lease, outcome: PushOutcome): Verdict {
+    if (outcome.kind === "done") this.#taken += 1;
+    const takenBefore = this.#droppedAt.get(number) ?? this.#taken;
+    this.#droppedAt.delete(number);
+    if (outcome.kind !== "dropped") return outcome;
+    if (takenBefore < this.#taken) return { kind: "failed", reason: outcome.reason };
+    this.#droppedAt.set(number, this.#taken);
+    return { kind: "down", reason: outcome.reason };
   }
 
   #count(bytes: number, sign: 1 | -1): void {
@@ -223,7 +239,7 @@ class Run {
   }
 
   /** Learns from an outcome how the endpoint is doing. */
-  async #heard(outcome: PushOutcome, round: number): Promise<void> {
+  async #heard(outcome: Verdict, round: number): Promise<void> {
     const consumer = this.#consumer();
     if (consumer === undefined || (round !== this.#round && outcome.kind !== "gone")) return;
     if (outcome.kind === "done" || outcome.kind === "failed") {

@@ -18,6 +18,8 @@ export type PushOutcome =
   | { readonly kind: "failed"; readonly reason: string }
   /** The endpoint takes nothing now. The consumer backs off, and no attempt is spent. */
   | { readonly kind: "down"; readonly reason: string; readonly retryAfterMs?: number | undefined }
+  /** The endpoint closed the connection without an answer. It counts as down, unless it takes other messages. */
+  | { readonly kind: "dropped"; readonly reason: string }
   /** The endpoint wants nothing more. The consumer is paused. */
   | { readonly kind: "gone"; readonly reason: string };
 

@@ -120,7 +120,7 @@ function createHousekeeping(
     isTight: () => space.leftBytes() !== null,
     onSessionLoss: (loss) => {
       metrics.sessionMessagesLost.inc(loss.messages);
-      logger.warn(loss, "sessions lost messages: retention could hold them back no longer");
+      logger.warn(loss, "sessions or consumers lost messages: retention could hold them back no longer");
     },
     onEarlyLoss: (loss) => {
       if (loss.retention === "node")

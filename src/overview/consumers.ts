@@ -1,6 +1,5 @@
 /** How consumers are doing: their states, their rows in the overview, and their problems. All of it follows from the replicated state. Pure. */
 import { formatSpan } from "../../clients/format.js";
-import { LOST } from "../state-machine/consumers/consumer-state.js";
 import { type Consumer, deadTopicOf } from "../state-machine/consumers/consumer-view.js";
 import { type LagTable, NO_LAG } from "./lags.js";
 import { Leaders } from "./pacing.js";
@@ -135,7 +134,7 @@ const RULES: readonly Rule[] = [
       }),
   },
   {
-    applies: ({ lastError }, _, { nowMs }) => lastError?.message === LOST && nowMs - lastError.atMs < HOUR_MS,
+    applies: ({ lostAtMs }, _, { nowMs }) => lostAtMs !== 0 && nowMs - lostAtMs < HOUR_MS,
     describe: ({ name }) =>
       problem("consumer_lost", true, {
         cause: `In the last hour consumer ${name} found that retention had removed messages of its backlog.`,

@@ -250,7 +250,10 @@ export class LocalBroker implements Broker, Management {
    */
   #wouldExceedTopics(command: Command): boolean {
     const { machine } = this.#options.replica;
-    if (machine.topicCount < this.#options.topicsMax) return false;
+    // Nothing refuses a delayed publish its topic once it is due, so the names that are waited for count here.
+    const awaited = command.kind === "delay" ? machine.delayedCounts().topics : 0;
+    if (machine.topicCount + awaited < this.#options.topicsMax) return false;
+    if (command.kind === "delay" && machine.isAwaited(command.topic)) return false;
     const isPublish = command.kind === "publish" || command.kind === "delay";
     if (command.kind !== "create-topic" && !(isPublish && command.autoCreate)) return false;
     return machine.topicByName(command.topic) === undefined;

@@ -76,6 +76,8 @@ export interface SharedCounts {
 export interface DelayedCounts {
   readonly messages: number;
   readonly bytes: number;
+  /** The names to which they go. */
+  readonly topics: number;
   readonly published: number;
   /** The publisher had lost the right to write the topic. */
   readonly unauthorized: number;
@@ -270,8 +272,13 @@ export class Machine {
   }
 
   delayedCounts(): DelayedCounts {
-    const { messages, bytes, tally } = this.#state.delays;
-    return { messages, bytes, ...tally };
+    const { messages, bytes, topics, tally } = this.#state.delays;
+    return { messages, bytes, topics, ...tally };
+  }
+
+  /** Whether a delayed publish to the topic waits. */
+  isAwaited(topic: string): boolean {
+    return this.#state.delays.hasTopic(topic);
   }
 
   /** The nodes that count as up, by name. */

@@ -87,7 +87,7 @@ export const WORK_COMMANDS: readonly Command[] = [
     isRedrive: false,
     after: 0,
     through: 2,
-    hasGap: true,
+    trimmedThrough: 1,
     jobs: [{ position: 1, topicId: 1, lane: 1, bytes: 1 }],
   },
   { kind: "bury", consumer: JOBS, job: 2, letter: BODY },

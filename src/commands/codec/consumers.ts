@@ -6,7 +6,7 @@
  *     delete   consumer
  *     pull     consumer pull max waitMs
  *     ack      consumer count (job lease outcome [afterMs reason])...
- *     fill     consumer revision isRedrive after through hasGap count job...
+ *     fill     consumer revision isRedrive after through trimmedThrough count job...
  *     bury     consumer job hasLetter [contentType properties payload]
  *     claim    consumer
  *     report   consumer revision endpoint reason
@@ -136,7 +136,7 @@ function writeFill(writer: ByteWriter, command: FillCommand): void {
   writer.byte(Number(command.isRedrive));
   writer.varint(command.after);
   writer.varint(command.through);
-  writer.byte(Number(command.hasGap));
+  writer.varint(command.trimmedThrough);
   writer.varint(command.jobs.length);
   for (const job of command.jobs) writeJobSource(writer, job);
 }
@@ -149,7 +149,7 @@ function readFill(reader: ByteReader, consumer: number): FillCommand {
     isRedrive: readFlag(reader),
     after: reader.varint(),
     through: reader.varint(),
-    hasGap: readFlag(reader),
+    trimmedThrough: reader.varint(),
     jobs: reader.list(readJobSource),
   };
 }

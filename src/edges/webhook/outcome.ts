@@ -57,12 +57,14 @@ export function outcomeOfAnswer(
   return { kind: "failed", reason: reason + redirectRemedy(headers.location, url) };
 }
 
+const DROPPED = /^(ECONNRESET|EPIPE)$/;
+
 const CAUSES: readonly (readonly [code: RegExp, cause: string])[] = [
   [/^(ENOTFOUND|ENODATA)$/, "its name has no address"],
   [/^EAI_/, "the name server gave no answer"],
   [/^ECONNREFUSED$/, "the connection was refused"],
   [/^E(HOST|NET)UNREACH$/, "there is no route to it"],
-  [/^(ECONNRESET|EPIPE)$/, "the connection was closed without an answer"],
+  [DROPPED, "the connection was closed without an answer"],
   [/^HPE_/, "its answer is not valid HTTP; check the port, and whether it needs https://"],
   [/^CERT_HAS_EXPIRED$/, "its TLS certificate has expired"],
   [/^ERR_TLS_CERT_ALTNAME_INVALID$/, "its TLS certificate is for another name"],
@@ -83,7 +85,7 @@ export function outcomeOfError(error: NodeJS.ErrnoException, { host }: URL): Pus
     return { kind: "failed", reason: "the endpoint's answer has too many bytes of headers" };
   const cause = CAUSES.find(([pattern]) => pattern.test(code ?? ""))?.[1] ?? message;
   return {
-    kind: "down",
+    kind: DROPPED.test(code ?? "") ? "dropped" : "down",
     reason: `cannot push to ${host}: ${cause}${code === undefined ? "" : ` (${code})`}`,
   };
 }

@@ -7,19 +7,23 @@ import type { State } from "../state.js";
 const COPIED =
   "pushes are paused, because the data was restored from a copy: resume the consumer if it should call its address";
 
+/** Takes the place of a removed user. No user can have this name, so it has no rights, and a later user of the old name inherits nothing. */
+const REMOVED = "@removed";
+
 /** Runs right after the rules have changed. `removed` are the users that the change took away. */
-export function fitConsumers({ consumers, access, timeMs }: State, removed: ReadonlySet<string>): void {
+export function fitConsumers(state: State, removed: ReadonlySet<string>): void {
+  const { consumers, access, timeMs } = state;
   for (const consumer of consumers.all()) {
-    const { user } = consumer.settings;
-    if (user === "") continue;
-    const { isUnauthorized } = consumer;
+    const { settings, isUnauthorized } = consumer;
+    if (settings.user === "") continue;
+    if (removed.has(settings.user)) {
+      consumers.touch(consumer);
+      consumer.settings = { ...settings, user: REMOVED };
+      consumer.revision = state.takeSource();
+      consumer.note(`its user ${JSON.stringify(settings.user)} was removed: give it another`, timeMs);
+    }
     consumer.fitToRights(access);
     if (consumer.isUnauthorized !== isUnauthorized) consumers.touch(consumer);
-    if (!removed.has(user)) continue;
-    // A later user of the same name inherits nothing.
-    consumers.touch(consumer);
-    consumer.isPaused = true;
-    consumer.note(`its user ${JSON.stringify(user)} was removed: give it another, and resume it`, timeMs);
   }
 }
 

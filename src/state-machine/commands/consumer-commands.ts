@@ -10,7 +10,7 @@ import type {
 } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
 import { CONSUMERS_SINCE } from "../behaviour.js";
-import { type ConsumerState, LOST } from "../consumers/consumer-state.js";
+import type { ConsumerState } from "../consumers/consumer-state.js";
 import { problemOfName, problemOfSettings } from "../consumers/consumer-view.js";
 import { type CommandResult, DONE, type EffectList, isSameOwner, type SessionOwner } from "../effects.js";
 import { NO_RETENTION } from "../records/records.js";
@@ -67,7 +67,7 @@ function applyPut(state: State, command: PutConsumerCommand): CommandResult {
     if (consumers.size >= limits.consumersMax) return { kind: "failed", code: "too_many_consumers" };
     consumer = consumers.create({ number: state.takeSource(), name, createdAtMs: state.timeMs, settings });
     consumer.redriveCursor = head;
-    seekTo(consumer, head, head);
+    consumer.seek(head, head);
     consumers.add(consumer);
   }
   consumers.touch(consumer);
@@ -82,21 +82,13 @@ function applyPut(state: State, command: PutConsumerCommand): CommandResult {
   consumers.configure(consumer, settings);
   consumer.fitToRights(state.access);
   consumer.revision = state.takeSource();
-  if (seek !== null) seekTo(consumer, Math.min(seek, head), head);
+  if (seek !== null) consumer.seek(Math.min(seek, head), head);
   if (isPaused !== null) consumer.isPaused = isPaused;
   if (redrives && consumer.counts.dead > 0) {
     consumer.redriveThrough = head;
     consumer.counts.dead = 0;
   }
   return DONE;
-}
-
-/** Jobs in the table are forgotten, and their receipts become stale. */
-function seekTo(consumer: ConsumerState, position: number, head: number): void {
-  consumer.table.clear();
-  consumer.cursor = position;
-  consumer.newest = head;
-  consumer.soughtAt = head;
 }
 
 function applyPull(
@@ -138,14 +130,11 @@ function applyAck(
 
 /** A fill that was read for other settings or from another cursor does nothing, so a repeat adds no job twice. */
 function applyFill({ head, timeMs }: State, consumer: ConsumerState, command: FillCommand): CommandResult {
-  const { revision, isRedrive, after, through, jobs, hasGap } = command;
+  const { revision, isRedrive, after, through } = command;
   const range = isRedrive ? consumer.redrive : consumer.backlog;
   if (revision !== consumer.revision || range?.after !== after || consumer.room === 0) return CHANGED;
   if (through <= after || through > head) return CHANGED;
-  for (const job of jobs) consumer.table.add(job, isRedrive);
-  if (isRedrive) consumer.redriveCursor = through;
-  else consumer.cursor = through;
-  if (hasGap) consumer.note(LOST, timeMs);
+  consumer.fill(command, timeMs);
   return DONE;
 }
 

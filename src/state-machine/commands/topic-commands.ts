@@ -75,6 +75,7 @@ export function applyDelete(state: State, command: DeleteTopicCommand, effects: 
   state.retained.delete(topic.id);
   state.idempotency.forgetTopic(topic.id);
   state.shares.forgetTopic(topic.id);
+  state.consumers.forgetTopic(topic.ref);
   forgetDeadLetters(state, topic.name);
   state.topics.delete(topic);
   effects.topicDeleted(topic.ref);

@@ -1,7 +1,7 @@
 /**
  * A consumer as one record, since behaviour 6. A node of "" stands for no owner.
  *
- *     c/<number>  name createdAtMs settings revision isPaused owner downSinceMs hasError [message atMs] cursor newest soughtAt
+ *     c/<number>  name createdAtMs settings revision isPaused owner downSinceMs lostAtMs hasError [message atMs] cursor newest trimmedThrough
  *                 redriveCursor redriveThrough done retried lost buried dead nextNumber count job... count pull...
  *     job         number flags position topicId lane bytes lease attempt dueMs [reason]
  *     pull        owner pull max untilMs
@@ -22,7 +22,7 @@ import type { ConsumerState, WaitingPull } from "./consumer-state.js";
 import { type Consumer, JOB_STATES } from "./consumer-view.js";
 import type { JobState } from "./job-table.js";
 
-const PLACES = ["cursor", "newest", "soughtAt", "redriveCursor", "redriveThrough"] as const;
+const PLACES = ["cursor", "newest", "trimmedThrough", "redriveCursor", "redriveThrough"] as const;
 const COUNTS = ["done", "retried", "lost", "buried", "dead"] as const;
 /** The lower bits of a job's flags are its state. */
 const REDRIVEN = 4;
@@ -37,6 +37,7 @@ export function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): voi
   writer.byte(Number(consumer.isPaused));
   writeOwner(writer, consumer.owner);
   writer.varint(consumer.downSinceMs);
+  writer.varint(consumer.lostAtMs);
   writer.byte(Number(lastError !== null));
   if (lastError !== null) {
     writer.text(lastError.message);
@@ -67,6 +68,7 @@ export function decodeConsumer(
   consumer.isPaused = readFlag(reader);
   consumer.owner = readOwner(reader);
   consumer.downSinceMs = reader.varint();
+  consumer.lostAtMs = reader.varint();
   if (readFlag(reader)) consumer.note(reader.text(), reader.varint());
   for (const place of PLACES) consumer[place] = reader.varint();
   for (const name of COUNTS) consumer.counts[name] = reader.varint();

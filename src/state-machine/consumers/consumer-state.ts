@@ -4,9 +4,14 @@
  */
 import { ALL_RIGHTS, type Rights } from "../../access/rights.js";
 import type { AccessRules } from "../../access/rules.js";
-import type { Acknowledgement, ConsumerSettings } from "../../commands/command.js";
+import {
+  type Acknowledgement,
+  type ConsumerSettings,
+  type FillCommand,
+  SEEK_LATEST,
+} from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
-import { filterMatches } from "../../topic-names/topic-name.js";
+import { consumerOfDeadTopic, filterMatches } from "../../topic-names/topic-name.js";
 import { bodyBytes, type Lease, leaseOf, type SessionOwner, type StoredMessage } from "../effects.js";
 import {
   type Consumer,
@@ -26,6 +31,16 @@ export interface WaitingPull {
   readonly untilMs: number;
 }
 
+/** What a consumer needs to know of all the others. */
+interface Others {
+  /** The number of jobs that a table may hold besides the open ones. */
+  readonly window: number;
+  byName(name: string): Pick<Consumer, "settings"> | undefined;
+}
+
+const UNKNOWN = SEEK_LATEST;
+const LOST =
+  "retention removed messages before they were delivered: raise --session-backlog-bytes, or add workers";
 const EXPIRED = "no acknowledgement came within ackWaitSeconds";
 const DEFAULT_REASONS = { retry: "the worker asked for a retry", dead: "the worker gave it up" };
 
@@ -40,13 +55,15 @@ export class ConsumerState implements Consumer {
   isPaused = false;
   owner: SessionOwner | null = null;
   downSinceMs = 0;
+  lostAtMs = 0;
   lastError: Consumer["lastError"] = null;
   readonly counts: ConsumerCounts = { done: 0, retried: 0, lost: 0, buried: 0, dead: 0 };
   /** Every matching message up to here is finished or in the table. */
   cursor = 0;
   /** No matching message lies above this. */
   newest = 0;
-  soughtAt = 0;
+  /** Retention's removals up to here are known. After a seek into the past it is `UNKNOWN` until the first fill. */
+  trimmedThrough = 0;
   /** The same pair for the dead letters that were redriven. */
   redriveCursor = 0;
   redriveThrough = 0;
@@ -55,17 +72,16 @@ export class ConsumerState implements Consumer {
   dueMs = 0;
   isUnauthorized = false;
   #rights: Rights = ALL_RIGHTS;
-  readonly #window: () => number;
+  readonly #others: Others;
 
-  /** `window` gives the number of jobs that a table may hold besides the open ones. */
-  constructor(made: Pick<Consumer, "number" | "name" | "createdAtMs" | "settings">, window: () => number) {
+  constructor(made: Pick<Consumer, "number" | "name" | "createdAtMs" | "settings">, others: Others) {
     this.number = made.number;
     this.name = made.name;
     this.deadTopic = deadTopicOf(made.name);
     this.createdAtMs = made.createdAtMs;
     this.settings = made.settings;
     this.table.setOrdered(made.settings.order === "topic");
-    this.#window = window;
+    this.#others = others;
   }
 
   get isPushed(): boolean {
@@ -97,14 +113,14 @@ export class ConsumerState implements Consumer {
   get wanted(): number {
     if (this.cursor >= this.newest && this.redriveCursor >= this.redriveThrough) return 0;
     const { room } = this;
-    return 2 * room >= this.#window() ? room : 0;
+    return 2 * room >= this.#others.window ? room : 0;
   }
 
   get room(): number {
     const { size, open, bytes, next } = this.table;
     // Large messages are not read far ahead, unless all that were read are held up.
     if (this.isUnauthorized || (bytes > limits.consumerReadAheadBytes && next !== undefined)) return 0;
-    return Math.max(0, this.#window() - (size - open.size));
+    return Math.max(0, this.#others.window - (size - open.size));
   }
 
   job(number: number): Job | undefined {
@@ -139,6 +155,27 @@ export class ConsumerState implements Consumer {
     }
     this.newest = position;
     return true;
+  }
+
+  /** Forgets the jobs of the stream, whose receipts become stale. Redriven ones stay, because nothing would bring them back. */
+  seek(position: number, head: number): void {
+    this.table.removeAll(({ isRedriven }) => !isRedriven);
+    this.cursor = position;
+    this.newest = head;
+    this.trimmedThrough = position < head ? UNKNOWN : head;
+  }
+
+  /** Adds a page that the leader has read. What retention removed before a seek was never promised, and is no loss. */
+  fill({ isRedrive, after, through, trimmedThrough, jobs }: FillCommand, nowMs: number): void {
+    for (const job of jobs) this.table.add(job, isRedrive);
+    if (trimmedThrough > Math.max(after, isRedrive ? 0 : this.trimmedThrough)) this.noteLoss(nowMs);
+    if (isRedrive) {
+      this.redriveCursor = through;
+      return;
+    }
+    this.cursor = through;
+    const known = this.trimmedThrough === UNKNOWN ? 0 : this.trimmedThrough;
+    this.trimmedThrough = Math.max(known, trimmedThrough);
   }
 
   /** Leases the oldest jobs that are ready. A push has no deadline here: its lease ends when another process claims the consumer. */
@@ -192,7 +229,7 @@ export class ConsumerState implements Consumer {
     this.table.remove(job);
     if (outcome === "skip") return;
     this.counts[outcome] += 1;
-    if (outcome === "lost") this.note(LOST, nowMs);
+    if (outcome === "lost") this.noteLoss(nowMs);
   }
 
   /** Takes back all open jobs. Their attempts do not count. */
@@ -226,9 +263,16 @@ export class ConsumerState implements Consumer {
     this.lastError = { message, atMs };
   }
 
-  /** A consumer of `$dead/#` would otherwise be fed its own failures for ever. */
+  noteLoss(atMs: number): void {
+    this.lostAtMs = atMs;
+    this.note(LOST, atMs);
+  }
+
+  /** Consumers of `$dead/#` that fail would otherwise feed themselves, or each other, for ever. */
   #mayRead(topic: string): boolean {
-    return topic !== this.deadTopic && this.#rights.mayRead(topic);
+    const writer = consumerOfDeadTopic(topic);
+    const filters = writer === null ? undefined : this.#others.byName(writer)?.settings.filters;
+    return !filters?.some((filter) => filter.startsWith("$")) && this.#rights.mayRead(topic);
   }
 
   #release(job: JobState): void {
@@ -260,6 +304,3 @@ export class ConsumerState implements Consumer {
     this.expect(dueMs);
   }
 }
-
-export const LOST =
-  "retention removed messages before they were delivered: raise --session-backlog-bytes, or add workers";

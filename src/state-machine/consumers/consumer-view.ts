@@ -60,14 +60,14 @@ export interface Consumer {
   /** Since when its endpoint is down; 0 while it is not. */
   readonly downSinceMs: number;
   readonly lastError: { readonly message: string; readonly atMs: number } | null;
+  /** When it last found that retention had removed messages which it needed; 0 for never. */
+  readonly lostAtMs: number;
   readonly counts: Readonly<ConsumerCounts>;
 
   /** Where its messages lie that are not in the table yet; `null` when there are none. */
   readonly backlog: Range | null;
   /** The same for dead letters that were redriven. */
   readonly redrive: Range | null;
-  /** The head of the stream at the last seek. Messages that retention removed up to here were never promised. */
-  readonly soughtAt: number;
   /** The number of jobs in the table, in any state. The lag is this and the messages of `backlog` and `redrive`. */
   readonly size: number;
   readonly open: ReadonlySet<Job>;

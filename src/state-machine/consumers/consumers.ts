@@ -3,6 +3,7 @@
  * process at the end of an envelope, so that a batch of messages is leased together.
  */
 import { limits } from "../../limits/limits.js";
+import { consumerOfDeadTopic } from "../../topic-names/topic-name.js";
 import { TopicTrie } from "../../topic-names/topic-trie.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner, StoredMessage, TopicRef } from "../effects.js";
@@ -26,6 +27,7 @@ export class Consumers {
   readonly #due = new DueTimes<ConsumerState>();
   /** Changed in this envelope, each with its `dueMs` from before. */
   readonly #touched = new Map<ConsumerState, number>();
+  readonly #deletedTopics = new Map<ConsumerState, Set<number>>();
   /** The numbers of those that changed since the last checkpoint. */
   readonly #changed = new Set<number>();
   /** The memory of each consumer when it was last settled, and the sum. */
@@ -39,6 +41,11 @@ export class Consumers {
 
   get size(): number {
     return this.#byNumber.size;
+  }
+
+  /** The number of jobs that a table may hold besides the open ones. */
+  get window(): number {
+    return Math.min(limits.consumerWindowMax, Math.ceil(this.#jobsMax / this.size));
   }
 
   /** See footprint.ts. */
@@ -70,9 +77,7 @@ export class Consumers {
 
   /** The consumer counts once it is given to `add` or `load`. */
   create(made: Pick<Consumer, "number" | "name" | "createdAtMs" | "settings">): ConsumerState {
-    return new ConsumerState(made, () =>
-      Math.min(limits.consumerWindowMax, Math.ceil(this.#jobsMax / this.size)),
-    );
+    return new ConsumerState(made, this);
   }
 
   add(consumer: ConsumerState): void {
@@ -118,6 +123,21 @@ export class Consumers {
     for (const consumer of this.#matching(message.topic)) if (consumer.take(message)) this.touch(consumer);
   }
 
+  /** The jobs of a deleted topic go at the end of the envelope, so that a table is searched once for many topics. */
+  forgetTopic(topic: TopicRef): void {
+    if (this.#byNumber.size === 0) return;
+    const writer = this.byName(consumerOfDeadTopic(topic.name) ?? "") ?? [];
+    for (const consumer of this.#matching(topic).concat(writer)) {
+      if (consumer.size === 0) continue;
+      this.touch(consumer);
+      this.#deletedTopics.set(
+        consumer,
+        (this.#deletedTopics.get(consumer) ?? new Set<number>()).add(topic.id),
+      );
+    }
+    this.#byTopic.delete(topic.id);
+  }
+
   expire(nowMs: number): void {
     for (let consumer = this.#due.take(nowMs); consumer !== undefined; consumer = this.#due.take(nowMs)) {
       // `dueMs` may be too early on one node and exact on another, so being due must not count as a change.
@@ -129,6 +149,8 @@ export class Consumers {
   /** Ends an envelope. `isUp` says whether a process can still answer its pulls. */
   settle(nowMs: number, isUp: (owner: SessionOwner) => boolean, effects: EffectList): void {
     if (this.#touched.size === 0) return;
+    for (const [{ table }, ids] of this.#deletedTopics) table.removeAll(({ topicId }) => ids.has(topicId));
+    this.#deletedTopics.clear();
     for (const [consumer, dueMsBefore] of [...this.#touched].sort(([a], [b]) => a.number - b.number)) {
       const { number, table } = consumer;
       const exists = this.#byNumber.has(number);

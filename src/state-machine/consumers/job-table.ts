@@ -94,17 +94,20 @@ export class JobTable {
     else if (following.state === "waiting") this.#enter(following);
   }
 
-  clear(): void {
-    for (const index of [this.#jobs, this.open, this.resting, this.dying, this.#lanes]) index?.clear();
-    this.#ready = [];
-    this.bytes = 0;
+  removeAll(test: (job: Job) => boolean): void {
+    this.#rebuild([...this.all()].filter((job) => !test(job)));
   }
 
   setOrdered(isOrdered: boolean): void {
     if (isOrdered === (this.#lanes !== null)) return;
-    const jobs = [...this.all()];
-    this.clear();
     this.#lanes = isOrdered ? new Map() : null;
+    this.#rebuild([...this.all()]);
+  }
+
+  #rebuild(jobs: readonly JobState[]): void {
+    for (const index of [this.#jobs, this.open, this.resting, this.dying, this.#lanes]) index?.clear();
+    this.#ready = [];
+    this.bytes = 0;
     for (const job of jobs) this.load(job);
   }
 

@@ -115,6 +115,10 @@ export class Delays {
     return this.#byTopic.get(topic)?.get(key);
   }
 
+  get topics(): number {
+    return this.#byTopic.size;
+  }
+
   hasTopic(topic: string): boolean {
     return this.#byTopic.has(topic);
   }

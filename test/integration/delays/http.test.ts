@@ -178,3 +178,17 @@ describe("on a node of its own", () => {
     ]);
   });
 });
+
+it("counts the topics that delays wait for against --max-topics, and still takes a renewal", async () => {
+  const { url, close } = await startTestNode({ topicsMax: 2 });
+  const statuses = [];
+  for (const topic of ["a", "b", "c", "a"]) {
+    const answer = await fetch(`${url}/topic/messages?topic=${topic}&delay=600&key=k`, {
+      method: "POST",
+      body: "x",
+    });
+    statuses.push(answer.status);
+  }
+  await close();
+  expect(statuses).toEqual([201, 201, 507, 201]);
+});

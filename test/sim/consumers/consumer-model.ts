@@ -94,13 +94,12 @@ export class ConsumerModel {
     this.settings = settings;
   }
 
-  /** Forgets all work. Redriven letters that the consumer has not begun may still come. */
+  /** Forgets all work but the letters that were redriven. */
   seek(): void {
-    const redriven = [...this.unfinished.values()].filter(({ stored, original }) => stored !== original);
-    for (const work of this.#open) this.#endLease(work, "dropped");
-    for (const index of [this.unfinished, this.#finished, this.#byJob]) index.clear();
-    for (const { stored, original, grant, attempts } of redriven)
-      if (grant === null && attempts === 0) this.add(stored, original, true);
+    const isForgotten = ({ stored, original }: Work): boolean => stored === original;
+    for (const work of this.#open) if (isForgotten(work)) this.#endLease(work, "dropped");
+    for (const index of [this.unfinished, this.#finished, this.#byJob])
+      for (const [key, work] of index) if (isForgotten(work)) index.delete(key);
   }
 
   redrive(): void {

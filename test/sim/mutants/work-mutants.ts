@@ -24,9 +24,9 @@ const CONSUMERS: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming({ ceilings: SMALL_WINDOW }),
     edits: edit(
-      `${MACHINE}/commands/consumer-commands.js`,
-      "consumer.cursor = through;",
-      "consumer.cursor = Math.max(after + 1, through - 1);",
+      `${MACHINE}/consumers/consumer-state.js`,
+      "this.cursor = through;",
+      "this.cursor = Math.max(after + 1, through - 1);",
     ),
     shows: /again, though it is|twice at a time/,
   },

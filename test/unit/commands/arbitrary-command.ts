@@ -195,7 +195,7 @@ const consumerCommand: fc.Arbitrary<Command> = fc.oneof(
     isRedrive: fc.boolean(),
     after: safeNumber,
     through: safeNumber,
-    hasGap: fc.boolean(),
+    trimmedThrough: fc.nat(),
     jobs: fc.array(
       fc.record({ position: safeNumber, topicId: safeNumber, lane: safeNumber, bytes: safeNumber }),
       few,

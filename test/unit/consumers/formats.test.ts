@@ -35,7 +35,7 @@ const COMMANDS: Command[] = [
     isRedrive: true,
     after: 3,
     through: 9,
-    hasGap: false,
+    trimmedThrough: 0,
     jobs: [{ position: 4, topicId: 5, lane: 6, bytes: 7 }],
   },
   { kind: "bury", consumer: 1, job: 2, letter: { ...LETTER, properties: Buffer.of(1, 1) } },

@@ -41,7 +41,7 @@ function setUp(settings: Partial<ConsumerSettings> = {}, options: MachineOptions
     fillOf(after: number, through: number, ...positions: number[]): Command {
       const jobs = positions.map((position) => ({ position, topicId: 1, lane: 1, bytes: 1 }));
       const { revision } = view();
-      return { kind: "fill", consumer, revision, isRedrive: false, after, through, hasGap: false, jobs };
+      return { kind: "fill", consumer, revision, isRedrive: false, after, through, trimmedThrough: 0, jobs };
     },
   };
 }
@@ -258,6 +258,28 @@ describe("a backlog", () => {
   });
 });
 
+describe("a loss to retention", () => {
+  it.each([
+    ["before a seek into the past is none", [2, 2], false],
+    ["after it is one", [2, 3], true],
+  ])("%s", (_, trims, isLoss) => {
+    const { driver, view, send, fillOf } = setUp();
+    send("a", "a", "a", "a");
+    driver.apply(put(driver.machine, "c", {}, { seek: 0 }));
+    for (const [after, trimmedThrough] of trims.entries())
+      driver.apply({ ...fillOf(after, after + 1), trimmedThrough } as Command);
+    expect([view().backlog?.after, view().lostAtMs > 0]).toEqual([2, isLoss]);
+  });
+
+  it("is not the deletion of a topic, which takes its jobs along", () => {
+    const { driver, view, send, pull } = setUp({ order: "topic" });
+    send("a", "b", "a", "c");
+    pull(1);
+    driver.apply({ kind: "delete-topic", topic: "jobs/a" }, { kind: "delete-topic", topic: "jobs/c" });
+    expect([short(pull()), view().size, view().lostAtMs]).toEqual(["2#1", 1, 0]);
+  });
+});
+
 describe("a dead letter", () => {
   it("is published once, in the entry that lets the topic go on", () => {
     const { driver, view, consumer, send, pull, pullOf, ack } = setUp({ order: "topic", maxAttempts: 1 });
@@ -273,8 +295,11 @@ describe("a dead letter", () => {
     expect(view().counts).toMatchObject({ dead: 1, buried: 1 });
   });
 
-  it("reaches other consumers of $dead/#, but neither its own nor those of #", () => {
-    const { driver, view, consumer, send, pull, ack } = setUp({ filters: ["jobs/#", "$dead/#"] });
+  it.each([
+    ["reaches consumers of $dead/#, and not those of #", ["jobs/#"], [0, 0, 1]],
+    ["of such a consumer reaches none", ["jobs/#", "$dead/#"], [0, 0, 0]],
+  ])("%s", (_, filters, sizes) => {
+    const { driver, view, consumer, send, pull, ack } = setUp({ filters });
     send("a");
     driver.apply(
       put(driver.machine, "all", { filters: ["#"] }),
@@ -283,7 +308,7 @@ describe("a dead letter", () => {
     const [a] = pull();
     ack(answer(a!, "dead"));
     driver.apply({ kind: "bury", consumer, job: a!.number, letter: LETTER });
-    expect([...driver.machine.consumers.all()].map(({ size }) => size)).toEqual([0, 0, 1]);
+    expect([...driver.machine.consumers.all()].map(({ size }) => size)).toEqual(sizes);
     driver.apply({ kind: "delete-topic", topic: "$dead/c" });
     expect(view().counts).toMatchObject({ dead: 0, buried: 1 });
   });
@@ -313,13 +338,14 @@ describe("the user of a consumer", () => {
     expect([short(pull()), view().backlog]).toEqual(["1#1", { after: 1, through: 2 }]);
   });
 
-  it("pauses it by being removed", () => {
-    const { driver, view } = asAnn();
-    driver.apply(change({ op: "remove-user", name: "ann" }), change(user("ann"), grant("ann", "read", "#")));
-    expect(view()).toMatchObject({
-      isPaused: true,
-      lastError: { message: expect.stringMatching(/removed/) },
-    });
+  it("leaves it without rights by being removed, whatever all users or a later one of that name may read", () => {
+    const { driver, view, send, pull } = asAnn();
+    driver.apply(change(grant("@users", "read", "jobs/public"), { op: "remove-user", name: "ann" }));
+    send("a");
+    driver.apply(change(user("ann"), grant("ann", "read", "#")));
+    expect(view()).toMatchObject({ isUnauthorized: true, settings: { user: "@removed" } });
+    driver.apply(put(driver.machine, "c", { user: "ann" }));
+    expect([pull(), view().backlog]).toEqual([[], { after: 0, through: 1 }]);
   });
 
   it("does not lend its rights to a worker who has lost them", () => {

@@ -59,7 +59,7 @@ function nextCommand(machine: Machine, { below, of }: ReturnType<typeof chance>)
       isRedrive: redrive !== null,
       after,
       through,
-      hasGap: false,
+      trimmedThrough: 0,
       jobs,
     };
   }

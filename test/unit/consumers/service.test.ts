@@ -152,6 +152,16 @@ describe("a pull", () => {
     expect(node.consumer).toMatchObject({ size: 1, counts: { lost: 1, done: 0 } });
   });
 
+  it("needs few commits for a run of expired jobs, and gives no more than it was asked for", async () => {
+    const node = new Node();
+    await node.put();
+    await node.run(...Array(3_000).fill(publish("jobs/a", { expiresAtMs: START_MS + 1 })), ...jobs("a", "a"));
+    await node.pass(1);
+    const before = node.driver.machine.appliedIndex;
+    expect([short(await node.pull(1)), short(await node.pull(1))]).toEqual(["3001#1", "3002#1"]);
+    expect(node.driver.machine.appliedIndex - before).toBeLessThan(20);
+  });
+
   it("takes no message for lost on a node that has shed its store", async () => {
     const node = new Node();
     await node.put();
@@ -232,6 +242,7 @@ describe("a dead letter", () => {
       ]);
       await node.put({}, { redrives: true });
     }
+    await node.put({}, { seek: 99 });
     expect(short(await node.pull())).toBe("1#1");
   });
 });
@@ -288,6 +299,19 @@ describe("pushing", () => {
     await node.pass(60_000);
     expect(node.consumer).toMatchObject({ isPaused: true, size: 1, counts: { dead: 1 } });
     expect([node.calls, node.consumer.open.size]).toEqual([[], 0]);
+  });
+
+  it("takes a dropped connection for an outage, unless the endpoint takes other messages", async () => {
+    const DROPPED = { kind: "dropped", reason: "reset" } as const;
+    const node = await pushing("poison", "b");
+    const tries = [await node.answer(DROPPED)];
+    for (const outcome of [DROPPED, DONE]) {
+      await node.pass(node.clock.nextTimerMs!);
+      tries.push(await node.answer(outcome));
+    }
+    tries.push(await node.answer(DROPPED));
+    await node.pass(1_000);
+    expect([...tries, short(node.calls)]).toEqual(["1#1 2#1", "1#1", "2#1", "1#1", "1#2"]);
   });
 
   it("stops with the leadership", async () => {

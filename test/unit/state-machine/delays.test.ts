@@ -189,6 +189,7 @@ describe("refusals", () => {
     expect(driver.machine.delayedCounts()).toEqual({
       messages: 0,
       bytes: 0,
+      topics: 0,
       published: 2,
       refused: 1,
       unauthorized: 0,
