@@ -129,12 +129,17 @@ function applyAck(
 }
 
 /** A fill that was read for other settings or from another cursor does nothing, so a repeat adds no job twice. */
-function applyFill({ head, timeMs }: State, consumer: ConsumerState, command: FillCommand): CommandResult {
+function applyFill(
+  { head, timeMs, topics }: State,
+  consumer: ConsumerState,
+  command: FillCommand,
+): CommandResult {
   const { revision, isRedrive, after, through } = command;
   const range = isRedrive ? consumer.redrive : consumer.backlog;
   if (revision !== consumer.revision || range?.after !== after || consumer.room === 0) return CHANGED;
   if (through <= after || through > head) return CHANGED;
-  consumer.fill(command, timeMs);
+  // A topic may have been deleted since the leader read it.
+  consumer.fill({ ...command, jobs: command.jobs.filter(({ topicId }) => topics.byId(topicId)) }, timeMs);
   return DONE;
 }
 

@@ -103,6 +103,10 @@ export class ConsumerBook implements Moment {
       this.#command(command, result, origin);
     }
     this.#advanceTo(this.#messages.length);
+    for (const effect of effects) {
+      if (effect.kind !== "topic-deleted") continue;
+      for (const model of this.#live.values()) model.forgetTopic(effect.topic.id);
+    }
     for (const effect of effects) if (effect.kind === "leased") this.#leased(effect.consumer, effect.leases);
     for (const [number, model] of this.#live) this.#compare(number, model);
     const [extra] = this.#letters;

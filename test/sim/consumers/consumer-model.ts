@@ -102,6 +102,12 @@ export class ConsumerModel {
       for (const [key, work] of index) if (isForgotten(work)) index.delete(key);
   }
 
+  /** At the end of the entry that deletes a topic. */
+  forgetTopic(id: number): void {
+    for (const work of this.unfinished.values())
+      if (work.stored.topic.id === id) this.#finish(work, "dropped");
+  }
+
   redrive(): void {
     for (const { stored, original } of this.#letters) this.add(stored, original, false);
     this.#letters = [];
