@@ -142,6 +142,8 @@ export interface Broker {
 
   /** The rules by which the group decides, as applied here (state-machine/behaviour.ts). */
   readonly behaviour: number;
+  /** Whether the cluster keeps `$clients/ID`. */
+  readonly announcesClients: boolean;
   /** Another object after a snapshot was installed: do not keep it. */
   readonly access: AccessRules;
   /** The listener hears of each change of the rules, by an entry or a snapshot, before any later message can be delivered. */

@@ -151,6 +151,8 @@ export interface OpenSessionCommand {
   readonly will: Will | null;
   /** Missing at an open node. Since behaviour 4. */
   readonly login?: Login;
+  /** The node has no room for another topic under `$clients/`. Since behaviour 6. */
+  readonly withoutTopic?: true;
 }
 
 /**
@@ -171,6 +173,8 @@ export interface CloseSessionCommand extends OfSession {
   readonly expirySeconds: number | null;
   /** The position up to which this connection was sent the live stream, at any QoS; 0 for none. */
   readonly sentThrough: number;
+  /** For the message under `$clients/`; given only while the cluster announces clients. Since behaviour 6. */
+  readonly reason?: string;
 }
 
 /** An operator's command: disconnects the client if it is connected; with `forget` the session ends too. The will is published. */
@@ -433,6 +437,25 @@ export type ConsumerCommand =
   | (OfConsumer & { readonly kind: "claim-push" })
   | ReportPushCommand;
 
+/** A connection of the submitting process begins to hold a presence. The first holder gives the topic its retained message. */
+export interface HoldPresenceCommand {
+  readonly kind: "hold-presence";
+  /** Unique within the process. */
+  readonly hold: number;
+  readonly topic: string;
+  readonly graceMs: number;
+  /** For grants with `%c`; "" for a stream. */
+  readonly clientId: string;
+  readonly autoCreate: boolean;
+  readonly info: string | null;
+}
+
+/** Since behaviour 6. "announce-clients" turns the messages under `$clients/` on or off. */
+export type PresenceCommand =
+  | HoldPresenceCommand
+  | { readonly kind: "release-presence"; readonly hold: number }
+  | { readonly kind: "announce-clients"; readonly isOn: boolean };
+
 /** The client for which a node submits a publish or an act of management. Since behaviour 6. */
 export interface Actor {
   /** The revision of the rules by which the node allowed the command. The machine checks again if they have changed since. */
@@ -444,6 +467,7 @@ export interface Actor {
 export type Command = { readonly actor?: Actor } & (
   | ChangeAccessCommand
   | ConsumerCommand
+  | PresenceCommand
   | LogOutCommand
   | PublishCommand
   | DelayCommand

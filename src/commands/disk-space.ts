@@ -13,11 +13,14 @@ export function needsRoom(command: Command): boolean {
     case "put-consumer":
       return command.revision === 0;
     case "bury":
+    case "hold-presence":
     case "delay":
     case "create-topic":
     case "open-session":
     case "subscribe":
       return true;
+    case "release-presence":
+    case "announce-clients":
     case "delete-consumer":
     case "pull":
     case "ack":

@@ -46,6 +46,13 @@ const stateLimits = {
   sharedHeldInStateMax: 1_000_000,
   sharedWaitingInStateMax: 1_000_000,
 
+  /** How long a presence outlasts its last connection unless that says otherwise, and at most. A reload takes a second or two. */
+  presenceGraceMs: 10_000,
+  presenceGraceMsMax: 24 * HOUR_MS,
+  presenceInfoBytesMax: 1 * KIB,
+  /** How long `$clients/ID` stays retained after the end of a session that was not kept. */
+  goneClientMs: 7 * 24 * HOUR_MS,
+
   /** The forwarded MQTT 5 properties of one message. They are stored with it, but do not count as payload. */
   messagePropertiesBytesMax: 64 * KIB,
   idempotencyKeyBytesMax: 255,

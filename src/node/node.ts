@@ -194,6 +194,7 @@ function edgeOptions(
   return {
     broker: serving.broker,
     consumers: serving.consumers.pulls,
+    presences: serving.presences,
     checkDestination: (url: string) => checkDestination(url, systemAddresses(parts.config.pushNetworks)),
     gate: createGate(parts, serving.broker, authenticator),
     cluster: member.cluster,

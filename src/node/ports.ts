@@ -30,7 +30,7 @@ import { type PeerPorts, systemNetwork } from "./peers.js";
 
 /** What the serving half needs. It has no log, no disk and no peers. */
 export interface ServingPorts {
-  readonly config: Pick<ServeConfig, "nodeId" | "topicsMax">;
+  readonly config: Pick<ServeConfig, "nodeId" | "topicsMax" | "autoCreate">;
   readonly limits: {
     readonly submit: SubmitterOptions["limits"];
     readonly fanout: FanoutLimits;

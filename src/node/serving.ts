@@ -7,6 +7,7 @@ import { LogClock } from "../commands/log-clock.js";
 import { ConsumerService } from "../consumers/consumer-service.js";
 import type { ErrorCode } from "../errors.js";
 import { memoryLimitOf } from "../limits/limits.js";
+import { Presences } from "../presence/presences.js";
 import { SessionEvents } from "../replica/edge-events.js";
 import { EventIds } from "../replica/event-id.js";
 import { LocalBroker, type LocalBrokerOptions } from "../replica/local-broker.js";
@@ -14,6 +15,7 @@ import { MemoryWatch, type MemoryWatchOptions } from "../replica/memory-watch.js
 import type { ReplicaOptions } from "../replica/replica.js";
 import { Submitter, type SubmitterOptions } from "../replica/submitter.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
+import { isSameOwner } from "../state-machine/effects.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";
 
@@ -44,6 +46,7 @@ export interface Serving {
   readonly submitter: Submitter;
   readonly memory: MemoryWatch;
   readonly consumers: ConsumerService;
+  readonly presences: Presences;
   /** `nowMs` gives the log's time. */
   readonly clock: LogClock;
   readonly listener: StateListener;
@@ -85,12 +88,19 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
   const parts = { brokers, submitter, memory, clock };
   const broker = createBroker(ports, upstream, { ...parts, sessions });
   const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
+  const presences = new Presences({ broker, clock, logger, autoCreate: config.autoCreate });
   return {
     ...parts,
     broker,
     consumers,
-    listener: listenerOf(ports, upstream, { ...parts, sessions }, consumers),
-    closingSteps: [() => consumers.stop(), () => submitter.abandon("shutting_down"), () => brokers.stop()],
+    presences,
+    listener: listenerOf(ports, upstream, { ...parts, sessions }, { consumers, presences }),
+    closingSteps: [
+      () => consumers.stop(),
+      () => presences.stop(),
+      () => submitter.abandon("shutting_down"),
+      () => brokers.stop(),
+    ],
   };
 }
 
@@ -162,13 +172,14 @@ function listenerOf(
   { config, lifecycle }: ServingPorts,
   { replica }: Upstream,
   { brokers, submitter, sessions }: Parts,
-  consumers: ConsumerService,
+  { consumers, presences }: Pick<Serving, "consumers" | "presences">,
 ): StateListener {
   return {
     onEffect: (effect) => {
       brokers.happened(effect);
       if ("owner" in effect) sessions.happened(effect);
-      else consumers.happened(effect);
+      else if (effect.kind !== "holds-released") consumers.happened(effect);
+      else if (isSameOwner(effect.of, sessions.owner)) presences.holdAgain();
     },
     onApplied: (applied) => submitter.applied(applied),
     watched: () => ({ owner: sessions.owner, topics: brokers.exactTopics() }),
@@ -178,6 +189,7 @@ function listenerOf(
       brokers.restored(topicsBefore(before, replica.machine));
       sessions.restored(before, replica.machine);
       consumers.lookAtAll();
+      presences.holdAgain();
     },
     onLeader: (leaderId) => {
       lifecycle.leaderIs(leaderId);

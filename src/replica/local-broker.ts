@@ -17,6 +17,7 @@ import {
   ACCESS_SINCE,
   CONSUMERS_SINCE,
   DELAYS_SINCE,
+  PRESENCE_SINCE,
   REVOCATIONS_SINCE,
 } from "../state-machine/behaviour.js";
 import type { DelayedView } from "../state-machine/delays/delay-view.js";
@@ -41,7 +42,10 @@ export interface LocalBrokerOptions {
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
   readonly submitter: Pick<Submitter, "submit" | "saturated" | "onceDrained">;
   /** Without it nothing is refused for lack of memory. */
-  readonly memory?: Pick<MemoryWatch, "admit" | "takesClients" | "holdList" | "saturated" | "onceDrained">;
+  readonly memory?: Pick<
+    MemoryWatch,
+    "admit" | "hasRoom" | "takesClients" | "holdList" | "saturated" | "onceDrained"
+  >;
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly liveness: Pick<NodeLiveness, "otherNode">;
   /** Throws while the stream has no identity yet; readiness keeps the edges away until then. */
@@ -62,6 +66,9 @@ const SINCE: Partial<Record<Command["kind"], number>> = {
   "change-access": ACCESS_SINCE,
   "put-consumer": CONSUMERS_SINCE,
   delay: DELAYS_SINCE,
+  "hold-presence": PRESENCE_SINCE,
+  "release-presence": PRESENCE_SINCE,
+  "announce-clients": PRESENCE_SINCE,
   "cancel-delay": DELAYS_SINCE,
 };
 
@@ -84,8 +91,8 @@ export class LocalBroker implements Broker, Management {
       const { memory, submitter } = this.#options;
       const admitted = memory === undefined ? done : memory.admit(command, done);
       if (admitted === null) return;
-      const timed = command.kind === "delay" ? this.#notEarly(command) : command;
-      submitter.submit(withActor(this.#options.replica.machine, timed, login), admitted);
+      const completed = command.kind === "publish" ? command : this.#completed(command);
+      submitter.submit(withActor(this.#options.replica.machine, completed, login), admitted);
     }
   }
 
@@ -167,6 +174,10 @@ export class LocalBroker implements Broker, Management {
 
   get behaviour(): number {
     return this.#options.replica.machine.behaviour;
+  }
+
+  get announcesClients(): boolean {
+    return this.#options.replica.machine.presences.announcesClients;
   }
 
   get access(): AccessRules {
@@ -254,9 +265,19 @@ export class LocalBroker implements Broker, Management {
     const awaited = command.kind === "delay" ? machine.delayedCounts().topics : 0;
     if (machine.topicCount + awaited < this.#options.topicsMax) return false;
     if (command.kind === "delay" && machine.isAwaited(command.topic)) return false;
-    const isPublish = command.kind === "publish" || command.kind === "delay";
+    const isPublish =
+      command.kind === "publish" || command.kind === "delay" || command.kind === "hold-presence";
     if (command.kind !== "create-topic" && !(isPublish && command.autoCreate)) return false;
     return machine.topicByName(command.topic) === undefined;
+  }
+
+  /** Adds what only this node knows. A client gets in even when there is no room to announce it. */
+  #completed(command: Command): Command {
+    if (command.kind === "delay") return this.#notEarly(command);
+    if (command.kind !== "open-session" || !this.announcesClients) return command;
+    const { replica, memory, topicsMax } = this.#options;
+    const hasRoom = replica.machine.topicCount < topicsMax && memory?.hasRoom !== false;
+    return hasRoom ? command : { ...command, withoutTopic: true };
   }
 
   /**

@@ -73,6 +73,11 @@ export class MemoryWatch {
     return [useOf(nodeId, own), ...Array.from(peers(), ([node, member]) => useOf(node, member))];
   }
 
+  /** Whether every member has room for something that stays. */
+  get hasRoom(): boolean {
+    return this.uses().every((use) => shareOf(use) < ALLOWANCES.lasting);
+  }
+
   /** Whether this node takes another connection, stream or filter. */
   get takesClients(): boolean {
     const { limitBytes, machine } = this.#options;

@@ -126,6 +126,8 @@ export type Effect =
       readonly pull: number;
       readonly leases: readonly Lease[];
     }
+  /** The group has taken this process for dead, and has released its holds on presences. */
+  | { readonly kind: "holds-released"; readonly of: SessionOwner }
   /** The consumer of this number was made, changed in any way, or deleted. */
   | { readonly kind: "consumer-changed"; readonly consumer: number };
 
@@ -242,7 +244,7 @@ export class EffectList {
     this.#effects.push({ kind: "session-displaced", ...displaced });
   }
 
-  /** For the end of an envelope: the effect follows all messages so far, so that its listener finds them stored. */
+  /** The effect follows all messages so far, so that its listener finds them stored. */
   atEnd(effect: Effect): void {
     this.#endAppend();
     this.#effects.push(effect);

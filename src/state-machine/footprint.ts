@@ -42,6 +42,8 @@ export const COSTS = Object.freeze({
   consumerFilter: 250,
   /** A message in a consumer's table, and a pull that waits. */
   job: 190,
+  presence: 380,
+  holder: 180,
 });
 
 /** A retained payload up to this size is kept as a string, which needs no buffer of its own. */

@@ -3,6 +3,7 @@ import { addsRule } from "../access/check.js";
 import type {
   Command,
   DelayCommand,
+  HoldPresenceCommand,
   OpenSessionCommand,
   PublishCommand,
   SubscribeCommand,
@@ -21,6 +22,7 @@ import {
   newTopicCost,
   sessionCost,
   subscriptionsCost,
+  textCost,
   willCost,
 } from "./footprint.js";
 import type { State } from "./state.js";
@@ -54,6 +56,8 @@ export function growthOf(state: State, command: Command): Growth | null {
       return ofOpen(state, command);
     case "subscribe":
       return ofSubscribe(state, command);
+    case "hold-presence":
+      return ofHold(state, command);
     case "put-consumer":
       return command.revision === 0 ? growth("lasting", consumerCost(command)) : null;
     case "change-access":
@@ -97,6 +101,16 @@ function ofDelay(state: State, command: DelayCommand): Growth | null {
   if (!delays.hasTopic(topic)) bytes += delayedTopicCost(topic);
   const passing = idempotency === null || state.idempotency.isFull ? 0 : keyCost(idempotency);
   return growth(bytes > JITTER_BYTES ? "lasting" : "passing", bytes + passing);
+}
+
+function ofHold({ presences, topics }: State, { topic, info }: HoldPresenceCommand): Growth | null {
+  if (presences.byTopic(topic) !== undefined) return growth("session", COSTS.holder);
+  // As a retained will: the topic outlasts the connection.
+  const bytes =
+    COSTS.holder + COSTS.presence + COSTS.retained + COSTS.leaf + COSTS.branch + textCost(info ?? "");
+  return topics.byName(topic) === undefined
+    ? growth("lasting", bytes + newTopicCost(topic))
+    : growth("session", bytes);
 }
 
 function ofOpen(state: State, { clientId, expirySeconds, will }: OpenSessionCommand): Growth | null {

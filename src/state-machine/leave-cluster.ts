@@ -26,6 +26,8 @@ export function leaveCluster(state: State): void {
     }
   }
   pausePushes(state, (consumer) => state.consumers.store(consumer));
+  // A new node may have the id and the incarnation of an old one.
+  state.presences.releaseAll(null, state.timeMs);
   const { access } = state;
   if (!access.isClosed) return;
   // A new password ends only the cookies of lower revisions.

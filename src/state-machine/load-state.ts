@@ -15,6 +15,7 @@ import {
   tooLittleMemory,
   willCost,
 } from "./footprint.js";
+import { PRESENCE_PREFIX } from "./presence/presences.js";
 import {
   corrupt,
   decodeIdempotency,
@@ -114,6 +115,7 @@ class Parts implements StateSize {
     else if (key.startsWith("t/")) state.topics.load(record);
     else if (key.startsWith(DELAY_PREFIX)) state.delays.load(record);
     else if (key.startsWith("e/")) this.past.push({ key, value: ownedCopy(value) });
+    else if (key.startsWith(PRESENCE_PREFIX)) state.presences.load(record);
     else if (key.startsWith("c/")) this.#takeConsumer(record);
     else if (key.startsWith("r/")) this.#takeRetained(numberOf("r", key), decodeRetained(value));
     else if (key.startsWith("i/")) this.#takeKey(numberOf("i", key), decodeIdempotency(value));
@@ -179,6 +181,8 @@ function finish(state: State, parts: Parts, memory: GivenMemory | undefined): nu
   shares.finish();
   state.delays.loaded();
   loadConsumers(state, parts.consumers);
+  for (const { number } of state.presences.all())
+    if (number >= state.nextSource) throw corrupt("a presence is newer than the state");
   return meta.appliedIndex;
 }
 

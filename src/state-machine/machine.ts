@@ -8,6 +8,7 @@ import { assertInvariant } from "../errors.js";
 import type { GivenMemory, StateSize } from "../limits/limits.js";
 import { applyCommand } from "./commands/apply-command.js";
 import { publishDue } from "./commands/delay-commands.js";
+import { announceClients, endDuePresences } from "./commands/presence-commands.js";
 import { runDue } from "./commands/session-lifecycle.js";
 import { mayEnd } from "./commands/topic-commands.js";
 import type { Consumer } from "./consumers/consumer-view.js";
@@ -23,6 +24,7 @@ import { type Growth, growthOf } from "./growth.js";
 import { RecordSetHash } from "./hash.js";
 import { leaveCluster } from "./leave-cluster.js";
 import { loadState } from "./load-state.js";
+import type { Presences } from "./presence/presences.js";
 import { RecordBatch, type StateChange } from "./records/record-batch.js";
 import { encodeMeta, type FormerTag, META_KEY, type StateRecord } from "./records/records.js";
 import type { NodeUp } from "./sessions/nodes.js";
@@ -190,8 +192,13 @@ export class Machine {
     state.consumers.expire(state.timeMs);
     runDue(state, effects);
     publishDue(state, effects);
+    endDuePresences(state, effects);
     const results: CommandResult[] = [];
-    for (const command of envelope.commands) results.push(applyCommand(state, command, envelope, effects));
+    const { clientEvents } = state.presences;
+    for (const command of envelope.commands) {
+      results.push(applyCommand(state, command, envelope, effects));
+      if (clientEvents.length > 0) announceClients(state, effects);
+    }
     state.shares.settle(state.head, effects);
     state.consumers.settle(state.timeMs, state.nodes.isUp, effects);
     return { origin, incarnation, sequence, outcome, results, effects: effects.finish() };
@@ -259,10 +266,11 @@ export class Machine {
     return known === undefined || known.owner.incarnation !== incarnation ? [] : [...known.sessions];
   }
 
-  /** When the next will, session expiry, delayed publish or end of a lease is due; 0 for none. It takes effect with the first envelope from then on. */
+  /** When the next will, session expiry, delayed publish, or end of a lease or a presence is due; 0 for none. It takes effect with the first envelope from then on. */
   nextDueMs(): number {
-    const { sessions, delays, consumers } = this.#state;
-    return earlier(earlier(sessions.nextDueMs(), delays.nextDueMs()), consumers.nextDueMs());
+    const { sessions, delays, consumers, presences } = this.#state;
+    const ofWork = earlier(delays.nextDueMs(), consumers.nextDueMs());
+    return earlier(earlier(sessions.nextDueMs(), presences.nextDueMs()), ofWork);
   }
 
   /** The delayed publishes that wait, of one topic or of all, in no particular order. Entries may be applied during the walk. */
@@ -309,6 +317,10 @@ export class Machine {
     return this.#state.shares.holds();
   }
 
+  get presences(): Pick<Presences, "size" | "holders" | "announcesClients" | "byTopic" | "all"> {
+    return this.#state.presences;
+  }
+
   get consumers(): ConsumersView {
     return this.#state.consumers;
   }
@@ -338,8 +350,8 @@ export class Machine {
 
   /** About how many records `takeChanges` would give. */
   get changedCount(): number {
-    const { topics, sessions, retained, idempotency, delays, consumers } = this.#state;
-    const parts = [topics, sessions, retained, idempotency, delays, consumers];
+    const { topics, sessions, retained, idempotency, delays, consumers, presences } = this.#state;
+    const parts = [topics, sessions, retained, idempotency, delays, consumers, presences];
     return parts.reduce((count, { changedCount }) => count + changedCount, 0);
   }
 
@@ -389,9 +401,9 @@ export class Machine {
 
   #storedParts(): readonly Record<"writeChanges" | "writeAll", (out: RecordBatch) => void>[] {
     const { topics, pastTopics, retained, idempotency, origins, sessions, nodes, shares } = this.#state;
-    const { accessRecords, delays, consumers } = this.#state;
+    const { accessRecords, delays, consumers, presences } = this.#state;
     const ofTopics = [topics, pastTopics, retained, idempotency];
-    return [...ofTopics, origins, sessions, nodes, shares, accessRecords, delays, consumers];
+    return [...ofTopics, origins, sessions, nodes, shares, accessRecords, delays, consumers, presences];
   }
 
   #writeMeta(out: RecordBatch, appliedIndex: number): void {

@@ -5,6 +5,7 @@ import { ROOM_SINCE } from "./behaviour.js";
 import { Consumers } from "./consumers/consumers.js";
 import { Delays } from "./delays/delays.js";
 import { COSTS } from "./footprint.js";
+import { Presences } from "./presence/presences.js";
 import { AccessRecords } from "./records/access-records.js";
 import type { FormerTag } from "./records/records.js";
 import { Nodes, Origins } from "./sessions/nodes.js";
@@ -54,6 +55,7 @@ export class State {
   readonly accessRecords = new AccessRecords(this.access);
   readonly shares: SharedGroups;
   readonly consumers: Consumers;
+  readonly presences = new Presences();
   /** The version of the rules in force (behaviour.ts); it only grows. */
   behaviour = 1;
   /** The log's time: never moves backwards. */
@@ -64,7 +66,7 @@ export class State {
   streamTag = "";
   /** Oldest first. */
   formerTags: readonly FormerTag[] = [];
-  /** Number that the next share, pass over retained messages, consumer or revision of one gets. */
+  /** Number that the next share, pass over retained messages, presence, consumer or revision of one gets. */
   nextSource = 1;
   /** Counted by this process, and no part of the state. */
   readonly counters = { willsPublished: 0, willsDropped: 0 };
@@ -110,7 +112,7 @@ export class State {
     const ofTopics =
       topics.memoryBytes + pastTopics.memoryBytes + retained.memoryBytes + idempotency.memoryBytes;
     const ofSessions = sessions.memoryBytes + passes.memoryBytes + shares.memoryBytes;
-    const ofWork = this.delays.memoryBytes + this.consumers.memoryBytes;
+    const ofWork = this.delays.memoryBytes + this.consumers.memoryBytes + this.presences.memoryBytes;
     return ofTopics + ofSessions + ofWork + COSTS.accessRule * access.size;
   }
 

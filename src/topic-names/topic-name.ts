@@ -50,9 +50,20 @@ export function isTopicName(name: string): boolean {
   return isPlausible(name) && !isWildcard(name) && (!name.startsWith("$") || bridgeOf(name) !== null);
 }
 
-/** Whether a topic of this name may exist: one that clients publish to, or that of a consumer's dead letters, which they only read. */
+/** Whether a topic of this name may exist: one that clients publish to, or one of dead letters or of a client's comings and goings, which they only read. */
 export function isStoredName(name: string): boolean {
-  return isTopicName(name) || consumerOfDeadTopic(name) !== null;
+  return isTopicName(name) || consumerOfDeadTopic(name) !== null || isClientTopic(name);
+}
+
+export const CLIENTS_PREFIX = "$clients/";
+
+/** The id is one level, so the characters that mean something in a topic are percent-encoded. */
+export function clientTopicOf(clientId: string): string {
+  return CLIENTS_PREFIX + clientId.replace(/[%/+#]/g, encodeURIComponent);
+}
+
+function isClientTopic(name: string): boolean {
+  return name.startsWith(CLIENTS_PREFIX) && levels(name) === 2 && isPlausible(name) && !isWildcard(name);
 }
 
 export const DEAD_PREFIX = "$dead/";

@@ -1,10 +1,12 @@
 /** The MQTT edge of a life: the production code without a listener, serving the streams that clients of the simulation make. */
 
+import assert from "node:assert";
 import { type Login, NO_LOGIN } from "../../src/access/model.js";
 import type { Broker, Management } from "../../src/broker.js";
 import { SESSION_NEVER_EXPIRES } from "../../src/commands/command.js";
 import { createMqttEdge, type MqttEdge } from "../../src/edges/mqtt/server.js";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
+import type { Presences } from "../../src/presence/presences.js";
 import type { Clock } from "../../src/runtime/clock.js";
 import { silentLogger } from "../../src/runtime/logger.js";
 import type { EdgeMetrics } from "../../src/runtime/metrics.js";
@@ -29,6 +31,8 @@ export interface SimEdgeOptions {
   readonly broker: Broker & Management;
   /** Not needed where the node stays open. */
   readonly authenticator?: Authenticator;
+  /** Not needed where no client asks for a presence. */
+  readonly presences?: Pick<Presences, "hold">;
   readonly clock: Clock;
   readonly random: Random;
   readonly packetIds?: number;
@@ -38,6 +42,7 @@ export interface SimEdgeOptions {
 
 export function createSimEdge({
   broker,
+  presences = { hold: () => assert.fail("this edge was given no presences") },
   authenticator = NO_LOGINS,
   clock,
   random,
@@ -51,6 +56,7 @@ export function createSimEdge({
   return createMqttEdge({
     gate: new Gate({ broker, authenticator, clock, startsOpen: true }),
     broker,
+    presences,
     metrics: SILENT_EDGE,
     logger: { ...silentLogger, error },
     clock,

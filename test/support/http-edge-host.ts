@@ -7,6 +7,7 @@ import { createHttpEdge, type HttpEdge, type HttpEdgeOptions } from "../../src/e
 import { SocketBudget } from "../../src/edges/socket-budget.js";
 import { Meters } from "../../src/overview/meters.js";
 import { Overview } from "../../src/overview/overview.js";
+import { Presences } from "../../src/presence/presences.js";
 import { systemClock } from "../../src/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/runtime/logger.js";
 import { createMetrics } from "../../src/runtime/metrics.js";
@@ -65,6 +66,7 @@ export async function startHttpHost(
     meters,
     overview,
     consumers: NO_CONSUMERS,
+    presences: new Presences({ broker, autoCreate: true, clock, logger }),
     checkDestination: async () => undefined,
     gate: plainGate(broker, clock),
     backup: async () => undefined,

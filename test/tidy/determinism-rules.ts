@@ -11,6 +11,7 @@ export const DETERMINISTIC = [
   "src/state-machine/",
   "src/commands/",
   "src/consumers/",
+  "src/presence/",
   "src/topic-names/",
   "src/topics/",
   "src/replica/",

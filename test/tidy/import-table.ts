@@ -52,6 +52,7 @@ const EDGES_SHARE = [
   "src/edges/connection-log.ts",
   "src/edges/delay-rules.ts",
   "src/edges/edge.ts",
+  "src/edges/presence-rules.ts",
   "src/edges/retained-queue.ts",
   "src/edges/socket-budget.ts",
 ];
@@ -66,6 +67,7 @@ const EDGE_VIEW = [
   "src/consumers/consumers.ts",
   "src/consumers/sender.ts",
   "src/overview/",
+  "src/presence/",
   "src/security/",
   ...EDGES_SHARE,
   "src/store/message-store.ts",
@@ -154,6 +156,8 @@ export const IMPORT_TABLE: readonly Row[] = [
     ],
   },
 
+  { files: "src/presence/", may: [...COMMON, RUNTIME, "src/access/", "src/broker.ts"] },
+
   // Joins replication, machine, store and topic brokers; its edges are ports.
   {
     files: "src/replica/",
@@ -224,6 +228,7 @@ export const IMPORT_TABLE: readonly Row[] = [
     files: "src/edges/delay-rules.ts",
     may: [...COMMON, "src/config/units.ts", "src/topic-names/topic-name.ts"],
   },
+  { files: "src/edges/presence-rules.ts", may: [...EDGE_VIEW, "src/config/units.ts"] },
   { files: "src/edges/socket-budget.ts", may: [] },
   { files: "src/edges/retained-queue.ts", may: EDGE_VIEW },
   {
@@ -300,7 +305,16 @@ export const IMPORT_TABLE: readonly Row[] = [
   // The serving half needs neither Raft nor a store on disk.
   {
     files: "src/node/serving.ts",
-    may: [...COMMON, "src/commands/", "src/consumers/", "src/node/ports.ts", "src/replica/", "src/topics/"],
+    may: [
+      ...COMMON,
+      "src/commands/",
+      "src/consumers/",
+      "src/node/ports.ts",
+      "src/presence/",
+      "src/state-machine/effects.ts",
+      "src/replica/",
+      "src/topics/",
+    ],
   },
   {
     files: "src/cli/",

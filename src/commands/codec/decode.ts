@@ -21,6 +21,7 @@ import { ByteReader } from "./byte-reader.js";
 import { decodeConsumerCommand } from "./consumers.js";
 import * as format from "./format.js";
 import { readPacketId } from "./open-exchange.js";
+import { decodePresenceCommand } from "./presence.js";
 import { decodeSessionCommand } from "./session-format.js";
 import { decodeUpkeep } from "./upkeep.js";
 
@@ -88,6 +89,7 @@ function decodeCommand(reader: ByteReader, flags: number, lastTopic: string | nu
     case format.KIND_UPKEEP:
       return decodeUpkeep(reader, flags);
     default:
+      if (flags === format.PRESENCE) return decodePresenceCommand(reader);
       if (flags === format.CONSUMER) return decodeConsumerCommand(reader);
       if (flags === format.LOG_OUT)
         return { kind: "log-out", user: reader.text(), cookie: reader.text(), expiresAtMs: reader.varint() };

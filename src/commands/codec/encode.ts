@@ -11,6 +11,7 @@ import type {
   DelayCommand,
   OutgoingMessage,
   PublishCommand,
+  SessionCommand,
   UpdateTopicCommand,
 } from "../command.js";
 import { writeActor, writeChanges } from "./access.js";
@@ -18,6 +19,7 @@ import { ByteWriter } from "./byte-writer.js";
 import { encodeConsumerCommand } from "./consumers.js";
 import * as format from "./format.js";
 import { writePacketId } from "./open-exchange.js";
+import { encodePresenceCommand } from "./presence.js";
 import { encodeSessionCommand } from "./session-format.js";
 import { encodeUpkeep } from "./upkeep.js";
 
@@ -132,13 +134,6 @@ function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string |
     case "end-topics":
       encodeUpkeep(writer, command);
       return format.FORMAT_VERSION_UPKEEP;
-    case "progress":
-      encodeSessionCommand(writer, command);
-      if (command.entries.some(({ window, begun }) => window !== undefined || begun !== undefined))
-        return format.FORMAT_VERSION;
-      if (command.entries.some(({ inflight }) => inflight !== undefined))
-        return format.FORMAT_VERSION_INFLIGHT;
-      break;
     case "change-access":
       writer.byte(format.CHANGE_ACCESS);
       writeChanges(writer, command.changes);
@@ -167,13 +162,28 @@ function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string |
     case "report-push":
       encodeConsumerCommand(writer, command);
       return format.FORMAT_VERSION;
-    case "open-session":
-      encodeSessionCommand(writer, command);
-      if (command.login !== undefined) return format.FORMAT_VERSION_ACCESS;
-      break;
+    case "hold-presence":
+    case "release-presence":
+    case "announce-clients":
+      encodePresenceCommand(writer, command);
+      return format.FORMAT_VERSION;
     default:
       encodeSessionCommand(writer, command);
+      return versionOfSessionCommand(command);
   }
+  return format.FORMAT_VERSION_BASE;
+}
+
+function versionOfSessionCommand(command: SessionCommand): number {
+  if (command.kind === "progress") {
+    const { entries } = command;
+    if (entries.some(({ window, begun }) => window !== undefined || begun !== undefined))
+      return format.FORMAT_VERSION;
+    if (entries.some(({ inflight }) => inflight !== undefined)) return format.FORMAT_VERSION_INFLIGHT;
+  } else if (command.kind === "open-session") {
+    if (command.withoutTopic) return format.FORMAT_VERSION;
+    if (command.login !== undefined) return format.FORMAT_VERSION_ACCESS;
+  } else if (command.kind === "close-session" && command.reason !== undefined) return format.FORMAT_VERSION;
   return format.FORMAT_VERSION_BASE;
 }
 

@@ -14,6 +14,7 @@
  *     upkeep    the same: upkeep.ts
  *     access    count change...: access.ts
  *     consumer  which, then its fields: consumers.ts
+ *     presence  the same: presence.ts
  *     log-out   user cookie expiresAtMs
  *     delay     key delayMs atMs expiry clientId publish
  *               expiry is 0 for never, else the seconds plus 1; the publish has its own first byte, and always its topic
@@ -60,6 +61,7 @@ export const SAME_ACTOR = 0x20;
 export const DELAY = 0x28;
 export const CANCEL_DELAY = 0x30;
 export const CONSUMER = 0x38;
+export const PRESENCE = 0x40;
 
 /** Flags of a publish. */
 export const PUBLISH_SAME_TOPIC = 0x08;

@@ -54,7 +54,8 @@ const SESSION_TICK = 10;
 const OPEN_CLEAN_START = 0x01;
 const OPEN_WILL = 0x02;
 const OPEN_LOGIN = 0x04;
-const OPEN_BITS = 0x07;
+const OPEN_WITHOUT_TOPIC = 0x08;
+const OPEN_BITS = 0x0f;
 
 /** Flags of a will are those of a message and this one. */
 const WILL_DELAY = 0x40;
@@ -62,7 +63,8 @@ const WILL_DELAY = 0x40;
 /** Flags of a close. */
 const CLOSE_WITH_WILL = 0x01;
 const CLOSE_EXPIRY = 0x02;
-const CLOSE_BITS = 0x03;
+const CLOSE_REASON = 0x04;
+const CLOSE_BITS = 0x07;
 
 /** The flag of a displace. */
 const DISPLACE_FORGET = 0x01;
@@ -143,6 +145,7 @@ function encodeOpen(writer: ByteWriter, command: OpenSessionCommand): void {
   if (command.cleanStart) flags |= OPEN_CLEAN_START;
   if (will !== null) flags |= OPEN_WILL;
   if (login !== undefined) flags |= OPEN_LOGIN;
+  if (command.withoutTopic) flags |= OPEN_WITHOUT_TOPIC;
   lead(writer, SESSION_OPEN);
   writer.byte(flags);
   writer.text(command.clientId);
@@ -173,11 +176,13 @@ function encodeClose(writer: ByteWriter, command: CloseSessionCommand): void {
   let flags = 0;
   if (command.withWill) flags |= CLOSE_WITH_WILL;
   if (expirySeconds !== null) flags |= CLOSE_EXPIRY;
+  if (command.reason !== undefined) flags |= CLOSE_REASON;
   lead(writer, SESSION_CLOSE);
   writer.byte(flags);
   writeConnection(writer, command);
   if (expirySeconds !== null) writer.varint(expirySeconds);
   writer.varint(command.sentThrough);
+  if (command.reason !== undefined) writer.text(command.reason);
 }
 
 function encodeSubscribe(writer: ByteWriter, command: SubscribeCommand): void {
@@ -323,7 +328,8 @@ function decodeOpen(reader: ByteReader): OpenSessionCommand {
   const will = (flags & OPEN_WILL) !== 0 ? decodeWill(reader) : null;
   const cleanStart = (flags & OPEN_CLEAN_START) !== 0;
   const login = (flags & OPEN_LOGIN) === 0 ? {} : { login: readLogin(reader) };
-  return { kind: "open-session", clientId, cleanStart, expirySeconds, will, ...login };
+  const crowded = (flags & OPEN_WITHOUT_TOPIC) === 0 ? {} : ({ withoutTopic: true } as const);
+  return { kind: "open-session", clientId, cleanStart, expirySeconds, will, ...login, ...crowded };
 }
 
 function decodeWill(reader: ByteReader): Will {
@@ -346,7 +352,8 @@ function decodeClose(reader: ByteReader): CloseSessionCommand {
   const expirySeconds = (flags & CLOSE_EXPIRY) !== 0 ? reader.varint() : null;
   const sentThrough = reader.varint();
   const withWill = (flags & CLOSE_WITH_WILL) !== 0;
-  return { kind: "close-session", ...connection, withWill, expirySeconds, sentThrough };
+  const reason = (flags & CLOSE_REASON) === 0 ? {} : { reason: reader.sharedText() };
+  return { kind: "close-session", ...connection, withWill, expirySeconds, sentThrough, ...reason };
 }
 
 function decodeSubscription(reader: ByteReader): SubscriptionOptions {

@@ -9,6 +9,7 @@ import type { Consumers } from "../../consumers/consumers.js";
 import { JangadaError } from "../../errors.js";
 import type { Meters } from "../../overview/meters.js";
 import type { Overview } from "../../overview/overview.js";
+import type { Presences } from "../../presence/presences.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import type { EdgeMetrics, Metrics } from "../../runtime/metrics.js";
@@ -45,6 +46,7 @@ export interface NodeServices {
   readonly node: () => NodeFacts;
   readonly broker: Broker & Management;
   readonly consumers: Consumers;
+  readonly presences: Pick<Presences, "hold">;
   /** Rejects with `invalid_request` for an address that is malformed or may not be pushed to. A name that has no address now passes. */
   readonly checkDestination: (url: string) => Promise<void>;
   readonly gate: Gate;

@@ -366,6 +366,7 @@ export class Client
       withWill: this.#withWill,
       expirySeconds: this.#expirySeconds,
       sentThrough,
+      ...(this.context.broker.announcesClients && { reason: departure.code }),
     });
   }
 

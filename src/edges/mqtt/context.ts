@@ -3,6 +3,7 @@
 import type { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import type { Broker, Management } from "../../broker.js";
 import type { Meters } from "../../overview/meters.js";
+import type { Presences } from "../../presence/presences.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import type { EdgeMetrics } from "../../runtime/metrics.js";
@@ -21,6 +22,7 @@ import type { SysBoard } from "./sys/sys-board.js";
 
 export interface MqttEdgeOptions extends TransportOptions {
   readonly broker: Broker & Pick<Management, "figures" | "status">;
+  readonly presences: Pick<Presences, "hold">;
   readonly gate: Gate;
   readonly metrics: EdgeMetrics;
   readonly meters?: Meters;

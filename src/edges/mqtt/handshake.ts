@@ -5,6 +5,7 @@
 import type { Duplex } from "node:stream";
 import type { Login } from "../../access/model.js";
 import { limits } from "../../limits/limits.js";
+import type { PresenceRequest } from "../../presence/presences.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
 import { ACCESS_SINCE } from "../../state-machine/behaviour.js";
 import type { CommandResult, Opened } from "../../state-machine/effects.js";
@@ -27,6 +28,7 @@ import { checkHeader, checkLength, firstByteOf31, PACKET_BYTES_MAX } from "./pac
 import { LEVEL_5, PacketType, type ProtocolLevel, packetType } from "./packets/protocol.js";
 import { Reason } from "./packets/reason-codes.js";
 import { PacketRefused, type Refusal } from "./packets/refusal.js";
+import { presenceIn } from "./presence.js";
 import { refusalConnack } from "./refusal-notices.js";
 import { isSysFilter } from "./sys/sys-board.js";
 
@@ -53,6 +55,7 @@ export class Handshake implements PacketHandler {
   #lengthBytes = 0;
   #isOpening = false;
   #access: ClientAccess | null = null;
+  #presence: PresenceRequest | null = null;
 
   constructor(context: ClientContext, connection: Connection, stream: Duplex, pending: PendingConnects) {
     this.#context = context;
@@ -124,6 +127,7 @@ export class Handshake implements PacketHandler {
     if (connect.authMethod !== null) {
       throw new PacketRefused("bad_authentication_method", "an authentication method that is not served");
     }
+    this.#presence = presenceIn(connect);
     logIn(context, connection, connect, (login) => this.#open(connect, login));
   }
 
@@ -134,6 +138,11 @@ export class Handshake implements PacketHandler {
     this.#provedUser = login.user;
     const access = admit(context, connection, connect, this.#clientId, login);
     this.#access = access;
+    if (this.#presence !== null && !access.rights.mayWrite(this.#presence.topic, this.#clientId))
+      throw new PacketRefused(
+        "not_authorized",
+        "no grant allows the client to write the topic of its presence",
+      );
     if (!context.clients.reserve(this.#clientId, context.connectionsMax)) {
       connection.refuse("too_many_connections", `${context.connectionsMax} clients are connected`);
       return;
@@ -165,6 +174,8 @@ export class Handshake implements PacketHandler {
     if (isPresent && connection.isOpen) {
       const clientId = this.#clientId;
       accept({ context, connection, connect, clientId, expirySeconds, opened, session, access });
+      if (this.#presence !== null && connection.isOpen)
+        access.hold(context.presences, this.#presence, clientId);
     } else if (isPresent) {
       // The client left before CONNACK.
       closer.closeUnused(session);

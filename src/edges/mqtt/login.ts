@@ -4,6 +4,7 @@ import type { Rights } from "../../access/rights.js";
 import type { Broker } from "../../broker.js";
 import type { Will } from "../../commands/command.js";
 import { ERROR_CODES, JangadaError } from "../../errors.js";
+import type { Hold as PresenceHold, PresenceRequest } from "../../presence/presences.js";
 import type { Cancel } from "../../runtime/clock.js";
 import { needsNoName } from "../../security/authenticator.js";
 import type { Credentials } from "../../security/credentials.js";
@@ -142,7 +143,9 @@ export class ClientAccess {
   readonly login: Login;
   rights: Rights;
   readonly #gate: Gate;
+  readonly #connection: Connection;
   readonly #cancelExpiry: Cancel;
+  #hold: PresenceHold | null = null;
   /** As counted in the account. */
   #subscriptions = 0;
 
@@ -151,6 +154,7 @@ export class ClientAccess {
     this.login = login;
     this.rights = rights;
     this.#gate = gate;
+    this.#connection = connection;
     this.account.connections += 1;
     this.#cancelExpiry = gate.atExpiry(login, () =>
       connection.refuse("login_expired", "the login has expired: connect again with a new one"),
@@ -166,7 +170,15 @@ export class ClientAccess {
     this.#subscriptions = count;
   }
 
+  /** Holds a presence until `end`. */
+  hold(presences: EdgeContext["presences"], request: PresenceRequest, clientId: string): void {
+    const ended = (): void =>
+      this.#connection.refuse("not_authorized", "the right to write the topic of its presence has ended");
+    this.#hold = presences.hold({ ...request, login: this.login, clientId, ended });
+  }
+
   end(): void {
+    this.#hold?.release();
     this.#cancelExpiry();
     this.countSubscriptions(0);
     this.account.connections -= 1;

@@ -31,7 +31,7 @@ export function applyChangeAccess(
   );
   // Every session is narrowed before the first will is published.
   const revoked = sessions.filter((session) => !mayStayConnected(state, session) && session.owner !== null);
-  for (const session of revoked) displace(session, "revoked", effects);
+  for (const session of revoked) displace(state, session, "revoked", effects);
   loseConnections(state, revoked, effects);
   for (const session of sessions) {
     const { by, user } = session.login;

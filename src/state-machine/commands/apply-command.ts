@@ -4,12 +4,13 @@ import type { Login } from "../../access/model.js";
 import type { Actor, Command, Envelope } from "../../commands/command.js";
 import { LOGIN_ENDED } from "../../errors.js";
 import { mayPull } from "../consumers/consumer-view.js";
-import { type CommandResult, DISPLACED, DONE, type EffectList } from "../effects.js";
+import { type CommandResult, DISPLACED, DONE, type EffectList, type SessionOwner } from "../effects.js";
 import type { State } from "../state.js";
 import { applyChangeAccess, applyLogOut } from "./access-commands.js";
 import { applyConsumerCommand } from "./consumer-commands.js";
 import { applyCancelDelay, applyDelay } from "./delay-commands.js";
-import { applyAdopt, applyGenesis, applyNodeDown, applyNodeUp } from "./node-commands.js";
+import { applyAdopt, applyGenesis, applyNodeDown, applyNodeUp, nodeOf } from "./node-commands.js";
+import { applyAnnounceClients, applyHold } from "./presence-commands.js";
 import { applyPublish } from "./publish.js";
 import { applyClose, applyDisplace, applyOpen, applyProgress, applyRelease } from "./session-commands.js";
 import { applySubscribe, applyUnsubscribe } from "./subscription-commands.js";
@@ -24,7 +25,10 @@ export function applyCommand(
 ): CommandResult {
   const refusal =
     command.actor === undefined ? null : refusalOfActor(state, command, command.actor, envelope);
-  if (refusal !== null) return refusal;
+  return refusal ?? apply(state, command, envelope, effects);
+}
+
+function apply(state: State, command: Command, envelope: Envelope, effects: EffectList): CommandResult {
   switch (command.kind) {
     case "publish":
       return applyPublish(state, command, effects);
@@ -70,12 +74,16 @@ export function applyCommand(
     case "bury":
     case "claim-push":
     case "report-push":
-      return applyConsumerCommand(
-        state,
-        command,
-        { node: envelope.origin, incarnation: envelope.incarnation },
-        effects,
-      );
+      return applyConsumerCommand(state, command, ownerOf(envelope), effects);
+    case "hold-presence":
+      // So that the end of this process is noticed, even if its `node-up` has not been applied.
+      nodeOf(state, envelope.origin, envelope.incarnation, effects);
+      return applyHold(state, command, ownerOf(envelope), effects);
+    case "release-presence":
+      state.presences.release(ownerOf(envelope), command.hold, state.timeMs);
+      return DONE;
+    case "announce-clients":
+      return applyAnnounceClients(state, command.isOn);
     case "tick":
       return DONE;
     case "adopt-behaviour":
@@ -85,10 +93,14 @@ export function applyCommand(
   }
 }
 
+function ownerOf({ origin, incarnation }: Envelope): SessionOwner {
+  return { node: origin, incarnation };
+}
+
 /**
  * The second check of a client's right, where its command is applied: the node that took the command may have missed a revocation.
  *
- * `null` when the command may take effect. A publish, a delayed one and its cancellation need the right to write the topic,
+ * `null` when the command may take effect. A publish, a delayed one, its cancellation and a presence need the right to write the topic,
  * a worker the right to pull, and any other command an administrator.
  */
 function refusalOfActor(
@@ -113,7 +125,7 @@ function refusalOfActor(
 
 function mayAct({ access, consumers }: State, command: Command, login: Login, clientId: string): boolean {
   if (!access.admits(login)) return false;
-  if (command.kind === "delay")
+  if (command.kind === "delay" || command.kind === "hold-presence")
     return access.rightsOf(login, command.clientId).mayWrite(command.topic, command.clientId);
   if (command.kind === "cancel-delay") return access.rightsOf(login, "").mayWrite(command.topic);
   if (command.kind === "pull" || command.kind === "ack") {

@@ -13,6 +13,7 @@ import type { NodeState } from "../sessions/nodes.js";
 import type { SessionState } from "../sessions/session-state.js";
 import type { State } from "../state.js";
 import { pausePushes } from "./consumer-changes.js";
+import { noteClient } from "./presence-commands.js";
 import { displace, loseConnections } from "./session-lifecycle.js";
 
 export function applyNodeUp(
@@ -23,8 +24,7 @@ export function applyNodeUp(
 ): CommandResult {
   const { origin, incarnation } = envelope;
   const known = state.nodes.get(origin);
-  if (known !== undefined && known.owner.incarnation !== incarnation)
-    loseConnections(state, sessionsOf(known), effects);
+  if (known !== undefined && known.owner.incarnation !== incarnation) endProcess(state, known, effects);
   state.nodes.start(origin, incarnation, command.mqtt);
   return DONE;
 }
@@ -34,8 +34,10 @@ export function applyNodeDown(state: State, command: NodeDownCommand, effects: E
   const node = state.nodes.get(command.node);
   if (node?.owner.incarnation !== command.incarnation) return DONE;
   const sessions = sessionsOf(node);
-  for (const session of sessions) displace(session, "node_down", effects);
+  for (const session of sessions) displace(state, session, "node_down", effects);
   loseConnections(state, sessions, effects);
+  if (state.presences.releaseAll(command.node, state.timeMs))
+    effects.atEnd({ kind: "holds-released", of: node.owner });
   state.nodes.down(node);
   return DONE;
 }
@@ -44,8 +46,16 @@ export function applyNodeDown(state: State, command: NodeDownCommand, effects: E
 export function nodeOf(state: State, node: string, incarnation: number, effects: EffectList): NodeState {
   const known = state.nodes.get(node);
   if (known?.owner.incarnation === incarnation) return known;
-  if (known !== undefined) loseConnections(state, sessionsOf(known), effects);
+  if (known !== undefined) endProcess(state, known, effects);
   return state.nodes.start(node, incarnation, "");
+}
+
+/** The node has started again, so the connections of its last process are gone. */
+function endProcess(state: State, node: NodeState, effects: EffectList): void {
+  const sessions = sessionsOf(node);
+  for (const session of sessions) noteClient(state, session, "node_down");
+  loseConnections(state, sessions, effects);
+  state.presences.releaseAll(node.owner.node, state.timeMs);
 }
 
 /** Sorted by session number, because the order of connecting is not part of the state. */

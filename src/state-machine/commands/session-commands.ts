@@ -20,6 +20,7 @@ import {
 import { willBytesOf } from "../sessions/sessions.js";
 import { connectedSession, type State } from "../state.js";
 import { nodeOf } from "./node-commands.js";
+import { noteClient } from "./presence-commands.js";
 import { displace, endConnection, endSession, replaceConnection, settle } from "./session-lifecycle.js";
 import { fitToRights, forgetPassed } from "./subscription-commands.js";
 
@@ -64,6 +65,7 @@ export function applyOpen(
   state.sessions.setWill(session, command.will && ownedWill(command.will));
   state.sessions.touch(session, CHANGED_SESSION);
   state.shares.online(session);
+  noteClient(state, session, null, command.withoutTopic !== true);
   return { kind: "opened", session: session.number, epoch: session.epoch, present: present !== undefined };
 }
 
@@ -104,7 +106,7 @@ function takeOver(
   effects: EffectList,
 ): SessionState | undefined {
   if (!settle(state, known, effects)) return undefined;
-  displace(known, "taken_over", effects);
+  displace(state, known, "taken_over", effects);
   if (cleanStart || known.expirySeconds === 0) {
     endSession(state, known, effects);
     return undefined;
@@ -121,6 +123,7 @@ export function applyClose(state: State, command: CloseSessionCommand, effects: 
   if (command.expirySeconds !== null && session.expirySeconds > 0)
     session.expirySeconds = command.expirySeconds;
   session.sentThrough = Math.max(session.sentThrough, Math.min(command.sentThrough, state.head));
+  noteClient(state, session, command.reason ?? "connection_lost");
   endConnection(state, session, effects);
   return DONE;
 }
@@ -135,7 +138,7 @@ export function applyDisplace(
     return { kind: "failed", code: "session_not_found" };
   }
   const wasConnected = session.owner !== null;
-  displace(session, "administrative", effects);
+  displace(state, session, "administrative", effects);
   session.sentThrough = wasConnected ? state.head : session.sentThrough;
   if (command.forget) endSession(state, session, effects);
   else if (wasConnected) endConnection(state, session, effects);

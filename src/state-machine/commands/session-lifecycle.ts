@@ -4,10 +4,19 @@ import { REVOCATIONS_SINCE } from "../behaviour.js";
 import type { DisplacedReason, EffectList } from "../effects.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "../sessions/session-state.js";
 import type { State } from "../state.js";
+import { noteClient } from "./presence-commands.js";
 import { applyPublish } from "./publish.js";
 
 /** Bounds the pause of one envelope; further sessions that are due wait for the next. */
 const DUE_PER_ENVELOPE_MAX = 4_096;
+
+/** The reasons under `$clients/` are the codes of the log's lines about departures. */
+const DEPARTURES: Readonly<Record<DisplacedReason, string>> = {
+  taken_over: "taken_over",
+  administrative: "kicked",
+  node_down: "node_down",
+  revoked: "not_authorized",
+};
 
 /** The session's connection ends, and perhaps the session with it (MQTT 5.0, 3.1.2.11.2). */
 export function endConnection(state: State, session: SessionState, effects: EffectList): void {
@@ -48,9 +57,15 @@ export function replaceConnection(state: State, session: SessionState, effects: 
 }
 
 /** Tells the owning node to close the session's connection, if there is one. */
-export function displace(session: SessionState, reason: DisplacedReason, effects: EffectList): void {
+export function displace(
+  state: State,
+  session: SessionState,
+  reason: DisplacedReason,
+  effects: EffectList,
+): void {
   const { number, epoch, clientId, owner } = session;
   if (owner === null) return;
+  noteClient(state, session, DEPARTURES[reason]);
   effects.displaced({ session: number, epoch, clientId, owner, reason });
 }
 

@@ -11,7 +11,7 @@ import {
   SEEK_LATEST,
 } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
-import { consumerOfDeadTopic, filterMatches } from "../../topic-names/topic-name.js";
+import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../topic-names/topic-name.js";
 import { bodyBytes, type Lease, leaseOf, type SessionOwner, type StoredMessage } from "../effects.js";
 import {
   type Consumer,
@@ -272,7 +272,7 @@ export class ConsumerState implements Consumer {
   #mayRead(topic: string): boolean {
     const writer = consumerOfDeadTopic(topic);
     const filters = writer === null ? undefined : this.#others.byName(writer)?.settings.filters;
-    return !filters?.some((filter) => filter.startsWith("$")) && this.#rights.mayRead(topic);
+    return !filters?.some((filter) => filter.startsWith(DEAD_PREFIX)) && this.#rights.mayRead(topic);
   }
 
   #release(job: JobState): void {

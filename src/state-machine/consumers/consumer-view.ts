@@ -4,7 +4,7 @@ import type { Rights } from "../../access/rights.js";
 import type { AccessRules } from "../../access/rules.js";
 import type { ConsumerSettings, JobSource } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
-import { DEAD_PREFIX, isConsumerName, isTopicFilter } from "../../topic-names/topic-name.js";
+import { CLIENTS_PREFIX, DEAD_PREFIX, isConsumerName, isTopicFilter } from "../../topic-names/topic-name.js";
 import type { SessionOwner } from "../effects.js";
 
 /** The order is part of the stored format. A "resting" job waits for its next attempt, a "dying" one for its dead letter to be written. */
@@ -109,8 +109,8 @@ export function problemOfFilter(filter: string): string | null {
   const quoted = JSON.stringify(filter.slice(0, 200));
   if (!isTopicFilter(filter))
     return `${quoted} is not a topic filter: '#' only as the last level, '+' only as a whole level, at most 1024 bytes`;
-  if (filter.startsWith("$") && !filter.startsWith(DEAD_PREFIX))
-    return `${quoted} names no stored topics: of the names under '$', a consumer reads only $dead/`;
+  if (filter.startsWith("$") && !filter.startsWith(DEAD_PREFIX) && !filter.startsWith(CLIENTS_PREFIX))
+    return `${quoted} names no stored topics: of the names under '$', a consumer reads only $dead/ and $clients/`;
   return null;
 }
 

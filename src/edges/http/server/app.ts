@@ -31,6 +31,7 @@ import { loginRoutes } from "../routes/login.js";
 import { openApiText } from "../routes/openapi.js";
 import { operatorRoutes } from "../routes/ops.js";
 import { addPageRoutes } from "../routes/pages.js";
+import { presenceRoutes } from "../routes/presence.js";
 import { pullRoutes } from "../routes/pull.js";
 import { Ranking } from "../routes/ranking.js";
 import type { Operation, Route, RouteContext } from "../routes/route.js";
@@ -56,6 +57,7 @@ const ROUTES: readonly Route[] = [
   ...historyRoutes,
   ...delayedRoutes,
   ...consumerRoutes,
+  ...presenceRoutes,
   ...pullRoutes,
   ...operatorRoutes,
   ...sessionRoutes,

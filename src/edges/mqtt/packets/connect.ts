@@ -40,6 +40,8 @@ export interface ConnectPacket {
   /** Whether reason strings and user properties may come with every packet (3.1.2.11.7). */
   readonly wantsProblemInformation: boolean;
   readonly authMethod: string | null;
+  /** As they stand in the packet; missing if it has none. */
+  readonly userProperties?: Uint8Array;
   readonly userName: string | null;
   readonly password: Uint8Array | null;
   readonly will: Will | null;
@@ -252,5 +254,6 @@ function connectOptions(level: ProtocolLevel, cleanStart: boolean, properties: P
     wantsResponseInformation: properties.number(Property.RequestResponseInformation) === 1,
     wantsProblemInformation: properties.number(Property.RequestProblemInformation) !== 0,
     authMethod,
+    ...(properties.forwarded.length > 0 && { userProperties: Uint8Array.from(properties.forwarded) }),
   };
 }

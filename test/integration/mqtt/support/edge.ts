@@ -3,6 +3,7 @@
 import { SESSION_NEVER_EXPIRES } from "../../../../src/commands/command.js";
 import { createMqttEdge, type MqttEdge, type MqttEdgeOptions } from "../../../../src/edges/mqtt/server.js";
 import { SocketBudget } from "../../../../src/edges/socket-budget.js";
+import { Presences } from "../../../../src/presence/presences.js";
 import { systemClock } from "../../../../src/runtime/clock.js";
 import { silentLogger } from "../../../../src/runtime/logger.js";
 import type { EdgeMetrics, Total } from "../../../../src/runtime/metrics.js";
@@ -68,6 +69,7 @@ export async function startEdge(
   const metrics = new CountingMetrics();
   const edge = createMqttEdge({
     gate: plainGate(broker, overrides.clock ?? systemClock),
+    presences: new Presences({ broker, autoCreate: true, clock: systemClock, logger: silentLogger }),
     metrics,
     logger: silentLogger,
     clock: systemClock,

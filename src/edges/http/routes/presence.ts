@@ -1,0 +1,42 @@
+/** /presence/clients: whether the cluster keeps `$clients/ID` for each MQTT client. */
+import * as z from "zod";
+import { awaitConsistency, consistency } from "../consistency.js";
+import { managed } from "../context.js";
+import { type Route, route, WRITE_ERRORS } from "./route.js";
+
+const setting = z.strictObject({ enabled: z.boolean() }).meta({ id: "ClientPresence" });
+
+export const presenceRoutes: readonly Route[] = [
+  route({
+    operationId: "showClientPresence",
+    method: "GET",
+    path: "/presence/clients",
+    tag: "sessions",
+    summary: "Says whether the comings and goings of MQTT clients are published under $clients/",
+    requires: "monitor",
+    query: { consistency },
+    answer: { status: 200, description: "The setting.", body: setting },
+    errors: ["no_leader"],
+    async handle({ query }, context) {
+      await awaitConsistency(context, query);
+      return { enabled: context.broker.announcesClients };
+    },
+  }),
+
+  route({
+    operationId: "setClientPresence",
+    method: "PUT",
+    path: "/presence/clients",
+    tag: "sessions",
+    summary: "Turns the messages under $clients/ on or off, for the whole cluster",
+    requires: "admin",
+    body: setting,
+    answer: { status: 200, description: "The setting.", body: setting },
+    errors: ["upgrade_pending", ...WRITE_ERRORS],
+    async handle({ body: { enabled }, request }, context) {
+      context.audit.note(request, [enabled ? "on" : "off"]);
+      await managed(context, request, { kind: "announce-clients", isOn: enabled });
+      return { enabled };
+    },
+  }),
+];

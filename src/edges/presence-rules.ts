@@ -1,0 +1,38 @@
+/** The rules for a presence's topic, info and grace, which are the same on every edge. */
+import { parseDurationMs } from "../config/units.js";
+import { JangadaError } from "../errors.js";
+import { limits } from "../limits/limits.js";
+import type { PresenceRequest } from "../presence/presences.js";
+import { isTopicName, utf8Bytes } from "../topic-names/topic-name.js";
+
+/** The texts as a client gave them. */
+export type PresenceTexts = Readonly<Record<"presence" | "info" | "grace", string | undefined>>;
+
+/** `null` if no presence is asked for. Throws `invalid_topic` or `invalid_request`; `named` spells a name as the client writes it. */
+export function presenceOf(
+  { presence: topic, info, grace }: PresenceTexts,
+  named: (name: keyof PresenceTexts) => string,
+): PresenceRequest | null {
+  const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
+  if (topic === undefined) {
+    if (info === undefined && grace === undefined) return null;
+    throw invalid(
+      `${named(info === undefined ? "grace" : "info")} needs ${named("presence")}, the topic to hold`,
+    );
+  }
+  if (!isTopicName(topic) || topic.startsWith("$")) {
+    const rule =
+      "one topic of 1 to 1024 bytes, without '+', '#' or control characters, not beginning with '$'";
+    throw new JangadaError("invalid_topic", `${named("presence")} is ${rule}`);
+  }
+  if (info !== undefined && (!info.isWellFormed() || utf8Bytes(info) > limits.presenceInfoBytesMax))
+    throw invalid(`${named("info")} is text of at most ${limits.presenceInfoBytesMax} bytes`);
+  const graceMs = grace === undefined ? limits.presenceGraceMs : parseDurationMs(grace.slice(0, 64), 1_000);
+  if (graceMs === undefined || graceMs > limits.presenceGraceMsMax) {
+    const most = limits.presenceGraceMsMax / 1_000;
+    throw invalid(
+      `${named("grace")} is a number of seconds from 0 to ${most}, or a time with a unit, such as 2m`,
+    );
+  }
+  return { topic, info: info ?? null, graceMs: Math.round(graceMs) };
+}

@@ -1,0 +1,236 @@
+/**
+ * The topics whose retained message lasts as long as a connection, and the connections that hold them. Since behaviour 6.
+ *
+ *     v/<number>  topic endsAtMs count (node incarnation hold graceMs)...
+ *     v/0         no fields; it exists while the cluster announces its clients
+ */
+import type { ByteReader } from "../../commands/codec/byte-reader.js";
+import { DueTimes } from "../due-times.js";
+import type { SessionOwner } from "../effects.js";
+import { COSTS, textCost } from "../footprint.js";
+import type { RecordBatch } from "../records/record-batch.js";
+import {
+  corrupt,
+  numberOf,
+  openRecord,
+  RECORD_VERSION,
+  recordKey,
+  type StateRecord,
+} from "../records/records.js";
+
+export const PRESENCE_PREFIX = "v/";
+const CLIENTS_NUMBER = 0;
+
+/** One connection. `hold` is unique within its process. */
+interface Holder extends SessionOwner {
+  readonly hold: number;
+  readonly graceMs: number;
+  readonly presence: Presence;
+}
+
+export class Presence {
+  readonly number: number;
+  readonly topic: string;
+  /** In the order of their arrival. */
+  readonly holders = new Set<Holder>();
+  /** The end of the longest grace of those that have gone. */
+  endsAtMs = 0;
+  /** `endsAtMs` while it has no holder, else 0. */
+  dueMs = 0;
+
+  constructor(number: number, topic: string) {
+    this.number = number;
+    this.topic = topic;
+  }
+}
+
+/** A client that came or went during the present command. */
+export interface ClientEvent {
+  readonly clientId: string;
+  readonly user: string;
+  readonly node: string;
+  /** `null` for an arrival. */
+  readonly reason: string | null;
+  /** The session does not outlive its connection. */
+  readonly isPassing: boolean;
+  readonly makesTopic: boolean;
+}
+
+export class Presences {
+  /** Emptied after each command, so no part of the state. */
+  readonly clientEvents: ClientEvent[] = [];
+  #announcesClients = false;
+  readonly #byTopic = new Map<string, Presence>();
+  /** By node, then by `keyOf`. */
+  readonly #byNode = new Map<string, Map<string, Holder>>();
+  readonly #due = new DueTimes<Presence>();
+  /** By number; `null` for one that has ended. */
+  readonly #changed = new Map<number, Presence | null>();
+  #holders = 0;
+  #topicBytes = 0;
+
+  get size(): number {
+    return this.#byTopic.size;
+  }
+
+  get holders(): number {
+    return this.#holders;
+  }
+
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return COSTS.presence * this.size + this.#topicBytes + COSTS.holder * this.#holders;
+  }
+
+  get changedCount(): number {
+    return this.#changed.size;
+  }
+
+  get announcesClients(): boolean {
+    return this.#announcesClients;
+  }
+
+  set announcesClients(isOn: boolean) {
+    this.#announcesClients = isOn;
+    this.#changed.set(CLIENTS_NUMBER, null);
+  }
+
+  byTopic(topic: string): Presence | undefined {
+    return this.#byTopic.get(topic);
+  }
+
+  all(): Iterable<Presence> {
+    return this.#byTopic.values();
+  }
+
+  nextDueMs(): number {
+    return this.#due.nextMs();
+  }
+
+  /** Removes and returns the first presence whose grace is over. */
+  takeDue(nowMs: number): Presence | undefined {
+    const presence = this.#due.take(nowMs);
+    if (presence === undefined) return undefined;
+    presence.dueMs = 0;
+    this.#byTopic.delete(presence.topic);
+    this.#topicBytes -= textCost(presence.topic);
+    this.#changed.set(presence.number, null);
+    return presence;
+  }
+
+  create(number: number, topic: string): Presence {
+    const presence = new Presence(number, topic);
+    this.#byTopic.set(topic, presence);
+    this.#topicBytes += textCost(topic);
+    return presence;
+  }
+
+  has({ node, incarnation }: SessionOwner, hold: number): boolean {
+    return this.#byNode.get(node)?.has(keyOf(incarnation, hold)) === true;
+  }
+
+  hold(presence: Presence, { node, incarnation }: SessionOwner, hold: number, graceMs: number): void {
+    const holder = { node, incarnation, hold, graceMs, presence };
+    const ofNode = this.#byNode.get(node) ?? new Map<string, Holder>();
+    this.#byNode.set(node, ofNode.set(keyOf(incarnation, hold), holder));
+    presence.holders.add(holder);
+    presence.dueMs = 0;
+    this.#holders += 1;
+    this.#changed.set(presence.number, presence);
+  }
+
+  release({ node, incarnation }: SessionOwner, hold: number, nowMs: number): void {
+    const holder = this.#byNode.get(node)?.get(keyOf(incarnation, hold));
+    if (holder !== undefined) this.#release(holder, nowMs);
+  }
+
+  /** Releases all holders of a node, or of all nodes. Returns whether there were any. */
+  releaseAll(node: string | null, nowMs: number): boolean {
+    const before = this.#holders;
+    for (const [name, holders] of this.#byNode) {
+      if (node === null || name === node) for (const holder of holders.values()) this.#release(holder, nowMs);
+    }
+    return this.#holders < before;
+  }
+
+  writeChanges(out: RecordBatch): void {
+    for (const [number, presence] of this.#changed) {
+      if (out.isFull) return;
+      if (presence !== null) writePresence(out, presence);
+      else if (number === CLIENTS_NUMBER && this.#announcesClients) writeClients(out);
+      else out.remove(recordKey("v", number));
+      this.#changed.delete(number);
+    }
+  }
+
+  writeAll(out: RecordBatch): void {
+    if (this.#announcesClients) writeClients(out);
+    for (const presence of this.all()) writePresence(out, presence);
+  }
+
+  /** Throws `FatalError` `store_corrupt` or `store_version`. */
+  load({ key, value }: StateRecord): void {
+    const number = numberOf("v", key);
+    const reader = openRecord(value);
+    if (number === CLIENTS_NUMBER) this.#announcesClients = true;
+    else this.#loadPresence(number, reader);
+    reader.end();
+  }
+
+  #loadPresence(number: number, reader: ByteReader): void {
+    const topic = reader.text();
+    if (this.#byTopic.has(topic)) throw corrupt(`two presences of one topic, ${number} among them`);
+    const presence = this.create(number, topic);
+    presence.endsAtMs = reader.varint();
+    reader.list(() => {
+      const owner = { node: reader.sharedText(), incarnation: reader.varint() };
+      const hold = reader.varint();
+      if (this.has(owner, hold)) throw corrupt(`a holder of presence ${number} is there twice`);
+      this.hold(presence, owner, hold, reader.varint());
+    });
+    this.#changed.delete(number);
+    this.#schedule(presence);
+  }
+
+  #release(holder: Holder, nowMs: number): void {
+    const { node, incarnation, hold, graceMs, presence } = holder;
+    const ofNode = this.#byNode.get(node);
+    ofNode?.delete(keyOf(incarnation, hold));
+    if (ofNode?.size === 0) this.#byNode.delete(node);
+    presence.holders.delete(holder);
+    presence.endsAtMs = Math.max(presence.endsAtMs, nowMs + graceMs);
+    this.#holders -= 1;
+    this.#changed.set(presence.number, presence);
+    this.#schedule(presence);
+  }
+
+  #schedule(presence: Presence): void {
+    if (presence.holders.size > 0) return;
+    // A due time of 0 would mean never.
+    presence.dueMs = Math.max(1, presence.endsAtMs);
+    this.#due.changed(presence);
+    this.#due.tidy(this.all(), this.size);
+  }
+}
+
+function keyOf(incarnation: number, hold: number): string {
+  return `${incarnation}/${hold}`;
+}
+
+function writeClients(out: RecordBatch): void {
+  out.writer.byte(RECORD_VERSION);
+  out.put(recordKey("v", CLIENTS_NUMBER));
+}
+
+function writePresence(out: RecordBatch, { number, topic, endsAtMs, holders }: Presence): void {
+  const { writer } = out;
+  writer.byte(RECORD_VERSION);
+  writer.text(topic);
+  writer.varint(endsAtMs);
+  writer.varint(holders.size);
+  for (const { node, incarnation, hold, graceMs } of holders) {
+    writer.text(node);
+    for (const value of [incarnation, hold, graceMs]) writer.varint(value);
+  }
+  out.put(recordKey("v", number));
+}

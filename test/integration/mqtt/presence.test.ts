@@ -1,0 +1,117 @@
+/** Presence by the user properties of CONNECT, and the announcements of clients under $clients/, on a whole node. */
+import mqtt, { type IClientOptions } from "mqtt";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { ask } from "../http/access/closed-host.js";
+
+const PATIENT = { timeout: 20_000, interval: 10 };
+let node: TestNode;
+beforeEach(async () => {
+  node = await startTestNode();
+});
+afterEach(() => node.close());
+
+async function connect(userProperties: Record<string, string | string[]> = {}, more: IClientOptions = {}) {
+  const properties = Object.keys(userProperties).length > 0 ? { userProperties } : {};
+  const options = { protocolVersion: 5, reconnectPeriod: 0, properties, ...more } as const;
+  const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${node.mqttPort}`, options);
+  onTestFinished(() => client.endAsync(true));
+  return client;
+}
+
+/** The payloads of a topic, parsed, once there are so many. */
+function history(topic: string, count: number) {
+  return vi.waitFor(async () => {
+    const { messages = [] } = (await ask(node.url, `GET /topic/messages?topic=${encodeURIComponent(topic)}`))
+      .json;
+    expect(messages).toHaveLength(count);
+    return messages.map(({ payload }: { payload: string }) => (payload === "" ? "" : JSON.parse(payload)));
+  }, PATIENT);
+}
+
+const announce = (enabled: boolean) =>
+  fetch(`${node.url}/presence/clients`, { method: "PUT", body: JSON.stringify({ enabled }) });
+
+describe("jangada-presence", () => {
+  it("is one presence for two connections, which ends with the last", async () => {
+    const asked = { "jangada-presence": "online/ann", "jangada-grace": "0" };
+    const first = await connect({ ...asked, "jangada-info": 'at "home"', other: "x" });
+    const second = await connect(asked);
+    await first.endAsync();
+    await second.publishAsync("after", "", { qos: 1 });
+    const arrival = { user: "", since: expect.any(Number), info: 'at "home"' };
+    expect(await history("online/ann", 1)).toEqual([arrival]);
+    second.stream.destroy();
+    expect(await history("online/ann", 2)).toEqual([arrival, ""]);
+    expect((await ask(node.url, "GET /topic/retained?topic=online/ann")).status).toBe(404);
+  });
+
+  it.each<[Record<string, string | string[]>, number]>([
+    [{ "jangada-presence": "online/+" }, 0x90],
+    [{ "jangada-presence": "$clients/x" }, 0x90],
+    [{ "jangada-presence": ["a", "b"] }, 0x83],
+    [{ "jangada-presence": "a", "jangada-grace": "soon" }, 0x83],
+    [{ "jangada-presence": "a", "jangada-info": "x".repeat(1_025) }, 0x83],
+    [{ "jangada-grace": "5" }, 0x83],
+  ])("is refused in case %#", async (properties, code) => {
+    await expect(connect(properties)).rejects.toMatchObject({ code });
+  });
+});
+
+describe("$clients/", () => {
+  it("tells of those that are connected when it is turned on, and of each coming and going with its reason", async () => {
+    const clientId = "hall/lamp#1";
+    const topic = "$clients/hall%2Flamp%231";
+    await connect({}, { clientId });
+    expect((await ask(node.url, "GET /presence/clients")).json).toEqual({ enabled: false });
+    expect(await (await announce(true)).json()).toEqual({ enabled: true });
+    await (await connect({}, { clientId })).endAsync();
+    await history(topic, 4);
+    await connect({}, { clientId, protocolVersion: 4 });
+    await ask(node.url, `DELETE /session?id=${encodeURIComponent(clientId)}`);
+    const events = await history(topic, 6);
+    expect(events.map(({ reason }: { reason: string }) => reason)).toEqual([
+      null,
+      "taken_over",
+      null,
+      "disconnected",
+      null,
+      "kicked",
+    ]);
+    expect(events[1]).toEqual({
+      clientId,
+      connected: false,
+      user: "",
+      node: "1",
+      time: expect.any(Number),
+      reason: "taken_over",
+    });
+  });
+
+  it("is read by its own filter alone, takes no publish, and keeps no state once it is turned off", async () => {
+    await announce(true);
+    const client = await connect({}, { clientId: "watcher" });
+    const topics: string[] = [];
+    client.on("message", (topic) => topics.push(topic));
+    await client.subscribeAsync("#");
+    await client.subscribeAsync("$clients/+");
+    await client.publishAsync("last", "x", { qos: 1 });
+    await vi.waitFor(() => expect(topics).toEqual(["$clients/watcher", "last"]), PATIENT);
+    await expect(client.publishAsync("$clients/watcher", "x", { qos: 1 })).rejects.toMatchObject({
+      code: 0x90,
+    });
+    await announce(false);
+    expect((await ask(node.url, "GET /topic/retained?topic=$clients/watcher")).json.code).toBe(
+      "retained_not_found",
+    );
+  });
+
+  it("lets a client in when there is no room for its topic", async () => {
+    await node.close();
+    node = await startTestNode({ topicsMax: 1 });
+    await announce(true);
+    for (const clientId of ["first", "second"]) await connect({}, { clientId });
+    const { topics } = (await ask(node.url, "GET /topics")).json;
+    expect(topics.map(({ name }: { name: string }) => name)).toEqual(["$clients/first"]);
+  });
+});
