@@ -1,10 +1,10 @@
 /**
- * One open stream: a subscriber whose sink is a socket. The head goes through Node's response; batches go straight to
- * the socket, as bytes that all streams of the format share. Once the socket buffers its limit (plus one batch) the
- * stream is not writable, and it resumes from its cursor after the socket has drained.
+ * One open stream: a subscriber whose sink is a wire, which is a socket or an HTTP/2 stream. The head goes through Node's
+ * response; batches go straight to the wire, as bytes that all streams of the format share. Once the wire buffers its
+ * limit (plus one batch) the stream is not writable, and it resumes from its cursor after the wire has drained.
  */
 import type { ServerResponse } from "node:http";
-import type { Socket } from "node:net";
+import type { Writable } from "node:stream";
 import type { Login } from "../../../access/model.js";
 import { limits } from "../../../limits/limits.js";
 import type { Backlog } from "../../../overview/lags.js";
@@ -15,6 +15,7 @@ import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topic
 import type { ClientView, ConnectedClient } from "../../edge.js";
 import type { RetainedQueue } from "../../retained-queue.js";
 import { chunkOf, type SharedBytes } from "./chunked.js";
+import type { Outlet } from "./outlet.js";
 import { type StreamFormat, withRetainedToCome } from "./stream-formats.js";
 
 /** Retained messages in one page, and pages in one turn of the event loop. */
@@ -27,15 +28,13 @@ export const HEARTBEATS_PER_PERIOD = 5;
 export interface StreamOptions {
   readonly id: string;
   readonly response: ServerResponse;
-  readonly socket: Socket;
+  readonly outlet: Outlet;
   readonly format: StreamFormat;
   readonly login: Login;
   /** Narrowed to the rights of the login. */
   readonly filters: FilterSet;
   /** Retained messages that come first; empty when none were asked for. */
   readonly retained: RetainedQueue;
-  /** Whether the reader understands chunks (HTTP/1.1). */
-  readonly chunked: boolean;
   /** `null` starts at the earliest kept message, and reports no gap before it. */
   readonly startId: string | null;
   /** The reader's id, if a restore or a recovery lost that part of the stream. */
@@ -55,8 +54,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   readonly id: string;
   meter: Meter | null = null;
   readonly #options: StreamOptions;
-  readonly #socket: Socket;
-  readonly #address: string;
+  readonly #wire: Writable;
+  readonly #isChunked: boolean;
   #filters: FilterSet;
   #subscription: Subscription | null = null;
   /** Calls of `heartbeat` since something was written. */
@@ -70,17 +69,17 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.id = options.id;
     this.#options = options;
     this.#filters = options.filters;
-    this.#socket = options.socket;
-    this.#address = `${options.socket.remoteAddress ?? "?"}:${options.socket.remotePort ?? 0}`;
+    this.#wire = options.outlet.wire;
+    this.#isChunked = options.outlet.isChunked;
   }
 
   /** Sends the head and the first bytes in one write, and follows the subscription from here on. */
   open(subscription: Subscription, headers: Readonly<Record<string, string>>): void {
     const { format, response } = this.#options;
     this.#subscription = subscription;
-    this.#socket.on("drain", this.#drained);
+    this.#wire.on("drain", this.#drained);
     response.once("close", () => this.#finish());
-    this.#socket.cork();
+    this.#wire.cork();
     response.writeHead(200, headers);
     response.flushHeaders();
     const { lostId, retained, startId } = this.#options;
@@ -89,7 +88,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     const gap = lostId === undefined || startId === null ? "" : format.gap(lostId, startId, this.#isPlaced);
     this.#write(chunkOf(format.opening + gap + (id === null ? "" : format.place(id))));
     this.#sendRetained();
-    this.#socket.uncork();
+    this.#wire.uncork();
   }
 
   get login(): Login {
@@ -136,11 +135,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.destroy();
   }
 
-  /** Sends a comment with the cursor after a period of silence, unless the socket still has unsent bytes. */
+  /** Sends a comment with the cursor after a period of silence, unless the wire still has unsent bytes. */
   heartbeat(): void {
     const { eventId, format } = this.#options;
     this.#silentFor += 1;
-    if (this.#silentFor < HEARTBEATS_PER_PERIOD || this.#socket.writableLength > 0) return;
+    if (this.#silentFor < HEARTBEATS_PER_PERIOD || this.#wire.writableLength > 0) return;
     if (this.#over || !this.#isPlaced) return;
     if (this.#subscription !== null)
       this.#write(chunkOf(format.heartbeat(eventId(this.#subscription.cursor))));
@@ -158,21 +157,21 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   /** Ends a stream that has lost its right. A reader that keeps up keeps its connection, which a pool may reuse at once. */
   revoke(): void {
     if (this.#over) return;
-    if (this.#socket.writableLength > 0) this.destroy();
+    if (this.#wire.writableLength > 0) this.destroy();
     else this.end();
   }
 
   /** Closes the connection, at once when the reader is not reading. */
   disconnect(): void {
-    if (this.#socket.writableLength > 0) this.destroy();
+    if (this.#wire.writableLength > 0) this.destroy();
     else {
       this.end();
-      this.#socket.end();
+      this.#options.outlet.hangUp();
     }
   }
 
   destroy(): void {
-    this.#socket.destroy();
+    this.#options.outlet.abort();
     this.#finish();
   }
 
@@ -186,7 +185,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
       id: this.id,
       edge: this.edge,
       user: this.login.user,
-      address: this.#address,
+      address: this.#options.outlet.address,
       connectedAtMs,
       subscriptions: filters.asked.map(({ filter }) => filter),
       behind: this.#subscription?.behind ?? false,
@@ -207,8 +206,8 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   }
 
   #write(bytes: SharedBytes): void {
-    if (bytes.bare.length === 0 || this.#socket.destroyed) return;
-    this.#socket.write(this.#options.chunked ? bytes.framed : bytes.bare);
+    if (bytes.bare.length === 0 || this.#wire.destroyed) return;
+    this.#wire.write(this.#isChunked ? bytes.framed : bytes.bare);
     this.#silentFor = 0;
   }
 
@@ -218,7 +217,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   };
 
   #hasRoom(): boolean {
-    return this.#socket.writableLength < limits.subscriberBufferBytesMax;
+    return this.#wire.writableLength < limits.subscriberBufferBytesMax;
   }
 
   /** Sends retained messages as fast as the client reads, then the start id. Live messages wait behind the cursor. */
@@ -238,7 +237,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
 
   #finish(): void {
     this.#over = true;
-    this.#socket.off("drain", this.#drained);
+    this.#wire.off("drain", this.#drained);
     this.#options.retained.clear();
     this.#subscription?.close();
     this.#subscription = null;

@@ -16,6 +16,7 @@ import type { ConnectedClient } from "../../edge.js";
 import { RetainedQueue } from "../../retained-queue.js";
 import { accountWithRoom, keptFilters, readableFilters, takePlace } from "../access/stream-rights.js";
 import type { HttpContext } from "../context.js";
+import { outletOf } from "./outlet.js";
 import { EventStream, HEARTBEATS_PER_PERIOD } from "./stream.js";
 import type { StreamFormat } from "./stream-formats.js";
 
@@ -79,8 +80,8 @@ export class EventStreams {
     extraHeaders: Readonly<Record<string, string>>,
   ): void {
     const { broker, clock, gate, logger, meters, metrics } = this.#context;
-    const { socket } = response;
-    if (response.destroyed || socket === null || socket.destroyed) return;
+    const outlet = outletOf(request, response);
+    if (outlet === null) return;
     const { format, start } = plan;
     const filters = readableFilters(gate, login, plan.filters);
     const account = accountWithRoom(gate, login, filters);
@@ -93,12 +94,11 @@ export class EventStreams {
     const stream: EventStream = new EventStream({
       id,
       response,
-      socket,
+      outlet,
       format,
       login,
       filters,
       retained,
-      chunked: request.httpVersionMinor > 0,
       startId: start === "earliest" ? null : broker.eventId(after ?? broker.head),
       lostId: plan.lostId,
       connectedAtMs: clock.nowMs(),
@@ -113,7 +113,7 @@ export class EventStreams {
         // A stream ends its response by itself only when its topic is deleted.
         this.#ending(
           stream,
-          response.writableEnded ? TOPIC_DELETED : connectionLost(socket.errored, DISCONNECTED),
+          response.writableEnded ? TOPIC_DELETED : connectionLost(outlet.wire.errored, DISCONNECTED),
         );
       },
       failed: (error) => {
