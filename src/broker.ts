@@ -131,6 +131,12 @@ export interface Broker {
   /** Kept messages of a topic after a position, oldest first; expired ones left out. */
   history(topic: TopicRef, after: number, limit: number): Promise<ReadPage>;
 
+  /**
+   * The position after which the `last` newest kept messages since `sinceMs` follow, as of `head` at the call. Expired ones do
+   * not count. `last` may be Infinity, and `sinceMs` 0.
+   */
+  startOfPast(filters: FilterSet, last: number, sinceMs: number): Promise<number>;
+
   /** Position of the newest applied message. */
   readonly head: number;
   /** The event id of a position: opaque to users, printable ASCII without spaces. */

@@ -145,6 +145,8 @@ const httpLimits = {
   historyLimitMax: 1_000,
   historyLimitDefault: 100,
   historyBytesMax: 8 * MIB,
+  /** `?last=`: the search holds a position for each of these messages. */
+  lastMax: 100_000,
   listLimitMax: 1_000,
   listLimitDefault: 100,
 

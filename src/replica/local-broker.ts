@@ -156,6 +156,28 @@ export class LocalBroker implements Broker, Management {
     return { ...page, trimmedThrough, messages: page.messages.filter(isKept) };
   }
 
+  async startOfPast(filters: FilterSet, last: number, sinceMs: number): Promise<number> {
+    const { store, brokers, historyBytesMax, nowMs, isPaused } = this.#options;
+    if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
+    const [topics, through, now] = [brokers.selection(filters), this.head, nowMs()];
+    let found: number[] = [];
+    for (let after = 0; after < through && last > 0; ) {
+      const page = await store.read({
+        topics,
+        after,
+        through,
+        messagesMax: 1_000,
+        bytesMax: historyBytesMax,
+      });
+      for (const { position, timestampMs, expiresAtMs } of page.messages)
+        if (timestampMs >= sinceMs && (expiresAtMs === 0 || expiresAtMs > now)) found.push(position);
+      if (found.length > 0 && last === Number.POSITIVE_INFINITY) break;
+      found = found.slice(-last);
+      after = page.next;
+    }
+    return (found[0] ?? through + 1) - 1;
+  }
+
   get head(): number {
     return this.#options.store.lastPosition;
   }

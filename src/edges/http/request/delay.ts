@@ -5,6 +5,7 @@ import type { PublishCommand } from "../../../commands/command.js";
 import { JangadaError } from "../../../errors.js";
 import { DELAY_RULE, delayMsOf, isDelayKey, KEY_RULE } from "../../delay-rules.js";
 import type { Query } from "./query.js";
+import { TIME_RULE, timeOf } from "./time.js";
 
 export interface Delay {
   /** One of these two is 0. */
@@ -14,11 +15,6 @@ export interface Delay {
   readonly key: string | undefined;
 }
 
-/** Lower numbers lie before 1973: they are seconds by mistake, and the message would be published at once. */
-const MILLISECONDS_MIN = 1e11;
-/** A space may stand for the `T`, and for the plus of an offset that was not escaped in the query. */
-const RFC_3339 = /^(\d{4}-\d\d-\d\d)[T ](\d\d:\d\d:\d\d)(?:\.(\d{1,9}))?(Z|[-+ ]\d\d:\d\d)$/i;
-const AT_RULE = "a time with its zone, such as 2030-01-31T18:00:00Z, or milliseconds since 1970";
 const MADE_KEY_BYTES = 12;
 
 const invalid = (detail: string): JangadaError => new JangadaError("invalid_request", detail);
@@ -26,7 +22,7 @@ const invalid = (detail: string): JangadaError => new JangadaError("invalid_requ
 /** Describes the parameters that `delayOf` reads. */
 export const delayQuery = {
   delay: z.string().optional().describe(`Publishes later. The delay is ${DELAY_RULE}.`),
-  at: z.string().optional().describe(`Publishes at ${AT_RULE}. A time that has passed means now.`),
+  at: z.string().optional().describe(`Publishes at ${TIME_RULE}. A time that has passed means now.`),
   key: z
     .string()
     .optional()
@@ -49,24 +45,7 @@ export function delayOf(query: Query): Delay | null {
   if (key !== undefined && !isDelayKey(key)) throw invalid(`?key= is ${KEY_RULE}`);
   const delayMs = delay === undefined ? 0 : delayMsOf(delay);
   if (delayMs === undefined) throw invalid(`?delay= is ${DELAY_RULE}`);
-  return { delayMs, atMs: at === undefined ? 0 : timeOf(at), key };
-}
-
-function timeOf(text: string): number {
-  if (/^\d{1,15}$/.test(text)) {
-    if (Number(text) >= MILLISECONDS_MIN) return Number(text);
-    throw invalid(
-      "?at= counts milliseconds since 1970, and this number looks like seconds: multiply it by 1000",
-    );
-  }
-  const [, date, time, fraction = "", zone = ""] = RFC_3339.exec(text) ?? [];
-  const local = `${date}T${time}`;
-  const wholeMs = Date.parse(`${local}${zone.replace(" ", "+").toUpperCase()}`);
-  // Date.parse takes the 30th of February for a day in March.
-  if (Number.isNaN(wholeMs) || !new Date(`${local}Z`).toISOString().startsWith(local))
-    throw invalid(`?at= is ${AT_RULE}`);
-  // Rounded up, so that the message is not early.
-  return Math.max(0, wholeMs + Math.ceil(Number(fraction.padEnd(9, "0")) / 1e6));
+  return { delayMs, atMs: at === undefined ? 0 : timeOf("at", at), key };
 }
 
 /** A key for a request that gave none. A repeat with an Idempotency-Key gets the same one, as its answer must. */
