@@ -108,6 +108,8 @@ function registerCatchUpGauges(metrics: Metrics, raft: RaftNode): void {
 }
 
 function registerDelayGauges(metrics: Metrics, machine: () => Machine): void {
+  metrics.gauge("presences", "Presences, with those in their grace", () => machine().presences.size);
+  metrics.gauge("presence_holders", "Connections that hold a presence", () => machine().presences.holders);
   metrics.gauge("delayed_messages", "Delayed messages that wait", () => machine().delayedCounts().messages);
   metrics.gauge(
     "delayed_bytes",

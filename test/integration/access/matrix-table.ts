@@ -93,6 +93,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /topic/retained": ["retained", 200, "topic=TOPIC"],
   "GET /topics/{topic}": ["list", 200],
   "GET /topic": ["list", 200, "topic=TOPIC"],
+  "GET /presence/clients": ["metrics", 200],
+  "PUT /presence/clients": ["manage", 200, "", { enabled: false }],
   "GET /consumers": ["metrics", 200],
   "GET /consumers/{name}": [["history", "metrics"], 200],
   "POST /consumers/{name}/pull": ["history", 200],

@@ -63,6 +63,7 @@ it("has every route of the contract", () => {
     [
       ...["GET /overview", "DELETE /topics"],
       ...["GET /delayed", "DELETE /delayed"],
+      ...["GET /presence/clients", "PUT /presence/clients"],
       "GET /consumers",
       ...["GET", "PUT", "PATCH", "DELETE"].map((method) => `${method} /consumers/{name}`),
       ...["pull", "ack", "redrive", "rotate"].map((act) => `POST /consumers/{name}/${act}`),
@@ -210,6 +211,7 @@ it("says which reads may be local", () => {
     "get /consumers",
     "get /consumers/{name}",
     "get /delayed",
+    "get /presence/clients",
     "get /session",
     "get /sessions",
     "get /sessions/{id}",

@@ -9,6 +9,7 @@ import { GrowingIndex } from "../../../src/store/messages/segment-index.js";
 import { TopicTable } from "../../../src/store/messages/topic-table.js";
 import { collect } from "../../support/garbage.js";
 import { put } from "../consumers/script.js";
+import { holdOf } from "../presence/script.js";
 import { delayOf } from "./delay-script.js";
 import { Driver, START_MS } from "./driver.js";
 import { name, open, publish, subscribe, willOf } from "./fleet-commands.js";
@@ -61,6 +62,8 @@ const LOADS: Record<string, (n: number) => Command[]> = {
     n === 0
       ? ["a", "b", "c", "d"].map((it) => put(NONE, it, { order: it < "c" ? "none" : "topic" }))
       : [publish(`jobs/${n % 100}`)],
+  presences: (n) => [holdOf(name(n), n + 1)],
+  "holders of one presence": (n) => [holdOf("one", n + 1)],
   "messages of a share": (n) =>
     n === 0 ? [open(0), subscribe(0, ["jobs"], "workers")] : Array(9).fill(publish("jobs")),
 };
@@ -134,6 +137,8 @@ describe.each(Object.entries(LOADS))("the memory of %s", (_, load) => {
     for (const { topic, key } of driver.machine.delayed()) driver.apply({ kind: "cancel-delay", topic, key });
     for (const { number: consumer } of [...driver.machine.consumers.all()])
       driver.apply({ kind: "delete-consumer", consumer });
+    for (let hold = 1; hold <= 50; hold += 1) driver.apply({ kind: "release-presence", hold });
+    driver.apply({ kind: "tick" });
     for (const { name: topic } of [...driver.machine.allTopics()])
       driver.apply({ kind: "delete-topic", topic });
     expect(driver.machine.size).toMatchObject({ memoryBytes: 0, outsideBytes: 0 });

@@ -1,0 +1,178 @@
+/** Presence and the announcements of clients in the state machine. Every step is followed by a restart from the records. */
+import { describe, expect, it } from "vitest";
+import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+import type { Command } from "../../../src/commands/command.js";
+import { limits } from "../../../src/limits/limits.js";
+import { change, grant, revoke, user } from "../access/changes.js";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { started } from "../consumers/script.js";
+import { readGolden } from "../golden/read-golden.js";
+import { appended, Driver, START_MS, story } from "../state-machine/driver.js";
+import { open, publish } from "../state-machine/fleet-commands.js";
+import { holdOf, releaseOf } from "./script.js";
+
+const TICK: Command = { kind: "tick" };
+const UP: Command = { kind: "node-up", mqtt: "" };
+const ANNOUNCE: Command = { kind: "announce-clients", isOn: true };
+const CLOSE = {
+  kind: "close-session",
+  session: 1,
+  epoch: 1,
+  withWill: true,
+  expirySeconds: null,
+  sentThrough: 0,
+} as const;
+
+function setUp() {
+  const driver = started();
+  /** Applies the commands of a node after a pause, and gives the payloads that were published. */
+  const step = (afterMs: number, node: string, ...commands: Command[]) => {
+    driver.timeMs += afterMs;
+    const messages = appended(driver.applyFrom(node, ...commands));
+    const hash = driver.machine.stateHash();
+    driver.checkpoint();
+    driver.restart();
+    expect(driver.machine.stateHash()).toBe(hash);
+    return messages.map(({ payload }) =>
+      payload.length === 0 ? "" : JSON.parse(Buffer.from(payload).toString()),
+    );
+  };
+  return { driver, step };
+}
+
+describe("a presence", () => {
+  it("begins with its first holder, and ends a grace after its last", () => {
+    const { driver, step } = setUp();
+    expect(step(0, "1", holdOf("p", 1, 10_000, "first"))).toEqual([
+      { user: "", since: START_MS, info: "first" },
+    ]);
+    expect(step(5, "2", holdOf("p", 1, 10_000, "second"), holdOf("p", 1, 10_000))).toEqual([]);
+    expect([step(0, "1", releaseOf(1)), step(60_000, "2", releaseOf(1), releaseOf(1))]).toEqual([[], []]);
+    expect(driver.machine.nextDueMs()).toBe(driver.timeMs + 10_000);
+    expect([step(9_999, "1", TICK), step(1, "1", TICK), step(60_000, "1", TICK)]).toEqual([[], [""], []]);
+    expect([driver.machine.retainedCount, driver.machine.presences.size]).toEqual([0, 0]);
+  });
+
+  it("has no event for a holder that is back within the grace", () => {
+    const { step } = setUp();
+    step(0, "1", holdOf("p", 1, 10_000), releaseOf(1));
+    expect([step(9_999, "2", holdOf("p", 1)), step(60_000, "1", TICK)]).toEqual([[], []]);
+  });
+
+  it("keeps the longest grace of those that have gone", () => {
+    const { step } = setUp();
+    step(0, "1", holdOf("p", 1, 10_000), holdOf("p", 2, 0), releaseOf(1), releaseOf(2));
+    expect([step(9_999, "1", TICK), step(1, "1", TICK)]).toEqual([[], [""]]);
+  });
+
+  it.each<[string, (driver: Driver) => unknown]>([
+    ["is declared down", (driver) => driver.apply({ kind: "node-down", node: "2", incarnation: 1 })],
+    ["starts again", (driver) => [driver.startAgain("2"), driver.applyFrom("2", UP)]],
+    ["is left behind by a restore", (driver) => driver.machine.leaveCluster()],
+  ])("ends a grace after its holder's node %s", (_, end) => {
+    const { driver, step } = setUp();
+    step(0, "2", holdOf("p", 1, 10_000));
+    end(driver);
+    expect([step(9_999, "new", TICK), step(1, "new", TICK)]).toEqual([[], [""]]);
+  });
+
+  it("tells a node that was taken for dead, and takes its holds again", () => {
+    const { driver, step } = setUp();
+    step(0, "2", UP, holdOf("p", 1, 10_000), UP);
+    expect(story(driver.apply({ kind: "node-down", node: "2", incarnation: 1 }))).toBe("holds-released 2");
+    expect([step(5_000, "2", holdOf("p", 1, 10_000)), step(60_000, "1", TICK)]).toEqual([[], []]);
+  });
+
+  it("gets its message back with the next holder after a deletion, and makes no topic by ending", () => {
+    const { driver, step } = setUp();
+    step(0, "1", holdOf("p", 1), publish("p", { retain: true, payload: new Uint8Array(0) }));
+    expect(step(0, "1", holdOf("p", 2))).toHaveLength(1);
+    step(0, "1", { kind: "delete-topic", topic: "p" }, releaseOf(1), releaseOf(2));
+    expect([step(0, "1", TICK), driver.machine.topicCount, driver.machine.presences.size]).toEqual([
+      [],
+      0,
+      0,
+    ]);
+  });
+
+  it("names its user, needs the right to begin, and none to end", () => {
+    const { driver, step } = setUp();
+    step(0, "1", change(user("root", "@admins"), user("ann"), grant("ann", "write", "p/%u")));
+    const { revision } = driver.machine.access;
+    const login = { by: "password", user: "ann", groups: [], issuer: "", revision, expiresAtMs: 0 } as const;
+    const byAnn = (hold: number): Command => ({ ...holdOf("p/ann", hold), actor: { revision, login } });
+    expect(step(0, "1", byAnn(1))).toMatchObject([{ user: "ann", info: null }]);
+    step(0, "1", change(revoke("ann", "write", "p/%u")), releaseOf(1));
+    expect(step(0, "1", byAnn(2))).toEqual([""]);
+    expect(driver.machine.presences.holders).toBe(0);
+  });
+
+  it("waits for the upgrade, as the announcements do", () => {
+    const driver = new Driver();
+    const { results } = driver.apply({ kind: "adopt-behaviour", behaviour: 5 }, holdOf("p", 1), ANNOUNCE);
+    expect(results.slice(1)).toMatchObject([{ code: "upgrade_pending" }, { code: "upgrade_pending" }]);
+  });
+});
+
+describe("the announcement of a client", () => {
+  it.each<[string, Command]>([
+    ["keep_alive_timeout", { ...CLOSE, reason: "keep_alive_timeout" }],
+    ["connection_lost", CLOSE],
+    ["node_down", { kind: "node-down", node: "2", incarnation: 1 }],
+    ["kicked", { kind: "displace-session", clientId: "device-0", forget: true }],
+    ["not_authorized", change(user("root"))],
+  ])("has the reason %s, once", (reason, command) => {
+    const { step } = setUp();
+    const client = { clientId: "device-0", user: "", node: "2" };
+    expect(step(0, "2", ANNOUNCE, open(0))).toEqual([
+      { ...client, connected: true, time: START_MS, reason: null },
+    ]);
+    expect(step(7, "1", command, CLOSE)).toEqual([
+      { ...client, connected: false, time: START_MS + 7, reason },
+    ]);
+  });
+
+  it("follows it from node to node in order", () => {
+    const { driver, step } = setUp();
+    step(0, "2", ANNOUNCE, open(0));
+    const brief = ({ node, reason }: { node: string; reason: string }) => `${node} ${reason}`;
+    expect(step(0, "3", open(0)).map(brief)).toEqual(["2 taken_over", "3 null"]);
+    driver.startAgain("3");
+    expect(step(0, "3", open(0)).map(brief)).toEqual(["3 node_down", "3 null"]);
+  });
+
+  it("stays for a kept session, and expires for one that has ended", () => {
+    const { driver, step } = setUp();
+    step(0, "1", ANNOUNCE, open(0), { ...open(1), expirySeconds: 0 } as Command, CLOSE, {
+      ...CLOSE,
+      session: 2,
+    });
+    const left = driver.machine.retainedMatching(["$clients/#"], START_MS + limits.goneClientMs);
+    expect(left.map(({ topic }) => topic.name)).toEqual(["$clients/device-0"]);
+  });
+});
+
+describe("the formats", () => {
+  const golden = readGolden("presence-v6.txt");
+  const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
+
+  it.each([
+    holdOf("p", 300, 10_000, "é"),
+    releaseOf(300),
+    ANNOUNCE,
+    { ...CLOSE, reason: "kicked" },
+    { ...open(0), withoutTopic: true } as Command,
+  ])("keep the bytes of $kind", (command) => {
+    const bytes = encodeEnvelope(envelopeOf(command));
+    expect(hex(bytes)).toBe(hex(golden.get(command.kind)!));
+    expect([bytes[0], decodeEnvelope(bytes).commands]).toEqual([6, [command]]);
+  });
+
+  it("keep the bytes of the records", () => {
+    const { driver, step } = setUp();
+    step(0, "2", ANNOUNCE, holdOf("p", 1, 500), holdOf("p", 2, 10_000), releaseOf(1));
+    const records = driver.records().filter(({ key }) => key.startsWith("v/"));
+    expect(records).toHaveLength(2);
+    expect(records.map(({ value }) => hex(value))).toEqual(records.map(({ key }) => hex(golden.get(key)!)));
+  });
+});

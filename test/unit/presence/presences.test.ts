@@ -1,0 +1,80 @@
+/** A node's holds, against a log whose answers the test gives. */
+import { expect, it, vi } from "vitest";
+import { OPEN_LOGIN } from "../../../src/access/model.js";
+import { AccessRules } from "../../../src/access/rules.js";
+import type { AccessListener } from "../../../src/broker.js";
+import type { ErrorCode } from "../../../src/errors.js";
+import { Presences } from "../../../src/presence/presences.js";
+import type { Done } from "../../../src/replica/submitter.js";
+import { silentLogger } from "../../../src/runtime/logger.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { user } from "../access/changes.js";
+
+function setUp() {
+  const [clock, access, ended] = [new ManualClock(), new AccessRules(), vi.fn()];
+  const pending: [string, Done][] = [];
+  const listeners: AccessListener[] = [];
+  const presences = new Presences({
+    broker: {
+      access,
+      submit: ({ kind }, done) => void pending.push([kind, done]),
+      listenToAccess: (it) => void listeners.push(it),
+    },
+    autoCreate: true,
+    clock,
+    logger: silentLogger,
+  });
+  const hold = presences.hold({ topic: "p", info: null, graceMs: 0, login: OPEN_LOGIN, clientId: "", ended });
+  /** Answers the commands that wait, and names them. */
+  const answer = (code?: ErrorCode) =>
+    pending.splice(0).map(([kind, done]) => {
+      done(code === undefined ? { kind: "done" } : { kind: "failed", code });
+      return kind;
+    });
+  return { presences, hold, answer, clock, access, listeners, ended };
+}
+
+it("repeats a hold and its release until each is committed", async () => {
+  const { hold, answer, clock } = setUp();
+  const commands = answer("no_leader");
+  expect(await hold.refusal).toBeNull();
+  clock.advance(250);
+  commands.push(...answer());
+  hold.release();
+  hold.release();
+  commands.push(...answer("overloaded"));
+  clock.advance(250);
+  expect([...commands, ...answer()]).toEqual([
+    "hold-presence",
+    "hold-presence",
+    "release-presence",
+    "release-presence",
+  ]);
+  expect(clock.nextTimerMs).toBeNull();
+});
+
+it("does not repeat the hold of a connection that has gone", () => {
+  const { presences, hold, answer, clock } = setUp();
+  answer("outcome_unknown");
+  hold.release();
+  presences.holdAgain();
+  clock.advance(250);
+  expect(new Set(answer())).toEqual(new Set(["release-presence"]));
+});
+
+it("tells of a lack of room, and does not keep a stream waiting for a slow log", async () => {
+  const [full, slow] = [setUp(), setUp()];
+  full.answer("memory_full");
+  slow.clock.advance(500);
+  expect([await full.hold.refusal, await slow.hold.refusal]).toEqual(["memory_full", null]);
+});
+
+it("ends with the right, whether this node or the log learns of that first", () => {
+  const [here, there] = [setUp(), setUp()];
+  here.answer();
+  here.access.advance([user("root")]);
+  for (const listener of here.listeners) listener(() => true);
+  there.answer("not_authorized");
+  for (const { answer, ended, presences } of [here, there])
+    expect([answer(), ended.mock.calls.length, presences.size]).toEqual([["release-presence"], 1, 0]);
+});

@@ -1,0 +1,7 @@
+import type { Command } from "../../../src/commands/command.js";
+
+export function holdOf(topic: string, hold: number, graceMs = 0, info: string | null = null): Command {
+  return { kind: "hold-presence", hold, topic, graceMs, clientId: "", autoCreate: true, info };
+}
+
+export const releaseOf = (hold: number): Command => ({ kind: "release-presence", hold });
