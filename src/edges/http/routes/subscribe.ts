@@ -1,128 +1,23 @@
-/**
- * GET /topics/:topic/stream and GET /stream: works out filters, cursor and format, and opens the
- * stream. The cursor, from the strongest: the `Last-Event-ID` header (a browser reconnects with it while its
- * URL still holds the first one), `?lastEventId=` (polyfills), `?from=`.
- */
-import type { IncomingMessage } from "node:http";
+/** GET /topics/:topic/stream and GET /stream: checks the rights of a request (stream-plan.ts reads it), and opens the stream. */
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
+import type { Login } from "../../../access/model.js";
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
-import {
-  consumerOfDeadTopic,
-  isStoredName,
-  isTopicFilter,
-  isWildcard,
-} from "../../../topic-names/topic-name.js";
-import { FilterSet } from "../../../topics/filter-set.js";
-import { readableFilters } from "../access/stream-rights.js";
-import { caughtUp, isLost, positionHeader, positionHeaderSchema } from "../consistency.js";
+import { consumerOfDeadTopic, isWildcard } from "../../../topic-names/topic-name.js";
+import type { FilterSet } from "../../../topics/filter-set.js";
+import { assertMet } from "../access/requirement.js";
+import { accountWithRoom, readableFilters } from "../access/stream-rights.js";
+import { caughtUp, positionHeader, positionHeaderSchema } from "../consistency.js";
 import type { HttpContext } from "../context.js";
-import { preferredType } from "../request/accept.js";
-import { flag, flagAlias, Query } from "../request/query.js";
-import { topicFilterOf, topicParams } from "../request/topic-path.js";
-import {
-  EVENT_STREAM_TYPE,
-  eventFormatsFor,
-  NDJSON_TYPE,
-  readCursor,
-  type StreamFormat,
-  type StreamFormats,
-} from "../stream/stream-formats.js";
-import { type StreamPlan, streamHeaders } from "../stream/streams.js";
+import { flag, flagAlias } from "../request/query.js";
+import { topicParams } from "../request/topic-path.js";
+import { EVENT_STREAM_TYPE, NDJSON_TYPE } from "../stream/stream-formats.js";
+import { type StreamPlan, startingAfter, streamPlanOf, subjectOf } from "../stream/stream-plan.js";
+import { StreamPresence } from "../stream/stream-presence.js";
+import { streamHeaders } from "../stream/streams.js";
 import type { Route, RouteContext } from "./route.js";
 import { topicNamed } from "./topics.js";
-
-const NO_SHARES = "streams have no shares: ask for the filter behind $share/NAME/, or subscribe over MQTT";
-
-function filtersOf(names: readonly string[]): FilterSet {
-  if (names.length === 0) throw new JangadaError("invalid_request", "?topic= is missing");
-  if (names.length > limits.streamFiltersMax) {
-    throw new JangadaError(
-      "too_many_subscriptions",
-      `a stream has at most ${limits.streamFiltersMax} filters`,
-    );
-  }
-  for (const name of names) {
-    if (name.startsWith("$share/")) throw new JangadaError("invalid_topic", NO_SHARES);
-    if (!isTopicFilter(name)) throw new JangadaError("invalid_filter");
-    if (!isWildcard(name) && !isStoredName(name)) throw new JangadaError("invalid_topic");
-  }
-  return new FilterSet(names.map((filter) => ({ filter, qos: 0 })));
-}
-
-function formatOf(
-  request: IncomingMessage,
-  query: Query,
-  formats: StreamFormats,
-  isBare: boolean,
-): StreamFormat {
-  const asked = query.one("format");
-  if (asked !== undefined && asked !== "json") {
-    throw new JangadaError("invalid_request", "?format= is either json or left out");
-  }
-  const type = preferredType(request.headers.accept, [EVENT_STREAM_TYPE, NDJSON_TYPE]);
-  if (type === null)
-    throw new JangadaError("not_acceptable", "Accept has neither text/event-stream nor application/x-ndjson");
-  if (type === NDJSON_TYPE) return formats.lines;
-  const { raw, records } = eventFormatsFor(request.headers, formats);
-  return isBare && asked === undefined ? raw : records;
-}
-
-/** The id that the header brings; the empty one means none (WHATWG HTML, 9.2.4). */
-function headerCursor(request: IncomingMessage): string | undefined {
-  const header = request.headers["last-event-id"];
-  const id = Array.isArray(header) ? header[0] : header;
-  return id === "" ? undefined : id;
-}
-
-function queryCursor(query: Query): string | undefined {
-  const id = query.one("lastEventId") ?? query.one("last_event_id");
-  return id === "" ? undefined : id;
-}
-
-/** Throws `JangadaError` for an invalid request. */
-export function streamPlanOf(
-  context: Pick<HttpContext, "broker">,
-  formats: StreamFormats,
-  request: IncomingMessage,
-  single: boolean,
-): StreamPlan {
-  const url = request.url ?? "";
-  const query = new Query(url);
-  const filters = filtersOf(single ? [topicFilterOf(url)] : query.all("topic"));
-  const resumed = headerCursor(request);
-  const retained = query.flag("retained", "retain");
-  const given = resumed ?? queryCursor(query) ?? query.one("from");
-  const cursor = given === undefined ? undefined : readCursor(given);
-  const format = formatOf(request, query, formats, single && filters.exactTopic !== null);
-  const start = startOf(context, cursor?.id, resumed === undefined);
-  return {
-    filters,
-    format,
-    start,
-    lostId: cursor && typeof start === "number" && isLost(cursor.id, start) ? cursor.id : undefined,
-    retained: retained ? retainedFor(cursor, resumed !== undefined) : "none",
-  };
-}
-
-function retainedFor(
-  cursor: ReturnType<typeof readCursor> | undefined,
-  isReconnect: boolean,
-): StreamPlan["retained"] {
-  if (cursor?.isRetainedToCome === true) return "older";
-  return isReconnect ? "none" : "all";
-}
-
-function startOf(
-  { broker }: Pick<HttpContext, "broker">,
-  cursor: string | undefined,
-  fromQuery: boolean,
-): StreamPlan["start"] {
-  if (cursor === undefined) return "live";
-  if (fromQuery && cursor === "earliest") return "earliest";
-  return broker.positionOf(cursor);
-}
 
 /** Without auto-creation a stream of a missing topic could wait for ever, so it is refused. */
 async function assertTopicsExist(context: HttpContext, filters: FilterSet): Promise<void> {
@@ -140,29 +35,70 @@ function assertReadable({ broker }: HttpContext): void {
   if (!readiness.ready && !readiness.canRead) throw new JangadaError("not_ready", readiness.reason);
 }
 
+/** Runs `judge` with the login of the request, as `Guard.admit` does. */
+type Admit = <Result>(judge: (login: Login) => Result) => Promise<Result>;
+
+/** The readable part of the plan's filters. Throws the refusal unless the login may read them and hold the presence. */
+function permitted({ gate }: HttpContext, login: Login, { filters, presence }: StreamPlan): FilterSet {
+  const readable = readableFilters(gate, login, filters);
+  if (presence !== null) assertMet(gate, login, "write", presence.topic);
+  return readable;
+}
+
 async function open(
   request: FastifyRequest,
   reply: FastifyReply,
   context: RouteContext,
   single: boolean,
 ): Promise<FastifyReply> {
-  const { gate, guard, streams, streamFormats } = context;
+  const { guard, streamFormats } = context;
   assertReadable(context);
-  const plan = await caughtUp(context, () => streamPlanOf(context, streamFormats, request.raw, single));
+  const subject = subjectOf(request.raw.url ?? "", single);
+  const admit: Admit = (judge) => guard.admit(request.raw, judge);
+  const plan = await caughtUp(context, () => streamPlanOf(context, streamFormats, request.raw, subject));
   // Before the client may learn whether a topic exists.
-  const head = await guard.admit(request.raw, (login) => {
-    readableFilters(gate, login, plan.filters);
+  const head = await admit((login) => {
+    permitted(context, login, plan);
     return streamHeaders(plan.format, login);
   });
   if (request.method === "HEAD") return reply.headers({ ...positionHeader(context), ...head }).send();
   await assertTopicsExist(context, plan.filters);
   if (!context.broker.takesClients) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
-  // The reply is still unsent, so a failure here can be answered with a problem.
-  await guard.admit(request.raw, (login) => {
-    const headers = { ...context.cors.headersFor(request.headers.origin), ...positionHeader(context) };
-    streams.open(request.raw, reply.raw, plan, login, headers);
-  });
+  await begin(reply, context, plan, admit);
   return reply.hijack();
+}
+
+/** The reply is unsent until the stream is open, so a failure here can be answered with a problem. */
+async function begin(
+  reply: FastifyReply,
+  context: RouteContext,
+  asked: StreamPlan,
+  admit: Admit,
+): Promise<void> {
+  const { broker, cors, gate, presences, streams } = context;
+  const request = reply.request.raw;
+  const openWith = (plan: StreamPlan, presence: StreamPresence | null): Promise<boolean> =>
+    admit((login) => {
+      const headers = { ...cors.headersFor(request.headers.origin), ...positionHeader(context) };
+      presence?.assertHeld();
+      return streams.open(request, reply.raw, plan, login, headers, presence);
+    });
+  const wanted = asked.presence;
+  if (wanted === null) return void (await openWith(asked, null));
+  // Others may answer the arrival before the stream is open, so it starts before the arrival.
+  const plan = asked.start === "live" ? startingAfter(asked, broker.head) : asked;
+  const presence = await admit((login) => {
+    // A stream that its user has no room for must not show as present.
+    accountWithRoom(gate, login, permitted(context, login, plan));
+    return new StreamPresence(presences, wanted, login);
+  });
+  let isOpen = false;
+  try {
+    await presence.accepted();
+    isOpen = await openWith(plan, presence);
+  } finally {
+    if (!isOpen) presence.release();
+  }
 }
 
 /** Describes the parameters that `streamPlanOf` reads. */
@@ -181,6 +117,19 @@ const streamQuery = {
     "Matching retained messages come first, without an id of their own; when a client reconnects by header, only if the connection was lost among them.",
   ),
   retain: flagAlias("retained"),
+  presence: z
+    .string()
+    .optional()
+    .describe(
+      "A topic that has the retained message `{user, since, info}` while this stream, or another connection that names it, is open. Needs the right to write it.",
+    ),
+  info: z.string().optional().describe("With `presence`: the `info` of its message, text of up to 1 KiB."),
+  grace: z
+    .string()
+    .optional()
+    .describe(
+      "With `presence`: how long it outlasts the stream, in seconds or with a unit (`2m`); 10 by default.",
+    ),
 };
 
 const BOTH_ROUTES = {
@@ -208,6 +157,9 @@ const BOTH_ROUTES = {
     "too_many_topics",
     "not_ready",
     "outcome_unknown",
+    "retained_full",
+    "disk_full",
+    "upgrade_pending",
   ],
 } as const;
 
@@ -226,7 +178,14 @@ export const streamRoutes: readonly Route[] = [
     operationId: "stream",
     path: "/stream",
     summary: "Streams several filters (the envelope)",
-    query: { topic: z.array(z.string()).min(1).max(limits.streamFiltersMax), ...streamQuery },
+    query: {
+      topic: z
+        .array(z.string())
+        .max(limits.streamFiltersMax)
+        .optional()
+        .describe("The filters. Only a stream that holds a presence may have none."),
+      ...streamQuery,
+    },
     serve: (request, reply, context) => open(request, reply, context, false),
   },
 ];

@@ -19,21 +19,8 @@ import type { HttpContext } from "../context.js";
 import { outletOf } from "./outlet.js";
 import { EventStream, HEARTBEATS_PER_PERIOD } from "./stream.js";
 import type { StreamFormat } from "./stream-formats.js";
-
-/** A validated request for a stream. */
-export interface StreamPlan {
-  readonly filters: FilterSet;
-  readonly format: StreamFormat;
-  /** Where it begins: after a position, live, or with the earliest message that is kept. */
-  readonly start: number | "live" | "earliest";
-  /** The reader's id, if a restore or a recovery lost that part of the stream. */
-  readonly lostId?: string | undefined;
-  /**
-   * The retained messages to send first: "none" after a normal reconnect; "older" (than the start) if the connection
-   * broke while they were being sent, since newer ones come in the stream.
-   */
-  readonly retained: "none" | "older" | "all";
-}
+import type { StreamPlan } from "./stream-plan.js";
+import type { StreamPresence } from "./stream-presence.js";
 
 /** Headers that keep proxies and caches from holding a stream back. */
 const STREAM_HEADERS = Object.freeze({
@@ -71,17 +58,21 @@ export class EventStreams {
     context.gate.onChange((isTouched) => this.#review(isTouched));
   }
 
-  /** Opens a stream on an unsent response. Throws a refusal, or an error of `Broker.subscribe`. */
+  /**
+   * Opens a stream on an unsent response, which releases `presence` at its end. Returns false if the client has left.
+   * Throws a refusal, or an error of `Broker.subscribe`.
+   */
   open(
     request: IncomingMessage,
     response: ServerResponse,
     plan: StreamPlan,
     login: Login,
     extraHeaders: Readonly<Record<string, string>>,
-  ): void {
+    presence: StreamPresence | null,
+  ): boolean {
     const { broker, clock, gate, logger, meters, metrics } = this.#context;
     const outlet = outletOf(request, response);
-    if (outlet === null) return;
+    if (outlet === null) return false;
     const { format, start } = plan;
     const filters = readableFilters(gate, login, plan.filters);
     const account = accountWithRoom(gate, login, filters);
@@ -110,6 +101,7 @@ export class EventStreams {
         if (!this.#open.delete(id)) return;
         cancelExpiry();
         leavePlace();
+        presence?.release();
         // A stream ends its response by itself only when its topic is deleted.
         this.#ending(
           stream,
@@ -124,9 +116,11 @@ export class EventStreams {
     const subscription = broker.subscribe({ filters, sink: stream, after });
     const leavePlace = takePlace(account, filters);
     const cancelExpiry = gate.atExpiry(login, () => this.#ending(stream, EXPIRED).revoke());
+    if (presence !== null) presence.onRevoked = () => this.#ending(stream, REVOKED).revoke();
     this.#open.set(id, stream);
     this.#log.arrived(stream.view(), {});
     stream.open(subscription, { ...extraHeaders, ...streamHeaders(format, login) });
+    return true;
   }
 
   /** Logs the first reason for a stream's end. */

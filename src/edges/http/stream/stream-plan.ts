@@ -1,0 +1,162 @@
+/**
+ * Reads the request for a stream: its filters, presence, cursor and format. The cursor, from the strongest: the
+ * `Last-Event-ID` header (a browser reconnects with it while its URL still holds the first one), `?lastEventId=`
+ * (polyfills), `?from=`.
+ */
+import type { IncomingMessage } from "node:http";
+import { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import type { PresenceRequest } from "../../../presence/presences.js";
+import { isStoredName, isTopicFilter, isWildcard } from "../../../topic-names/topic-name.js";
+import { FilterSet } from "../../../topics/filter-set.js";
+import { presenceOf } from "../../presence-rules.js";
+import { isLost } from "../consistency.js";
+import type { HttpContext } from "../context.js";
+import { preferredType } from "../request/accept.js";
+import { Query } from "../request/query.js";
+import { topicFilterOf } from "../request/topic-path.js";
+import {
+  EVENT_STREAM_TYPE,
+  eventFormatsFor,
+  NDJSON_TYPE,
+  readCursor,
+  type StreamFormat,
+  type StreamFormats,
+} from "./stream-formats.js";
+
+/** The part of a request that needs rights: what the stream reads, and the presence that it holds. */
+export interface StreamSubject {
+  /** Empty for a stream that only holds a presence. */
+  readonly filters: FilterSet;
+  readonly presence: PresenceRequest | null;
+  /** Whether events carry bare payloads unless `?format=` says otherwise. */
+  readonly isBare: boolean;
+}
+
+/** A validated request for a stream. */
+export interface StreamPlan {
+  readonly filters: FilterSet;
+  readonly presence: PresenceRequest | null;
+  readonly format: StreamFormat;
+  /** Where it begins: after a position, live, or with the earliest message that is kept. */
+  readonly start: number | "live" | "earliest";
+  /** The reader's id, if a restore or a recovery lost that part of the stream. */
+  readonly lostId?: string | undefined;
+  /**
+   * The retained messages to send first: "none" after a normal reconnect; "older" (than the start) if the connection
+   * broke while they were being sent, since newer ones come in the stream.
+   */
+  readonly retained: "none" | "older" | "all";
+}
+
+const NO_SHARES = "streams have no shares: ask for the filter behind $share/NAME/, or subscribe over MQTT";
+
+export function filtersOf(names: readonly string[]): FilterSet {
+  if (names.length > limits.streamFiltersMax) {
+    throw new JangadaError(
+      "too_many_subscriptions",
+      `a stream has at most ${limits.streamFiltersMax} filters`,
+    );
+  }
+  for (const name of names) {
+    if (name.startsWith("$share/")) throw new JangadaError("invalid_topic", NO_SHARES);
+    if (!isTopicFilter(name)) throw new JangadaError("invalid_filter");
+    if (!isWildcard(name) && !isStoredName(name)) throw new JangadaError("invalid_topic");
+  }
+  return new FilterSet(names.map((filter) => ({ filter, qos: 0 })));
+}
+
+function formatOf(
+  request: IncomingMessage,
+  query: Query,
+  formats: StreamFormats,
+  isBare: boolean,
+): StreamFormat {
+  const asked = query.one("format");
+  if (asked !== undefined && asked !== "json") {
+    throw new JangadaError("invalid_request", "?format= is either json or left out");
+  }
+  const type = preferredType(request.headers.accept, [EVENT_STREAM_TYPE, NDJSON_TYPE]);
+  if (type === null)
+    throw new JangadaError("not_acceptable", "Accept has neither text/event-stream nor application/x-ndjson");
+  if (type === NDJSON_TYPE) return formats.lines;
+  const { raw, records } = eventFormatsFor(request.headers, formats);
+  return isBare && asked === undefined ? raw : records;
+}
+
+/** The id that the header brings; the empty one means none (WHATWG HTML, 9.2.4). */
+function headerCursor(request: IncomingMessage): string | undefined {
+  const header = request.headers["last-event-id"];
+  const id = Array.isArray(header) ? header[0] : header;
+  return id === "" ? undefined : id;
+}
+
+function queryCursor(query: Query): string | undefined {
+  const id = query.one("lastEventId") ?? query.one("last_event_id");
+  return id === "" ? undefined : id;
+}
+
+/** `info` and `grace` are ignored without `presence`: older nodes did not know them, so programs may send them for other ends. */
+function presenceIn(query: Query): PresenceRequest | null {
+  const presence = query.one("presence");
+  if (presence === undefined) return null;
+  return presenceOf({ presence, info: query.one("info"), grace: query.one("grace") }, (name) => `?${name}=`);
+}
+
+/** The subject that a URL names, in its path (`single`) or its query. Throws `JangadaError` for an invalid one. */
+export function subjectOf(url: string, single: boolean): StreamSubject {
+  const query = new Query(url);
+  const names = single ? [topicFilterOf(url)] : query.all("topic");
+  const presence = presenceIn(query);
+  if (names.length === 0 && presence === null)
+    throw new JangadaError("invalid_request", "?topic= is missing");
+  const filters = filtersOf(names);
+  return { filters, presence, isBare: single && filters.exactTopic !== null };
+}
+
+/** Throws `JangadaError` for an invalid request. */
+export function streamPlanOf(
+  context: Pick<HttpContext, "broker">,
+  formats: StreamFormats,
+  request: IncomingMessage,
+  { filters, presence, isBare }: StreamSubject,
+): StreamPlan {
+  const query = new Query(request.url ?? "");
+  const resumed = headerCursor(request);
+  const retained = query.flag("retained", "retain");
+  const given = resumed ?? queryCursor(query) ?? query.one("from");
+  const cursor = given === undefined ? undefined : readCursor(given);
+  const format = formatOf(request, query, formats, isBare);
+  const start = startOf(context, cursor?.id, resumed === undefined);
+  return {
+    filters,
+    presence,
+    format,
+    start,
+    lostId: cursor && typeof start === "number" && isLost(cursor.id, start) ? cursor.id : undefined,
+    retained: retained ? retainedFor(cursor, resumed !== undefined) : "none",
+  };
+}
+
+function retainedFor(
+  cursor: ReturnType<typeof readCursor> | undefined,
+  isReconnect: boolean,
+): StreamPlan["retained"] {
+  if (cursor?.isRetainedToCome === true) return "older";
+  return isReconnect ? "none" : "all";
+}
+
+function startOf(
+  { broker }: Pick<HttpContext, "broker">,
+  cursor: string | undefined,
+  fromQuery: boolean,
+): StreamPlan["start"] {
+  if (cursor === undefined) return "live";
+  if (fromQuery && cursor === "earliest") return "earliest";
+  return broker.positionOf(cursor);
+}
+
+/** The same plan with a start that was found for it. A retained message above that start comes once, in its place. */
+export function startingAfter(plan: StreamPlan, start: number): StreamPlan {
+  return { ...plan, start, retained: plan.retained === "none" ? "none" : "older" };
+}
