@@ -454,6 +454,14 @@ export const loginLimits = {
   /** Browsers drop a cookie whose name and value exceed 4,096 bytes. */
   cookieBytesMax: 4_000,
 
+  /** A page that stays open for a day needs no second ticket. */
+  ticketMs: 24 * HOUR_MS,
+  ticketMsMax: 7 * 24 * HOUR_MS,
+  /** nginx and Apache take a request line of 8 KiB, and the holder adds parameters. */
+  ticketBytesMax: 6_000,
+  /** Longer lists of groups are shortened, so that an ordinary ticket stays far below that. */
+  ticketGroupBytesMax: 300,
+
   /** How far an issuer's clock may be ahead, for `nbf`. */
   issuerAheadMs: 60_000,
   /** A token without `kid` is tried with each key. */

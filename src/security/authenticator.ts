@@ -13,6 +13,7 @@ import { GroupDigests } from "./group-digests.js";
 import { HashThread } from "./hash-thread.js";
 import { LOCAL_SECRET_PREFIX } from "./local-secret.js";
 import { PasswordChecker } from "./password-checker.js";
+import { TICKET_PREFIX } from "./tickets.js";
 import { readToken, TokenChecker } from "./token-checker.js";
 
 export interface AuthenticatorOptions {
@@ -138,6 +139,8 @@ function refuse(secret: string, otherwise: string): never {
       "the local secret is of another node or an earlier start; use this node's data directory",
     );
   }
+  if (secret.startsWith(TICKET_PREFIX))
+    throw new JangadaError("login_failed", "a ticket is no login: it opens only the address that it came in");
   const unknownIssuer = 'the token names no known issuer: its "iss" must equal a name in `jangada issuer ls`';
   throw new JangadaError("login_failed", readToken(secret) === null ? otherwise : unknownIssuer);
 }

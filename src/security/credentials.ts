@@ -21,6 +21,8 @@ export type Credentials =
 
 /** The keys that issuers take out of their key sets. Each node learns of that by itself. */
 export interface Withdrawals {
+  /** For a login that comes without its token: fetches the issuer's keys where this node's are missing or old. */
+  lookUpKey(login: Login): Promise<void> | null;
   isWithdrawn(login: Login): boolean;
   onWithdrawal(listener: AccessListener): void;
 }

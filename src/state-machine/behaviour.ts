@@ -27,6 +27,7 @@ export const REVOCATIONS_SINCE = 6;
 export const SHARE_WINDOWS_SINCE = 6;
 export const CONSUMERS_SINCE = 6;
 export const PRESENCE_SINCE = 6;
+export const TICKETS_SINCE = 6;
 
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(

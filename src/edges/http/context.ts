@@ -110,9 +110,9 @@ export function originProblem(
 }
 
 /** The headers of a refusal that depend on the client. */
-export function refusalHeaders(cors: Cors, { headers }: RequestHead, { status }: Problem): CorsHeaders {
-  const extra = cors.headersFor(headers.origin);
-  return status === 401 ? { ...extra, "WWW-Authenticate": challengeFor(headers) } : extra;
+export function refusalHeaders(cors: Cors, request: RequestHead, { status }: Problem): CorsHeaders {
+  const extra = cors.headersOf(request);
+  return status === 401 ? { ...extra, "WWW-Authenticate": challengeFor(request.headers) } : extra;
 }
 
 /** Refuses a request: counts it and sends the problem. */

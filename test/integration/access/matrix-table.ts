@@ -76,6 +76,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /login": ["public", 200],
   "POST /login": ["public", 400, "", { user: [] }],
   "POST /logout": ["public", 204],
+  "POST /tickets": ["subscribe", 201, "", { topics: ["TOPIC"] }],
   "GET /node": ["connect", 200],
   "GET /topics": ["connect", 200, "limit=1"],
   "POST /topics/{topic}/messages": ["publish", 201, "", 1],

@@ -86,7 +86,8 @@ function holds(table: typeof BEFORE, id: number): void {
             .replace(/\{topic\}|TOPIC/, topic)
             .replace("{id}", "9")
             .replace("{name}", route.startsWith("DELETE") ? "unknown" : name);
-          const answer = await ask(node, proof, request, body);
+          const sent = body && JSON.parse(JSON.stringify(body).replace("TOPIC", `${kept}/a`));
+          const answer = await ask(node, proof, request, sent);
           await (route.endsWith("/stream") ? answer.body?.cancel() : answer.arrayBuffer());
           const isPermitted =
             act === "public"

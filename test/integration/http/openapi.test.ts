@@ -69,6 +69,7 @@ it("has every route of the contract", () => {
       ...["pull", "ack", "redrive", "rotate"].map((act) => `POST /consumers/{name}/${act}`),
       "POST /backup",
       ...["POST /topics/{topic}/records", "POST /topic/records"],
+      "POST /tickets",
       ...["GET /login", "POST /login", "POST /logout", "GET /access", "PUT /access", "POST /access/import"],
       ...["GET", "POST", "PATCH", "DELETE"].map((method) => `${method} /access/users`),
       ...["GET", "POST", "DELETE"].map((method) => `${method} /access/grants`),

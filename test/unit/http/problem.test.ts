@@ -1,4 +1,5 @@
 /** Errors as problems, and which pages may read them. */
+import type { IncomingMessage } from "node:http";
 import { describe, expect, it } from "vitest";
 import { problemBytes, problemOf, problemOfError, STATUS_BY_CODE } from "../../../src/edges/http/problem.js";
 import { Cors } from "../../../src/edges/http/request/origins.js";
@@ -73,10 +74,11 @@ describe("pages of other origins", () => {
 
   it("a preflight is answered only for an allowed one", () => {
     const cors = new Cors([origin]);
-    expect(cors.preflightHeaders({ origin }, "GET")).toMatchObject({
+    const from = (page: string) => ({ headers: { origin: page } }) as IncomingMessage;
+    expect(cors.preflightHeaders(from(origin), "GET")).toMatchObject({
       "Access-Control-Allow-Methods": "GET",
       "Access-Control-Allow-Headers": expect.stringMatching(/Authorization.*Last-Event-ID/),
     });
-    expect(cors.preflightHeaders({ origin: "https://b.example" }, "GET")).toEqual({ Vary: "Origin" });
+    expect(cors.preflightHeaders(from("https://b.example"), "GET")).toEqual({ Vary: "Origin" });
   });
 });

@@ -5,11 +5,13 @@ import type { Socket } from "node:net";
 import { type Login, NO_LOGIN, OPEN_LOGIN } from "../../../access/model.js";
 import type { Broker } from "../../../broker.js";
 import type { ClusterControl } from "../../../cluster-control.js";
+import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { Clock } from "../../../runtime/clock.js";
 import { certificateOf } from "../../../security/client-certificate.js";
 import type { Credentials } from "../../../security/credentials.js";
 import type { Gate } from "../../../security/gate.js";
+import { type Ticket, Tickets } from "../../../security/tickets.js";
 import { cookieName, cookieValue, credentialsOf } from "./headers.js";
 import { assertMet, isRefusal } from "./requirement.js";
 
@@ -34,11 +36,15 @@ interface Proved {
 const CERTIFICATE_ONLY = "\n";
 
 export class Guard {
+  readonly tickets: Tickets;
   readonly #context: GuardOptions;
+  /** By request, never by connection: the next request on it has no ticket. */
+  readonly #byTicket = new WeakMap<Request, Login>();
   readonly #proved = new WeakMap<Socket, Proved>();
 
   constructor(context: GuardOptions) {
     this.#context = context;
+    this.tickets = new Tickets(() => context.broker.access, context.clock);
   }
 
   /** The login of a request where nothing has to be verified. It may have ended since; then it has no rights. */
@@ -64,6 +70,22 @@ export class Guard {
     const login = await gate.logIn(credentials, address);
     assertMet(gate, login, "admission");
     return login;
+  }
+
+  /** From here on `admit` judges the request by the ticket's login, whatever its headers say. Rejects with `login_failed`. */
+  takeTicket(request: Request, value: string): Promise<Ticket> {
+    const { gate } = this.#context;
+    return this.#withFreshRules(async () => {
+      const ticket = this.tickets.read(value);
+      await gate.authenticator.withdrawals?.lookUpKey(ticket.login);
+      if (!gate.admits(ticket.login))
+        throw new JangadaError(
+          "login_failed",
+          "the login that made the ticket has ended; ask for a new ticket",
+        );
+      this.#byTicket.set(request, ticket.login);
+      return ticket;
+    });
   }
 
   /** Whether the request is the local administrator's. For an open node, whose gate looks at no credentials. */
@@ -118,6 +140,8 @@ export class Guard {
 
   async #logIn(request: Request): Promise<Login> {
     const { gate } = this.#context;
+    const ofTicket = this.#byTicket.get(request);
+    if (ofTicket !== undefined) return ofTicket;
     const known = this.knownLogin(request);
     if (known !== undefined && (known === NO_LOGIN || gate.admits(known))) return known;
     const { headers, socket } = request;

@@ -5,6 +5,8 @@ import { limits } from "../../../limits/limits.js";
 import { type CertificatePair, isCertified } from "../../../security/certificate-files.js";
 import type { ServedCertificate } from "../../../security/served-certificate.js";
 import { PropertyHeader } from "../message/properties.js";
+import type { RequestHead } from "./request-head.js";
+import { isTicketAddress } from "./ticket-address.js";
 import { UNKNOWN_PARAMETERS_HEADER } from "./unknown-parameters.js";
 
 /** Response headers that a page may read. */
@@ -78,14 +80,29 @@ export class Cors {
   }
 
   /**
+   * As `headersFor`, but a page of any origin may read the answer to a ticket. Credentials are allowed because some
+   * libraries always ask for them; the answer never depends on them.
+   */
+  headersOf(request: RequestHead): CorsHeaders {
+    const { origin } = request.headers;
+    if (origin === undefined || !isTicketAddress(request)) return this.headersFor(origin);
+    return {
+      "Access-Control-Allow-Origin": origin,
+      "Access-Control-Allow-Credentials": "true",
+      "Access-Control-Expose-Headers": EXPOSED,
+      Vary: "Origin",
+    };
+  }
+
+  /**
    * Headers for a preflight response. An allowed page may send any header, because libraries add their own and unknown
    * ones are ignored.
    */
-  preflightHeaders(request: IncomingHttpHeaders, methods: string): CorsHeaders {
-    const headers = this.headersFor(request.origin);
+  preflightHeaders(request: RequestHead, methods: string): CorsHeaders {
+    const headers = this.headersOf(request);
     if (headers["Access-Control-Allow-Origin"] === undefined) return headers;
-    const asked = request["access-control-request-headers"] ?? "";
-    const isLocal = request["access-control-request-private-network"] === "true";
+    const asked = request.headers["access-control-request-headers"] ?? "";
+    const isLocal = request.headers["access-control-request-private-network"] === "true";
     return {
       ...headers,
       "Access-Control-Allow-Methods": methods,

@@ -35,8 +35,8 @@ import { count, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const KEY_BYTES = 32;
 
-/** The change that gives the cluster its key for cookies, if it has none. */
-function missingKey({ broker }: HttpContext): readonly AccessChange[] {
+/** The change that gives the cluster its key for cookies and tickets, if it has none. */
+export function missingKey({ broker }: HttpContext): readonly AccessChange[] {
   return broker.access.key === ""
     ? [{ op: "set-key", key: randomBytes(KEY_BYTES).toString("base64url") }]
     : [];

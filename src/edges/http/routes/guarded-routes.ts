@@ -8,7 +8,9 @@ import { assertInvariant, JangadaError } from "../../../errors.js";
 import { isJoinProof, JOIN_PROOF_HEADER } from "../../../security/join-proof.js";
 import type { Actor } from "../access/audit.js";
 import { assertMet, isRefusal, type Requirement } from "../access/requirement.js";
+import { redeemTicket } from "../access/ticket-scope.js";
 import { type HttpContext, isReading } from "../context.js";
+import { isTicketAddress } from "../request/ticket-address.js";
 import { storedNameOf } from "../request/topic-path.js";
 
 declare module "fastify" {
@@ -107,11 +109,13 @@ export function guardRoutes(app: FastifyInstance, context: HttpContext): void {
     route.handler = (isManagement(requires) ? managing : reading)(context, route, requires);
     route.onRequest = [
       (request, reply, done) => {
-        if (context.gate.isOpen) return done();
+        const hasTicket = isTicketAddress(request.raw);
+        if (context.gate.isOpen && !hasTicket) return done();
         reply.raw.setHeader("Cache-Control", "no-store");
         // The proof of a joining node covers the body, which is not read yet.
         if (isJoining(request, requires)) return done();
-        check(context, request, requires).then(() => done(), done);
+        const checked = hasTicket ? redeemTicket(context, request.raw) : check(context, request, requires);
+        checked.then(() => done(), done);
       },
       ...[route.onRequest ?? []].flat(),
     ];

@@ -79,7 +79,7 @@ async function begin(
   const request = reply.request.raw;
   const openWith = (plan: StreamPlan, presence: StreamPresence | null): Promise<boolean> =>
     admit((login) => {
-      const headers = { ...cors.headersFor(request.headers.origin), ...positionHeader(context) };
+      const headers = { ...cors.headersOf(request), ...positionHeader(context) };
       presence?.assertHeld();
       return streams.open(request, reply.raw, plan, login, headers, presence);
     });
@@ -183,7 +183,11 @@ export const streamRoutes: readonly Route[] = [
         .array(z.string())
         .max(limits.streamFiltersMax)
         .optional()
-        .describe("The filters. Only a stream that holds a presence may have none."),
+        .describe("The filters. Only a stream with a presence or a ticket may have none."),
+      ticket: z
+        .string()
+        .optional()
+        .describe("From POST /tickets. It stands for the login, `topic` and `presence`."),
       ...streamQuery,
     },
     serve: (request, reply, context) => open(request, reply, context, false),

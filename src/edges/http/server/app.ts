@@ -16,6 +16,7 @@ import { type Problem, problemOf, problemOfError } from "../problem.js";
 import { PUBLISH, PUBLISH_RECORDS, PublishRoute } from "../publish/publish.js";
 import { ACCEPTED_CODINGS, sendContinue } from "../request/body.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
+import { assertNoStrayTicket } from "../request/ticket-address.js";
 import { pathOf, topicSpellings, withIdInPath, withTopicInPath } from "../request/topic-path.js";
 import { UNKNOWN_PARAMETERS_HEADER, unknownHeader } from "../request/unknown-parameters.js";
 import { accessRoutes } from "../routes/access.js";
@@ -37,6 +38,7 @@ import { Ranking } from "../routes/ranking.js";
 import type { Operation, Route, RouteContext } from "../routes/route.js";
 import { sessionRoutes } from "../routes/sessions.js";
 import { streamRoutes } from "../routes/subscribe.js";
+import { ticketRoute } from "../routes/tickets.js";
 import { topicRoutes } from "../routes/topics.js";
 import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
@@ -65,6 +67,7 @@ const ROUTES: readonly Route[] = [
   ...clusterRoutes,
   backupRoute,
   ...loginRoutes,
+  ticketRoute,
   ...userRoutes,
   ...accessRoutes,
   webSocketRoute,
@@ -220,8 +223,7 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
   // An onSend hook costs publishes and streams nothing, since they bypass fastify's reply.
   app.addHook("onSend", (request, reply, payload, done) => {
     // A preflight response already has its own CORS headers.
-    if (!reply.hasHeader("Access-Control-Allow-Origin"))
-      reply.headers(context.cors.headersFor(request.headers.origin));
+    if (!reply.hasHeader("Access-Control-Allow-Origin")) reply.headers(context.cors.headersOf(request.raw));
     reply.header("X-Content-Type-Options", "nosniff");
     const refused = refusalOf(context, reply, payload);
     if (refused === undefined) done();
@@ -270,7 +272,7 @@ function answerUnrouted(
       request,
       reply,
     );
-  return reply.headers(context.cors.preflightHeaders(request.headers, methods)).code(204).send();
+  return reply.headers(context.cors.preflightHeaders(request.raw, methods)).code(204).send();
 }
 
 function addPublishRoutes(app: FastifyInstance, publish: PublishRoute): void {
@@ -314,6 +316,7 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
 function addressProblem(routes: RouteTable, request: RequestHead): Problem | null {
   try {
     request.url = withIdInPath(withTopicInPath(routes.withoutSlashes(request.url ?? "")));
+    assertNoStrayTicket(request);
     return null;
   } catch (error) {
     return problemOfError(error);

@@ -1,0 +1,53 @@
+/** Turns a request with a ticket into the request for the stream that the ticket stands for. */
+import type { IncomingMessage } from "node:http";
+import { NO_LOGIN } from "../../../access/model.js";
+import { JangadaError } from "../../../errors.js";
+import type { TicketScope } from "../../../security/tickets.js";
+import { Query } from "../request/query.js";
+import { pathOf } from "../request/topic-path.js";
+import type { Audit } from "./audit.js";
+import type { Guard } from "./guard.js";
+import { isRefusal } from "./requirement.js";
+
+function pairs(name: string, values: readonly string[]): string[] {
+  return values.map((value) => `${encodeURIComponent(name)}=${encodeURIComponent(value)}`);
+}
+
+/** The ticket's parameters, then the holder's. Throws `not_authorized` where the holder gives one that the ticket fixes. */
+function queryWithin({ topics, presence, info, grace }: TicketScope, asked: Query): string {
+  const fixed = new Map([
+    ["topic", topics],
+    ["presence", presence === undefined ? [] : [presence]],
+  ]);
+  if (info !== undefined) fixed.set("info", [info]);
+  if (grace !== undefined) fixed.set("grace", [grace]);
+  const added = asked.names().filter((name) => name !== "ticket");
+  const clash = added.find((name) => fixed.has(name));
+  if (clash !== undefined) {
+    const detail = `the ticket decides ?${clash}=: leave it out, or ask for a ticket that has it`;
+    throw new JangadaError("not_authorized", detail);
+  }
+  return [
+    ...[...fixed].flatMap(([name, values]) => pairs(name, values)),
+    ...added.flatMap((name) => pairs(name, asked.all(name))),
+  ].join("&");
+}
+
+/**
+ * Gives the request the ticket's login and parameters, so that the route treats it like any other. The ticket itself
+ * leaves the URL, where later code could log or quote it; its name stays, for CORS.
+ */
+export async function redeemTicket(
+  { audit, guard }: { readonly audit: Audit; readonly guard: Guard },
+  request: IncomingMessage,
+): Promise<void> {
+  const { url = "" } = request;
+  const asked = new Query(url);
+  try {
+    const { scope } = await guard.takeTicket(request, asked.one("ticket") ?? "");
+    request.url = `${pathOf(url)}?ticket&${queryWithin(scope, asked)}`;
+  } catch (error) {
+    if (isRefusal(error) && error.code === "login_failed") audit.refused(request, NO_LOGIN, error.code);
+    throw error;
+  }
+}
