@@ -137,6 +137,9 @@ export interface Broker {
    */
   startOfPast(filters: FilterSet, last: number, sinceMs: number): Promise<number>;
 
+  /** The kept message at a position if the filters match it, even when it has expired. */
+  matchAt(filters: FilterSet, position: number): Promise<StoredMessage | undefined>;
+
   /** Position of the newest applied message. */
   readonly head: number;
   /** The event id of a position: opaque to users, printable ASCII without spaces. */

@@ -178,6 +178,15 @@ export class LocalBroker implements Broker, Management {
     return (found[0] ?? through + 1) - 1;
   }
 
+  async matchAt(filters: FilterSet, position: number): Promise<StoredMessage | undefined> {
+    const { store, brokers, historyBytesMax: bytesMax, isPaused } = this.#options;
+    if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
+    if (position === 0) return undefined;
+    const topics = brokers.selection(filters);
+    const query = { topics, after: position - 1, through: position, messagesMax: 1, bytesMax };
+    return (store.readRecent(query) ?? (await store.read(query))).messages[0];
+  }
+
   get head(): number {
     return this.#options.store.lastPosition;
   }

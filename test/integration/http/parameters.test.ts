@@ -63,7 +63,7 @@ it.each([
   ],
   ["POST /topics/a/records?ttl=5&ttl=6", 201, "ttl; nearest=expires"],
   ["POST /topics/a/messages?qos=9&ttl=5", 400, "ttl; nearest=expires"],
-  ["GET /topics/a/stream?since=earliest", 200, "since; nearest=from"],
+  ["GET /topics/a/stream?start=earliest", 200, "start; nearest=from"],
   ["HEAD /stream?topic=a&fromat=json", 200, "fromat; nearest=format"],
   ["GET /topics?limt=1", 200, "limt; nearest=limit"],
   ["GET /healthz?%zz=%zz", 200, "%25zz"],

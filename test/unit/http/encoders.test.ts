@@ -32,7 +32,12 @@ function stored(
   };
 }
 
-const formats = createStreamFormats({ eventId: (position) => `e${position}`, nowMs: () => 5_000 });
+const styles = createStreamFormats({ eventId: (position) => `e${position}`, nowMs: () => 5_000 });
+const formats = {
+  raw: styles.of({ body: "raw", naming: "none", untilEnd: false }),
+  records: styles.of({ body: "json", naming: "none", untilEnd: false }),
+  lines: styles.of({ body: "lines", naming: "none", untilEnd: false }),
+};
 
 describe("an envelope", () => {
   it.each([
@@ -99,7 +104,7 @@ describe("a batch", () => {
 
   it("with nothing to say is no chunk at all: an empty one would end the response", () => {
     const gone = formats.raw.encoder.encode([stored(1, "x", { expiresAtMs: 1 })], EVERYTHING);
-    expect(gone).toEqual({ ...NO_BYTES, messages: 0 });
+    expect(gone).toEqual({ ...NO_BYTES, messages: 0, end: null });
     expect(chunkOf("")).toBe(NO_BYTES);
   });
 

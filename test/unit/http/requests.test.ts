@@ -235,6 +235,7 @@ describe("a publish target", () => {
       qos: 1,
       acknowledged: true,
       delay: null,
+      marks: null,
     });
   });
 
@@ -249,6 +250,7 @@ describe("a publish target", () => {
       qos: 0,
       acknowledged: false,
       delay: null,
+      marks: null,
     });
   });
 

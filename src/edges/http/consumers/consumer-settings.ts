@@ -8,7 +8,7 @@ import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { problemOfFilter, rightsOfUser } from "../../../state-machine/consumers/consumer-view.js";
 import { describeDestination, makeDestination, urlOf } from "../../webhook/destination.js";
-import { readCursor } from "../stream/stream-formats.js";
+import { readCursor } from "../stream/cursor.js";
 
 const SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
 const ATTEMPTS_MAX = 1_000_000;

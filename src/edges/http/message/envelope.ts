@@ -22,6 +22,14 @@ export const envelopeSchema = z
     payloadBase64: base64Text.optional().describe("When it is not UTF-8."),
     contentType: z.string().optional(),
     retain: z.boolean().optional().describe("Only if the publisher set the retain flag."),
+    event: z
+      .string()
+      .optional()
+      .describe("The name from `?event=`, or from the user property `jangada-event`."),
+    end: z
+      .boolean()
+      .optional()
+      .describe("Only on a message with `?end=true`, or the user property `jangada-end`."),
     userProperties: z
       .array(z.tuple([z.string(), z.string()]))
       .optional()

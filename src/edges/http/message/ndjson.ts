@@ -50,6 +50,11 @@ export function gapLine(after: string, resumedAt: string): string {
   return `{"gap":{"after":"${after}","resumedAt":"${resumedAt}"}}\n`;
 }
 
+/** Follows the last message of a stream with `until=end`; `id` is the cursor for which a node answers 204. */
+export function endLine(topic: string, id: string): string {
+  return `{"end":{"topic":${JSON.stringify(topic)},"id":"${id}"}}\n`;
+}
+
 /** The topic was deleted; the stream ends after this. */
 export function deletedLine(topic: string): string {
   return `{"deleted":{"topic":${JSON.stringify(topic)}}}\n`;

@@ -10,6 +10,7 @@ import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import { isPrintable } from "../../../topic-names/topic-name.js";
+import { marksIn } from "./marks.js";
 
 /** The spelling for responses; Node lower-cases request headers. */
 export const PropertyHeader = {
@@ -126,11 +127,19 @@ function base64(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString("base64");
 }
 
-/** `,"userProperties":[[name,value],...],"responseTopic":...,"correlationData":...`, each only if the message has it. */
+function marksJson(userProperties: Parameters<typeof marksIn>[0]): string {
+  const { event, end } = marksIn(userProperties);
+  return `${event === null ? "" : `,"event":${JSON.stringify(event)}`}${end ? ',"end":true' : ""}`;
+}
+
+/** `,"event":...,"end":true,"userProperties":[[name,value],...],"responseTopic":...,"correlationData":...`, each only if the message has it. */
 export function propertiesJson({ properties }: Pick<StoredMessage, "properties">): string {
   if (properties.length === 0) return "";
   const { userProperties, responseTopic, correlationData } = readMessageProperties(properties);
-  const user = userProperties.length === 0 ? "" : `,"userProperties":${JSON.stringify(userProperties)}`;
+  const user =
+    userProperties.length === 0
+      ? ""
+      : `${marksJson(userProperties)},"userProperties":${JSON.stringify(userProperties)}`;
   const response = responseTopic === "" ? "" : `,"responseTopic":${JSON.stringify(responseTopic)}`;
   const correlation = correlationData === null ? "" : `,"correlationData":"${base64(correlationData)}"`;
   return `${user}${response}${correlation}`;

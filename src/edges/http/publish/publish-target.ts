@@ -2,6 +2,7 @@
 
 import * as z from "zod";
 import { JangadaError } from "../../../errors.js";
+import { checkedEventName, type Marks } from "../message/marks.js";
 import { type Delay, delayOf, delayQuery } from "../request/delay.js";
 import { flag, flagAlias, Query } from "../request/query.js";
 import { topicNameOf } from "../request/topic-path.js";
@@ -27,6 +28,15 @@ export interface PublishTarget {
   readonly acknowledged: boolean;
   /** `null` for a publish that takes effect now. */
   readonly delay: Delay | null;
+  /** `null` without `?event=` and `?end=true`. */
+  readonly marks: Marks | null;
+}
+
+function marksOf(query: Query): Marks | null {
+  const event = query.one("event");
+  const end = query.flag("end");
+  if (event === undefined && !end) return null;
+  return { event: event === undefined ? null : checkedEventName(event, "?event="), end };
 }
 
 function qosOf(query: Query): 0 | 1 | 2 {
@@ -49,6 +59,13 @@ export const publishQuery = {
   expires: z.int().min(1).optional().describe("Seconds after which it is not delivered."),
   qos: z.int().min(0).max(2).default(1).describe("The QoS that MQTT subscribers see at most."),
   ack: z.enum(["none"]).optional().describe("Answers 202 as soon as it is queued."),
+  event: z
+    .string()
+    .optional()
+    .describe(
+      "Names the event for streams with `event=name`; in a batch, every message without a name of its own. Not gap, deleted, binary, position, end, error or open.",
+    ),
+  end: flag.describe("Ends the streams with `until=end` after this message; in a batch, after its last one."),
   ...delayQuery,
 };
 
@@ -66,6 +83,7 @@ export function publishTargetOf(url: string): PublishTarget {
     qos: qosOf(query),
     acknowledged: isAcknowledged(query),
     delay: delayOf(query),
+    marks: marksOf(query),
   };
 }
 

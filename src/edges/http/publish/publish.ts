@@ -17,6 +17,7 @@ import { isPrintable } from "../../../topic-names/topic-name.js";
 import { type HttpContext, refuse } from "../context.js";
 import { refuseUnread } from "../linger.js";
 import { eventId, offset, timestamp } from "../message/envelope.js";
+import { type Marks, marksOf, withMarks } from "../message/marks.js";
 import { isUtf16, splitLines } from "../message/ndjson.js";
 import { propertiesOf, propertyHeaderSchemas } from "../message/properties.js";
 import { type Problem, problemOf, problemOfError } from "../problem.js";
@@ -109,8 +110,22 @@ function digestOf({ target, contentType, properties }: Head, body: Buffer): stri
   // Omitted when empty, so that digests stored by older releases still match.
   if (properties.length > 0) parts.push(Buffer.from(properties).toString("base64"));
   if (target.delay !== null) parts.push(target.delay);
+  if (target.marks !== null) parts.push(target.marks);
   const head = JSON.stringify(parts);
   return createHash("sha256").update(head).update("\n").update(body).digest("hex");
+}
+
+/** A message with a name of its own keeps it, and only the last one ends the stream. */
+function marked(messages: readonly OutgoingMessage[], { event, end }: Marks): OutgoingMessage[] {
+  // The lines of a batch share their properties, and go on doing so.
+  const named = new Map<Uint8Array, Uint8Array>();
+  return messages.map((message, nth) => {
+    const own = message.properties;
+    let properties = named.get(own) ?? withMarks(own, { event: marksOf(own).event ?? event, end: false });
+    named.set(own, properties);
+    if (end && nth === messages.length - 1) properties = withMarks(properties, { event: null, end });
+    return { ...message, properties };
+  });
 }
 
 function delayed(publish: PublishCommand, { expiresSeconds }: PublishTarget, delay: Delay): DelayCommand {
@@ -282,7 +297,7 @@ export class PublishRoute {
       const command: PublishCommand = {
         kind: "publish",
         topic: target.name,
-        messages,
+        messages: target.marks === null ? messages : marked(messages, target.marks),
         autoCreate: this.#context.autoCreate,
         idempotency: key === undefined ? null : { key: keyOf(login, key), digest: digestOf(head, body) },
         publisher: 0,

@@ -5,6 +5,7 @@ import { buildMessageProperties } from "../../../commands/message-properties.js"
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { isPrintable } from "../../../topic-names/topic-name.js";
+import { checkedEventName, type Marks, withMarks } from "../message/marks.js";
 import { fromBase64 } from "../message/properties.js";
 import { assertParsable } from "../request/json-body.js";
 
@@ -19,7 +20,16 @@ export function contentOfRecord(line: Buffer): MessageContent {
   const contentType = textOf(record["contentType"] ?? "", "contentType");
   if (Buffer.byteLength(contentType) > limits.contentTypeBytesMax)
     throw invalid(`contentType is longer than ${limits.contentTypeBytesMax} bytes`);
-  return { payload: payloadOf(record), contentType, properties: propertiesOf(record) };
+  const payload = payloadOf(record);
+  const properties = propertiesOf(record);
+  const marks = marksOf(record);
+  return { payload, contentType, properties: marks === null ? properties : withMarks(properties, marks) };
+}
+
+function marksOf({ event = null, end = null }: Fields): Marks | null {
+  if (event === null && end === null) return null;
+  if (end !== null && typeof end !== "boolean") throw invalid("end is either true or false");
+  return { event: event === null ? null : checkedEventName(event, "event"), end: end === true };
 }
 
 /** A line of so many characters is harmless whatever it holds. */

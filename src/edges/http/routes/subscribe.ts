@@ -8,10 +8,13 @@ import { consumerOfDeadTopic, isWildcard } from "../../../topic-names/topic-name
 import type { FilterSet } from "../../../topics/filter-set.js";
 import { assertMet } from "../access/requirement.js";
 import { accountWithRoom, readableFilters } from "../access/stream-rights.js";
-import { caughtUp, positionHeader, positionHeaderSchema } from "../consistency.js";
+import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.js";
 import type { HttpContext } from "../context.js";
+import { marksOf } from "../message/marks.js";
+import { pastQuery, startOfPast } from "../request/past.js";
 import { flag, flagAlias } from "../request/query.js";
 import { topicParams } from "../request/topic-path.js";
+import { withEndToCome } from "../stream/cursor.js";
 import { EVENT_STREAM_TYPE, NDJSON_TYPE } from "../stream/stream-formats.js";
 import { type StreamPlan, startingAfter, streamPlanOf, subjectOf } from "../stream/stream-plan.js";
 import { StreamPresence } from "../stream/stream-presence.js";
@@ -45,6 +48,31 @@ function permitted({ gate }: HttpContext, login: Login, { filters, presence }: S
   return readable;
 }
 
+/** Whether the reader of a stream with `until=end` has its last message. Without a suffix on its id, the message itself tells. */
+async function hasEnded(
+  { broker }: HttpContext,
+  { end, start, lostId }: StreamPlan,
+  readable: FilterSet,
+): Promise<boolean> {
+  if (end !== "unknown" || typeof start !== "number" || lostId !== undefined) return end === "reached";
+  const message =
+    (await broker.matchAt(readable, start)) ??
+    // A retained message outlives the history of its topic.
+    (broker.trimmedThrough(readable, start - 1) === 0
+      ? undefined
+      : broker.retained(readable).find(({ position }) => position === start));
+  return message !== undefined && marksOf(message.properties).end;
+}
+
+/** A reader that has no event yet resumes from this header, so it must not lie beyond a start that the reader does not know. */
+function placeHeader(
+  { broker }: HttpContext,
+  { start, isStartFound, end }: StreamPlan,
+): Record<string, string> {
+  const id = broker.eventId(isStartFound && typeof start === "number" ? start : broker.head);
+  return { [POSITION_HEADER]: end === null ? id : withEndToCome(id) };
+}
+
 async function open(
   request: FastifyRequest,
   reply: FastifyReply,
@@ -57,14 +85,19 @@ async function open(
   const admit: Admit = (judge) => guard.admit(request.raw, judge);
   const plan = await caughtUp(context, () => streamPlanOf(context, streamFormats, request.raw, subject));
   // Before the client may learn whether a topic exists.
-  const head = await admit((login) => {
-    permitted(context, login, plan);
-    return streamHeaders(plan.format, login);
-  });
+  const { readable, head } = await admit((login) => ({
+    readable: permitted(context, login, plan),
+    head: streamHeaders(plan.format, login),
+  }));
+  // WHATWG HTML, 9.2.3: the one answer after which a browser neither reconnects nor logs a failure. Caches may keep a 204.
+  if (plan.end !== null && (await hasEnded(context, plan, readable)))
+    return reply.code(204).header("Cache-Control", "no-store").send();
   if (request.method === "HEAD") return reply.headers({ ...positionHeader(context), ...head }).send();
   await assertTopicsExist(context, plan.filters);
   if (!context.broker.takesClients) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
-  await begin(reply, context, plan, admit);
+  const { past } = plan;
+  const found = past === null ? plan : startingAfter(plan, await startOfPast(context, readable, past));
+  await begin(reply, context, found, admit);
   return reply.hijack();
 }
 
@@ -79,7 +112,7 @@ async function begin(
   const request = reply.request.raw;
   const openWith = (plan: StreamPlan, presence: StreamPresence | null): Promise<boolean> =>
     admit((login) => {
-      const headers = { ...cors.headersOf(request), ...positionHeader(context) };
+      const headers = { ...cors.headersOf(request), ...placeHeader(context, plan) };
       presence?.assertHeld();
       return streams.open(request, reply.raw, plan, login, headers, presence);
     });
@@ -112,7 +145,25 @@ const streamQuery = {
     .string()
     .optional()
     .describe("`earliest`, or an event id to start after. Without any cursor a stream starts live."),
-  format: z.enum(["json"]).optional().describe("The envelope instead of the bare payload."),
+  ...pastQuery,
+  format: z
+    .enum(["json", "raw"])
+    .optional()
+    .describe(
+      "The envelope, which is the default for filters, or the bare payload, which is that for one topic.",
+    ),
+  event: z
+    .enum(["name", "topic"])
+    .optional()
+    .describe(
+      "Names each event as its publisher did, or by its topic. A message without an allowed name comes unnamed.",
+    ),
+  until: z
+    .enum(["end"])
+    .optional()
+    .describe(
+      "Closes the stream after the first message that was published with `end=true`, and `event: end`.",
+    ),
   retained: flag.describe(
     "Matching retained messages come first, without an id of their own; when a client reconnects by header, only if the connection was lost among them.",
   ),
@@ -141,10 +192,17 @@ const BOTH_ROUTES = {
     {
       status: 200,
       description:
-        "Events until either side closes the connection. `event: gap` tells of trimmed history, `event: deleted` that the topic is gone, `event: binary` of a payload in base64; an `EventSource` is told its place by `event: position`, without data. Line ends within a bare payload arrive as LF; the envelope keeps every byte.",
+        "Events until either side closes the connection. `event: gap` tells of trimmed history, `event: deleted` that the topic is gone, `event: end` that the last message has come, `event: binary` of a payload in base64; an `EventSource` is told its place by `event: position`, without data. Line ends within a bare payload arrive as LF; the envelope keeps every byte.",
       body: { [EVENT_STREAM_TYPE]: z.string(), [NDJSON_TYPE]: z.string() },
-      headers: positionHeaderSchema,
+      headers: {
+        [POSITION_HEADER]: z
+          .string()
+          .describe(
+            "The newest message that this node has applied, as an event id; with `last`, `since` or `presence` and no id of the reader's, the place where the stream begins.",
+          ),
+      },
     },
+    { status: 204, description: "With `until=end`: the reader's id is that of the end, so nothing follows." },
   ],
   errors: [
     "invalid_topic",

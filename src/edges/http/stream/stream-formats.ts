@@ -1,7 +1,7 @@
 /**
  * The three formats of a stream: raw payloads or envelopes as Server-Sent Events (WHATWG HTML, 9.2.5 and 9.2.6), and
- * envelopes as NDJSON. An edge has one encoder for each, which is the key under which subscribers share a batch's
- * bytes.
+ * envelopes as NDJSON. An edge has one encoder for each style, which is the key under which subscribers share a
+ * batch's bytes.
  */
 import { isUtf8 } from "node:buffer";
 import type { IncomingHttpHeaders } from "node:http";
@@ -10,8 +10,10 @@ import { limits } from "../../../limits/limits.js";
 import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { BatchEncoder } from "../../../topics/subscriber.js";
 import { asBuffer, envelopeJson } from "../message/envelope.js";
-import { BLANK_LINE, deletedLine, gapLine } from "../message/ndjson.js";
+import { isEventName, marksOf } from "../message/marks.js";
+import { BLANK_LINE, deletedLine, endLine, gapLine } from "../message/ndjson.js";
 import { BatchBuffer, chunkOfWritten, type SharedBytes } from "./chunked.js";
+import { withEndToCome } from "./cursor.js";
 
 const CR = 13;
 const LF = 10;
@@ -64,10 +66,12 @@ function mayMistakeBlankLines(headers: IncomingHttpHeaders): boolean {
   return isNamed && FETCH_OR_HTTPX.test(agent);
 }
 
-/** The formats whose frames between messages suit this client. */
-export function eventFormatsFor(headers: IncomingHttpHeaders, formats: StreamFormats): EventFormats {
-  if (isEventSource(headers)) return formats.forEventSource;
-  return mayMistakeBlankLines(headers) ? formats.withoutBlankLines : formats;
+/** How a client is told its place: by `idOnly`, by `positionEvent`, or so that a blank line only ever ends an event. */
+export type Reader = "standard" | "eventSource" | "withoutBlankLines";
+
+export function readerOf(headers: IncomingHttpHeaders): Reader {
+  if (isEventSource(headers)) return "eventSource";
+  return mayMistakeBlankLines(headers) ? "withoutBlankLines" : "standard";
 }
 
 /**
@@ -92,6 +96,18 @@ export function deletedEvent(topic: string): string {
   return `event: deleted\ndata: {"topic":${JSON.stringify(topic)}}\n\n`;
 }
 
+/** Follows the last message of a stream with `until=end`. A browser reconnects with `id`, and is answered 204. */
+export function endEvent(topic: string, id: string): string {
+  return `event: end\nid: ${id}\ndata: {"topic":${JSON.stringify(topic)}}\n\n`;
+}
+
+/** `name` has passed `isEventName`. */
+function writeName(writer: BatchBuffer, name: string): void {
+  writer.ascii("event: ");
+  writer.utf8(name);
+  writer.byte(LF);
+}
+
 function writeLines(writer: BatchBuffer, text: Uint8Array): void {
   let start = 0;
   for (let i = 0; i <= text.length; i += 1) {
@@ -106,16 +122,24 @@ function writeLines(writer: BatchBuffer, text: Uint8Array): void {
 }
 
 /**
- * One payload as an event; a null `id` keeps the client's last id. Bytes that are not UTF-8 come as `event: binary`.
+ * One payload as an event; a null `id` keeps the client's last id. Bytes that are not UTF-8 come as `event: binary`,
+ * whatever their name: its listener would take the base64 for the text.
  * Each CRLF, LF or CR begins a new `data:` field, which clients join with LF; only the envelope preserves CR.
  */
-export function writePayload(writer: BatchBuffer, id: string | null, payload: Uint8Array): void {
+export function writePayload(
+  writer: BatchBuffer,
+  id: string | null,
+  payload: Uint8Array,
+  name: string | null = null,
+): void {
   if (id !== null) {
     writer.ascii("id: ");
     writer.ascii(id);
     writer.byte(LF);
   }
-  if (!isUtf8(payload)) {
+  const isText = isUtf8(payload);
+  if (isText && name !== null) writeName(writer, name);
+  if (!isText) {
     writer.ascii("event: binary\ndata: ");
     writer.utf8(asBuffer(payload).toString("base64"));
     writer.byte(LF);
@@ -128,7 +152,13 @@ export function writePayload(writer: BatchBuffer, id: string | null, payload: Ui
 }
 
 /** One record as an event. `json` is on one line: JSON escapes every line end. */
-export function writeRecord(writer: BatchBuffer, id: string | null, json: string): void {
+export function writeRecord(
+  writer: BatchBuffer,
+  id: string | null,
+  json: string,
+  name: string | null = null,
+): void {
+  if (name !== null) writeName(writer, name);
   writer.ascii(id === null ? "data: " : `id: ${id}\ndata: `);
   writer.utf8(json);
   writer.ascii("\n\n");
@@ -137,11 +167,19 @@ export function writeRecord(writer: BatchBuffer, id: string | null, json: string
 export const EVENT_STREAM_TYPE = "text/event-stream";
 export const NDJSON_TYPE = "application/x-ndjson";
 
+/** The message that ends a stream with `until=end`. */
+export interface End {
+  readonly topic: string;
+  readonly position: number;
+}
+
 /** A batch as bytes, with how many messages are in them (expired ones are left out). */
 export interface EncodedBatch extends SharedBytes {
   readonly messages: number;
   /** The earliest expiry among the messages, if any has one. */
   readonly staleAtMs: number | undefined;
+  /** The first end among the messages, if the stream asks for one. A batch of the stream is cut off after it. */
+  readonly end: End | null;
 }
 
 export interface StreamFormat {
@@ -158,59 +196,94 @@ export interface StreamFormat {
   /** `movesOn`: nothing is left between the two ids (a stream of one topic). */
   gap(after: string, resumedAt: string, movesOn: boolean): string;
   deleted(topic: string): string;
+  end(topic: string, id: string): string;
 }
 
-/** The formats of events. */
-export interface EventFormats {
-  /** The payload as `data:`. */
-  readonly raw: StreamFormat;
-  /** The envelope as `data:`. */
-  readonly records: StreamFormat;
+/** What a reader has asked for. Readers with the same style share the bytes of a batch. */
+export interface StreamStyle {
+  /** The payload as `data:`, the envelope as `data:`, or the envelope as a line of NDJSON. */
+  readonly body: "raw" | "json" | "lines";
+  /** What names the events. Lines have no names. */
+  readonly naming: "none" | "name" | "topic";
+  readonly untilEnd: boolean;
 }
 
-export interface StreamFormats extends EventFormats {
-  /** The same encoders, with `positionEvent` in place of `idOnly`. */
-  readonly forEventSource: EventFormats;
-  /** The same encoders; a blank line only ever ends an event. */
-  readonly withoutBlankLines: EventFormats;
-  /** The envelope as a line. */
-  readonly lines: StreamFormat;
+export interface StreamFormats {
+  /** The same object for the same arguments. Only the frames between messages depend on `reader`. */
+  of(style: StreamStyle, reader?: Reader): StreamFormat;
 }
 
+type Frame = Omit<StreamFormat, "encoder" | "retained">;
+type Encoding = Pick<StreamFormat, "encoder" | "retained">;
 type WriteOne = (writer: BatchBuffer, message: StoredMessage, id: string, setsId: boolean) => void;
 
-const sseFrame = {
+const sseFrame: Frame = {
   mediaType: EVENT_STREAM_TYPE,
   heartbeat,
   opening: `${retryField(limits.sseRetryMs)}${COMMENT}`,
   place: idOnly,
   gap: gapEvent,
   deleted: deletedEvent,
+  end: endEvent,
 };
 
-/** Only these frames differ; the bytes of messages stay shared with other clients. */
-function placedBy(place: (id: string) => string, { raw, records }: EventFormats): EventFormats {
-  const frame = {
-    opening: `${retryField(limits.sseRetryMs)}:\n`,
-    place,
-    heartbeat: (id: string) => heartbeat(id, place),
-  };
-  return { raw: { ...raw, ...frame }, records: { ...records, ...frame } };
+function placedBy(place: (id: string) => string): Frame {
+  const opening = `${retryField(limits.sseRetryMs)}:\n`;
+  return { ...sseFrame, opening, place, heartbeat: (id) => heartbeat(id, place) };
 }
 
-const lineFrame = {
+const SSE_FRAMES: Readonly<Record<Reader, Frame>> = {
+  standard: sseFrame,
+  eventSource: placedBy(positionEvent),
+  withoutBlankLines: placedBy(idField),
+};
+
+const lineFrame: Frame = {
   mediaType: NDJSON_TYPE,
   heartbeat: () => BLANK_LINE,
   opening: BLANK_LINE,
   place: () => "",
   gap: gapLine,
   deleted: deletedLine,
+  end: endLine,
 };
 
-/** The formats of one edge; ids and the time come from its broker. */
-export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs">): StreamFormats {
-  const writer = new BatchBuffer();
-  const encode = (messages: readonly StoredMessage[], write: WriteOne, setsId: boolean): EncodedBatch => {
+/** The frame of a stream with `until=end`: see `withEndToCome`. */
+function awaitingEnd(frame: Frame): Frame {
+  return {
+    ...frame,
+    place: (id) => frame.place(withEndToCome(id)),
+    heartbeat: (id) => frame.heartbeat(withEndToCome(id)),
+  };
+}
+
+const NAMINGS: Readonly<Record<StreamStyle["naming"], (message: StoredMessage) => string | null>> = {
+  none: () => null,
+  name: ({ properties }) => marksOf(properties).event,
+  topic: ({ topic: { name } }) => (isEventName(name) ? name : null),
+};
+
+function writerOf({ body, naming }: StreamStyle): WriteOne {
+  const nameOf = NAMINGS[naming];
+  if (body === "raw")
+    return (out, message, id, setsId) =>
+      writePayload(out, setsId ? id : null, message.payload, nameOf(message));
+  if (body === "json")
+    return (out, message, id, setsId) =>
+      writeRecord(out, setsId ? id : null, envelopeJson(message, id), nameOf(message));
+  return (out, message, id) => {
+    out.utf8(envelopeJson(message, id));
+    out.byte(LF);
+  };
+}
+
+function encodingOf(
+  broker: Pick<Broker, "eventId" | "nowMs">,
+  writer: BatchBuffer,
+  style: StreamStyle,
+): Encoding {
+  const write = writerOf(style);
+  const encode = (messages: readonly StoredMessage[], setsId: boolean, end: End | null): EncodedBatch => {
     const nowMs = broker.nowMs();
     let written = 0;
     let staleAtMs: number | undefined;
@@ -225,45 +298,49 @@ export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs">): 
       written += 1;
     }
     const { framed, bare } = chunkOfWritten(writer);
-    return { framed, bare, messages: written, staleAtMs };
+    return { framed, bare, messages: written, staleAtMs, end };
   };
-  const isStale = ({ staleAtMs }: EncodedBatch): boolean =>
-    staleAtMs !== undefined && staleAtMs <= broker.nowMs();
-  const format = (frame: typeof sseFrame | typeof lineFrame, write: WriteOne): StreamFormat => ({
-    ...frame,
-    encoder: { encode: (messages) => encode(messages, write, true), isStale },
-    retained: (messages) => encode(messages, write, false),
-  });
-  const raw = format(sseFrame, (out, message, id, setsId) =>
-    writePayload(out, setsId ? id : null, message.payload),
-  );
-  const records = format(sseFrame, (out, message, id, setsId) =>
-    writeRecord(out, setsId ? id : null, envelopeJson(message, id)),
-  );
+  // An end that has expired is not sent, but still ends the stream: the reader would else wait for ever.
+  const endIn = (messages: readonly StoredMessage[]): End | null => {
+    const last = style.untilEnd ? messages.find(({ properties }) => marksOf(properties).end) : undefined;
+    return last === undefined ? null : { topic: last.topic.name, position: last.position };
+  };
   return {
-    raw,
-    records,
-    forEventSource: placedBy(positionEvent, { raw, records }),
-    withoutBlankLines: placedBy(idField, { raw, records }),
-    lines: format(lineFrame, (out, message, id) => {
-      out.utf8(envelopeJson(message, id));
-      out.byte(10);
-    }),
+    encoder: {
+      encode(messages) {
+        const end = endIn(messages);
+        return encode(
+          end === null ? messages : messages.filter((it) => it.position <= end.position),
+          true,
+          end,
+        );
+      },
+      isStale: ({ staleAtMs }) => staleAtMs !== undefined && staleAtMs <= broker.nowMs(),
+    },
+    retained: (messages) => encode(messages, false, endIn(messages)),
   };
 }
 
-/**
- * Marks the event id of a client that lacks retained messages, so that they are sent again after a reconnect. Needs no
- * escaping in URLs or headers (RFC 3986, 2.3).
- */
-const STILL_TO_COME = "~retained";
-
-export function withRetainedToCome(id: string): string {
-  return `${id}${STILL_TO_COME}`;
+function kept<Value>(values: Map<string, Value>, key: string, make: () => Value): Value {
+  const value = values.get(key) ?? make();
+  values.set(key, value);
+  return value;
 }
 
-/** Splits an event id from the mark of `withRetainedToCome`. */
-export function readCursor(id: string): { readonly id: string; readonly isRetainedToCome: boolean } {
-  const isRetainedToCome = id.endsWith(STILL_TO_COME);
-  return { id: isRetainedToCome ? id.slice(0, -STILL_TO_COME.length) : id, isRetainedToCome };
+/** The formats of one edge; ids and the time come from its broker. */
+export function createStreamFormats(broker: Pick<Broker, "eventId" | "nowMs">): StreamFormats {
+  const writer = new BatchBuffer();
+  const encodings = new Map<string, Encoding>();
+  const formats = new Map<string, StreamFormat>();
+  return {
+    of(style, reader = "standard") {
+      const { body, naming, untilEnd } = style;
+      const key = `${body} ${body === "lines" ? "none" : naming} ${untilEnd}`;
+      return kept(formats, `${key} ${reader}`, () => {
+        const frame = body === "lines" ? lineFrame : SSE_FRAMES[reader];
+        const encoding = kept(encodings, key, () => encodingOf(broker, writer, style));
+        return { ...(untilEnd ? awaitingEnd(frame) : frame), ...encoding };
+      });
+    },
+  };
 }

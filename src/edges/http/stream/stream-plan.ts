@@ -1,7 +1,7 @@
 /**
  * Reads the request for a stream: its filters, presence, cursor and format. The cursor, from the strongest: the
  * `Last-Event-ID` header (a browser reconnects with it while its URL still holds the first one), `?lastEventId=`
- * (polyfills), `?from=`.
+ * (polyfills), `?from=` with an id, `?last=` and `?since=`, `?from=earliest`.
  */
 import type { IncomingMessage } from "node:http";
 import { JangadaError } from "../../../errors.js";
@@ -13,15 +13,17 @@ import { presenceOf } from "../../presence-rules.js";
 import { isLost } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { preferredType } from "../request/accept.js";
+import { type Past, pastOf } from "../request/past.js";
 import { Query } from "../request/query.js";
 import { topicFilterOf } from "../request/topic-path.js";
+import { type Cursor, readCursor } from "./cursor.js";
 import {
   EVENT_STREAM_TYPE,
-  eventFormatsFor,
   NDJSON_TYPE,
-  readCursor,
+  readerOf,
   type StreamFormat,
   type StreamFormats,
+  type StreamStyle,
 } from "./stream-formats.js";
 
 /** The part of a request that needs rights: what the stream reads, and the presence that it holds. */
@@ -40,6 +42,12 @@ export interface StreamPlan {
   readonly format: StreamFormat;
   /** Where it begins: after a position, live, or with the earliest message that is kept. */
   readonly start: number | "live" | "earliest";
+  /** `last` and `since`, unless an id is stronger. The start that they lead to replaces `start`. */
+  readonly past: Past | null;
+  /** What the reader's id tells about the end; `null` without `until=end`. */
+  readonly end: Cursor["end"] | null;
+  /** Whether the node has chosen a `start` that may lie before its newest message. */
+  readonly isStartFound: boolean;
   /** The reader's id, if a restore or a recovery lost that part of the stream. */
   readonly lostId?: string | undefined;
   /**
@@ -66,22 +74,31 @@ export function filtersOf(names: readonly string[]): FilterSet {
   return new FilterSet(names.map((filter) => ({ filter, qos: 0 })));
 }
 
-function formatOf(
-  request: IncomingMessage,
+/** The value of a parameter that is one of a few words. */
+function wordOf<const Word extends string>(
   query: Query,
-  formats: StreamFormats,
-  isBare: boolean,
-): StreamFormat {
-  const asked = query.one("format");
-  if (asked !== undefined && asked !== "json") {
-    throw new JangadaError("invalid_request", "?format= is either json or left out");
-  }
+  name: string,
+  words: readonly Word[],
+): Word | undefined {
+  const value = query.one(name);
+  const word = words.find((one) => one === value);
+  if (value === word) return word;
+  throw new JangadaError("invalid_request", `?${name}= is either ${words.join(", ")} or left out`);
+}
+
+function styleOf(request: IncomingMessage, query: Query, isBare: boolean): StreamStyle {
+  const asked = wordOf(query, "format", ["json", "raw"]);
+  const naming = wordOf(query, "event", ["name", "topic"]) ?? "none";
+  const untilEnd = wordOf(query, "until", ["end"]) !== undefined;
   const type = preferredType(request.headers.accept, [EVENT_STREAM_TYPE, NDJSON_TYPE]);
   if (type === null)
     throw new JangadaError("not_acceptable", "Accept has neither text/event-stream nor application/x-ndjson");
-  if (type === NDJSON_TYPE) return formats.lines;
-  const { raw, records } = eventFormatsFor(request.headers, formats);
-  return isBare && asked === undefined ? raw : records;
+  if (type !== NDJSON_TYPE) return { body: asked ?? (isBare ? "raw" : "json"), naming, untilEnd };
+  if (asked !== "raw") return { body: "lines", naming, untilEnd };
+  throw new JangadaError(
+    "invalid_request",
+    "?format=raw needs Accept: text/event-stream; a line of NDJSON is a record",
+  );
 }
 
 /** The id that the header brings; the empty one means none (WHATWG HTML, 9.2.4). */
@@ -126,22 +143,23 @@ export function streamPlanOf(
   const retained = query.flag("retained", "retain");
   const given = resumed ?? queryCursor(query) ?? query.one("from");
   const cursor = given === undefined ? undefined : readCursor(given);
-  const format = formatOf(request, query, formats, isBare);
+  const style = styleOf(request, query, isBare);
+  const past = pastOf(query);
   const start = startOf(context, cursor?.id, resumed === undefined);
   return {
     filters,
     presence,
-    format,
+    format: formats.of(style, readerOf(request.headers)),
     start,
+    past: typeof start === "number" ? null : past,
+    end: style.untilEnd ? (cursor?.end ?? "to come") : null,
+    isStartFound: false,
     lostId: cursor && typeof start === "number" && isLost(cursor.id, start) ? cursor.id : undefined,
     retained: retained ? retainedFor(cursor, resumed !== undefined) : "none",
   };
 }
 
-function retainedFor(
-  cursor: ReturnType<typeof readCursor> | undefined,
-  isReconnect: boolean,
-): StreamPlan["retained"] {
+function retainedFor(cursor: Cursor | undefined, isReconnect: boolean): StreamPlan["retained"] {
   if (cursor?.isRetainedToCome === true) return "older";
   return isReconnect ? "none" : "all";
 }
@@ -158,5 +176,5 @@ function startOf(
 
 /** The same plan with a start that was found for it. A retained message above that start comes once, in its place. */
 export function startingAfter(plan: StreamPlan, start: number): StreamPlan {
-  return { ...plan, start, retained: plan.retained === "none" ? "none" : "older" };
+  return { ...plan, start, isStartFound: true, retained: plan.retained === "none" ? "none" : "older" };
 }

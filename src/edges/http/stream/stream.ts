@@ -15,8 +15,9 @@ import type { DeliveryBatch, SubscriberSink, Subscription } from "../../../topic
 import type { ClientView, ConnectedClient } from "../../edge.js";
 import type { RetainedQueue } from "../../retained-queue.js";
 import { chunkOf, type SharedBytes } from "./chunked.js";
+import { withEndReached, withRetainedToCome } from "./cursor.js";
 import type { Outlet } from "./outlet.js";
-import { type StreamFormat, withRetainedToCome } from "./stream-formats.js";
+import type { End, StreamFormat } from "./stream-formats.js";
 
 /** Retained messages in one page, and pages in one turn of the event loop. */
 const RETAINED_PAGE_MESSAGES = 256;
@@ -64,6 +65,9 @@ export class EventStream implements SubscriberSink, ConnectedClient {
   /** All retained messages are sent, so ids no longer need `withRetainedToCome`. */
   #isPlaced = false;
   #over = false;
+  /** The first end among the retained messages. The stream goes on until its cursor has reached it. */
+  #retainedEnd: End | null = null;
+  #isComplete = false;
 
   constructor(options: StreamOptions) {
     this.id = options.id;
@@ -95,6 +99,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return this.#options.login;
   }
 
+  /** Whether it has ended because of `until=end`. */
+  get isComplete(): boolean {
+    return this.#isComplete;
+  }
+
   get filters(): FilterSet {
     return this.#filters;
   }
@@ -111,7 +120,14 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     const encoded = batch.encodedBy(format.encoder);
     this.#hasBegun = true;
     if (encoded.messages > 0) this.#send(encoded);
+    if (encoded.end !== null) this.#complete(encoded.end);
     return batch.through;
+  }
+
+  /** A retained end is older than the start, or retention may have removed it from the stream, so no batch need bring it. */
+  moved(cursor: number): void {
+    const end = this.#retainedEnd;
+    if (end !== null && this.#isPlaced && cursor >= end.position) this.#complete(end);
   }
 
   isWritable(): boolean {
@@ -197,6 +213,12 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return { cursor: this.#subscription.cursor, subscriptions: this.#filters.asked, unacknowledged: 0 };
   }
 
+  #complete({ topic, position }: End): void {
+    const { eventId, format } = this.#options;
+    this.#isComplete = true;
+    this.end(format.end(topic, withEndReached(eventId(position))));
+  }
+
   #send(encoded: SharedBytes & { readonly messages: number }): void {
     const { meters, metrics } = this.#options;
     this.#write(encoded);
@@ -228,11 +250,15 @@ export class EventStream implements SubscriberSink, ConnectedClient {
         soon(this.#drained);
         return;
       }
-      this.#send(format.retained(retained.next(RETAINED_PAGE_MESSAGES, filters)));
+      const encoded = format.retained(retained.next(RETAINED_PAGE_MESSAGES, filters));
+      this.#retainedEnd ??= encoded.end;
+      this.#send(encoded);
     }
     if (this.#isPlaced || this.#over || !retained.isEmpty) return;
     this.#isPlaced = true;
-    if (startId !== null) this.#write(chunkOf(format.place(startId)));
+    // Before the place: a reader that resumed from there would never be told of a retained end.
+    if (this.#subscription !== null) this.moved(this.#subscription.cursor);
+    if (startId !== null && !this.#over) this.#write(chunkOf(format.place(startId)));
   }
 
   #finish(): void {

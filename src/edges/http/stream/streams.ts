@@ -32,6 +32,7 @@ const STREAM_HEADERS = Object.freeze({
 const REVOKED: Departure = { code: "not_authorized", detail: "the login or a right in use has ended" };
 const EXPIRED: Departure = { code: "login_expired", detail: "the login has expired" };
 const FAILED: Departure = { code: "internal", detail: "the stream failed" };
+const COMPLETE: Departure = { code: "ended", detail: "the stream has sent its last message" };
 const TOPIC_DELETED: Departure = { code: "topic_not_found", detail: "the stream's topic was deleted" };
 
 /** The head of a stream's response. */
@@ -102,7 +103,8 @@ export class EventStreams {
         cancelExpiry();
         leavePlace();
         presence?.release();
-        // A stream ends its response by itself only when its topic is deleted.
+        if (stream.isComplete) this.#ending(stream, COMPLETE);
+        // Otherwise a stream ends its response by itself only when its topic is deleted.
         this.#ending(
           stream,
           response.writableEnded ? TOPIC_DELETED : connectionLost(outlet.wire.errored, DISCONNECTED),
