@@ -11,6 +11,7 @@ import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { Machine } from "../../../src/state-machine/machine.js";
 import { ACCESS_COMMANDS, ACCESS_WORDS, closedMachine } from "../closed-machine.js";
 import { goldenCases } from "../golden.js";
+import { PRESENCE_COMMANDS, PRESENCE_WORDS, presentMachine } from "../present-machine.js";
 import { must, said, type Target } from "../target.js";
 import { WORK_COMMANDS, WORK_WORDS, workingMachine } from "../working-machine.js";
 
@@ -70,13 +71,14 @@ export const target: Target = {
     ...[1, 2, 3, 4, 5, 6]
       .flatMap((version) => [...goldenCases(`envelopes-v${version}.txt`)])
       .map(([, bytes]) => bytes),
-    ...[...ACCESS_COMMANDS, ...WORK_COMMANDS].map((command) =>
+    ...[...ACCESS_COMMANDS, ...WORK_COMMANDS, ...PRESENCE_COMMANDS].map((command) =>
       Buffer.from(encoded({ origin: "1", incarnation: 1, sequence: 2, timeMs: 2_000, commands: [command] })),
     ),
   ],
   dictionary: [
     ...ACCESS_WORDS,
     ...WORK_WORDS,
+    ...PRESENCE_WORDS,
     "a",
     "b/#",
     "+",
@@ -95,6 +97,7 @@ export const target: Target = {
       return;
     apply(envelope, openMachine());
     apply(envelope, workingMachine());
+    apply(envelope, presentMachine());
     const closed = closedMachine();
     apply(envelope, closed);
     must(closed.access.isClosed, "a command opens a closed cluster");

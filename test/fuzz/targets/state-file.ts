@@ -10,6 +10,7 @@ import { readStateFile, STATE_FILE } from "../../../src/replica/state-file.js";
 import { Machine, type StateRecord } from "../../../src/state-machine/machine.js";
 import { ACCESS_WORDS, closedRecords, REVOCATION, recordsIn } from "../closed-machine.js";
 import { goldenCases } from "../golden.js";
+import { presentMachine } from "../present-machine.js";
 import { must, type Target } from "../target.js";
 import { WORK_COMMANDS, WORK_WORDS, workingMachine } from "../working-machine.js";
 
@@ -90,7 +91,11 @@ export const target: Target = {
   name: "state-file",
   inputBytesMax: 4_096,
   seeds: () =>
-    [...GOLDEN.map(goldenCases), closedRecords(), recordsIn(workingMachine())].flatMap((cases) => {
+    [
+      ...GOLDEN.map(goldenCases),
+      closedRecords(),
+      ...[workingMachine(), presentMachine()].map(recordsIn),
+    ].flatMap((cases) => {
       const meta = cases.filter(([key]) => key === "m");
       return [fileOf(cases), ...cases.map((one) => fileOf([...meta, one]))];
     }),

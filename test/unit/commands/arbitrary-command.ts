@@ -108,6 +108,22 @@ const sessionCommand: fc.Arbitrary<SessionCommand> = fc.oneof(
     expirySeconds: fc.option(seconds),
     sentThrough: safeNumber,
   }),
+  fc.record({
+    kind: fc.constant("open-session"),
+    clientId: text,
+    cleanStart: fc.boolean(),
+    expirySeconds: seconds,
+    will: fc.option(will),
+    withoutTopic: fc.constant(true),
+  }),
+  fc.record({
+    kind: fc.constant("close-session"),
+    ...connection,
+    withWill: fc.boolean(),
+    expirySeconds: fc.option(seconds),
+    sentThrough: safeNumber,
+    reason: text,
+  }),
   fc.record({ kind: fc.constant("displace-session"), clientId: text, forget: fc.boolean() }),
   fc.record({
     kind: fc.constant("subscribe"),
@@ -144,6 +160,20 @@ const delayCommand: fc.Arbitrary<Command> = fc.oneof(
       }),
     )
     .map(([command, delay]): Command => ({ ...command, ...delay, kind: "delay" })),
+);
+
+const presenceCommand: fc.Arbitrary<Command> = fc.oneof(
+  fc.record({
+    kind: fc.constant("hold-presence"),
+    hold: safeNumber,
+    topic: fc.oneof(fewTopics, text),
+    graceMs: safeNumber,
+    clientId: text,
+    autoCreate: fc.boolean(),
+    info: fc.option(text),
+  }),
+  fc.record({ kind: fc.constant("release-presence"), hold: safeNumber }),
+  fc.record({ kind: fc.constant("announce-clients"), isOn: fc.boolean() }),
 );
 
 /** Only a failure has a pause and a reason. */
@@ -241,6 +271,7 @@ export const anyCommand: fc.Arbitrary<Command> = fc.oneof(
   { arbitrary: sessionCommand, weight: 10 },
   { arbitrary: consumerCommand, weight: 8 },
   { arbitrary: delayCommand, weight: 2 },
+  { arbitrary: presenceCommand, weight: 3 },
   { arbitrary: fc.record({ kind: fc.constant("delete-topic"), topic: text }), weight: 1 },
   {
     arbitrary: fc.record(

@@ -1,0 +1,31 @@
+/** Presences for the load programs: a tab that holds one, and the events that its topic has stored. */
+import { HttpConnection, readHistory } from "./http-client.js";
+import type { Address } from "./server.js";
+import { openSse, type SseStream } from "./sse-stream.js";
+
+export function presencePath(topic: string, graceSeconds: number): string {
+  return `/stream?topic=news&presence=${encodeURIComponent(topic)}&grace=${graceSeconds}`;
+}
+
+/** It does not reconnect. */
+export function openTab(http: Address, topic: string, graceSeconds: number): Promise<SseStream> {
+  return openSse(http, presencePath(topic, graceSeconds), null, {
+    onEvent: () => undefined,
+    onClose: () => undefined,
+  });
+}
+
+/** Oldest first. */
+export async function payloadsOf(http: Address, topic: string): Promise<string[]> {
+  const payloads: string[] = [];
+  const connection = new HttpConnection(http);
+  await readHistory(connection, topic, ({ payload }) => payloads.push(payload ?? "")).finally(() =>
+    connection.close(),
+  );
+  return payloads;
+}
+
+/** Such as "arrives, ends". */
+export async function eventsOf(http: Address, topic: string): Promise<string> {
+  return (await payloadsOf(http, topic)).map((payload) => (payload === "" ? "ends" : "arrives")).join(", ");
+}

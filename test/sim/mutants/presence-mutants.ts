@@ -1,0 +1,144 @@
+/** The bugs that are planted in presences and in the announcements of clients. */
+import { edit, type Mutant, withTabs } from "./mutant.js";
+
+const MACHINE = "dist/src/state-machine";
+const TABLE = `${MACHINE}/presence/presences.js`;
+const NODE_COMMANDS = `${MACHINE}/commands/node-commands.js`;
+const SERVICE = "dist/src/presence/presences.js";
+const NOT_OUTLIVED = "no presence outlives its connections";
+const HELD = "a live holder at a connected node is present";
+const AGREES = "$clients/ID says whether the client is connected";
+/** Few other faults, so that a node lives through the partition in which it is taken for dead. */
+const CUT_OFF = withTabs({ strokeMs: 400, goneAfterMs: 20, hostileMs: 4_000 });
+/** Commands are often refused as overloaded. */
+const TIGHT_SUBMITTER = {
+  proposalBytesTarget: 80,
+  proposalsInFlightMax: 1,
+  submitBytesMax: 1_000,
+  submitCommandsMax: 5,
+  submitPatienceMs: 1_000,
+};
+const ANNOUNCED = withTabs({ announcesClients: true, roamers: 3 });
+
+export const PRESENCE: readonly Mutant[] = [
+  {
+    name: "presence: the holds of a dead node stay",
+    rule: NOT_OUTLIVED,
+    nodes: 3,
+    conditions: CUT_OFF,
+    edits: edit(NODE_COMMANDS, "state.presences.releaseAll(command.node, state.timeMs)", "false"),
+    shows: /appear where|outlives/,
+  },
+  {
+    name: "presence: the holds of a node's last process stay",
+    rule: NOT_OUTLIVED,
+    nodes: 1,
+    conditions: withTabs(),
+    edits: edit(NODE_COMMANDS, "state.presences.releaseAll(node.owner.node, state.timeMs);", ""),
+    shows: /appear where|outlives/,
+  },
+  {
+    name: "presence: a release that fails is not repeated",
+    rule: NOT_OUTLIVED,
+    nodes: 3,
+    conditions: withTabs({ strokeMs: 400, submit: TIGHT_SUBMITTER }),
+    edits: edit(SERVICE, 'result.kind === "failed" && result.code !== "upgrade_pending"', "false"),
+    shows: /outlives its connection/,
+  },
+  {
+    name: "presence: the leader does not tick for the end of a grace",
+    rule: NOT_OUTLIVED,
+    nodes: 1,
+    conditions: withTabs(),
+    edits: edit(`${MACHINE}/machine.js`, "presences.nextDueMs()", "0"),
+    shows: /outlives its connections/,
+  },
+  {
+    name: "presence: a revocation leaves the hold",
+    rule: "a presence needs the right to write its topic",
+    nodes: 1,
+    conditions: withTabs({ hasUsers: true, strokeMs: 1_000 }),
+    edits: edit(SERVICE, "isTouched(request.login) && !this.#mayHold(request)", "false"),
+    shows: /outlives the right/,
+  },
+  {
+    name: "presence: a short grace cuts a longer one short",
+    rule: "a presence lasts for the grace of each holder",
+    nodes: 1,
+    conditions: withTabs(),
+    edits: edit(TABLE, "Math.max(presence.endsAtMs, nowMs + graceMs)", "nowMs + graceMs"),
+    shows: /appear where/,
+  },
+  {
+    name: "presence: a return within the grace does not call the end off",
+    rule: "a reload is no event",
+    nodes: 1,
+    conditions: withTabs(),
+    edits: edit(
+      TABLE,
+      "presence.holders.add(holder);",
+      "presence.holders.add(holder); const { dueMs } = presence;",
+    ).concat(edit(TABLE, "this.#holders += 1;", "this.#holders += 1; presence.dueMs = dueMs;")),
+    shows: /appear where/,
+  },
+  {
+    name: "presence: every holder arrives",
+    rule: "several tabs are one presence",
+    nodes: 1,
+    conditions: withTabs(),
+    edits: edit(`${MACHINE}/commands/presence-commands.js`, "present === undefined ||", "true ||"),
+    shows: /arrives twice in a row/,
+  },
+  {
+    name: "presence: a node that was taken for dead does not hold again",
+    rule: HELD,
+    nodes: 3,
+    conditions: CUT_OFF,
+    edits: edit("dist/src/node/serving.js", "isSameOwner(effect.of, sessions.owner)", "false"),
+    shows: /is open, and not present/,
+  },
+  {
+    name: "presence: a node does not hold again after a snapshot",
+    rule: HELD,
+    nodes: 3,
+    conditions: { profile: { ...CUT_OFF.profile, snapshotLogBytes: 300 } },
+    edits: edit("dist/src/node/serving.js", "consumers.lookAtAll();", "consumers.lookAtAll(); return;"),
+    shows: /is open, and not present/,
+  },
+  {
+    name: "presence: a checkpoint keeps a presence that has ended",
+    rule: "a snapshot equals replay",
+    nodes: 1,
+    conditions: withTabs(),
+    edits: edit(TABLE, "this.#changed.set(presence.number, null);", ""),
+    shows: /another state|was seen before|two presences/,
+  },
+  {
+    name: "presence of clients: those of a node's last process stay connected",
+    rule: AGREES,
+    nodes: 1,
+    conditions: ANNOUNCED,
+    edits: edit(NODE_COMMANDS, 'noteClient(state, session, "node_down");', ";"),
+    shows: /are retained where|comes twice in a row/,
+  },
+  {
+    name: "presence of clients: a connection that is taken over does not go",
+    rule: "a client's announcements alternate",
+    nodes: 1,
+    conditions: ANNOUNCED,
+    edits: edit(
+      `${MACHINE}/commands/session-lifecycle.js`,
+      "noteClient(state, session, DEPARTURES[reason]);",
+      'if (reason !== "taken_over") noteClient(state, session, DEPARTURES[reason]);',
+    ),
+    shows: /comes twice in a row/,
+  },
+  {
+    name: "presence of clients: turning it off leaves the retained messages",
+    rule: AGREES,
+    nodes: 1,
+    conditions: ANNOUNCED,
+    edits: edit(`${MACHINE}/commands/presence-commands.js`, "retained.delete(topic.id);", ";"),
+    shows: /are retained where/,
+  },
+];

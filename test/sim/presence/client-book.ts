@@ -1,0 +1,81 @@
+/**
+ * The messages under `$clients/`. Each client's alternate between connected and gone. After every entry, the retained ones name exactly
+ * the connections of the session book, with their nodes. While the announcements are off, there are none.
+ */
+import type { Envelope } from "../../../src/commands/command.js";
+import type { Applied, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { Machine } from "../../../src/state-machine/machine.js";
+import { CLIENTS } from "../ledger.js";
+import type { SessionBook } from "../session-book.js";
+import type { World } from "../world.js";
+
+interface Announcement {
+  readonly clientId: string;
+  readonly connected: boolean;
+  readonly node: string;
+  readonly reason: string | null;
+}
+
+function announcementOf({ payload }: StoredMessage): Announcement {
+  return JSON.parse(Buffer.from(payload).toString());
+}
+
+export class ClientBook {
+  readonly #world: World;
+  readonly #machine: Machine;
+  readonly #sessions: SessionBook;
+  /** The clients whose newest announcement says that they are connected. */
+  #connected = new Set<string>();
+  #isOn = false;
+
+  constructor(world: World, machine: Machine, sessions: SessionBook) {
+    this.#world = world;
+    this.#machine = machine;
+    this.#sessions = sessions;
+  }
+
+  /** The session book has seen the envelope. */
+  applied({ commands }: Envelope, { effects }: Applied): void {
+    const switches = commands.flatMap((it) => (it.kind === "announce-clients" ? [it.isOn] : []));
+    const isSwitched = switches.includes(!this.#isOn);
+    this.#isOn = switches.at(-1) ?? this.#isOn;
+    const messages = effects
+      .flatMap((effect) => (effect.kind === "append" ? effect.messages : []))
+      .filter(({ topic }) => topic.name.startsWith(CLIENTS));
+    // An effect does not say whether it came before a switch or after it.
+    if (isSwitched) this.#connected = new Set(this.#sessions.connections().keys());
+    else for (const message of messages) this.#alternates(message);
+    if (this.#isOn || isSwitched) this.#compareRetained();
+  }
+
+  #alternates(message: StoredMessage): void {
+    const world = this.#world;
+    const { clientId, connected, reason } = announcementOf(message);
+    world.counts["clients announced"] += 1;
+    world.check(this.#isOn, () => `clients: ${clientId} is announced while that is off`);
+    world.check(
+      message.topic.name === CLIENTS + clientId && connected === (reason === null),
+      () => `clients: ${message.topic.name} has ${Buffer.from(message.payload)}`,
+    );
+    world.check(
+      connected !== this.#connected.has(clientId),
+      () => `clients: ${clientId} ${connected ? "comes" : "goes"} twice in a row`,
+    );
+    if (connected) this.#connected.add(clientId);
+    else this.#connected.delete(clientId);
+  }
+
+  #compareRetained(): void {
+    const retained = this.#machine
+      .retainedMatching([`${CLIENTS}#`], this.#machine.timeMs)
+      .map(announcementOf);
+    const said = retained
+      .filter(({ connected }) => connected || !this.#isOn)
+      .map(({ clientId, node }) => `${clientId} at ${node}`);
+    const real = this.#isOn ? [...this.#sessions.connections()].map((pair) => pair.join(" at ")) : [];
+    this.#world.check(
+      String(said.sort()) === String(real.sort()),
+      () => `clients: [${said}] are retained where [${real}] are due`,
+    );
+  }
+}

@@ -1,0 +1,166 @@
+/**
+ * Presences as the committed log has them, in a model that shares no code with the product, beside the tabs that really are open.
+ * A topic's messages alternate between an arrival and the empty one. The empty one comes with the first entry at or after the end of
+ * the last grace, and only then. A hold is released only when its tab has closed or its node counts as dead.
+ */
+import type { Command, Envelope, HoldPresenceCommand } from "../../../src/commands/command.js";
+import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { World } from "../world.js";
+
+/** Every presence topic begins with this. */
+export const ONLINE = "online/";
+
+/** The `info` of a hold is the name of its tab. */
+export interface Tab {
+  readonly name: string;
+  readonly topic: string;
+  readonly user: string;
+  readonly graceMs: number;
+}
+
+interface Holder {
+  readonly node: string;
+  readonly incarnation: number;
+  readonly tab: Tab;
+}
+
+/** A hold that is refused for its login does not tell the machine that its node has started again. */
+export function provesStart(command: Command, result: CommandResult | undefined): boolean {
+  if (command.kind === "hold-presence") return result?.kind !== "failed";
+  return command.kind === "node-up" || command.kind === "open-session";
+}
+
+export class PresenceBook {
+  readonly #world: World;
+  /** By name. */
+  readonly #tabs = new Map<string, Tab>();
+  readonly #open = new Set<Tab>();
+  /** By node, incarnation and the number of the hold. */
+  readonly #holders = new Map<string, Holder>();
+  /** The topics that are present, with the end of the longest grace so far. */
+  readonly #graceEndsMs = new Map<string, number>();
+  /** The topics whose newest message is an arrival. */
+  readonly #arrived = new Set<string>();
+  /** The tabs that were open while their node was taken for dead. */
+  readonly #dropped = new Set<Tab>();
+  /** Of the present envelope. */
+  #due: string[] = [];
+  #timeMs = 0;
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  opens(tab: Tab): void {
+    this.#tabs.set(tab.name, tab);
+    this.#open.add(tab);
+  }
+
+  closes(tab: Tab): void {
+    this.#open.delete(tab);
+  }
+
+  /** How the stream differs from the open tabs; `null` when it does not. */
+  get difference(): string | null {
+    const open = [...this.#open];
+    for (const topic of this.#arrived)
+      if (!open.some((tab) => tab.topic === topic)) return `${topic} outlives its connections`;
+    const held = [...this.#holders.values()].map(({ tab }) => tab);
+    for (const tab of held)
+      if (!this.#open.has(tab)) return `the hold of ${tab.name} outlives its connection`;
+    for (const tab of open)
+      if (!held.includes(tab)) return `${tab.name} is open, and not present at ${tab.topic}`;
+    return null;
+  }
+
+  applied(envelope: Envelope, { results, effects }: Applied): void {
+    this.#timeMs = Math.max(this.#timeMs, envelope.timeMs);
+    this.#due = [];
+    this.#endGraces();
+    for (const [at, command] of envelope.commands.entries()) this.#command(command, results[at]!, envelope);
+    const messages = effects
+      .flatMap((effect) => (effect.kind === "append" ? effect.messages : []))
+      .filter(({ topic }) => topic.name.startsWith(ONLINE));
+    for (const message of messages) this.#alternates(message);
+    const published = messages.map(({ topic, payload }) => `${topic.name} ${Buffer.from(payload)}`);
+    const [said, due] = [published, this.#due].map((some) => some.sort().join(", "));
+    this.#world.check(said === due, () => `presence: [${said}] appear where [${due}] are due`);
+  }
+
+  #alternates({ topic: { name }, payload, retain }: StoredMessage): void {
+    const isArrival = payload.byteLength > 0;
+    this.#world.check(retain, () => `presence: a message of ${name} is not retained`);
+    this.#world.check(
+      isArrival !== this.#arrived.has(name),
+      () => `presence: ${name} ${isArrival ? "arrives" : "ends"} twice in a row`,
+    );
+    if (isArrival) this.#arrived.add(name);
+    else this.#arrived.delete(name);
+  }
+
+  #isHeld(topic: string): boolean {
+    return [...this.#holders.values()].some(({ tab }) => tab.topic === topic);
+  }
+
+  #endGraces(): void {
+    for (const [topic, endsMs] of this.#graceEndsMs) {
+      if (endsMs > this.#timeMs || this.#isHeld(topic)) continue;
+      this.#graceEndsMs.delete(topic);
+      this.#due.push(`${topic} `);
+      this.#world.counts["presences ended"] += 1;
+    }
+  }
+
+  #command(command: Command, result: CommandResult, { origin: node, incarnation }: Envelope): void {
+    if (provesStart(command, result)) this.#lose((it) => it.node === node && it.incarnation < incarnation);
+    if (command.kind === "node-down")
+      this.#lose((it) => it.node === command.node && it.incarnation === command.incarnation);
+    if (command.kind !== "hold-presence" && command.kind !== "release-presence") return;
+    const key = `${node} ${incarnation} ${command.hold}`;
+    const known = this.#holders.get(key);
+    if (command.kind === "hold-presence") {
+      if (result.kind === "failed") this.#refused(command, result.code);
+      else if (known === undefined)
+        this.#hold(key, { node, incarnation, tab: this.#tabs.get(command.info ?? "")! });
+    } else if (known !== undefined) {
+      this.#world.check(
+        !this.#open.has(known.tab),
+        () => `presence: ${known.tab.name} is released while open`,
+      );
+      this.#release(key, known);
+    }
+  }
+
+  /** Only the rights of users change, and nothing runs out of room. */
+  #refused({ info, actor }: HoldPresenceCommand & Pick<Command, "actor">, code: string): void {
+    const isOfRights = actor !== undefined && /^(not_authorized|login_)/.test(code);
+    this.#world.check(isOfRights, () => `presence: the hold of ${info} is refused with ${code}`);
+  }
+
+  #hold(key: string, holder: Holder): void {
+    const { counts } = this.#world;
+    const { name, topic, user } = holder.tab;
+    if (this.#dropped.delete(holder.tab)) counts["held again by a node taken for dead"] += 1;
+    if (this.#isHeld(topic)) counts["further holders"] += 1;
+    else if (this.#graceEndsMs.has(topic)) counts["back within the grace"] += 1;
+    else {
+      this.#graceEndsMs.set(topic, 0);
+      this.#due.push(`${topic} ${JSON.stringify({ user, since: this.#timeMs, info: name })}`);
+    }
+    this.#holders.set(key, holder);
+  }
+
+  #lose(isLost: (holder: Holder) => boolean): void {
+    for (const [key, holder] of this.#holders) {
+      if (!isLost(holder)) continue;
+      this.#world.counts["holds lost with their node"] += 1;
+      if (this.#open.has(holder.tab)) this.#dropped.add(holder.tab);
+      this.#release(key, holder);
+    }
+  }
+
+  #release(key: string, { tab: { topic, graceMs } }: Holder): void {
+    this.#holders.delete(key);
+    this.#graceEndsMs.set(topic, Math.max(this.#graceEndsMs.get(topic) ?? 0, this.#timeMs + graceMs));
+  }
+}

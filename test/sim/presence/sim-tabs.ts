@@ -1,0 +1,151 @@
+/**
+ * Tabs that open, reload and close at any node, as an edge reports them to its node's presences. Several share a topic, with
+ * different graces. An operator beside them changes their users' right, and turns `$clients/` on and off.
+ */
+import { type Login, NO_LOGIN } from "../../../src/access/model.js";
+import type { Hold } from "../../../src/presence/presences.js";
+import { PRESENCE_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { Chance } from "../chance.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+import { ONLINE, type Tab } from "./presence-book.js";
+
+const TOPICS = ["a", "a", "b", "c"].map((name) => ONLINE + name);
+/** In whims. */
+const GRACES = [0, 1, 3, 10];
+/** The right of the first is never taken away, and the second is blocked now and then too. */
+const USERS = ["steady", "clean", "exact"];
+/** Of the tabs, these are never closed by their user, so they are still there when their node returns from a partition. */
+const STAYING = 0.3;
+
+interface Open {
+  readonly life: Life;
+  readonly hold: Hold;
+  readonly stays: boolean;
+}
+
+export class SimTabs {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #nodes: () => readonly Life[];
+  readonly #open = new Map<Tab, Open>();
+  #number = 0;
+
+  constructor(setting: Setting, nodes: () => readonly Life[]) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream("tabs");
+    this.#nodes = nodes;
+  }
+
+  get graceMsMax(): number {
+    return Math.max(...GRACES) * this.#setting.profile.whimMs;
+  }
+
+  /** What is still to happen by itself; `null` for nothing. A group with an old build has no presences. */
+  get difference(): string | null {
+    const { machine, presences, book } = this.#setting.history;
+    if (machine.behaviour < PRESENCE_SINCE) return null;
+    for (const { name, user, topic } of this.#open.keys()) {
+      if (user !== "" && !book.access.permitsAt(book.access.version, user, "write", topic))
+        return `${name} outlives the right of ${user}`;
+    }
+    return presences.difference;
+  }
+
+  start(): void {
+    const { world, profile } = this.#setting;
+    world.after(this.#chance.around(profile.whimMs), () => {
+      if (world.isCalm) return;
+      const lives = this.#nodes();
+      if (lives.length > 0) this.#act(this.#chance.pick(lives));
+      this.start();
+    });
+  }
+
+  /** A node's process is gone, and releases nothing. */
+  lost(life: Life): void {
+    for (const [tab, open] of this.#open) if (open.life === life) this.#forget(tab, "is lost");
+  }
+
+  /** Opens a tab on a topic of its own, and returns what closes it. */
+  probe(life: Life): () => void {
+    const tab = this.#openAt(life, `${ONLINE}probe`, this.graceMsMax);
+    return () => this.#close(tab);
+  }
+
+  #act(life: Life): void {
+    const { profile } = this.#setting;
+    const chance = this.#chance;
+    const graceMs = chance.pick(GRACES) * profile.whimMs;
+    const passing = [...this.#open].filter(([, { stays }]) => !stays).map(([tab]) => tab);
+    if (passing.length < profile.tabs && chance.of(0.5)) {
+      const tab = this.#openAt(life, chance.pick(TOPICS), graceMs);
+      if (chance.of(0.1)) this.#close(tab);
+    } else if (passing.length > 0) {
+      const tab = chance.pick(passing);
+      this.#close(tab);
+      if (chance.of(0.3)) this.#openAt(life, tab.topic, graceMs);
+    }
+    if (profile.hasUsers && life.broker.access.isClosed && chance.of(0.4)) this.#changeRight(life);
+    if (profile.announcesClients && chance.of(life.broker.announcesClients ? 0.03 : 0.5))
+      life.submit({ kind: "announce-clients", isOn: !life.broker.announcesClients }, () => undefined);
+    if (chance.of(0.03)) this.#cutOff(life);
+  }
+
+  #changeRight(life: Life): void {
+    const to = this.#chance.pick(USERS);
+    const op = to === "steady" || this.#chance.of(0.6) ? "grant" : "revoke";
+    const changes = [{ op, to, right: "write", filter: `${ONLINE}#` }] as const;
+    life.submit({ kind: "change-access", changes }, () => undefined);
+  }
+
+  /** For so long that the others take a node with tabs for dead. By chance alone that is rare. */
+  #cutOff({ id }: Life): void {
+    const { world, network, profile } = this.#setting;
+    const ms = profile.goneAfterMs + this.#chance.between(30, 80) * profile.tickMs;
+    if (this.#nodes().length < 3 || world.nowMs + ms >= profile.hostileMs) return;
+    world.tell("net", `cuts off ${id} with its tabs`);
+    network.isolate(id, this.#nodes());
+    world.after(ms, () => network.heal());
+  }
+
+  #openAt(life: Life, topic: string, graceMs: number): Tab {
+    const { world, history, profile } = this.#setting;
+    const login = this.#loginFor(life, topic);
+    this.#number += 1;
+    const tab = { name: `tab${this.#number}`, topic, user: login.user, graceMs };
+    world.tell(tab.name, `opens at n${life.id}: ${JSON.stringify(tab)}`);
+    history.presences.opens(tab);
+    const ended = (): void => {
+      if (!life.scope.alive) return;
+      world.check(tab.user !== "steady", () => `presence: ${tab.name} is ended, and has lost no right`);
+      world.counts["tabs ended by a revocation"] += 1;
+      this.#forget(tab, "has lost its right");
+    };
+    const hold = life.presences.hold({ topic, info: tab.name, graceMs, login, clientId: "", ended });
+    const stays = this.#open.size < profile.tabs && topic !== TOPICS[0] && this.#chance.of(STAYING);
+    this.#open.set(tab, { life, hold, stays });
+    return tab;
+  }
+
+  /** An edge checks the right before it holds. A visitor may write everything. */
+  #loginFor({ broker: { access } }: Life, topic: string): Login {
+    const user = this.#chance.pick(USERS);
+    const login = { ...NO_LOGIN, by: "password", user, revision: access.revision } as const;
+    const mayHold = access.isClosed && access.admits(login) && access.rightsOf(login, "").mayWrite(topic);
+    return mayHold ? login : NO_LOGIN;
+  }
+
+  #close(tab: Tab): void {
+    const open = this.#open.get(tab);
+    if (open === undefined) return;
+    this.#forget(tab, "closes");
+    open.hold.release();
+  }
+
+  #forget(tab: Tab, how: string): void {
+    this.#setting.world.tell(tab.name, how);
+    this.#setting.history.presences.closes(tab);
+    this.#open.delete(tab);
+  }
+}
