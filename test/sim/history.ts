@@ -11,6 +11,8 @@ import { decodeEnvelope } from "../../src/commands/codec/decode.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { ConsumerBook } from "./consumers/consumer-book.js";
 import { DelayBook } from "./delays/delay-book.js";
+import { ClientBook } from "./presence/client-book.js";
+import { PresenceBook } from "./presence/presence-book.js";
 import { mayTrim, type Profile } from "./profile.js";
 import { SessionBook } from "./session-book.js";
 import { EPOCH_MS } from "./sim-clock.js";
@@ -26,6 +28,7 @@ export class History {
   readonly book: SessionBook;
   readonly consumers: ConsumerBook;
   readonly delays: DelayBook;
+  readonly presences: PresenceBook;
   readonly voters: Set<NodeId>;
   readonly learners = new Set<NodeId>();
   /** Who was removed, by which entry. */
@@ -33,6 +36,7 @@ export class History {
   /** Of members' disks, as far as they are written down. */
   readonly tags = new Map<NodeId, string>();
   readonly #world: World;
+  readonly #clients: ClientBook;
   readonly #entries: CommittedEntry[] = [];
   readonly #changes = new Map<number, string>();
 
@@ -45,6 +49,8 @@ export class History {
     this.book = new SessionBook(world);
     this.consumers = new ConsumerBook(world, this.machine, this.book.access, mayTrim(profile));
     this.delays = new DelayBook(world, this.book.access, ceilings.delayedMessagesMax);
+    this.presences = new PresenceBook(world);
+    this.#clients = new ClientBook(world, this.machine, this.book);
     // A group of one knows its own from the beginning.
     if (voters.length === 1) for (const id of voters) this.tags.set(id, tagOf(id, 0));
   }
@@ -98,6 +104,8 @@ export class History {
       this.delays.applied(envelope, applied);
       this.book.applied(envelope, applied);
       this.consumers.applied(envelope, applied, index);
+      this.presences.applied(envelope, applied);
+      this.#clients.applied(envelope, applied);
     }
   }
 

@@ -21,6 +21,7 @@ export interface Fact {
 }
 
 const ID_PREFIX = "sim/";
+export const CLIENTS = "$clients/";
 
 /** A message carries its identity where the broker does not look. */
 export function contentTypeOf(id: string): string {
@@ -41,10 +42,20 @@ export function isDeadLetter({ topic }: StoredMessage): boolean {
   return topic.name.startsWith("$dead/");
 }
 
+/** The machine writes the messages of presences and of `$clients/`: JSON, or nothing. Their books check the bodies. */
+function isOfMachine({ contentType, payload }: StoredMessage): boolean {
+  return contentType === "" ? payload.byteLength === 0 : contentType === "application/json";
+}
+
+function nameOf(message: StoredMessage): string {
+  if (isOfMachine(message)) return `${message.position} ${Buffer.from(message.payload)}`;
+  // A dead letter has the body of its original. The consumer book checks that it is not one too many.
+  return isDeadLetter(message) ? `letter ${message.position}` : identityOf(message);
+}
+
 function factOf(message: StoredMessage): Fact {
   const { position, offset, topic, timestampMs, qos, retain, payload, expiresAtMs, publisher } = message;
-  // A dead letter has the body of its original. The consumer book checks that it is not one too many.
-  const id = isDeadLetter(message) ? `letter ${position}` : identityOf(message);
+  const id = nameOf(message);
   const bytes = payload.byteLength;
   const named = { topicId: topic.id, topic: topic.name };
   return { id, position, offset, ...named, timestampMs, qos, retain, bytes, expiresAtMs, publisher };
@@ -117,7 +128,9 @@ export class Ledger {
   observe(who: string, message: StoredMessage): void {
     const fact = factOf(message);
     // Every time: where it is read from may be another place than before.
-    const isIntact = Buffer.compare(message.payload, payloadOf(identityOf(message), fact.bytes)) === 0;
+    const isIntact =
+      isOfMachine(message) ||
+      Buffer.compare(message.payload, payloadOf(identityOf(message), fact.bytes)) === 0;
     this.#world.check(isIntact, () => `${who} has ${describe(fact)} with other bytes`);
     const known = this.at(fact.position);
     if (known !== undefined) {
@@ -208,7 +221,7 @@ export class Ledger {
     return expiresAtMs > 0 || this.isDeleted(topicId);
   }
 
-  /** The last retained message of each topic that there is, by topic name; an empty one takes it away. */
+  /** The last retained message of each topic that there is, by topic name; an empty one takes it away. Without `$clients/`. */
   retained(): Map<string, number> {
     const state = `${this.head}/${this.#deleted.size}`;
     if (this.#retainedNow.state !== state) this.#retainedNow = { state, last: this.#lastRetained() };
@@ -218,7 +231,7 @@ export class Ledger {
   #lastRetained(): Map<string, number> {
     const last = new Map<string, number>();
     for (const { topic, topicId, retain, bytes, position } of this.facts) {
-      if (!retain || this.#deleted.has(topicId)) continue;
+      if (!retain || this.#deleted.has(topicId) || topic.startsWith(CLIENTS)) continue;
       if (bytes === 0) last.delete(topic);
       else last.set(topic, position);
     }

@@ -13,6 +13,7 @@ import type { Consumers } from "../../src/consumers/consumers.js";
 import type { MqttEdge } from "../../src/edges/mqtt/server.js";
 import { PAUSED } from "../../src/errors.js";
 import { type Core, createCore, startCore, stopCore } from "../../src/node/core.js";
+import type { Presences } from "../../src/presence/presences.js";
 import type { LocalBroker } from "../../src/replica/local-broker.js";
 import type { Replica } from "../../src/replica/replica.js";
 import type { StorageSpace } from "../../src/replica/storage.js";
@@ -38,6 +39,7 @@ export class Life {
   readonly cluster: ClusterControl;
   readonly broker: LocalBroker;
   readonly consumers: Consumers;
+  readonly presences: Presences;
   /** Its clients may use it. */
   isServing = false;
   /** Restores that began and restores that are over: odd while a snapshot replaces the state. */
@@ -65,6 +67,7 @@ export class Life {
     this.cluster = member.cluster;
     this.broker = serving.broker;
     this.consumers = serving.consumers.pulls;
+    this.presences = serving.presences;
     this.#watchEntries();
     this.#watchEffects();
     this.#mqtt = createSimEdge({

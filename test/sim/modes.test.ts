@@ -2,7 +2,8 @@
 
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
-import type { Size } from "./profile.js";
+import { Chance } from "./chance.js";
+import { profileOf, type Size } from "./profile.js";
 import { type Mode, type RunResult, run } from "./simulation.js";
 import { SLICE_TIMEOUT_MS, totalFaults, violations } from "./slice.js";
 
@@ -24,11 +25,21 @@ test("a majority that is left alone serves, whatever becomes of the others", {
   expect(totalFaults(results, "minority in trouble for good")).toBeGreaterThan(1);
 });
 
-test("a run that is about safety is hostile to its end", { timeout: SLICE_TIMEOUT_MS }, async () => {
-  const results = await runAbout("safety", 3, SEEDS);
+test("a run that is about safety is twice as long, and hostile to its end", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
+  const results: RunResult[] = [];
+  let lateCrashes = 0;
+  for (let seed = 1; seed <= SEEDS; seed += 1) {
+    const usualMs = profileOf(new Chance(seed).stream("profile"), 3, "short", "either").hostileMs;
+    const print = (line: string): void => {
+      if (/^ *[\d.]+ n\d+ +crash /.test(line) && Number.parseFloat(line) > 1.5 * usualMs) lateCrashes += 1;
+    };
+    const result = await run({ mode: "safety", length: "short", seed, nodes: 3, print });
+    expect(result.simulatedMs).toBeGreaterThanOrEqual(2 * usualMs);
+    results.push(result);
+  }
   expect(violations(results)).toEqual([]);
-  const usual = await runAbout("both", 3, SEEDS);
-  const crashes = (some: readonly RunResult[]): number =>
-    some.reduce((sum, { counts }) => sum + counts.crashes, 0);
-  expect(crashes(results)).toBeGreaterThan(1.5 * crashes(usual));
+  // A usual run has no crash at all by then. The last quarters of these have several times as many as are asked for.
+  expect(lateCrashes).toBeGreaterThan(SEEDS / 2);
 });

@@ -2,10 +2,11 @@
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
 import { withTabs } from "./mutants/mutant.js";
+import type { Profile, Size } from "./profile.js";
 import { type RunResult, run } from "./simulation.js";
 import { SLICE_TIMEOUT_MS, total, violations } from "./slice.js";
 
-const SEEDS = sample(6, 60);
+const SEEDS = sample(4, 60);
 const WAYS = [
   "presences ended",
   "further holders",
@@ -16,19 +17,25 @@ const WAYS = [
   "clients announced",
 ] as const;
 
+/** With few faults, a tab lives until its right is revoked, or through the partition in which its node is taken for dead. */
+const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
+  [1, { announcesClients: true, roamers: 2, hostileMs: 1_500 }],
+  [1, { announcesClients: true, hasUsers: true, strokeMs: 2_000, hostileMs: 2_000 }],
+  [3, { publishers: 1, thinkMs: 200, strokeMs: 2_000, goneAfterMs: 20, hostileMs: 4_000 }],
+  [3, { announcesClients: true, roamers: 1, hostileMs: 1_000 }],
+];
+
 test("no presence outlives its connections, and $clients/ agrees with the sessions", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const results: RunResult[] = [];
-  for (let seed = 1; seed <= SEEDS; seed += 1) {
-    const isAlone = seed % 2 === 0;
-    const conditions = withTabs(
-      isAlone
-        ? { announcesClients: true, roamers: 2, hasUsers: seed % 4 === 2, hostileMs: 1_500 }
-        : { strokeMs: 400, goneAfterMs: 20, hostileMs: 4_000 },
-    );
-    results.push(await run({ length: "short", seed, nodes: isAlone ? 1 : 3, ...conditions }));
+  const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
+  // A change of the program changes what happens in a seed, so the run goes on until each way has been seen.
+  for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {
+    const [nodes, more] = KINDS[seed % KINDS.length]!;
+    const conditions = withTabs(more);
+    results.push(await run({ length: "short", seed, nodes, ...conditions }));
   }
   expect(violations(results)).toEqual([]);
-  expect(WAYS.filter((way) => total(results, way) === 0)).toEqual([]);
+  expect(unseen()).toEqual([]);
 });

@@ -24,6 +24,10 @@ export interface Profile {
   readonly workers: number;
   /** Whether publishes are delayed. */
   readonly hasDelays: boolean;
+  /** About how many tabs hold presences at a time. */
+  readonly tabs: number;
+  /** Whether `$clients/` is turned on, and now and then off again. Only with tabs. */
+  readonly announcesClients: boolean;
   /** With a small `jobsMax`, consumers switch all the time between taking publishes at once and being filled by the leader. */
   readonly ceilings: { readonly jobsMax: number; readonly delayedMessagesMax: number };
   /** Whether the cluster is closed, with users whose rights come and go. The other clients then work by grants to `@anonymous`. */
@@ -179,6 +183,17 @@ function workOf(chance: Chance, length: Length): Pick<Profile, "workers" | "hasD
   };
 }
 
+/** Short runs have tabs only where a test or a hunt asks for them. */
+function presenceOf(chance: Chance, length: Length): Pick<Profile, "tabs" | "announcesClients"> {
+  const hasTabs = length === "long" && chance.of(0.4);
+  return { tabs: hasTabs ? chance.whole(2, 6) : 0, announcesClients: hasTabs && chance.of(0.6) };
+}
+
+/** An MQTT client knows a message by its identity. The messages of presences have none, so it does not ask for them. */
+export function mqttFilterOf({ tabs }: Profile, filter: string): string {
+  return tabs > 0 && filter === "#" ? "keep/#" : filter;
+}
+
 /** Whether the group is one node, and stays so. */
 export function isAlone({ voters, membershipChance }: Profile): boolean {
   return voters.length === 1 && membershipChance === 0;
@@ -209,6 +224,7 @@ export function profileOf(
     clients: chance.whole(0, 3),
     ...roamersOf(chance.stream("roamers")),
     ...workOf(chance.stream("work"), length),
+    ...presenceOf(chance.stream("presence"), length),
     hasUsers: chance.stream("users").of(length === "short" ? 0.05 : 0.25),
     hasFullDisks: chance.stream("full disks").of(length === "short" ? 0.05 : 0.2),
     packetIds: chance.stream("packet identifiers").pick([31, 65_535]),

@@ -10,7 +10,7 @@ import { contentTypeOf, payloadOf } from "./ledger.js";
 import type { Life } from "./life.js";
 import { type Level, MqttConnection } from "./mqtt-client.js";
 import { Outbox } from "./outbox.js";
-import { mayTrim } from "./profile.js";
+import { mayTrim, mqttFilterOf } from "./profile.js";
 import type { Stay } from "./session-book.js";
 import type { Setting } from "./setting.js";
 import { keyOf } from "./share-book.js";
@@ -70,7 +70,7 @@ export class Roamer {
     this.#nodes = nodes;
     this.#level = share === null && chance.of(0.4) ? 4 : 5;
     this.#share = share?.[0] ?? "";
-    this.#filter = share?.[1] ?? chance.pick(FILTERS);
+    this.#filter = share?.[1] ?? mqttFilterOf(setting.profile, chance.pick(FILTERS));
     this.qos = chance.pick([1, 1, 2]);
     this.#expirySeconds = chance.pick([1, 1, 2, SESSION_NEVER_EXPIRES]);
     this.#receiveMax = chance.pick([1, 3, 20, 65_535]);

@@ -6,6 +6,7 @@ import { type Command, type Envelope, SESSION_NEVER_EXPIRES } from "../../src/co
 import type { Applied, CommandResult } from "../../src/state-machine/effects.js";
 import { AccessBook } from "./access-book.js";
 import { identityOf, isDeadLetter } from "./ledger.js";
+import { provesStart } from "./presence/presence-book.js";
 import { ShareBook } from "./share-book.js";
 import type { World } from "./world.js";
 
@@ -92,6 +93,13 @@ export class SessionBook {
     return this.#stays.get(will);
   }
 
+  /** The node of each connected client. */
+  connections(): Map<string, string> {
+    return new Map(
+      this.#sessions.flatMap(({ clientId, owner }) => (owner === null ? [] : [[clientId, owner]])),
+    );
+  }
+
   /** What is still to happen by itself; `null` for nothing. */
   get lacks(): string | null {
     for (const { clientId, endsAtMs, willAtMs } of this.#sessions) {
@@ -164,16 +172,13 @@ export class SessionBook {
   #command(command: Command, result: CommandResult | undefined, envelope: Envelope): void {
     const { origin, incarnation } = envelope;
     this.access.applied(command, result);
+    if (provesStart(command, result)) this.#starts(origin, incarnation);
     switch (command.kind) {
       case "open-session":
-        this.#starts(origin, incarnation);
         if (result?.kind === "opened") this.#open(command, result, origin);
         return;
       case "close-session":
         this.#close(command);
-        return;
-      case "node-up":
-        this.#starts(origin, incarnation);
         return;
       case "node-down":
         if (this.#incarnations.get(command.node) === command.incarnation) this.#lose(command.node);

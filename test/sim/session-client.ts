@@ -9,6 +9,7 @@ import { contentTypeOf, identityOf, payloadOf } from "./ledger.js";
 import type { Life } from "./life.js";
 import { MqttConnection } from "./mqtt-client.js";
 import { Outbox } from "./outbox.js";
+import { mqttFilterOf } from "./profile.js";
 import type { Setting } from "./setting.js";
 
 const FILTERS = ["#", "keep/a", "keep/+", "temp/a", "keep/b/#"];
@@ -285,9 +286,10 @@ export class SessionClient {
   /** One, or two that may match the same. */
   #pickFilters(): Filters {
     const chance = this.#chance;
-    const first = { filter: chance.pick(FILTERS), qos: chance.pick([1, 2] as const) };
+    const filters = FILTERS.map((filter) => mqttFilterOf(this.#setting.profile, filter));
+    const first = { filter: chance.pick(filters), qos: chance.pick([1, 2] as const) };
     if (chance.of(0.6)) return [first];
-    const others = FILTERS.filter((filter) => filter !== first.filter);
+    const others = filters.filter((filter) => filter !== first.filter);
     return [first, { filter: chance.pick(others), qos: chance.pick([1, 2] as const) }];
   }
 

@@ -76,10 +76,12 @@ export class SimNode {
     this.#builds = this.#chance.stream("builds");
     const restart = (): void => this.crash("with a full disk");
     this.#space = new SimSpace(options.setting, this.id, restart);
-    const { hasUsers, hasDelays, workers } = options.setting.profile;
-    // Consumers and delays are refused until the last old build is gone.
+    const { hasUsers, hasDelays, workers, tabs } = options.setting.profile;
+    // Consumers, delays and presences are refused until the last old build is gone.
     const isNew =
-      options.arrival !== "founds" || this.#builds.of(hasDelays || workers > 0 ? 0.9 : 0.6) || hasUsers;
+      options.arrival !== "founds" ||
+      this.#builds.of(hasDelays || workers + tabs > 0 ? 0.9 : 0.6) ||
+      hasUsers;
     this.#behaviour = isNew ? NEWEST_BEHAVIOUR : FIRST_BEHAVIOUR;
   }
 

@@ -10,6 +10,7 @@ import { Handler } from "./handler.js";
 import { contentTypeOf, identityOf } from "./ledger.js";
 import type { Life } from "./life.js";
 import { MqttConnection } from "./mqtt-client.js";
+import { mqttFilterOf } from "./profile.js";
 import type { Setting } from "./setting.js";
 
 /** Every user may read and write this topic, unless blocked. */
@@ -211,7 +212,7 @@ export class SimUser {
     this.#connection?.send({
       cmd: "subscribe",
       messageId: 1,
-      subscriptions: filters.map((topic) => ({ topic, qos })),
+      subscriptions: filters.map((filter) => ({ topic: mqttFilterOf(this.#setting.profile, filter), qos })),
     });
   }
 

@@ -10,7 +10,8 @@ import { inspect } from "./inspect.js";
 import { Ledger } from "./ledger.js";
 import type { Life } from "./life.js";
 import { Nemesis } from "./nemesis.js";
-import { type Length, type Profile, profileOf, type Size } from "./profile.js";
+import { SimTabs } from "./presence/sim-tabs.js";
+import { type Length, mqttFilterOf, type Profile, profileOf, type Size } from "./profile.js";
 import { Publisher } from "./publisher.js";
 import { Reader } from "./reader.js";
 import { Roamer } from "./roamer.js";
@@ -98,6 +99,7 @@ class Simulation {
   readonly #members: readonly Roamer[];
   readonly #readers: readonly Reader[];
   readonly #delayer: SimDelayer | null;
+  readonly #tabs: SimTabs | null;
 
   constructor({ mode = "both", leftOut = [], seams = SOUND, ...options }: RunOptions) {
     const { seed, nodes, length, profile: given, print } = options;
@@ -136,7 +138,12 @@ class Simulation {
     if (profile.workers > 0) new SimOperator(setting, serving).start();
     this.#delayer = profile.hasDelays ? new SimDelayer(setting, serving) : null;
     this.#delayer?.start();
-    const share = ["group", world.chance.stream("share").pick(SHARED_FILTERS)] as const;
+    this.#tabs = profile.tabs > 0 ? new SimTabs(setting, admitting) : null;
+    this.#tabs?.start();
+    const share = [
+      "group",
+      mqttFilterOf(profile, world.chance.stream("share").pick(SHARED_FILTERS)),
+    ] as const;
     this.#members = named("m", profile.members).map((name) => new Roamer(name, setting, admitting, share));
     this.#clients = [
       ...named("c", profile.clients).map((name) => new SessionClient(name, setting, admitting)),
@@ -176,6 +183,7 @@ class Simulation {
     for (const publisher of this.#publishers) publisher.lost(life);
     for (const subscriber of this.#subscribers) subscriber.lost(life);
     for (const client of this.#clients) client.lost(life);
+    this.#tabs?.lost(life);
     this.#nemesis.ended(node);
   }
 
@@ -265,6 +273,7 @@ class Simulation {
     const [life] = group.serving();
     if (this.#delayer !== null && life !== undefined)
       await this.#until("a delayed publish comes by itself", this.#delayer.probed(life), DELAYS_MS);
+    if (this.#tabs !== null) await this.#presencesFollow(this.#tabs);
     const reads = this.#readers.map(({ answered }) => answered);
     await this.#until("reads after the faults are answered", () =>
       this.#readers.every(({ answered }, nth) => answered > (reads[nth] ?? 0)),
@@ -278,6 +287,23 @@ class Simulation {
     await this.#everyClientHasEverything();
     if (this.#world.violation !== null) return;
     for (const { id, life } of group.members) if (life !== null) await inspect(this.#setting, id, life);
+  }
+
+  /** The presences become those of the open tabs, and follow one more tab that comes and goes while little else is written. */
+  async #presencesFollow(tabs: SimTabs): Promise<void> {
+    const world = this.#world;
+    const patienceMs = RECOVERY_MS + tabs.graceMsMax;
+    const agree = async (): Promise<void> => {
+      if (!(await world.runUntil(world.nowMs + patienceMs, () => tabs.difference === null)))
+        world.fail(`presence: after ${patienceMs} ms, ${tabs.difference}`);
+    };
+    await agree();
+    const [life] = this.#group.serving();
+    if (life === undefined) return;
+    const close = tabs.probe(life);
+    await agree();
+    close();
+    await agree();
   }
 
   /** One member of the share goes for good: what it holds is for the others, unless it may keep that to itself (MQTT-4.8.2-4). */

@@ -81,6 +81,13 @@ export interface Counts {
   "delays replaced": number;
   "delays cancelled": number;
   "delayed without the right": number;
+  "presences ended": number;
+  "further holders": number;
+  "back within the grace": number;
+  "holds lost with their node": number;
+  "held again by a node taken for dead": number;
+  "tabs ended by a revocation": number;
+  "clients announced": number;
 }
 
 export const NO_COUNTS: Readonly<Counts> = {
@@ -119,6 +126,13 @@ export const NO_COUNTS: Readonly<Counts> = {
   "delays replaced": 0,
   "delays cancelled": 0,
   "delayed without the right": 0,
+  "presences ended": 0,
+  "further holders": 0,
+  "back within the grace": 0,
+  "holds lost with their node": 0,
+  "held again by a node taken for dead": 0,
+  "tabs ended by a revocation": 0,
+  "clients announced": 0,
 };
 
 /** Rounds of `process.nextTick` after an event: each begins when no promise can go on, so streams within streams come to rest. */

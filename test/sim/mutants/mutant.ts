@@ -85,6 +85,11 @@ export function delaying(more: Partial<Profile> = {}): Conditions {
   return { profile: { ...WORK, workers: 0, hasDelays: true, ...more } };
 }
 
+/** Tabs that hold presences. */
+export function withTabs(more: Partial<Profile> = {}): Conditions {
+  return { profile: { ...WORK, workers: 0, hasDelays: false, hasUsers: false, tabs: 4, ...more } };
+}
+
 export interface Mutant {
   readonly name: string;
   /** The rule that it breaks, and where that is written. */

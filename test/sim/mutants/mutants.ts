@@ -13,6 +13,7 @@ import {
   SHARE_MEMBERS,
   USERS,
 } from "./mutant.js";
+import { PRESENCE } from "./presence-mutants.js";
 import { WORK } from "./work-mutants.js";
 
 const ENGINE = "node_modules/@coaty/consensus.raft/ported";
@@ -389,7 +390,7 @@ const SESSIONS: readonly Mutant[] = [
     nodes: 3,
     edits: edit(
       `${MACHINE}/commands/node-commands.js`,
-      'for (const session of sessions)\n        displace(session, "node_down", effects);\n    loseConnections(state, sessions, effects);',
+      'for (const session of sessions)\n        displace(state, session, "node_down", effects);\n    loseConnections(state, sessions, effects);',
       "",
     ),
     shows: /lacks its will|not within|another|is due, and is not published/,
@@ -530,4 +531,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...ACCESS,
   ...UPKEEP,
   ...WORK,
+  ...PRESENCE,
 ];

@@ -9,7 +9,7 @@ const NOT_OUTLIVED = "no presence outlives its connections";
 const HELD = "a live holder at a connected node is present";
 const AGREES = "$clients/ID says whether the client is connected";
 /** Few other faults, so that a node lives through the partition in which it is taken for dead. */
-const CUT_OFF = withTabs({ strokeMs: 400, goneAfterMs: 20, hostileMs: 4_000 });
+const CUT_OFF = withTabs({ strokeMs: 2_000, thinkMs: 100, goneAfterMs: 20, hostileMs: 4_000 });
 /** Commands are often refused as overloaded. */
 const TIGHT_SUBMITTER = {
   proposalBytesTarget: 80,
@@ -102,7 +102,11 @@ export const PRESENCE: readonly Mutant[] = [
     rule: HELD,
     nodes: 3,
     conditions: { profile: { ...CUT_OFF.profile, snapshotLogBytes: 300 } },
-    edits: edit("dist/src/node/serving.js", "consumers.lookAtAll();", "consumers.lookAtAll(); return;"),
+    edits: edit(
+      "dist/src/node/serving.js",
+      "presences.holdAgain();\n        },\n        onLeader",
+      "},\n        onLeader",
+    ),
     shows: /is open, and not present/,
   },
   {

@@ -221,11 +221,7 @@ const DELAYS: readonly Mutant[] = [
     rule: "a delayed message is published when it is due",
     nodes: 1,
     conditions: delaying(),
-    edits: edit(
-      `${MACHINE}/machine.js`,
-      "earlier(sessions.nextDueMs(), delays.nextDueMs())",
-      "sessions.nextDueMs()",
-    ),
+    edits: edit(`${MACHINE}/machine.js`, "delays.nextDueMs()", "0"),
     shows: /comes by itself/,
   },
   {

@@ -17,6 +17,8 @@ const GRACES = [0, 1, 3, 10];
 const USERS = ["steady", "clean", "exact"];
 /** Of the tabs, these are never closed by their user, so they are still there when their node returns from a partition. */
 const STAYING = 0.3;
+/** A leader notices within this time that a peer is silent. */
+const SILENT_MS = 1_500;
 
 interface Open {
   readonly life: Life;
@@ -30,6 +32,7 @@ export class SimTabs {
   readonly #nodes: () => readonly Life[];
   readonly #open = new Map<Tab, Open>();
   #number = 0;
+  #nextCutMs = 0;
 
   constructor(setting: Setting, nodes: () => readonly Life[]) {
     this.#setting = setting;
@@ -89,12 +92,14 @@ export class SimTabs {
     if (profile.hasUsers && life.broker.access.isClosed && chance.of(0.4)) this.#changeRight(life);
     if (profile.announcesClients && chance.of(life.broker.announcesClients ? 0.03 : 0.5))
       life.submit({ kind: "announce-clients", isOn: !life.broker.announcesClients }, () => undefined);
-    if (chance.of(0.03)) this.#cutOff(life);
+    const hasTabs = [...this.#open.values()].some((open) => open.life === life && open.stays);
+    if (hasTabs && chance.of(0.2)) this.#cutOff(life);
   }
 
   #changeRight(life: Life): void {
     const to = this.#chance.pick(USERS);
-    const op = to === "steady" || this.#chance.of(0.6) ? "grant" : "revoke";
+    const hasTab = [...this.#open.keys()].some(({ user }) => user === to);
+    const op = to !== "steady" && hasTab ? "revoke" : "grant";
     const changes = [{ op, to, right: "write", filter: `${ONLINE}#` }] as const;
     life.submit({ kind: "change-access", changes }, () => undefined);
   }
@@ -102,8 +107,10 @@ export class SimTabs {
   /** For so long that the others take a node with tabs for dead. By chance alone that is rare. */
   #cutOff({ id }: Life): void {
     const { world, network, profile } = this.#setting;
-    const ms = profile.goneAfterMs + this.#chance.between(30, 80) * profile.tickMs;
-    if (this.#nodes().length < 3 || world.nowMs + ms >= profile.hostileMs) return;
+    const ms = SILENT_MS + profile.goneAfterMs + this.#chance.between(20, 60) * profile.tickMs;
+    if (this.#nodes().length < 3 || world.nowMs < this.#nextCutMs) return;
+    if (world.nowMs + ms >= profile.hostileMs) return;
+    this.#nextCutMs = world.nowMs + 2 * ms;
     world.tell("net", `cuts off ${id} with its tabs`);
     network.isolate(id, this.#nodes());
     world.after(ms, () => network.heal());
