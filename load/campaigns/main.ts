@@ -18,6 +18,7 @@ await launch("campaign", {
   ),
   sessions: here("sessions", "kept sessions, QoS 2 and wills while nodes die"),
   delays: here("delays", "100,000 delayed messages while leaders die and all nodes restart"),
+  presence: here("presence", "tabs and devices that hold presences while nodes are killed and frozen"),
   webhooks: here(
     "webhooks",
     "pushes to a receiver that is down for a minute, while the pushing node is killed",

@@ -36,7 +36,11 @@ function open(address: Address, path: string): Promise<void> {
 }
 
 /** Counts the arrivals below the prefix, as a page that shows who is online does. */
-async function watch(address: Address, prefix: string, count: number): Promise<{ readonly all: Promise<void> }> {
+async function watch(
+  address: Address,
+  prefix: string,
+  count: number,
+): Promise<{ readonly all: Promise<void> }> {
   const topics = new Set<string>();
   let arrived = (): void => undefined;
   const all = new Promise<void>((resolve) => {

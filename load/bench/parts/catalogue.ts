@@ -11,6 +11,7 @@ import { broadcast, pairs, share, streams } from "./fleet.js";
 import { http } from "./http.js";
 import { liveApp } from "./live-app.js";
 import { fanout, qos1, qos2 } from "./mqtt.js";
+import { presence } from "./presence.js";
 import { steady } from "./steady.js";
 
 export const PARTS = {
@@ -28,6 +29,7 @@ export const PARTS = {
   pulling,
   "idle-consumers": idleConsumers,
   "waiting-pull": waitingPull,
+  presence,
   grants,
   logins,
 };

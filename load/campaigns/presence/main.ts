@@ -83,9 +83,16 @@ class Trial {
 
   connect(node: ClusterNode, clientId: string, topic: string): Promise<MqttClient> {
     const userProperties = { "jangada-presence": topic, "jangada-grace": String(this.grace) };
-    const options = { clientId, protocolVersion: 5, reconnectPeriod: 0, properties: { userProperties } } as const;
+    const options = {
+      clientId,
+      protocolVersion: 5,
+      reconnectPeriod: 0,
+      properties: { userProperties },
+    } as const;
     // The connection breaks with its node.
-    return mqtt.connectAsync({ ...node.mqtt, ...options }).then((client) => client.on("error", () => undefined));
+    return mqtt
+      .connectAsync({ ...node.mqtt, ...options })
+      .then((client) => client.on("error", () => undefined));
   }
 
   other(node: ClusterNode): ClusterNode {
@@ -172,7 +179,10 @@ async function freeze(trial: Trial): Promise<void> {
   const thawedMs = performance.now();
   victim.resume();
   await trial.reaches(other, short, `${ENDED}, ${PRESENT}`);
-  trial.say(true, `the same stream arrives again ${Math.round(performance.now() - thawedMs)} ms after the thaw`);
+  trial.say(
+    true,
+    `the same stream arrives again ${Math.round(performance.now() - thawedMs)} ms after the thaw`,
+  );
   await longIsOver;
   await trial.stays(other, long, `a tab there with a grace of ${longGrace} s, when that is over`);
 }

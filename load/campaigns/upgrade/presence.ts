@@ -31,7 +31,13 @@ export class Presence {
   /** At a replaced node, while an older one is left. Resolves with a line for the log. */
   async expectNothing(node: ClusterNode): Promise<string> {
     if (!this.#isNew) return "the older build has presence too";
-    const { status, body } = await askOnce(node.http, "PUT", "/presence/clients", '{"enabled":true}', JSON_BODY);
+    const { status, body } = await askOnce(
+      node.http,
+      "PUT",
+      "/presence/clients",
+      '{"enabled":true}',
+      JSON_BODY,
+    );
     if (status !== 503 || !body.includes('"upgrade_pending"'))
       this.#report(`$clients/ got ${status} ${body} at node ${node.id}, though an older member is left`);
     const properties = { userProperties: { "jangada-presence": EARLY } };

@@ -13,6 +13,7 @@ import { Campaign, type Violation } from "../harness/campaign.js";
 import { stopCleanly } from "../harness/node-ends.js";
 import { ConsumersAndDelays } from "./consumers.js";
 import { admitMortal, Crowd } from "./crowd.js";
+import { Presence } from "./presence.js";
 
 const WORKS = "works";
 /** The leader asks all members every second. */
@@ -162,6 +163,8 @@ class Round {
     await this.#crowd.waitForProgress(BETWEEN);
     const consumers = new ConsumersAndDelays(this.#cluster, (detail) => this.#crowd.report(detail));
     await consumers.begin();
+    const presence = new Presence(this.#cluster, (detail) => this.#crowd.report(detail));
+    await presence.begin();
     const killedAt = order === "killed" ? Math.floor(random() * NODES) : -1;
     const left = new Set(this.#cluster.nodes);
     for (let step = 0; left.size > 0; step++) {
@@ -171,6 +174,7 @@ class Round {
       await this.#restart(node, step === killedAt);
       if (left.size > 0) {
         await consumers.expectRefusal(node);
+        this.#options.log(`  ${await presence.expectNothing(node)}`);
         await this.#crowd.waitForProgress(BETWEEN);
         for (const { id, running } of left)
           if (!running) throw new Error(`node ${id} of the older build has ended`);
@@ -185,6 +189,7 @@ class Round {
       this.#crowd.report("the group adopted no behaviour, though all its members know one");
     else this.#options.log(`  all nodes are replaced, and the group works by behaviour ${behaviour}`);
     await consumers.use();
+    await presence.use();
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
     // Whether it works or refuses: it may harm nothing.
     await this.#goBack(await this.#cluster.follower());
@@ -192,6 +197,7 @@ class Round {
     await this.#crowd.stopLoad();
     await this.#crowd.check();
     this.#options.log(`  ${await consumers.check()}`);
+    this.#options.log(`  ${await presence.check()}`);
   }
 
   /** The leader comes first, or as late as can be; where a node is killed, chance decides. */
