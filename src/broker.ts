@@ -8,7 +8,7 @@ import type { Command, Retention } from "./commands/command.js";
 import type { DelayedView } from "./state-machine/delays/delay-view.js";
 import type { CommandResult, Effect, StoredMessage, TopicRef } from "./state-machine/effects.js";
 import type { Session } from "./state-machine/sessions/session-view.js";
-import type { ReadPage } from "./store/message-store.js";
+import type { PastQuery, ReadPage } from "./store/message-store.js";
 import type { FilterSet } from "./topics/filter-set.js";
 import type { SubscribeRequest, Subscription } from "./topics/subscriber.js";
 
@@ -24,6 +24,11 @@ export interface TopicView extends TopicRef {
   readonly nextOffset: number;
   /** Position of the newest message ever appended, 0 for none. */
   readonly newestPosition: number;
+}
+
+export interface RetainedPage {
+  readonly messages: readonly StoredMessage[];
+  readonly hasMore: boolean;
 }
 
 /** A member as GET /cluster shows it. */
@@ -128,14 +133,17 @@ export interface Broker {
   /** The retained messages that match, oldest first; expired ones left out, unless they are asked for. */
   retained(filters: FilterSet, expiredToo?: boolean): readonly StoredMessage[];
 
-  /** Kept messages of a topic after a position, oldest first; expired ones left out. */
-  history(topic: TopicRef, after: number, limit: number): Promise<ReadPage>;
+  /** The unexpired retained messages that match, by the names of their topics, after the name `after`. Bounded in bytes too. */
+  retainedPage(filters: FilterSet, after: string | null, limit: number): Promise<RetainedPage>;
 
-  /**
-   * The position after which the `last` newest kept messages since `sinceMs` follow, as of `head` at the call. Expired ones do
-   * not count. `last` may be Infinity, and `sinceMs` 0.
-   */
-  startOfPast(filters: FilterSet, last: number, sinceMs: number): Promise<number>;
+  /** Kept messages of a topic after a position and up to `through` (`head`), oldest first; expired ones left out. */
+  history(topic: TopicRef, after: number, limit: number, through?: number): Promise<ReadPage>;
+
+  /** As `history`, for the topics that match. */
+  messages(filters: FilterSet, after: number, limit: number, through: number): Promise<ReadPage>;
+
+  /** The position after which the messages that are asked for follow. */
+  startOfPast(filters: FilterSet, past: Pick<PastQuery, "last" | "sinceMs" | "through">): Promise<number>;
 
   /** The kept message at a position if the filters match it, even when it has expired. */
   matchAt(filters: FilterSet, position: number): Promise<StoredMessage | undefined>;

@@ -8,6 +8,7 @@ import type {
   NodeFigures,
   NodeStatus,
   Readiness,
+  RetainedPage,
   SessionListener,
   TopicView,
 } from "../broker.js";
@@ -25,7 +26,7 @@ import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/sessions/session-view.js";
 import type { Topic } from "../state-machine/topics/topics.js";
-import type { MessageStore, ReadPage, TopicStats } from "../store/message-store.js";
+import type { MessageStore, PastQuery, ReadPage, ReadQuery, TopicStats } from "../store/message-store.js";
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
@@ -34,11 +35,16 @@ import type { EventIds } from "./event-id.js";
 import type { MemoryWatch } from "./memory-watch.js";
 import type { NodeLiveness } from "./node-liveness.js";
 import type { Replica } from "./replica.js";
+import { retainedPage } from "./retained-page.js";
 import type { Done, Submitter } from "./submitter.js";
+import { unexpiredPage } from "./unexpired-page.js";
 
 export interface LocalBrokerOptions {
   readonly replica: Pick<Replica, "machine" | "accessEvents">;
-  readonly store: Pick<MessageStore, "lastPosition" | "read" | "readRecent" | "stats" | "trimmedThrough">;
+  readonly store: Pick<
+    MessageStore,
+    "lastPosition" | "read" | "readRecent" | "startOfPast" | "stats" | "trimmedThrough"
+  >;
   readonly brokers: Pick<TopicBrokers, "subscribe" | "selection">;
   readonly submitter: Pick<Submitter, "submit" | "saturated" | "onceDrained">;
   /** Without it nothing is refused for lack of memory. */
@@ -137,45 +143,37 @@ export class LocalBroker implements Broker, Management {
     return machine.retainedMatching(names, atMs);
   }
 
-  async history(topic: TopicRef, after: number, limit: number): Promise<ReadPage> {
-    const { store, historyBytesMax, nowMs, isPaused } = this.#options;
-    if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
-    const query = {
-      topics: { ids: [topic.id] },
-      after,
-      through: this.head,
-      messagesMax: limit,
-      bytesMax: historyBytesMax,
-    };
-    const page = store.readRecent(query) ?? (await store.read(query));
-    const now = nowMs();
-    const isKept = (message: StoredMessage): boolean =>
-      message.expiresAtMs === 0 || message.expiresAtMs > now;
-    // Includes messages from before the topic ended and was created again.
-    const trimmedThrough = Math.max(page.trimmedThrough, this.#endedThrough([topic.name], after));
-    return { ...page, trimmedThrough, messages: page.messages.filter(isKept) };
+  retainedPage(filters: FilterSet, after: string | null, limit: number): Promise<RetainedPage> {
+    const { replica, historyBytesMax: bytesMax, nowMs } = this.#options;
+    return retainedPage(replica, { filters, after, limit, bytesMax, nowMs: nowMs() });
   }
 
-  async startOfPast(filters: FilterSet, last: number, sinceMs: number): Promise<number> {
-    const { store, brokers, historyBytesMax, nowMs, isPaused } = this.#options;
+  history(topic: TopicRef, after: number, limit: number, through = this.head): Promise<ReadPage> {
+    return this.#page([topic.name], { topics: { ids: [topic.id] }, after, through, messagesMax: limit });
+  }
+
+  messages(filters: FilterSet, after: number, limit: number, through: number): Promise<ReadPage> {
+    const topics = this.#options.brokers.selection(filters);
+    const names = filters.filters.map(({ filter }) => filter);
+    return this.#page(names, { topics, after, through, messagesMax: limit });
+  }
+
+  async startOfPast(
+    filters: FilterSet,
+    past: Pick<PastQuery, "last" | "sinceMs" | "through">,
+  ): Promise<number> {
+    const { store, brokers, nowMs, isPaused } = this.#options;
     if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
-    const [topics, through, now] = [brokers.selection(filters), this.head, nowMs()];
-    let found: number[] = [];
-    for (let after = 0; after < through && last > 0; ) {
-      const page = await store.read({
-        topics,
-        after,
-        through,
-        messagesMax: 1_000,
-        bytesMax: historyBytesMax,
-      });
-      for (const { position, timestampMs, expiresAtMs } of page.messages)
-        if (timestampMs >= sinceMs && (expiresAtMs === 0 || expiresAtMs > now)) found.push(position);
-      if (found.length > 0 && last === Number.POSITIVE_INFINITY) break;
-      found = found.slice(-last);
-      after = page.next;
-    }
-    return (found[0] ?? through + 1) - 1;
+    return store.startOfPast({ ...past, topics: brokers.selection(filters), nowMs: nowMs() });
+  }
+
+  async #page(filters: readonly string[], query: Omit<ReadQuery, "bytesMax">): Promise<ReadPage> {
+    const { store, historyBytesMax, nowMs, isPaused } = this.#options;
+    if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);
+    const page = await unexpiredPage(store, { ...query, bytesMax: historyBytesMax }, nowMs);
+    // Includes messages from before a topic ended and was created again.
+    const trimmedThrough = Math.max(page.trimmedThrough, this.#endedThrough(filters, query.after));
+    return { ...page, trimmedThrough };
   }
 
   async matchAt(filters: FilterSet, position: number): Promise<StoredMessage | undefined> {

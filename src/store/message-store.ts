@@ -39,6 +39,17 @@ export interface ReadPage {
   readonly trimmedThrough: number;
 }
 
+/** Asks for the `last` newest kept messages up to `through` that are from `sinceMs` or later. */
+export interface PastQuery {
+  readonly topics: TopicSelection;
+  readonly through: number;
+  /** May be Infinity. */
+  readonly last: number;
+  readonly sinceMs: number;
+  /** Messages that have expired by this time do not count. */
+  readonly nowMs: number;
+}
+
 export interface TopicStats {
   readonly messages: number;
   readonly bytes: number;
@@ -142,6 +153,9 @@ export interface MessageStore {
 
   /** Reads by cursor. Pages on with `next` until it reaches `through`. */
   read(query: ReadQuery): Promise<ReadPage>;
+
+  /** A position, at most `through`, from which a read gives the messages asked for, and apart from them only expired ones. */
+  startOfPast(query: PastQuery): Promise<number>;
 
   /** Estimates, without reading, the most bytes that `read` would return, apart from one message. */
   pageBytes(query: ReadQuery): number;

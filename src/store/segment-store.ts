@@ -14,6 +14,7 @@ import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type {
   HeldBytes,
   MessageStore,
+  PastQuery,
   ReadPage,
   ReadQuery,
   RetentionOutcome,
@@ -25,6 +26,7 @@ import type {
   TopicStats,
 } from "./message-store.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
+import { PastSearch } from "./messages/past-search.js";
 import { RecentMessages } from "./messages/recent-messages.js";
 import { Recovery } from "./messages/recovery.js";
 import { CURRENT, settleReplacement, stageReplacement } from "./messages/replacement.js";
@@ -52,6 +54,7 @@ interface Opened {
   readonly recent: RecentMessages;
   readonly writer: SegmentWriter;
   readonly reader: SegmentReader;
+  readonly past: PastSearch;
   readonly reclaimer: Reclaimer;
 }
 
@@ -111,7 +114,7 @@ export class SegmentStore implements MessageStore {
       };
       const parts = { catalog, table, recent, writer };
       const reclaimer = new Reclaimer({ ...parts, segmentBytes, isHeld, remove }, kept);
-      this.#opened = { ...parts, reader, reclaimer };
+      this.#opened = { ...parts, reader, past: new PastSearch({ ...parts, reader }), reclaimer };
     } catch (error) {
       await catalog.close();
       throw diskError(error, `opening ${this.#directory}`);
@@ -157,15 +160,23 @@ export class SegmentStore implements MessageStore {
     return this.#counted().reader.readRecent(query);
   }
 
-  async read(query: ReadQuery): Promise<ReadPage> {
+  read(query: ReadQuery): Promise<ReadPage> {
+    return this.#reading(({ reader }) => reader.read(query));
+  }
+
+  startOfPast(query: PastQuery): Promise<number> {
+    return this.#reading(({ past }) => past.start(query));
+  }
+
+  async #reading<T>(work: (opened: Opened) => Promise<T>): Promise<T> {
     const opened = this.#counted();
     try {
-      return await opened.reader.read(query);
+      return await work(opened);
     } catch (error) {
       await this.#opening;
       if (this.#opened === null || this.#opened === opened) throw error;
       // A snapshot replaced the store during the read.
-      return this.read(query);
+      return this.#reading(work);
     }
   }
 

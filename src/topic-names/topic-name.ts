@@ -130,3 +130,17 @@ export function filterMatches(filter: string, name: string): boolean {
   }
   return n === name.length;
 }
+
+/** The prefixes below `prefix` under which the filters can match: in order, none within another. `a/#` matches `a` too. */
+export function stemsOf(filters: readonly string[], prefix: string): readonly string[] {
+  const all = filters
+    .map((filter) => filter.replace(/(?:\+.*|\/?#)$/s, ""))
+    .map((stem) => (prefix.startsWith(stem) ? prefix : stem))
+    .filter((stem) => stem.startsWith(prefix));
+  const stems: string[] = [];
+  for (const stem of all.sort()) {
+    const last = stems.at(-1);
+    if (last === undefined || !stem.startsWith(last)) stems.push(stem);
+  }
+  return stems;
+}

@@ -5,11 +5,13 @@
 import type { StoredMessage } from "../../src/state-machine/effects.js";
 import type {
   MessageStore,
+  PastQuery,
   ReadPage,
   ReadQuery,
   TopicSelection,
   TopicStats,
 } from "../../src/store/message-store.js";
+import { everythingOf, naiveStartOfPast } from "./naive-past.js";
 
 export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecent" | "pageBytes"> {
   readonly messages: StoredMessage[] = [];
@@ -59,6 +61,10 @@ export class ArrayMessageStore implements Pick<MessageStore, "read" | "readRecen
     const kept = this.messages.filter(({ topic }) => topic.id === topicId);
     const bytes = kept.reduce((sum, { payload }) => sum + payload.length, 0);
     return { messages: kept.length, bytes, firstPosition: kept[0]?.position ?? 0 };
+  }
+
+  async startOfPast(query: PastQuery): Promise<number> {
+    return naiveStartOfPast(this.#page(everythingOf(query)).messages, query);
   }
 
   pageBytes({ bytesMax }: ReadQuery): number {

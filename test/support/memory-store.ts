@@ -9,6 +9,7 @@ import {
   type HoldAbove,
   type MessageStore,
   PageBuilder,
+  type PastQuery,
   type ReadPage,
   type ReadQuery,
   type RetentionOutcome,
@@ -19,6 +20,7 @@ import {
   type TopicStats,
 } from "../../src/store/message-store.js";
 import { corrupt } from "../../src/store/messages/segment-format.js";
+import { everythingOf, naiveStartOfPast } from "./naive-past.js";
 
 /** What is there after a crash: the messages up to what was synced, and the floors of topics. */
 export interface MemoryMessageImage {
@@ -108,6 +110,11 @@ export class MemoryMessageStore implements MessageStore {
 
   async read(query: ReadQuery): Promise<ReadPage> {
     return this.readRecent(query);
+  }
+
+  async startOfPast(query: PastQuery): Promise<number> {
+    const through = Math.min(query.through, this.#lastPosition);
+    return naiveStartOfPast(this.readRecent(everythingOf(query)).messages, { ...query, through });
   }
 
   pageBytes({ bytesMax }: ReadQuery): number {

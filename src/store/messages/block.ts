@@ -232,6 +232,14 @@ export function decodeBlockEntry(from: Scratch, at: number, offset: number): Blo
   };
 }
 
+/** The first message of the block at `at`, by its header. */
+export function decodeBlockStart(
+  { view }: Scratch,
+  at: number,
+): { readonly position: number; readonly timestampMs: number } {
+  return { position: view.getFloat64(at + 24, true), timestampMs: view.getFloat64(at + 40, true) };
+}
+
 /** Whether a whole block stands at `at`, ends by `end`, its checksum holds, and its header can be that of a block. */
 export function isSoundBlock(from: Scratch, at: number, end: number): boolean {
   if (at + BLOCK_HEADER_BYTES > end) return false;

@@ -20,6 +20,9 @@ const TRACED_MAX = 4_096;
 const TRACED_SHARE = 4;
 /** Only a rewritten group spans more positions. Its messages are sorted instead of placed by position. */
 const SLOTS_MAX = 8_192;
+/** A predicate is tried on at least this many positions, and is replaced by a list of fewer than this many topics. */
+const LEG_MIN = 4_096;
+const LISTED_MAX = 4_096;
 /** A read that overlaps a trim is repeated, so that its messages and its gap are consistent. */
 const ATTEMPTS_MAX = 4;
 
@@ -69,14 +72,31 @@ export class SegmentReader {
   }
 
   async #readOnce(query: ReadQuery): Promise<ReadPage> {
-    const reading = this.#begin(query);
+    const { topics } = query;
+    let reading = this.#begin(query);
     const { through, page } = reading;
     let next = reading.start;
-    while (next < through && !page.full) {
+    // A predicate is tried on the messages for about as long as it would take to try it on every topic. If the page is not full
+    // by then, few topics may be left, and their indexes lead past the rest of the store.
+    for (let leg = Math.max(LEG_MIN, this.#table.size); "accepts" in topics; leg *= 2) {
+      next = await this.#take(reading, next, Math.min(through, next + leg));
+      if (next >= through || page.full) break;
+      const waiting = await this.#table.accepted(topics.accepts, next, LISTED_MAX);
+      if (waiting.length === LISTED_MAX) continue;
+      reading = { ...reading, waiting };
+      next = this.#skip(waiting, next, through);
+      break;
+    }
+    return page.finish(await this.#take(reading, next, through), reading.gap);
+  }
+
+  async #take(reading: Reading, after: number, through: number): Promise<number> {
+    let next = after;
+    while (next < through && !reading.page.full) {
       if (next + 1 >= this.#recent.firstPosition) next = this.#takeRecent(reading, next, through);
       else next = await this.#takeDisk(reading, next, Math.min(through, this.#recent.firstPosition - 1));
     }
-    return page.finish(next, reading.gap);
+    return next;
   }
 
   #begin(query: ReadQuery): Reading {
@@ -224,7 +244,8 @@ export class SegmentReader {
       if (group >= count) return through;
       const start = index.groupOffset(group);
       let last = group;
-      while (last + 1 < count && endOf(last + 1) - start <= GROUPS_BYTES) last += 1;
+      const needed = Math.min(count - 1, index.groupAt(through));
+      while (last < needed && endOf(last + 1) - start <= GROUPS_BYTES) last += 1;
       const bytes = await readBytes(handle, start, endOf(last));
       for (let at = 0; group <= last && next < through && !reading.page.full; group += 1) {
         const { head, blocks } = openGroup(handle, bytes, at, start);
@@ -281,10 +302,15 @@ export class SegmentReader {
   }
 }
 
-/** False when the segment's bitmap rules out all of the reader's topics. */
+/** False when the topics' positions or the segment's bitmap rule out all of the reader's topics. */
 function mayHave(segment: Segment, { waiting }: Reading): boolean {
   if (segment.kind === "active" || waiting === null) return true;
-  return waiting.some(({ ref }) => segment.marks.mayHave(ref.id));
+  return waiting.some(
+    ({ ref, firstPosition, lastPosition }) =>
+      lastPosition > segment.basePosition &&
+      firstPosition <= segment.lastPosition &&
+      segment.marks.mayHave(ref.id),
+  );
 }
 
 /* Selects the topics, positions and blocks that one read needs, and chooses between the index and a scan of the segment. */
@@ -405,11 +431,5 @@ function waitingTopics(
   table: TopicTable,
   after: number,
 ): readonly TopicState[] | null {
-  if (!("ids" in topics)) return null;
-  const waiting = new Set<TopicState>();
-  for (const id of topics.ids) {
-    const state = table.get(id);
-    if (state !== undefined && state.messages > 0 && state.lastPosition > after) waiting.add(state);
-  }
-  return [...waiting];
+  return "ids" in topics ? table.above(topics.ids, after) : null;
 }

@@ -2,6 +2,8 @@
  * Each topic's counts, range of positions and floor. Messages at or below the floor are trimmed: they are no longer read, and a
  * reader that starts below it is told of a gap.
  */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { TurnCounter } from "../../../common/turn-counter.js";
 import type { StoredMessage, TopicRef } from "../../state-machine/effects.js";
 import type { TopicSelection } from "../message-store.js";
 import type { RecentMessages } from "./recent-messages.js";
@@ -21,6 +23,9 @@ export interface TopicState {
   /** As of the last round of retention. */
   isProtected: boolean;
 }
+
+/** Topics matched against filters before other work gets a turn: a millisecond or two. */
+const TOPICS_PER_TURN = 5_000;
 
 export class TopicTable {
   readonly #states = new Map<number, TopicState>();
@@ -76,6 +81,35 @@ export class TopicTable {
 
   states(): IterableIterator<TopicState> {
     return this.#states.values();
+  }
+
+  get size(): number {
+    return this.#states.size;
+  }
+
+  /** The distinct topics among `ids` with messages above `after`. */
+  above(ids: readonly number[], after: number): TopicState[] {
+    const found = new Set<TopicState>();
+    for (const id of ids) {
+      const state = this.#states.get(id);
+      if (state !== undefined && hasAbove(state, after)) found.add(state);
+    }
+    return [...found];
+  }
+
+  /** The accepted topics with messages above `after`, found over several turns. Stops once there are `foundMax`. */
+  async accepted(
+    accepts: (topicId: number) => boolean,
+    after: number,
+    foundMax = Number.POSITIVE_INFINITY,
+  ): Promise<TopicState[]> {
+    const turns = new TurnCounter(TOPICS_PER_TURN);
+    const found: TopicState[] = [];
+    for (const state of this.#states.values()) {
+      if (hasAbove(state, after) && accepts(state.ref.id) && found.push(state) >= foundMax) break;
+      if (turns.isDue()) await nextTurn();
+    }
+    return found;
   }
 
   /** The state of a topic that was found on disk; `undefined` when it was deleted. */
@@ -160,6 +194,10 @@ export class TopicTable {
     this.#floorsAhead.delete(ref.id);
     return state;
   }
+}
+
+function hasAbove({ messages, lastPosition }: TopicState, after: number): boolean {
+  return messages > 0 && lastPosition > after;
 }
 
 function count(state: TopicState, { position, timestampMs, payload }: StoredMessage): void {

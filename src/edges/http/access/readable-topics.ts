@@ -1,6 +1,7 @@
 /** Lists only the topics that a client may read. Full pages and their cursors tell nothing of the others. */
 import type { Rights } from "../../../access/rights.js";
 import type { Management, TopicView } from "../../../broker.js";
+import { stemsOf } from "../../../topic-names/topic-name.js";
 
 const TOPICS_PER_STEP = 256;
 const SHARE = /^\$share\/[^/]*\//;
@@ -8,20 +9,6 @@ const SHARE = /^\$share\/[^/]*\//;
 /** The rule of all routes that monitor: a topic, a filter or a share is named only to a login that may read all of it. */
 export function mayName(rights: Rights, name: string): boolean {
   return rights.mayRead(name.replace(SHARE, ""));
-}
-
-/** The prefixes below `prefix` under which the filters can match: in order, none within another. `a/#` matches `a` too. */
-function stemsOf(filters: readonly string[], prefix: string): readonly string[] {
-  const all = filters
-    .map((filter) => filter.replace(/(?:\+.*|\/?#)$/s, ""))
-    .map((stem) => (prefix.startsWith(stem) ? prefix : stem))
-    .filter((stem) => stem.startsWith(prefix));
-  const stems: string[] = [];
-  for (const stem of all.sort()) {
-    const last = stems.at(-1);
-    if (last === undefined || !stem.startsWith(last)) stems.push(stem);
-  }
-  return stems;
 }
 
 /** As `Management.topics`. A device that may read its own topics does not pay for those of the fleet. */

@@ -51,14 +51,15 @@ function sinceOf(text: string): Past["since"] {
 }
 
 /**
- * The position after which to read, as of `broker.head` at the call. The filters must be narrowed to the reader's rights, or
+ * The position after which to read, as of the position `through`. The filters must be narrowed to the reader's rights, or
  * messages that it may not read would count.
  */
 export function startOfPast(
   { broker }: Pick<HttpContext, "broker">,
   filters: FilterSet,
   { last, since }: Past,
+  through = broker.head,
 ): Promise<number> {
   const sinceMs = "atMs" in since ? since.atMs : Math.max(0, broker.nowMs() - since.agoMs);
-  return broker.startOfPast(filters, last, sinceMs);
+  return broker.startOfPast(filters, { last, sinceMs, through });
 }

@@ -162,11 +162,13 @@ export type AskedPage = ValuesOf<typeof pageQuery>;
 
 export const nextCursor = z.string().nullable().describe("`cursor` of the next page; null on the last.");
 
+export const cursorOfKey = (key: string): string => Buffer.from(key).toString("base64url");
+
 /** The last key of the page before; `null` for the first page. Throws `invalid_request` unless it passes `isKey`. */
 export function keyOfCursor(cursor: string | undefined, isKey: (key: string) => boolean): string | null {
   if (cursor === undefined || cursor === "") return null;
   const key = Buffer.from(cursor, "base64url").toString("utf8");
-  if (Buffer.from(key).toString("base64url") === cursor && isKey(key)) return key;
+  if (cursorOfKey(key) === cursor && isKey(key)) return key;
   throw invalid("?cursor= is not one that this route gave; leave it out for the first page");
 }
 
@@ -180,5 +182,5 @@ export interface Page<Row> {
 export function pageOf<Row>(found: readonly Row[], limit: number, keyOf: (row: Row) => string): Page<Row> {
   const rows = found.slice(0, limit);
   const last = found.length > limit ? rows.at(-1) : undefined;
-  return { rows, next: last === undefined ? null : Buffer.from(keyOf(last)).toString("base64url") };
+  return { rows, next: last === undefined ? null : cursorOfKey(keyOf(last)) };
 }

@@ -33,6 +33,8 @@ const SYNONYMS: Readonly<Record<string, readonly string[]>> = {
   limit: ["count", "max", "size", "per_page"],
   max: ["limit", "count", "size", "batch", "max_messages", "maxmessages"],
   wait: ["timeout", "expires", "block", "waitseconds", "wait_seconds", "waittimeseconds"],
+  last: ["tail", "latest", "newest", "history", "rewind", "n"],
+  since: ["newer", "ago", "start_time", "starttime"],
   topic: ["filter"],
   event: ["name", "type", "events", "eventname", "event_name"],
   end: ["final", "done", "close", "eof"],

@@ -26,6 +26,7 @@ import { clusterRoutes } from "../routes/cluster.js";
 import { consumerRoutes } from "../routes/consumers.js";
 import { delayedRoutes } from "../routes/delayed.js";
 import { deleteTopicsRoute } from "../routes/delete-topics.js";
+import { filterRoutes } from "../routes/filters.js";
 import { guardRoutes } from "../routes/guarded-routes.js";
 import { historyRoutes } from "../routes/history.js";
 import { loginRoutes } from "../routes/login.js";
@@ -57,6 +58,7 @@ const ROUTES: readonly Route[] = [
   ...topicRoutes,
   deleteTopicsRoute,
   ...historyRoutes,
+  ...filterRoutes,
   ...delayedRoutes,
   ...consumerRoutes,
   ...presenceRoutes,

@@ -1,0 +1,151 @@
+/** Routes that read the stored or the retained messages of filters, in pages and within the reader's rights. */
+import type { IncomingMessage } from "node:http";
+import * as z from "zod";
+import { limits } from "../../../limits/limits.js";
+import { isStoredName } from "../../../topic-names/topic-name.js";
+import type { FilterSet } from "../../../topics/filter-set.js";
+import { readableFilters } from "../access/stream-rights.js";
+import { awaitConsistency, caughtUp, consistency, positionHeader } from "../consistency.js";
+import type { HttpContext } from "../context.js";
+import { envelopeJson, envelopeSchema } from "../message/envelope.js";
+import { startOfPast } from "../request/past.js";
+import { cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.js";
+import { NDJSON_TYPE } from "../stream/stream-formats.js";
+import { filtersOf } from "../stream/stream-plan.js";
+import {
+  acceptedType,
+  answerWith,
+  asJson,
+  askedOf,
+  asLines,
+  historyAnswer,
+  historyQuery,
+  JSON_TYPE,
+  pageBytes,
+} from "./history-page.js";
+import { type Call, type Route, route } from "./route.js";
+
+const topic = z
+  .array(z.string())
+  .min(1)
+  .max(limits.streamFiltersMax, `?topic= is given at most ${limits.streamFiltersMax} times`)
+  .describe("A topic or a filter; may be repeated. The `#` of a filter is written `%23`.");
+
+const messagesQuery = { topic, ...historyQuery };
+const retainedQuery = { topic, ...pageQuery, consistency };
+
+/** The link to the next page, up to its cursor. It is only a query, which resolves correctly behind any proxy (RFC 3986, 5.2.2). */
+function placeOf({ asked }: FilterSet): string {
+  // Proxies have little room for headers, and a slash may stand as it is (RFC 3986, 3.4).
+  return `?${asked.map(({ filter }) => `topic=${encodeURIComponent(filter).replaceAll("%2F", "/")}&`).join("")}`;
+}
+
+/** Reads the readable part of the filters, and reads again if a right was revoked meanwhile. Throws the refusal as a stream does. */
+async function withinRights<Result>(
+  { gate, guard }: HttpContext,
+  request: IncomingMessage,
+  asked: FilterSet,
+  read: (readable: FilterSet) => Promise<Result>,
+): Promise<Result> {
+  for (;;) {
+    const readable = await guard.admit(request, (login) => readableFilters(gate, login, asked));
+    const result = await read(readable);
+    const names = readable.filters.map(({ filter }) => filter);
+    if (await guard.admit(request, (login) => gate.rightsOf(login).mayReadAll(names))) return result;
+  }
+}
+
+async function messages(
+  call: Call<Record<never, never>, typeof messagesQuery>,
+  context: HttpContext,
+): Promise<string> {
+  const { broker } = context;
+  const filters = filtersOf(call.query.topic);
+  const asked = askedOf(call);
+  const { afterId, past, limit } = asked;
+  const after = afterId === undefined ? 0 : await caughtUp(context, () => broker.positionOf(afterId));
+  const { page, through } = await withinRights(context, call.request, filters, async (readable) => {
+    const through = broker.head;
+    const start = past === null ? after : await startOfPast(context, readable, past, through);
+    // Pages that are read at the same time are all in memory.
+    const page = await context.answers.make(call.reply.raw, pageBytes(context, limit), () =>
+      broker.messages(readable, start, limit, through),
+    );
+    return { page, through };
+  });
+  return answerWith(context, call.reply, asked, page, { place: placeOf(filters), newest: through, through });
+}
+
+async function retained(
+  { query, request, reply }: Call<Record<never, never>, typeof retainedQuery>,
+  context: HttpContext,
+): Promise<string> {
+  const { broker } = context;
+  const filters = filtersOf(query.topic);
+  const after = keyOfCursor(query.cursor, isStoredName);
+  await awaitConsistency(context, query);
+  // Taken before the read, so that a stream from this position has every change that the page lacks.
+  const position = positionHeader(context);
+  const { messages, hasMore } = await withinRights(context, request, filters, (readable) =>
+    broker.retainedPage(readable, after, query.limit),
+  );
+  const last = hasMore ? messages.at(-1) : undefined;
+  const next = last === undefined ? null : cursorOfKey(last.topic.name);
+  if (next !== null) {
+    const local = query.consistency === "local" ? "&consistency=local" : "";
+    reply.header("Link", `<${placeOf(filters)}cursor=${next}&limit=${query.limit}${local}>; rel="next"`);
+  }
+  const type = acceptedType(request);
+  reply.type(type).headers(position);
+  const records = messages.map((message) => envelopeJson(message, broker.eventId(message.position)));
+  return (type === NDJSON_TYPE ? asLines : asJson)({ records, next, gap: null });
+}
+
+const BOTH_ROUTES = {
+  method: "GET",
+  tag: "messages",
+  // The handlers narrow the filters.
+  requires: "admission",
+  before: (request: IncomingMessage) => void acceptedType(request),
+} as const;
+
+const ERRORS = [
+  "invalid_topic",
+  "invalid_filter",
+  "not_authorized",
+  "not_acceptable",
+  "too_many_subscriptions",
+  "no_leader",
+] as const;
+
+export const filterRoutes: readonly Route[] = [
+  route({
+    ...BOTH_ROUTES,
+    operationId: "messages",
+    path: "/messages",
+    summary: "Kept messages of filters, oldest first",
+    query: messagesQuery,
+    answer: historyAnswer,
+    errors: [...ERRORS, "invalid_cursor"],
+    handle: messages,
+  }),
+
+  route({
+    ...BOTH_ROUTES,
+    operationId: "retainedMessages",
+    path: "/retained",
+    summary: "Retained messages of filters, by topic",
+    query: retainedQuery,
+    answer: {
+      ...historyAnswer,
+      body: {
+        ...historyAnswer.body,
+        [JSON_TYPE]: z
+          .object({ messages: z.array(envelopeSchema), next: nextCursor })
+          .meta({ id: "RetainedPage" }),
+      },
+    },
+    errors: ERRORS,
+    handle: retained,
+  }),
+];

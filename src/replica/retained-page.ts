@@ -1,0 +1,48 @@
+/** A page of the retained messages that match some filters, in the order of their topics' names. */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { TurnCounter } from "../../common/turn-counter.js";
+import type { RetainedPage } from "../broker.js";
+import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
+import type { Machine } from "../state-machine/machine.js";
+import { stemsOf } from "../topic-names/topic-name.js";
+import type { FilterSet } from "../topics/filter-set.js";
+import { matcherOf } from "../topics/topic-selection.js";
+
+const TOPICS_PER_STEP = 256;
+
+export interface RetainedQuery {
+  readonly filters: FilterSet;
+  /** The last name of the page before. */
+  readonly after: string | null;
+  readonly limit: number;
+  readonly bytesMax: number;
+  readonly nowMs: number;
+}
+
+/** Looks only at the topics that begin as a filter does. `replica.machine` is another object after a snapshot. */
+export async function retainedPage(
+  replica: { readonly machine: Machine },
+  { filters, after, limit, bytesMax, nowMs }: RetainedQuery,
+): Promise<RetainedPage> {
+  const matches = matcherOf(filters);
+  const turns = new TurnCounter();
+  const messages: StoredMessage[] = [];
+  let bytes = 0;
+  const names = filters.filters.map(({ filter }) => filter);
+  for (const stem of stemsOf(names, "")) {
+    for (let last: string | null | undefined = after; last !== undefined; ) {
+      const { machine } = replica;
+      const step = machine.listTopics(stem, last, TOPICS_PER_STEP);
+      for (const { name } of step) {
+        const message = matches(name) ? machine.retained(name, nowMs) : undefined;
+        if (message === undefined) continue;
+        if (messages.length === limit || bytes >= bytesMax) return { messages, hasMore: true };
+        messages.push(message);
+        bytes += bodyBytes(message);
+      }
+      last = step.at(TOPICS_PER_STEP - 1)?.name;
+      if (turns.isDue(1 + step.length)) await nextTurn();
+    }
+  }
+  return { messages, hasMore: false };
+}

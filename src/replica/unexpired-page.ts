@@ -1,0 +1,35 @@
+/** A page of history without expired messages. It reads on to replace them, so that `last=10` comes in one page. */
+import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
+import type { MessageStore, ReadPage, ReadQuery } from "../store/message-store.js";
+
+/** With `bytesMax`, which expired messages count against, these bound the work for one page. It may then be short, or empty. */
+const READS_MAX = 32;
+const MESSAGES_PER_FURTHER_READ = 1_000;
+
+export async function unexpiredPage(
+  store: Pick<MessageStore, "read" | "readRecent">,
+  query: ReadQuery,
+  nowMs: () => number,
+): Promise<ReadPage> {
+  const messages: StoredMessage[] = [];
+  let { after, bytesMax, messagesMax } = query;
+  let trimmedThrough = 0;
+  for (let reads = 1; ; reads += 1) {
+    const part = { ...query, after, bytesMax, messagesMax };
+    const page = store.readRecent(part) ?? (await store.read(part));
+    const now = nowMs();
+    trimmedThrough = Math.max(trimmedThrough, page.trimmedThrough);
+    for (const message of page.messages) {
+      if (message.expiresAtMs === 0 || message.expiresAtMs > now) {
+        if (messages.length === query.messagesMax) return { messages, next: after, trimmedThrough };
+        messages.push(message);
+      }
+      after = message.position;
+      bytesMax -= bodyBytes(message);
+    }
+    after = page.next;
+    const isFull = messages.length === query.messagesMax || bytesMax <= 0 || reads === READS_MAX;
+    if (isFull || after >= query.through) return { messages, next: after, trimmedThrough };
+    messagesMax = MESSAGES_PER_FURTHER_READ;
+  }
+}

@@ -1,0 +1,141 @@
+/**
+ * Finds where the last messages of some topics begin. It goes back from the topics' newest position in windows, each of which is one
+ * page of the ordinary reader, so a window without these topics costs a look at the indexes. A window grows while it finds little and
+ * is halved when it overflows: the number of reads follows the logarithm of the distance.
+ */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { TurnCounter } from "../../../common/turn-counter.js";
+import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
+import type { PastQuery, ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
+import type { RecentMessages } from "./recent-messages.js";
+import type { SegmentCatalog } from "./segment-catalog.js";
+import type { SegmentReader } from "./segment-reader.js";
+import { positionBefore } from "./time-search.js";
+import type { TopicState, TopicTable } from "./topic-table.js";
+
+const PAGE_MESSAGES_MAX = 2_000;
+const PAGE_BYTES_MAX = 1024 * 1024;
+/** Reads at once, over all searches: a crowd of new streams must not hold a page each. */
+const READS_MAX = 16;
+/** Topics and positions looked at before other work gets a turn: a millisecond or two. */
+const LOOKS_PER_TURN = 20_000;
+
+interface Parts {
+  readonly catalog: SegmentCatalog;
+  readonly table: TopicTable;
+  readonly recent: RecentMessages;
+  readonly reader: SegmentReader;
+}
+
+export class PastSearch {
+  readonly #parts: Parts;
+  #reads = 0;
+  /** In order of arrival. */
+  readonly #queue = new Set<() => void>();
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  /** See `MessageStore.startOfPast`. */
+  async start(query: PastQuery): Promise<number> {
+    const { catalog, recent } = this.#parts;
+    const { last, sinceMs } = query;
+    const through = Math.min(query.through, recent.lastPosition);
+    if (last === 0) return through;
+    const older = sinceMs > 0 ? await this.#inTurn(() => positionBefore(catalog, recent, sinceMs)) : 0;
+    if (!Number.isFinite(last) || older >= through) return Math.min(older, through);
+    return this.#goBack(query, older, through);
+  }
+
+  async #goBack({ topics, last, nowMs }: PastQuery, lowest: number, through: number): Promise<number> {
+    const { table, reader } = this.#parts;
+    const turns = new TurnCounter(LOOKS_PER_TURN);
+    const window = new Window(Math.min(last, PAGE_MESSAGES_MAX));
+    let states = "ids" in topics ? table.above(topics.ids, lowest) : null;
+    let [start, upper, missing, expired] = [through, through, last, 0];
+    while (missing > 0) {
+      // A predicate is tried on the newest messages first, until it is cheaper to try it on every topic.
+      if (states === null && "accepts" in topics && through - upper + window.width > table.size)
+        states = await table.accepted(topics.accepts, lowest);
+      if (states !== null) upper = newestUpTo(states, upper);
+      if (upper <= lowest) break;
+      const after = Math.max(lowest, upper - window.width);
+      const query: ReadQuery = {
+        topics: states === null ? topics : within(states, after, upper),
+        after,
+        through: upper,
+        messagesMax: Math.min(PAGE_MESSAGES_MAX, 2 * (missing + expired)),
+        bytesMax: PAGE_BYTES_MAX,
+      };
+      const page = reader.readRecent(query) ?? (await this.#inTurn(() => reader.read(query)));
+      window.adapt(query, page);
+      if (page.next === upper) {
+        const kept = page.messages.filter((message) => isUnexpired(message, nowMs));
+        const counted = kept.slice(-missing);
+        start = (counted[0]?.position ?? start + 1) - 1;
+        missing -= counted.length;
+        expired += page.messages.length - kept.length;
+        upper = after;
+      }
+      if (missing > 0 && turns.isDue((states?.length ?? 0) + query.through - after)) await nextTurn();
+    }
+    return start;
+  }
+
+  async #inTurn<T>(read: () => Promise<T>): Promise<T> {
+    if (this.#reads < READS_MAX) this.#reads += 1;
+    else await new Promise<void>((enter) => this.#queue.add(enter));
+    try {
+      return await read();
+    } finally {
+      const [next] = this.#queue;
+      if (next === undefined) this.#reads -= 1;
+      else this.#queue.delete(next);
+      next?.();
+    }
+  }
+}
+
+/** The number of positions that the next read covers. */
+class Window {
+  width: number;
+  /** Where the last page that overflowed ended. A window that grew before it is there would overflow again. */
+  #crowdedThrough = Number.POSITIVE_INFINITY;
+
+  constructor(width: number) {
+    this.width = width;
+  }
+
+  adapt({ after, through, messagesMax, bytesMax }: ReadQuery, { messages, next }: ReadPage): void {
+    if (next < through) {
+      this.width = Math.ceil((through - after) / 2);
+      this.#crowdedThrough = next;
+      return;
+    }
+    if (after > this.#crowdedThrough) return;
+    const bytes = messages.reduce((sum, message) => sum + bodyBytes(message), 0);
+    if (messages.length === 0) this.width *= 4;
+    else if (2 * messages.length <= messagesMax && 2 * bytes < bytesMax) this.width *= 2;
+  }
+}
+
+function isUnexpired({ expiresAtMs }: StoredMessage, nowMs: number): boolean {
+  return expiresAtMs === 0 || expiresAtMs > nowMs;
+}
+
+/** The highest position up to `through` at which these topics may have a message; 0 for none. */
+function newestUpTo(states: readonly TopicState[], through: number): number {
+  let newest = 0;
+  for (const { messages, firstPosition, lastPosition } of states)
+    if (messages > 0 && firstPosition <= through) newest = Math.max(newest, lastPosition);
+  return Math.min(newest, through);
+}
+
+/** The topics that may have a message in a window. */
+function within(states: readonly TopicState[], after: number, through: number): TopicSelection {
+  const ids: number[] = [];
+  for (const { ref, firstPosition, lastPosition } of states)
+    if (firstPosition <= through && lastPosition > after) ids.push(ref.id);
+  return { ids };
+}

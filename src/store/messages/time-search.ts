@@ -1,0 +1,96 @@
+/**
+ * Finds the position of a time. The log's time never moves backwards, so this is a binary search: in memory, or else over the
+ * segments and then over the groups of one, by the header of a group's first block.
+ */
+import { lowerBound } from "../../../common/search.js";
+import { JangadaError } from "../../errors.js";
+import { BLOCK_HEADER_BYTES, decodeBlock, decodeBlockStart, GROUP_HEADER_BYTES } from "./block.js";
+import { openGroup, readBytes } from "./block-reader.js";
+import type { RecentMessages } from "./recent-messages.js";
+import { type Segment, type SegmentCatalog, type SegmentHandle, SegmentReplaced } from "./segment-catalog.js";
+import { corrupt, diskError } from "./segment-format.js";
+
+/** Only positions and times are looked at, and these count in deleted topics too. */
+const ANY_TOPIC = { id: 0, name: "" };
+
+/** The position before the first stored message, of any topic, that is from `timeMs` or later; the newest if there is none. */
+export async function positionBefore(
+  catalog: SegmentCatalog,
+  recent: RecentMessages,
+  timeMs: number,
+): Promise<number> {
+  const { firstPosition, lastPosition } = recent;
+  const count = lastPosition - firstPosition + 1;
+  const older = lowerBound(count, (i) => recent.at(firstPosition + i).timestampMs >= timeMs);
+  if (older > 0) return firstPosition + older - 1;
+  // The messages up to `after` are older, and those above `through` are not.
+  let [after, through] = [0, firstPosition - 1];
+  // The list is made anew at each step: retention and rewrites go on meanwhile.
+  for (let first = catalog.firstAbove(after); first !== null; first = catalog.firstAbove(after)) {
+    if (after >= through || first.basePosition >= through) break;
+    const segments = catalog.between(after, through);
+    const middle = segments.length > 2 ? segments[segments.length >>> 1] : undefined;
+    const { version } = catalog;
+    try {
+      if (middle === undefined) {
+        const end = first.lastPosition;
+        const found = await catalog.use(first, (handle) => firstSince(first, handle, timeMs));
+        if (found !== null) return Math.min(found - 1, through);
+        after = end;
+        continue;
+      }
+      const { position, timestampMs } = await catalog.use(middle, (handle) => checkedStart(middle, handle));
+      if (timestampMs < timeMs) after = position;
+      else through = position - 1;
+    } catch (error) {
+      if (error instanceof JangadaError) throw error;
+      if (!(error instanceof SegmentReplaced) && version === catalog.version)
+        throw diskError(error, "reading messages");
+    }
+  }
+  return through;
+}
+
+/** A segment's first message. Its block is not verified, but a position outside the segment would keep the search from ending. */
+async function checkedStart(segment: Segment, handle: SegmentHandle): ReturnType<typeof startOf> {
+  const start = await startOf(handle, 0);
+  if (start.position > segment.basePosition && start.position <= segment.lastPosition) return start;
+  throw corrupt(handle.path, "the first block does not check");
+}
+
+/** The first message of a group's first block, which need not be the group's oldest. */
+async function startOf(
+  handle: SegmentHandle,
+  group: number,
+): Promise<{ readonly position: number; readonly timestampMs: number }> {
+  const offset = handle.index.groupOffset(group) + GROUP_HEADER_BYTES;
+  return decodeBlockStart(await readBytes(handle, offset, offset + BLOCK_HEADER_BYTES), 0);
+}
+
+/**
+ * The position of a segment's first message from `timeMs` or later; `null` for none. A damaged header leads the search to its own
+ * group, whose checksums are then verified.
+ */
+async function firstSince(segment: Segment, handle: SegmentHandle, timeMs: number): Promise<number | null> {
+  const { index } = handle;
+  // The active segment grows meanwhile.
+  const [count, end] = [index.groupCount, segment.bytes];
+  let [low, high] = [0, count];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((await startOf(handle, middle)).timestampMs >= timeMs) high = middle;
+    else low = middle + 1;
+  }
+  for (let group = Math.max(0, low - 1); group < count; group += 1) {
+    const offset = index.groupOffset(group);
+    const bytes = await readBytes(handle, offset, group + 1 < count ? index.groupOffset(group + 1) : end);
+    let found = Number.POSITIVE_INFINITY;
+    for (const at of openGroup(handle, bytes, 0, offset).blocks) {
+      decodeBlock(bytes, at, ANY_TOPIC, 0, found, ({ position, timestampMs }) => {
+        if (timestampMs >= timeMs) found = Math.min(found, position);
+      });
+    }
+    if (Number.isFinite(found)) return found;
+  }
+  return null;
+}
