@@ -189,6 +189,16 @@ const httpLimits = {
   /** Pipelined requests that wait on one connection, and requests not yet started on all connections. */
   httpPipelinedMax: 1_024,
   httpPipelinedHeldMax: 8_192,
+  /** HTTP/2: open streams of one connection, which are fifty for each of twenty tabs. */
+  http2StreamsMax: 1_000,
+  /** HTTP/2: what a client may send ahead of the node's reading, on one stream and on all of a connection. */
+  http2StreamWindowBytes: 128 * KIB,
+  http2ConnectionWindowBytes: 4 * MIB,
+  /** HTTP/2: a connection that holds more gets no new streams. Unsent bytes count for each stream, even if they are shared. */
+  http2SessionBytesMax: 256 * MIB,
+  /** HTTP/2: resets, pings and settings of one connection together, at once and then in each second. */
+  http2ControlBurst: 2_000,
+  http2ControlPerSecond: 200,
   /** SSE: a comment this often keeps proxies awake; `retry:` tells browsers how long to wait before reconnecting. */
   sseCommentPeriodMs: 15_000,
   sseRetryMs: 1_000,

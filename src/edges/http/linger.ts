@@ -11,7 +11,7 @@ import { type Problem, sendProblem } from "./problem.js";
 import { announcedLength, expectsContinue } from "./request/body.js";
 import { EVENT_STREAM_TYPE, isEventSource, retryField } from "./stream/stream-formats.js";
 
-const LINGER_MS = 1_000;
+export const LINGER_MS = 1_000;
 
 /** Whether the refusal is temporary and the client accepts only event streams, so that it could not read a problem. */
 function shouldReconnect({ headers }: IncomingMessage, { status }: Problem): boolean {

@@ -6,6 +6,7 @@ import type { Socket } from "node:net";
 import { limits } from "../../limits/limits.js";
 import { type Cancel, type Clock, systemClock } from "../../runtime/clock.js";
 import type { Admissions } from "./admission.js";
+import { offeredProtocols } from "./client-hello.js";
 import { type Failure, handshakeFailure, isTlsStart, misdirectionOf } from "./failures.js";
 import { readProxyHeader, type Source } from "./proxy-header.js";
 import type { HandshakeListener, TlsService } from "./tls-service.js";
@@ -18,6 +19,8 @@ export interface Destination {
   readonly arriving: Set<Socket>;
   /** The answer to plain text on the TLS port. */
   readonly plainAnswer: Uint8Array | string;
+  /** Whether the TLS handshake chooses a version of HTTP. */
+  readonly speaksHttp?: boolean;
   /** Without them, connections enter as they come. */
   readonly admissions?: Admissions | undefined;
   accept(socket: Socket): void;
@@ -169,8 +172,9 @@ export class Arrival implements HandshakeListener {
     if (this.#socket.destroyed) return;
     this.#step = "handshake";
     this.#cancel = this.#deadline(restMs);
+    const offered = this.#to.speaksHttp ? offeredProtocols(this.#bytes) : [];
     this.#stopReading();
-    tls.handshake(this.#socket, this);
+    tls.handshake(this.#socket, this, offered);
   }
 
   #deadline(afterMs: number): Cancel {

@@ -24,7 +24,7 @@ export interface TransportOptions {
 
 export interface PortsOptions
   extends TransportOptions,
-    Pick<Destination, "accept" | "admissions" | "plainAnswer"> {
+    Pick<Destination, "accept" | "admissions" | "plainAnswer" | "speaksHttp"> {
   readonly name: "MQTT" | "HTTP";
   readonly host: string;
   readonly clock: Clock;

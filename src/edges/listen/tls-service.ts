@@ -1,8 +1,14 @@
 /** TLS for both edges: one certificate, one set of session tickets and one queue of handshakes. */
 
-import { constants } from "node:crypto";
+import { constants, randomBytes } from "node:crypto";
 import type { Socket } from "node:net";
-import { createServer, type SecureContextOptions, type Server, type TLSSocket } from "node:tls";
+import {
+  createServer,
+  type SecureContextOptions,
+  type Server,
+  type TLSSocket,
+  type TlsOptions,
+} from "node:tls";
 import { limits } from "../../limits/limits.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
 import type { Metrics } from "../../runtime/metrics.js";
@@ -16,12 +22,17 @@ export interface HandshakeListener {
   failed(code: string): void;
 }
 
+/** By preference. */
+const HTTP_PROTOCOLS = ["h2", "http/1.1"];
+const TICKET_KEYS_BYTES = 48;
+
 export class TlsService {
   readonly certificate: ServedCertificate;
   readonly queue: HandshakeQueue;
   readonly silent: SilentCrowd;
-  /** Never listens. It selects no ALPN protocol: each port speaks only one, and with a list Node turns away clients that offer other names. */
+  /** Neither listens. The first selects no ALPN protocol, because with a list Node turns away clients that offer only other names. */
   readonly #server: Server;
+  readonly #httpServer: Server;
   readonly #listeners = new WeakMap<Socket, HandshakeListener>();
   readonly #handshakes = { full: 0, resumed: 0 };
   readonly #timers: readonly Cancel[];
@@ -33,22 +44,14 @@ export class TlsService {
     this.silent = new SilentCrowd(clock);
     const requestCert = tlsClientCa !== null;
     // The login judges a client's certificate, because it can tell the cause and take a password instead.
-    this.#server = createServer({ ...this.#context(), requestCert, rejectUnauthorized: false });
-    this.#server.on("secureConnection", (socket) => {
-      this.#handshakes[socket.isSessionReused() ? "resumed" : "full"] += 1;
-      this.#open += 1;
-      socket.on("close", this.#closed);
-      socket.allowHalfOpen = true;
-      // Node leaves the socket open after a broken record.
-      socket.on("error", () => socket.destroy());
-      if (requestCert) noteCertificate(socket);
-      this.#takeListener(socket)?.secured(socket);
-    });
-    this.#server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) => {
-      this.#takeListener(socket)?.failed(error.code ?? "");
-    });
+    const options = { ...this.#context(), requestCert, rejectUnauthorized: false };
+    this.#server = this.#createServer(options);
+    this.#httpServer = this.#createServer({ ...options, ALPNProtocols: HTTP_PROTOCOLS });
     // A new context has new ticket keys, so no session outlives the authorities that it was checked against.
-    const renew = (): void => this.#server.setSecureContext(this.#context());
+    const renew = (): void => {
+      const context = this.#context();
+      for (const server of [this.#server, this.#httpServer]) server.setSecureContext(context);
+    };
     this.#timers = [certificate.watch(renew), clock.every(limits.tlsSessionMs, renew)];
   }
 
@@ -57,11 +60,13 @@ export class TlsService {
     return this.#open;
   }
 
-  handshake(socket: Socket, listener: HandshakeListener): void {
+  /** Selects a version of HTTP if one is among the `offered` ALPN names. */
+  handshake(socket: Socket, listener: HandshakeListener, offered: readonly string[] = []): void {
     // A client that leaves during the handshake ends it.
     socket.allowHalfOpen = false;
     this.#listeners.set(socket, listener);
-    this.#server.emit("connection", socket);
+    const isHttp = offered.some((name) => HTTP_PROTOCOLS.includes(name));
+    (isHttp ? this.#httpServer : this.#server).emit("connection", socket);
   }
 
   register(metrics: Metrics): void {
@@ -83,9 +88,28 @@ export class TlsService {
     this.#open -= 1;
   };
 
+  #createServer(options: TlsOptions): Server {
+    const server = createServer(options);
+    server.on("secureConnection", (socket) => {
+      this.#handshakes[socket.isSessionReused() ? "resumed" : "full"] += 1;
+      this.#open += 1;
+      socket.on("close", this.#closed);
+      socket.allowHalfOpen = true;
+      // Node leaves the socket open after a broken record.
+      socket.on("error", () => socket.destroy());
+      if (options.requestCert) noteCertificate(socket);
+      this.#takeListener(socket)?.secured(socket);
+    });
+    server.on("tlsClientError", (error: NodeJS.ErrnoException, socket) => {
+      this.#takeListener(socket)?.failed(error.code ?? "");
+    });
+    return server;
+  }
+
   #context(): SecureContextOptions {
     return {
       ...this.certificate.material(),
+      ticketKeys: randomBytes(TICKET_KEYS_BYTES),
       minVersion: "TLSv1.2",
       sessionTimeout: limits.tlsSessionMs / 1_000,
       // A renegotiation would be a handshake outside the queue.

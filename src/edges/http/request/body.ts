@@ -28,7 +28,9 @@ export function announcedLength(request: IncomingMessage): number | undefined {
 
 /** Whether the client waits for 100 Continue before it sends its body (RFC 9110, 10.1.1: not in HTTP/1.0). */
 export function expectsContinue(request: IncomingMessage): boolean {
-  return request.headers.expect !== undefined && request.httpVersionMinor > 0;
+  return (
+    request.headers.expect !== undefined && (request.httpVersionMinor > 0 || request.httpVersionMajor > 1)
+  );
 }
 
 /** Sends 100 Continue to a client that expects it, unless the announced body exceeds `bytesMax`. */

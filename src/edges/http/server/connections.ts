@@ -12,10 +12,15 @@ import { type Problem, problemBytes, problemOf } from "../problem.js";
 
 /** Connections beyond the limit that still get an error response; further ones are dropped. */
 export const REFUSED_AT_ONCE_MAX = 256;
-const BODY_STALLED = problemOf(
+export const BODY_STALLED = problemOf(
   "invalid_request",
   "the rest of the body did not come: it may be slow, but has to go on; send the request again",
   { status: 408 },
+);
+export const HEADERS_TOO_LARGE = problemOf(
+  "invalid_request",
+  `the request's line and headers are more than ${limits.headerBytesMax} bytes`,
+  { status: 431 },
 );
 
 export interface ConnectionOptions {
@@ -28,6 +33,9 @@ export interface ConnectionOptions {
 
 export interface Connections {
   readonly connectionsOpen: number;
+  /** Counts a connection or a stream of HTTP/2, until `leave`, and returns `connectionsOpen`. */
+  enter(): number;
+  leave(): void;
   /** Whether this connection came when the ceiling was reached: its first request is refused. */
   isRefused(socket: Socket): boolean;
   /** Records the newest response of a connection and returns the previous one. */
@@ -42,10 +50,7 @@ export interface Connections {
 
 /** The problem for an error or a timeout of Node's HTTP parser. */
 function problemOfClientError(code: string | undefined): Problem {
-  if (code === "HPE_HEADER_OVERFLOW") {
-    const detail = `the request's line and headers are more than ${limits.headerBytesMax} bytes`;
-    return problemOf("invalid_request", detail, { status: 431 });
-  }
+  if (code === "HPE_HEADER_OVERFLOW") return HEADERS_TOO_LARGE;
   if (code === "ERR_HTTP_REQUEST_TIMEOUT") {
     return problemOf("invalid_request", "the headers took too long to arrive; ask again", { status: 408 });
   }
@@ -66,6 +71,12 @@ function isBusy(response: ServerResponse | undefined): boolean {
   // The response is queued, so bytes written now would be taken for the answer to an earlier request.
   if (response.socket === null) return true;
   return response.headersSent || response.req.complete;
+}
+
+function isUploading(response: ServerResponse): boolean {
+  // Node may not be reading a pipelined request yet.
+  const isWaiting = response.socket === null && !response.writableFinished;
+  return !response.req.complete && !isWaiting;
 }
 
 /** Ends connections that speak no HTTP or whose request has stalled. */
@@ -90,9 +101,14 @@ function refuseStalledAndMalformed(
   server.requestTimeout = 0;
   server.keepAliveTimeout = limits.httpKeepAliveMs;
   const pace = new UploadWatch(clock, requestTimeoutMs);
-  const cancelWatch = pace.watch(sockets, newest, (socket, response) => {
-    if (response.headersSent) socket.destroy();
-    else refuse(socket, BODY_STALLED);
+  const cancelWatch = pace.watch(() => {
+    for (const socket of sockets) {
+      const response = newest.get(socket);
+      if (response === undefined || !isUploading(response)) continue;
+      if (!pace.isStalled(response, socket.bytesRead)) continue;
+      if (response.headersSent) socket.destroy();
+      else refuse(socket, BODY_STALLED);
+    }
   });
   server.once("close", cancelWatch);
 }
@@ -127,6 +143,13 @@ export function trackConnections(server: Server, options: ConnectionOptions): Co
     get connectionsOpen() {
       return open;
     },
+    enter: () => {
+      open += 1;
+      return open;
+    },
+    leave: () => {
+      open -= 1;
+    },
     isRefused: (socket) => open > connectionsMax && refused.has(socket),
     begun: (response) => {
       const { socket } = response.req;
@@ -155,14 +178,13 @@ const LOOKS_PER_PATIENCE = 6;
 
 /** The last point at which a request had made enough progress. */
 interface Mark {
-  readonly response: ServerResponse;
   readonly bytes: number;
   readonly atMs: number;
 }
 
 /** Detects stalled uploads. A large body may take an hour on a slow link, but must keep a minimum rate. */
-class UploadWatch {
-  readonly #marks = new WeakMap<Socket, Mark>();
+export class UploadWatch {
+  readonly #marks = new WeakMap<object, Mark>();
   readonly #clock: Pick<Clock, "every" | "monotonicMs">;
   readonly #patienceMs: number;
   readonly #bytesMin: number;
@@ -173,30 +195,18 @@ class UploadWatch {
     this.#bytesMin = (limits.httpBodyBytesPerSecondMin * patienceMs) / 1_000;
   }
 
-  /** Calls `lost` for each connection whose newest request has stalled. */
-  watch(
-    sockets: Iterable<Socket>,
-    newest: Pick<WeakMap<Socket, ServerResponse>, "get">,
-    lost: (socket: Socket, response: ServerResponse) => void,
-  ): Cancel {
-    return this.#clock.every(this.#patienceMs / LOOKS_PER_PATIENCE, () => {
-      for (const socket of sockets) {
-        const response = newest.get(socket);
-        if (response !== undefined && this.#isLost(socket, response)) lost(socket, response);
-      }
-    });
+  /** Calls `look` as often as `isStalled` has to be asked. */
+  watch(look: () => void): Cancel {
+    return this.#clock.every(this.#patienceMs / LOOKS_PER_PATIENCE, look);
   }
 
-  #isLost(socket: Socket, response: ServerResponse): boolean {
-    // Node may not be reading a pipelined request yet.
-    const isWaiting = response.socket === null && !response.writableFinished;
-    if (response.req.complete || isWaiting) return false;
+  /** Judges the unfinished request of `response` by a count of bytes that grows with its body. */
+  isStalled(response: object, bytes: number): boolean {
     const nowMs = this.#clock.monotonicMs();
-    const mark = this.#marks.get(socket);
-    if (mark?.response === response && socket.bytesRead - mark.bytes < this.#bytesMin) {
+    const mark = this.#marks.get(response);
+    if (mark !== undefined && bytes - mark.bytes < this.#bytesMin)
       return nowMs - mark.atMs >= this.#patienceMs;
-    }
-    this.#marks.set(socket, { response, bytes: socket.bytesRead, atMs: nowMs });
+    this.#marks.set(response, { bytes, atMs: nowMs });
     return false;
   }
 }

@@ -5,6 +5,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { hostname } from "node:os";
+import type { TLSSocket } from "node:tls";
 import { joinPeer } from "../../../config/peer-address.js";
 import { limits } from "../../../limits/limits.js";
 import { type Logger, silentLogger } from "../../../runtime/logger.js";
@@ -20,6 +21,7 @@ import {
   REFUSED_AT_ONCE_MAX,
   trackConnections,
 } from "./connections.js";
+import { Http2Connections } from "./http2.js";
 import { areListenersAsExpected, type ShortcutOptions, Shortcuts } from "./shortcut.js";
 import { refuseUpgrade, ServerRequest } from "./websocket.js";
 
@@ -65,6 +67,7 @@ export class HttpListener {
   readonly connections: Connections;
   readonly #ports: Ports;
   readonly #shortcuts: Shortcuts;
+  readonly #http2: Http2Connections;
   readonly #options: HttpListenerOptions;
   #address: Promise<string> | null = null;
   #service: Service;
@@ -72,7 +75,9 @@ export class HttpListener {
   constructor(options: HttpListenerOptions) {
     const headersTimeout = options.headersTimeoutMs ?? limits.connectTimeoutMs;
     this.#options = options;
-    this.#service = whileStarting({ ...options, cors: new Cors(options.corsOrigins) });
+    const cors = new Cors(options.corsOrigins);
+    const logger = options.logger ?? silentLogger;
+    this.#service = whileStarting({ ...options, cors });
     this.server = createServer({
       IncomingMessage: ServerRequest,
       headersTimeout,
@@ -87,13 +92,25 @@ export class HttpListener {
     });
     if (areListenersAsExpected()) this.server.on("connection", (socket) => this.#shortcuts.open(socket));
     else options.logger?.warn({ node: process.version }, NO_SHORTCUT);
+    this.#http2 = new Http2Connections({
+      ...options,
+      cors,
+      logger,
+      connections: this.connections,
+      headersTimeoutMs: headersTimeout,
+      answer: (request, response) => this.#service.answer(request, response, undefined),
+    });
     this.#ports = new Ports({
       ...options,
       name: "HTTP",
-      logger: options.logger ?? silentLogger,
+      logger,
       socketsMax: options.connectionsMax + REFUSED_AT_ONCE_MAX,
       plainAnswer: problemBytes(NEEDS_TLS),
-      accept: (socket) => this.server.emit("connection", socket),
+      speaksHttp: true,
+      accept: (socket) => {
+        if ((socket as TLSSocket).alpnProtocol === "h2") this.#http2.accept(socket as TLSSocket);
+        else this.server.emit("connection", socket);
+      },
     });
     this.server.prependListener("clientError", ({ rawPacket }: Error & { rawPacket?: Buffer }, socket) => {
       if (rawPacket !== undefined) this.#ports.explain(socket as Socket, rawPacket);
@@ -137,14 +154,20 @@ export class HttpListener {
     this.#service = service;
   }
 
-  /** Accepts no more connections. `server.close()` would also cut off responses that are not fully sent. */
+  /** Accepts no more connections, and no more streams of HTTP/2. `server.close()` would also cut off responses that are not fully sent. */
   stopListening(): void {
     void this.#ports.close();
+    this.#http2.close();
   }
 
   /** Closes the connections on which no request is being answered. */
   closeIdle(): void {
     this.connections.closeIdle((socket) => this.#shortcuts.isAnswering(socket));
+  }
+
+  closeAll(): void {
+    this.server.closeAllConnections();
+    this.#http2.destroy();
   }
 
   /** Resolves when the last connection is gone. */
@@ -158,7 +181,7 @@ export class HttpListener {
   abandon(): void {
     this.server.close();
     this.stopListening();
-    this.server.closeAllConnections();
+    this.closeAll();
   }
 }
 

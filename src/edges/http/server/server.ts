@@ -126,7 +126,7 @@ class NodeHttpEdge implements HttpEdge {
     const cancelPoll = clock.every(STOP_POLL_MS, closeUnused);
     const cancelGrace = clock.after(STOP_GRACE_MS, () => {
       this.#webSockets.terminate();
-      this.#listener.server.closeAllConnections();
+      this.#listener.closeAll();
     });
     closeUnused();
     await this.#listener.ended();

@@ -1,8 +1,8 @@
 /** Where the bytes of one event stream go: the socket of an HTTP/1 connection, or one stream of an HTTP/2 connection. */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { constants, Http2ServerResponse, type ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
 import type { Writable } from "node:stream";
+import { Http2Response } from "../server/http2-exchange.js";
 
 export interface Outlet {
   /** Takes the body's bytes past Node's response. Its buffer and its `drain` belong to this stream alone. */
@@ -10,13 +10,14 @@ export interface Outlet {
   /** Whether the bytes need the framing of HTTP/1.1's chunks. */
   readonly isChunked: boolean;
   readonly address: string;
+  readonly protocol: "HTTP/1.0" | "HTTP/1.1" | "HTTP/2";
   /** Follows the end of the response: closes a connection that served only this stream. */
   hangUp(): void;
   /** Drops the unsent bytes and breaks the stream off. Other streams of an HTTP/2 connection go on. */
   abort(): void;
 }
 
-function addressOf({ remoteAddress, remotePort }: Socket): string {
+function addressOf({ remoteAddress, remotePort }: Pick<Socket, "remoteAddress" | "remotePort">): string {
   return `${remoteAddress ?? "?"}:${remotePort ?? 0}`;
 }
 
@@ -31,6 +32,10 @@ class SocketOutlet implements Outlet {
     this.address = addressOf(socket);
   }
 
+  get protocol(): Outlet["protocol"] {
+    return this.isChunked ? "HTTP/1.1" : "HTTP/1.0";
+  }
+
   hangUp(): void {
     this.wire.end();
   }
@@ -41,13 +46,16 @@ class SocketOutlet implements Outlet {
 }
 
 class Http2Outlet implements Outlet {
-  readonly wire: ServerHttp2Stream;
+  readonly wire: Writable;
   readonly isChunked = false;
   readonly address: string;
+  readonly protocol = "HTTP/2";
+  readonly #response: Http2Response;
 
-  constructor(request: IncomingMessage, stream: ServerHttp2Stream) {
-    this.wire = stream;
-    this.address = addressOf(request.socket);
+  constructor(response: Http2Response) {
+    this.wire = response.stream;
+    this.address = addressOf(response.socket);
+    this.#response = response;
   }
 
   hangUp(): void {
@@ -55,15 +63,13 @@ class Http2Outlet implements Outlet {
   }
 
   abort(): void {
-    this.wire.close(constants.NGHTTP2_CANCEL);
-    this.wire.destroy();
+    this.#response.destroy();
   }
 }
 
 /** `null` if the client has left. */
 export function outletOf(request: IncomingMessage, response: ServerResponse): Outlet | null {
-  if (response instanceof Http2ServerResponse)
-    return response.stream.destroyed ? null : new Http2Outlet(request, response.stream);
+  if (response instanceof Http2Response) return response.stream.writable ? new Http2Outlet(response) : null;
   const { socket } = response;
   return response.destroyed || socket === null || socket.destroyed ? null : new SocketOutlet(request, socket);
 }

@@ -1,0 +1,226 @@
+/**
+ * One HTTP/2 stream as the request, the response and the socket that the routes know from HTTP/1.1. Node's compatibility
+ * classes would not do: they end a body that was cut off like a whole one, report `finish` for a response that was reset,
+ * and their socket changes with each request, so that it can carry neither a login nor a certificate.
+ */
+import { EventEmitter } from "node:events";
+import { type IncomingHttpHeaders, type OutgoingHttpHeaders, validateHeaderValue } from "node:http";
+import { constants, type IncomingHttpHeaders as Http2Headers, type ServerHttp2Stream } from "node:http2";
+import { Readable } from "node:stream";
+import type { PeerCertificate, TLSSocket } from "node:tls";
+import { certificateOf, noteCertificate } from "../../../security/client-certificate.js";
+
+/** HTTP/2 forbids these (RFC 9113, 8.2.2). */
+const CONNECTION_HEADERS = new Set(["connection", "keep-alive", "transfer-encoding", "upgrade"]);
+const BROKEN_OFF = new Error("the node broke the stream off");
+
+/**
+ * Stands for the socket of a request. It serves one stream at a time, and then the next, as a kept HTTP/1.1 connection
+ * does: it keeps its login, and whatever waits on it or destroys it leaves the other streams alone.
+ */
+export class StreamSocket {
+  readonly encrypted = true;
+  readonly errored = null;
+  readonly remoteAddress: string | undefined;
+  readonly remotePort: number | undefined;
+  readonly authorized: boolean;
+  readonly authorizationError: Error;
+  destroyed = false;
+  stream: ServerHttp2Stream | null = null;
+  readonly #connection: TLSSocket;
+
+  constructor(connection: TLSSocket) {
+    this.#connection = connection;
+    this.remoteAddress = connection.remoteAddress;
+    this.remotePort = connection.remotePort;
+    this.authorized = connection.authorized;
+    this.authorizationError = connection.authorizationError;
+    if (certificateOf(connection) !== null) noteCertificate(this as unknown as TLSSocket);
+  }
+
+  getPeerCertificate(): Partial<PeerCertificate> {
+    return this.#connection.getPeerCertificate() ?? {};
+  }
+
+  /** With an error, because `close` would first end the body, and the client would take it for complete. */
+  destroy(): void {
+    this.destroyed = true;
+    this.stream?.destroy(BROKEN_OFF);
+  }
+}
+
+/** Node has already joined the `cookie` fields (RFC 9113, 8.2.3). */
+function headersOf(fields: Http2Headers, hasBody: boolean): IncomingHttpHeaders {
+  const headers: IncomingHttpHeaders = {};
+  for (const name in fields) if (!name.startsWith(":")) headers[name] = fields[name];
+  headers.host = fields[":authority"] ?? fields.host;
+  // In HTTP/1.1 this header alone announces a body of unknown length.
+  if (hasBody && headers["content-length"] === undefined) headers["transfer-encoding"] = "chunked";
+  return headers;
+}
+
+export class Http2Request extends Readable {
+  readonly httpVersion = "2.0";
+  readonly httpVersionMajor = 2;
+  readonly httpVersionMinor = 0;
+  readonly method: string;
+  readonly headers: IncomingHttpHeaders;
+  readonly rawHeaders: readonly string[];
+  readonly socket: StreamSocket;
+  url: string;
+  /** The whole body has come. */
+  complete = false;
+  aborted = false;
+  /** Of the body. */
+  bytesRead = 0;
+  readonly #stream: ServerHttp2Stream;
+
+  constructor(stream: ServerHttp2Stream, fields: Http2Headers, raw: readonly string[], socket: StreamSocket) {
+    super();
+    this.#stream = stream;
+    this.method = fields[":method"] ?? "";
+    this.url = fields[":path"] ?? "";
+    this.headers = headersOf(fields, !stream.endAfterHeaders);
+    this.rawHeaders = raw;
+    this.socket = socket;
+    if (stream.endAfterHeaders) {
+      this.#ended();
+      stream.resume();
+      return;
+    }
+    stream.on("data", (chunk: Buffer) => {
+      this.bytesRead += chunk.length;
+      if (!this.push(chunk)) stream.pause();
+    });
+    stream.on("end", () => {
+      // Node also ends the body of a stream that was reset.
+      if (!stream.aborted && !stream.rstCode) this.#ended();
+    });
+  }
+
+  get headersDistinct(): Record<string, string[]> {
+    const distinct: Record<string, string[]> = Object.create(null);
+    for (let at = 0; at < this.rawHeaders.length; at += 2) {
+      const [name = "", value = ""] = this.rawHeaders.slice(at, at + 2);
+      distinct[name] ??= [];
+      distinct[name].push(value);
+    }
+    return distinct;
+  }
+
+  override _read(): void {
+    this.#stream.resume();
+  }
+
+  #ended(): void {
+    this.complete = true;
+    this.push(null);
+  }
+}
+
+type HeaderValue = OutgoingHttpHeaders[string];
+
+/** Emits `finish` if it was sent whole, and then `close` in any case. */
+export class Http2Response extends EventEmitter {
+  readonly req: Http2Request;
+  readonly stream: ServerHttp2Stream;
+  readonly socket: StreamSocket;
+  statusCode = 200;
+  headersSent = false;
+  writableEnded = false;
+  writableFinished = false;
+  /** False asks the client to take its next request to a new connection. */
+  shouldKeepAlive = true;
+  readonly #headers: OutgoingHttpHeaders = Object.create(null);
+
+  constructor(stream: ServerHttp2Stream, request: Http2Request) {
+    super();
+    this.req = request;
+    this.stream = stream;
+    this.socket = request.socket;
+  }
+
+  get destroyed(): boolean {
+    return this.stream.destroyed;
+  }
+
+  setHeader(name: string, value: HeaderValue): this {
+    const key = name.toLowerCase();
+    validateHeaderValue(name, value as string);
+    if (!CONNECTION_HEADERS.has(key)) this.#headers[key] = value;
+    return this;
+  }
+
+  getHeader(name: string): HeaderValue {
+    return this.#headers[name.toLowerCase()];
+  }
+
+  getHeaders(): OutgoingHttpHeaders {
+    return { ...this.#headers };
+  }
+
+  hasHeader(name: string): boolean {
+    return name.toLowerCase() in this.#headers;
+  }
+
+  removeHeader(name: string): void {
+    delete this.#headers[name.toLowerCase()];
+  }
+
+  writeContinue(): void {
+    if (this.#isOpen() && !this.headersSent) this.stream.additionalHeaders({ ":status": 100 });
+  }
+
+  writeHead(status: number, headers: Readonly<OutgoingHttpHeaders> = {}): this {
+    for (const name in headers) this.setHeader(name, headers[name]);
+    this.statusCode = status;
+    this.flushHeaders();
+    return this;
+  }
+
+  flushHeaders(): void {
+    if (this.headersSent) return;
+    if (this.#isOpen()) this.stream.respond({ ...this.#headers, ":status": this.statusCode });
+    this.headersSent = true;
+  }
+
+  write(bytes: Uint8Array | string, done?: (error?: Error | null) => void): boolean {
+    this.flushHeaders();
+    if (this.stream.writable) return this.stream.write(bytes, done);
+    // Node has ended the stream of a response that has no body, as for HEAD.
+    if (done !== undefined) process.nextTick(done, this.#isOpen() ? null : BROKEN_OFF);
+    return false;
+  }
+
+  end(bytes?: Uint8Array | string | null): this {
+    if (this.writableEnded) return this;
+    this.flushHeaders();
+    this.writableEnded = true;
+    if (this.stream.writable) this.stream.end(bytes ?? undefined);
+    // As in HTTP/1.1, a body that the route has not read is discarded.
+    this.req.resume();
+    return this;
+  }
+
+  destroy(): void {
+    this.socket.destroy();
+  }
+
+  /** To be called when the stream has closed. */
+  closed(isConnected: boolean): void {
+    const { req, socket, stream } = this;
+    const isReset = stream.aborted || stream.rstCode !== constants.NGHTTP2_NO_ERROR;
+    this.writableFinished = this.writableEnded && isConnected && !isReset;
+    if (this.writableFinished) this.emit("finish");
+    if (!this.writableFinished || !req.complete) {
+      socket.destroyed = true;
+      req.aborted = true;
+      req.destroy();
+    }
+    this.emit("close");
+  }
+
+  #isOpen(): boolean {
+    return !this.stream.destroyed && !this.stream.closed;
+  }
+}
