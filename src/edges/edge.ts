@@ -5,8 +5,8 @@ import type { Subscriber } from "../overview/lags.js";
 export interface ClientView {
   readonly id: string;
   readonly edge: "mqtt" | "sse";
-  /** The version of MQTT; a stream has none. */
-  readonly protocol?: "3.1" | "3.1.1" | "5.0";
+  /** The version of MQTT, or that of HTTP for a stream. */
+  readonly protocol?: "3.1" | "3.1.1" | "5.0" | "HTTP/1.0" | "HTTP/1.1" | "HTTP/2";
   /** "" without a login. */
   readonly user: string;
   readonly address: string;

@@ -67,6 +67,7 @@ describe("clients", () => {
           user: "",
           id: expect.stringMatching(/^sse-\d+$/),
           edge: "sse",
+          protocol: "HTTP/1.1",
           address: expect.stringMatching(/^127\.0\.0\.1:\d+$/),
           connectedAt: expect.any(Number),
           subscriptions: ["a", "b/#"],

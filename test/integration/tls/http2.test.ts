@@ -1,5 +1,5 @@
 /** HTTP/2 at a whole node: who gets it, and that its answers are those of HTTP/1.1. */
-import { execFile, spawnSync } from "node:child_process";
+import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { renameSync, writeFileSync } from "node:fs";
@@ -72,7 +72,9 @@ test.each<[string, Record<string, string>?, string?]>([
   const second = await ask2(await sessionAt(https), request, headers, body);
   const ofMessage = (all: object): object =>
     Object.fromEntries(
-      Object.entries(all).filter(([name]) => !/^(:|date|connection|upgrade|transfer-enc|.*position)/.test(name)),
+      Object.entries(all).filter(
+        ([name]) => !/^(:|date|connection|upgrade|transfer-enc|.*position)/.test(name),
+      ),
     );
   expect([second.status, ofMessage(second.headers), second.text]).toEqual([
     first.statusCode,
@@ -89,8 +91,11 @@ test("one connection carries many streams and their publishes, beside a WebSocke
   const device = await mqttAt(`wss://${https}/mqtt`);
   await device.publishAsync("tabs", "first", { qos: 1 });
   expect((await ask2(session, "POST /topics/tabs/messages", {}, "second")).status).toBe(201);
-  for (const tab of tabs) expect((await tab.through("second")).text).toMatch(/data: first\n[^\r]*data: second\n/);
-  const { clients } = (await ask2(session, "GET /clients?limit=200")).json as { clients: { protocol: string }[] };
+  for (const tab of tabs)
+    expect((await tab.through("second")).text).toMatch(/data: first\n[^\r]*data: second\n/);
+  const { clients } = (await ask2(session, "GET /clients?limit=200")).json as {
+    clients: { protocol: string }[];
+  };
   const protocols = clients.map(({ protocol }) => protocol).sort();
   expect(protocols).toEqual(["5.0", "HTTP/1.1", ...tabs.map(() => "HTTP/2")]);
   old.destroy();
@@ -124,7 +129,9 @@ test("a body that is cut off is not published", async () => {
   lost.destroy();
   await ask2(session, request, { "content-length": 9 }, "short");
   await ask2(session, request, {}, "whole");
-  expect((await ask2(session, "GET /topics/cut/messages")).json["messages"]).toMatchObject([{ payload: "whole" }]);
+  expect((await ask2(session, "GET /topics/cut/messages")).json["messages"]).toMatchObject([
+    { payload: "whole" },
+  ]);
 });
 
 test("refusals name their cause, and the connection goes on", async () => {
@@ -171,7 +178,9 @@ test("undici publishes and follows", async () => {
   const stream = await fetch(`${url}/stream`, { dispatcher });
   expect((await fetch(`${url}/messages`, { dispatcher, method: "POST", body: "hello" })).status).toBe(201);
   expect(await askJson(https, "/clients")).toMatchObject({
-    clients: expect.arrayContaining([expect.objectContaining({ subscriptions: ["undici"], protocol: "HTTP/2" })]),
+    clients: expect.arrayContaining([
+      expect.objectContaining({ subscriptions: ["undici"], protocol: "HTTP/2" }),
+    ]),
   });
   let text = "";
   for await (const chunk of stream.body ?? []) {
@@ -181,13 +190,20 @@ test("undici publishes and follows", async () => {
   expect(text).toContain("data: hello");
 });
 
-const hasCurl = /HTTP2/.test(String(spawnSync("curl", ["--version"]).stdout));
-
-test.runIf(hasCurl)("curl publishes, and is told of a payload that is too large", async () => {
+test("curl publishes, and is told of a payload that is too large", async () => {
   const large = join(folder, "large");
   writeFileSync(large, Buffer.alloc(3 * 2 ** 20));
   const curl = async (data: string): Promise<string> => {
-    const flags = ["-s", "--http2", "--noproxy", "*", "--cacert", join(folder, "ca.pem"), "-w", " %{http_version}"];
+    const flags = [
+      "-s",
+      "--http2",
+      "--noproxy",
+      "*",
+      "--cacert",
+      join(folder, "ca.pem"),
+      "-w",
+      " %{http_version}",
+    ];
     const url = `https://${https}/topics/curl/messages`;
     return (await promisify(execFile)("curl", [...flags, "--data-binary", data, url])).stdout;
   };

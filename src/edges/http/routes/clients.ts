@@ -24,7 +24,10 @@ const clientSchema = z
   .object({
     id: z.string(),
     edge: z.enum(["mqtt", "sse", "http"]).describe("`http` only with `sort`."),
-    protocol: z.enum(["3.1", "3.1.1", "5.0"]).optional().describe("The version of MQTT."),
+    protocol: z
+      .enum(["3.1", "3.1.1", "5.0", "HTTP/1.0", "HTTP/1.1", "HTTP/2"])
+      .optional()
+      .describe("The version of MQTT, or that of HTTP for a stream."),
     user: userName,
     address: z.string(),
     connectedAt: timestamp,

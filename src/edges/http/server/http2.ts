@@ -17,6 +17,7 @@ import { limits } from "../../../limits/limits.js";
 import type { Cancel } from "../../../runtime/clock.js";
 import type { Logger } from "../../../runtime/logger.js";
 import type { HttpContext } from "../context.js";
+import { Http2Request, Http2Response, StreamSocket } from "../http2-exchange.js";
 import { LINGER_MS, refuseUnread } from "../linger.js";
 import { type Problem, problemOf, sendProblem } from "../problem.js";
 import {
@@ -27,7 +28,6 @@ import {
   REFUSED_AT_ONCE_MAX,
   UploadWatch,
 } from "./connections.js";
-import { Http2Request, Http2Response, StreamSocket } from "./http2-exchange.js";
 
 export interface Http2Options extends ConnectionOptions, Pick<HttpContext, "cors"> {
   readonly connections: Connections;

@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Writable } from "node:stream";
-import { Http2Response } from "../server/http2-exchange.js";
+import { Http2Response } from "../http2-exchange.js";
 
 export interface Outlet {
   /** Takes the body's bytes past Node's response. Its buffer and its `drain` belong to this stream alone. */

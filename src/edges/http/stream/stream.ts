@@ -200,6 +200,7 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return {
       id: this.id,
       edge: this.edge,
+      protocol: this.#options.outlet.protocol,
       user: this.login.user,
       address: this.#options.outlet.address,
       connectedAtMs,
