@@ -89,6 +89,10 @@ const FORBIDDEN = problemOf(
   "forbidden",
   "pages of this origin may not change anything here: name it in --cors-origins; if it is the node's own, let the proxy in front pass Host on",
 );
+const FORBIDDEN_LOGIN = problemOf(
+  "forbidden",
+  "pages of this origin may not log in here: name it in --cors-origins, or let a back end make a ticket with POST /tickets, as a page of another site gets no cookie either way; if the origin is the node's own, let the proxy in front pass Host on",
+);
 const READING: ReadonlySet<string | undefined> = new Set(["GET", "HEAD", "OPTIONS"]);
 
 /** Whether requests of a method change nothing. */
@@ -102,11 +106,12 @@ export function isReading(method: string | undefined): boolean {
  */
 export function originProblem(
   { cors, hostNames }: Pick<HttpContext, "cors" | "hostNames">,
-  { headers, method }: RequestHead,
+  { headers, method, url }: RequestHead,
   isChange = !isReading(method),
 ): Problem | null {
   if (!hostNames.has(headers.host)) return MISDIRECTED;
-  return isChange && cors.isForeignPage(headers) ? FORBIDDEN : null;
+  if (!isChange || !cors.isForeignPage(headers)) return null;
+  return url === "/login" || url === "/tickets" ? FORBIDDEN_LOGIN : FORBIDDEN;
 }
 
 /** The headers of a refusal that depend on the client. */

@@ -1,12 +1,12 @@
 /** Protects the node from foreign web pages, with allow-lists for `Origin` and `Host`. */
-import type { IncomingHttpHeaders } from "node:http";
+import type { IncomingHttpHeaders, IncomingMessage } from "node:http";
 import { isIP } from "node:net";
 import { limits } from "../../../limits/limits.js";
 import { type CertificatePair, isCertified } from "../../../security/certificate-files.js";
 import type { ServedCertificate } from "../../../security/served-certificate.js";
 import { PropertyHeader } from "../message/properties.js";
 import type { RequestHead } from "./request-head.js";
-import { isTicketAddress } from "./ticket-address.js";
+import { isTicketAddress, publicOrigin } from "./ticket-address.js";
 import { UNKNOWN_PARAMETERS_HEADER } from "./unknown-parameters.js";
 
 /** Response headers that a page may read. */
@@ -113,6 +113,19 @@ export class Cors {
       Vary: "Origin, Access-Control-Request-Headers, Access-Control-Request-Private-Network",
     };
   }
+}
+
+/** An address, or the last two labels of a name. Without the list of public suffixes, `a.co.uk` and `b.co.uk` pass for one site. */
+function siteOf(origin: string): string {
+  const name = nameIn(WEB_ORIGIN.exec(origin)?.[1] ?? origin);
+  return isIP(name) === 0 ? name.split(".").slice(-2).join(".") : name;
+}
+
+/** Whether a page of another site asks, whose browser keeps `SameSite` cookies back. Browsers say so only over TLS and to loopback. */
+export function isCrossSite(request: IncomingMessage): boolean {
+  const { origin, "sec-fetch-site": site } = request.headers;
+  if (origin === undefined) return false;
+  return site === undefined ? siteOf(origin) !== siteOf(publicOrigin(request)) : site === "cross-site";
 }
 
 /** Names of the loopback address in common hosts files. */

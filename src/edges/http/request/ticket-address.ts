@@ -35,7 +35,7 @@ function forwarded({ headers }: IncomingMessage, name: "host" | "proto"): string
 }
 
 /** Where the client reached the node. A client that lies here only spoils its own address. */
-function publicOrigin(request: IncomingMessage): string {
+export function publicOrigin(request: IncomingMessage): string {
   const { headers, socket } = request;
   const { localAddress = "localhost", localPort } = socket;
   const host =

@@ -12,6 +12,7 @@ import type { CommandResult } from "../../../state-machine/effects.js";
 import { cookieName, cookieValue, setCookie } from "../access/headers.js";
 import { isRefusal } from "../access/requirement.js";
 import type { HttpContext } from "../context.js";
+import { isCrossSite } from "../request/origins.js";
 import { type Json, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const credentialsSchema = z.strictObject({ user: z.string(), password: z.string() });
@@ -26,23 +27,35 @@ const LOGIN = {
     admin: z.boolean(),
     read: z.array(z.string()),
     write: z.array(z.string()),
+    warning: z.string().optional().describe("For a page of another site: its cookie will not be sent."),
   }),
 };
 const LOGIN_ERRORS = ["invalid_request", "login_failed", "rate_limited", "overloaded"] as const;
 
-function loginJson({ broker, gate }: HttpContext, login: Login): Json<typeof LOGIN.body> {
+/** No refusal, since such a page may only want to check a password. An open node says it too, where the page is written. */
+const CROSS_SITE = {
+  warning:
+    "this page is of another site, so the browser will not send the login cookie: send Authorization with each fetch, and give EventSource a ticket from POST /tickets",
+};
+
+function loginJson(
+  { broker, gate }: HttpContext,
+  request: IncomingMessage,
+  login: Login,
+): Json<typeof LOGIN.body> {
   const { isAdmin, read, write } = gate.rightsOf(login);
   const groups = broker.access
     .subjectsOf(login)
     .filter((subject) => subject !== login.user && !isImpliedGroup(subject));
-  return { open: gate.isOpen, user: login.user || null, groups, admin: isAdmin, read, write };
+  const json = { open: gate.isOpen, user: login.user || null, groups, admin: isAdmin, read, write };
+  return isCrossSite(request) ? { ...json, ...CROSS_SITE } : json;
 }
 
 /** Otherwise any page could log its visitor out, or in as another user. */
 function assertTakesCookies({ headers }: IncomingMessage, { cors, gate }: HttpContext): void {
   if (gate.isOpen || cors.takesCookies(headers)) return;
   const detail =
-    "cookies do not count for pages of this origin: name it in --cors-origins, or send Authorization with each request";
+    "cookies do not count for pages of this origin: name it in --cors-origins, or send Authorization with each request and give EventSource a ticket from POST /tickets";
   throw new JangadaError("forbidden", detail);
 }
 
@@ -100,7 +113,7 @@ export const loginRoutes: readonly Route[] = [
     errors: LOGIN_ERRORS,
     async handle({ request, reply }, context) {
       reply.header("Cache-Control", "no-store");
-      return loginJson(context, await logIn(context, request));
+      return loginJson(context, request, await logIn(context, request));
     },
   }),
 
@@ -119,7 +132,7 @@ export const loginRoutes: readonly Route[] = [
       const { broker, clock, gate } = context;
       reply.header("Cache-Control", "no-store");
       const login = await logIn(context, request, body);
-      if (gate.isOpen) return loginJson(context, login);
+      if (gate.isOpen) return loginJson(context, request, login);
       // A cookie cannot be traded for a new one, or a login would never expire.
       if (login.user === "" || !(body || request.headers.authorization))
         throw new JangadaError("login_required", "send {user, password} as JSON, or an Authorization header");
@@ -128,7 +141,7 @@ export const loginRoutes: readonly Route[] = [
         "Set-Cookie",
         setCookie(request, cookieName(broker.access.key), value, expiresAtMs - clock.nowMs()),
       );
-      return loginJson(context, login);
+      return loginJson(context, request, login);
     },
   }),
 

@@ -79,6 +79,17 @@ it("a cookie of one node counts on another, but not for a WebSocket", async () =
   );
 });
 
+it("a ticket of one node opens at every node, and ends at all with the logout of its cookie", async () => {
+  const cookie = (await admin("POST /login")).headers.get("set-cookie")?.split(";")[0] ?? "";
+  const { search } = new URL((await ask(first, "POST /tickets", { cookie }, { topics: ["mine"] })).json.url);
+  const streams = await Promise.all(nodes.map(({ url }) => StreamClient.open(`${url}/stream${search}`)));
+  await admin("POST /topics/mine/messages", "before");
+  await Promise.all(streams.map((stream) => stream.count(1)));
+  expect((await ask(third, "POST /logout", { cookie })).status).toBe(204);
+  await Promise.all(streams.map((stream) => stream.ended()));
+  for (const { url } of nodes) expect((await ask(url, `GET /stream${search}`)).outcome).toBe("login_failed");
+});
+
 it.each(["connected", "cut off"])(
   "nothing after a revocation reaches a stream at a node that is %s",
   async (state) => {

@@ -1,0 +1,162 @@
+/** Tickets at a whole node: certificates, tokens with many groups or a withdrawn key, presences, restarts and the log. */
+import { randomUUID, X509Certificate } from "node:crypto";
+import { json } from "node:stream/consumers";
+import { afterAll, expect, it, onTestFinished } from "vitest";
+import { createLogger } from "../../../../src/runtime/logger.js";
+import { StreamClient } from "../../../support/stream-client.js";
+import { startTestNode } from "../../../support/test-node.js";
+import { EC, RSA, startProvider } from "../../../unit/security/provider.js";
+import { Admin } from "../../clients/closed-node.js";
+import { certify, root } from "../../tls/certificates.js";
+import { ask as askOverTls, eventually, mqttAt, startTlsNode } from "../../tls/support.js";
+import { as, ask, type Headers } from "./closed-host.js";
+
+const { node, https, close } = await startTlsNode();
+afterAll(close);
+const admin = await Admin.close(`http://${node.http}`);
+const ROOT = as("root", admin.account.password);
+const bearer = (token: string): Headers => ({ authorization: `Bearer ${token}` });
+
+async function ticketOf(headers: Headers, body: object, url = admin.url): Promise<string> {
+  const answer = await ask(url, "POST /tickets", headers, body);
+  expect(answer.status, answer.json.detail).toBe(201);
+  return answer.json.url;
+}
+
+async function follow(url: string): Promise<StreamClient> {
+  const stream = await StreamClient.open(url);
+  onTestFinished(() => stream.close());
+  return stream;
+}
+
+it("a certificate makes a ticket that needs no certificate, and does not outlast it", async () => {
+  await admin.grant("@fleet", "devices/%u/#");
+  const { cert, key } = await certify("CN=dev-17, O=fleet", { by: root });
+  const body = JSON.stringify({ topics: ["devices/dev-17/#"], expiresSeconds: 604_800 });
+  const answer = await askOverTls(https, "/tickets", { method: "POST", cert, key }, body);
+  const { url, expires } = (await json(answer)) as { url: string; expires: number };
+  const { origin, search } = new URL(url);
+  expect(origin).toBe(`https://${https}`);
+  expect(expires).toBeLessThanOrEqual(Date.parse(new X509Certificate(cert).validTo));
+  const stream = await askOverTls(https, `/stream${search}`);
+  expect(await admin.readersOf("devices/dev-17/#")).toEqual(["dev-17"]);
+  stream.destroy();
+});
+
+it("a back end gives each of its users a presence, whose info the page can choose only where it is left open", async () => {
+  const shop = as("shop", (await admin.addUser("shop", "online/#")).password);
+  const watcher = await follow(await ticketOf(shop, { topics: ["online/+"] }));
+  const ann = await follow(
+    await ticketOf(shop, { presence: { topic: "online/1", info: "Ann & Co", grace: 0 } }),
+  );
+  await follow(`${await ticketOf(shop, { presence: "online/2" })}&info=Bob`);
+  ann.close();
+  const records = (await watcher.count(3)).data.map((text) => JSON.parse(text));
+  const shown = ({ topic, payload }: { topic: string; payload: unknown }) => [
+    topic,
+    typeof payload === "string" && payload !== "" ? JSON.parse(payload) : payload,
+  ];
+  expect(records.map(shown)).toMatchObject([
+    ["online/1", { user: "shop", info: "Ann & Co" }],
+    ["online/2", { user: "shop", info: "Bob" }],
+    ["online/1", ""],
+  ]);
+});
+
+it("a token with 200 groups gives a short address, with the rights and limits of those that matter", async () => {
+  const issuer = { audience: "broker", algorithms: ["RS256"], keys: [RSA.jwk], groupsClaim: "groups" };
+  await admin.ask("PUT", "/access/issuers?name=idp", issuer);
+  const ids = Array.from({ length: 200 }, () => randomUUID());
+  const document = await admin.ask<{ grants: object[] }>("GET", "/access");
+  const grants = ids.map((id, at) => ({ to: `@${id}`, right: "read", filter: `teams/${at}/#` }));
+  const presence = { to: `@${ids[7]}`, right: "write", filter: "here/%u" };
+  const limits = [{ to: `@${ids[8]}`, connections: 2 }];
+  await admin.ask("PUT", "/access", {
+    ...document,
+    grants: [...document.grants, ...grants, presence],
+    limits,
+  });
+  const token = bearer(await RSA.sign({ groups: ids }));
+  const one = await ticketOf(token, { topics: ["teams/199/news"], presence: "here/ana" });
+  const all = await ticketOf(token, { topics: ["teams/+/news"] });
+  expect(one.length).toBeLessThan(600);
+  expect(all.length).toBeLessThan(2_500);
+  const streams = [await follow(one), await follow(all)];
+  await expect(follow(one)).rejects.toThrow("quota_exceeded");
+  for (const team of [200, 0, 199])
+    await ask(admin.url, `POST /topic/messages?topic=teams/${team}/news`, ROOT, "1");
+  const topics = async (at: number) =>
+    (await streams[at]!.count(at + 1)).data.map((text) => JSON.parse(text).topic);
+  expect([await topics(0), await topics(1)]).toEqual([
+    ["teams/199/news"],
+    ["teams/0/news", "teams/199/news"],
+  ]);
+  await admin.revoke(`@${ids[199]}`, "teams/199/#");
+  for (const stream of streams) await stream.ended();
+});
+
+it("a withdrawn key ends the tickets of its tokens, also at a node that has restarted since", async () => {
+  const provider = await startProvider([RSA]);
+  const first = await startTestNode();
+  onTestFinished(() => first.close());
+  const owner = await Admin.close(first.url);
+  const issuer = { audience: "broker", algorithms: ["RS256", "ES256"], jwksUrl: provider.jwksUrl };
+  await owner.ask("PUT", "/access/issuers?name=idp", issuer);
+  await owner.grant("@users", "news");
+  const ticketBy = async (signer: typeof RSA) =>
+    ticketOf(bearer(await signer.sign()), { topics: ["news"] }, first.url);
+  const old = await ticketBy(RSA);
+  const stream = await follow(old);
+  provider.answer = [EC];
+  const newer = await ticketBy(EC);
+  await stream.ended();
+  await expect(follow(old)).rejects.toThrow("login_failed");
+  await first.stop();
+  const second = await startTestNode({ dataDir: first.dataDir });
+  onTestFinished(() => second.stop());
+  await expect(follow(old.replace(first.url, second.url))).rejects.toThrow("login_failed");
+  await follow(newer.replace(first.url, second.url));
+});
+
+it("the first ticket of an open node disturbs no client, and outlasts a restart", async () => {
+  const first = await startTestNode();
+  onTestFinished(() => first.close());
+  const client = await mqttAt(`mqtt://127.0.0.1:${first.mqttPort}`);
+  const plain = await follow(`${first.url}/stream?topic=news`);
+  const url = await ticketOf({}, { topics: ["news"] }, first.url);
+  await client.publishAsync("news", "1", { qos: 1 });
+  await plain.count(1);
+  await first.stop();
+  const second = await startTestNode({ dataDir: first.dataDir });
+  onTestFinished(() => second.stop());
+  await (await follow(`${url.replace(first.url, second.url)}&from=earliest`)).count(1);
+});
+
+it("no log line, refusal or report has a ticket", async () => {
+  const said: string[] = [];
+  const logged = await startTestNode({}, createLogger("debug", { write: (line) => void said.push(line) }));
+  onTestFinished(() => logged.close());
+  const owner = await Admin.close(logged.url);
+  const headers = as("root", owner.account.password);
+  const url = await ticketOf(headers, { topics: ["news"], presence: "here" }, logged.url);
+  const value = new URL(url).searchParams.get("ticket") ?? "";
+  const note = async (path: string, more: Headers = {}, method = "GET"): Promise<void> => {
+    const answer = await fetch(`${logged.url}${path}`, { method, headers: more });
+    said.push(JSON.stringify([...answer.headers]), await answer.text());
+  };
+  const stream = await follow(`${url}&colour=red`);
+  for (const more of ["x", "?from=1", "&topic=a", "&from=never", "&format=%", `&ticket=${value}`])
+    await note(`/stream?ticket=${value}${more}`);
+  for (const path of ["/topics/a/b/stream", "/topics/news/messages", "/nothing", "/access/users"])
+    for (const method of ["GET", "POST"]) await note(`${path}?ticket=${value}`, headers, method);
+  for (const query of [`Ticket=${value}`, `ticket%3D${value}`, value])
+    await note(`/stream?${query}`, headers);
+  await note("/topics", bearer(value));
+  for (const path of ["/clients", "/overview", "/metrics", "/access/usage"]) await note(path, headers);
+  stream.close();
+  await eventually(async () => expect(await owner.readersOf("news")).toEqual([]));
+  const text = said.join("\n");
+  for (const line of ['"parameter":"colour"', '"act":"GET /stream"', '"edge":"sse"'])
+    expect(text).toContain(line);
+  expect(text).not.toContain(value.split(".")[1]?.slice(0, 12));
+});
