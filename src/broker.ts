@@ -26,6 +26,15 @@ export interface TopicView extends TopicRef {
   readonly newestPosition: number;
 }
 
+export interface RetainedQuery {
+  readonly filters: FilterSet;
+  /** The last name of the page before. */
+  readonly after: string | null;
+  readonly limit: number;
+  /** Awaited now and then in a long search, so that other work goes on. */
+  readonly nextTurn: () => Promise<void>;
+}
+
 export interface RetainedPage {
   readonly messages: readonly StoredMessage[];
   readonly hasMore: boolean;
@@ -133,8 +142,8 @@ export interface Broker {
   /** The retained messages that match, oldest first; expired ones left out, unless they are asked for. */
   retained(filters: FilterSet, expiredToo?: boolean): readonly StoredMessage[];
 
-  /** The unexpired retained messages that match, by the names of their topics, after the name `after`. Bounded in bytes too. */
-  retainedPage(filters: FilterSet, after: string | null, limit: number): Promise<RetainedPage>;
+  /** The unexpired retained messages that match, by the names of their topics. A page is bounded in bytes too. */
+  retainedPage(query: RetainedQuery): Promise<RetainedPage>;
 
   /** Kept messages of a topic after a position and up to `through` (`head`), oldest first; expired ones left out. */
   history(topic: TopicRef, after: number, limit: number, through?: number): Promise<ReadPage>;

@@ -9,6 +9,7 @@ import type {
   NodeStatus,
   Readiness,
   RetainedPage,
+  RetainedQuery,
   SessionListener,
   TopicView,
 } from "../broker.js";
@@ -143,9 +144,9 @@ export class LocalBroker implements Broker, Management {
     return machine.retainedMatching(names, atMs);
   }
 
-  retainedPage(filters: FilterSet, after: string | null, limit: number): Promise<RetainedPage> {
-    const { replica, historyBytesMax: bytesMax, nowMs } = this.#options;
-    return retainedPage(replica, { filters, after, limit, bytesMax, nowMs: nowMs() });
+  retainedPage(query: RetainedQuery): Promise<RetainedPage> {
+    const { replica, historyBytesMax, nowMs } = this.#options;
+    return retainedPage(replica, query, historyBytesMax, nowMs());
   }
 
   history(topic: TopicRef, after: number, limit: number, through = this.head): Promise<ReadPage> {

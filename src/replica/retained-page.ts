@@ -1,28 +1,19 @@
 /** A page of the retained messages that match some filters, in the order of their topics' names. */
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../common/turn-counter.js";
-import type { RetainedPage } from "../broker.js";
+import type { RetainedPage, RetainedQuery } from "../broker.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import type { Machine } from "../state-machine/machine.js";
 import { stemsOf } from "../topic-names/topic-name.js";
-import type { FilterSet } from "../topics/filter-set.js";
 import { matcherOf } from "../topics/topic-selection.js";
 
 const TOPICS_PER_STEP = 256;
 
-export interface RetainedQuery {
-  readonly filters: FilterSet;
-  /** The last name of the page before. */
-  readonly after: string | null;
-  readonly limit: number;
-  readonly bytesMax: number;
-  readonly nowMs: number;
-}
-
 /** Looks only at the topics that begin as a filter does. `replica.machine` is another object after a snapshot. */
 export async function retainedPage(
   replica: { readonly machine: Machine },
-  { filters, after, limit, bytesMax, nowMs }: RetainedQuery,
+  { filters, after, limit, nextTurn }: RetainedQuery,
+  bytesMax: number,
+  nowMs: number,
 ): Promise<RetainedPage> {
   const matches = matcherOf(filters);
   const turns = new TurnCounter();

@@ -1,6 +1,6 @@
 /** What every message store promises, whichever it is. */
 import { describe, expect, it } from "vitest";
-import type { MessageStore } from "../../../src/store/message-store.js";
+import type { MessageStore, PastQuery } from "../../../src/store/message-store.js";
 import {
   EMPTY_MARK,
   FOREVER,
@@ -68,6 +68,32 @@ export function describeMessageStore(name: string, start: () => Promise<MessageS
       await again.open(mark, topicOf);
       expect(again.lastPosition).toBe(9);
       expect((await readAll(again)).messages.map(show)).toEqual(expected);
+    });
+
+    it("finds where the last messages and those since a time begin, without expired, trimmed and deleted ones", async () => {
+      const { store } = await opened();
+      const stream = await fillInTurns(store);
+      store.append([stream.message(1, { expiresAtMs: 9_500 }), stream.message(3)]);
+      const found = async (parts: Partial<PastQuery>): Promise<number[]> => {
+        const past = { ...query(), last: Infinity, sinceMs: 0, nowMs: 0, ...parts };
+        const after = await store.startOfPast(past);
+        return positions(await readAll(store, { topics: past.topics, through: past.through, after }));
+      };
+      const first = { topics: { ids: [1] } };
+      expect(await found({ last: 3 })).toEqual([8, 9, 10]);
+      expect(await found({ last: 0 })).toEqual([]);
+      expect(await found({ last: 2, through: 6 })).toEqual([5, 6]);
+      expect(await found({ ...first, last: 2 })).toEqual([7, 9]);
+      expect(await found({ ...first, last: 2, nowMs: 9_500 })).toEqual([5, 7, 9]);
+      expect(await found({ ...first, sinceMs: 5_000 })).toEqual([5, 7, 9]);
+      expect(await found({ ...first, sinceMs: 5_001, last: 5 })).toEqual([7, 9]);
+      expect(await found({ sinceMs: 10_000 })).toEqual([]);
+      expect(await found({ topics: { accepts: () => false }, last: 5 })).toEqual([]);
+      store.forget(3);
+      await store.retain(policy({ nowMs: 6_500, topic: () => ({ ...FOREVER, ageMs: 0 }) }));
+      expect(await found({ last: 5 })).toEqual([7, 8, 9]);
+      const after = await store.startOfPast({ ...query(first), last: 5, sinceMs: 0, nowMs: 0 });
+      expect(store.trimmedThrough(first.topics, after)).toBe(0);
     });
 
     it("reads by topic, by several topics and by a test on topics, in order of position", async () => {

@@ -1,10 +1,10 @@
 /** The parameters `last` and `since`, with which history and streams begin in the past. */
 import * as z from "zod";
+import type { Broker } from "../../../broker.js";
 import { parseDurationMs } from "../../../config/units.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
-import type { HttpContext } from "../context.js";
 import type { Query } from "./query.js";
 import { TIME_RULE, timeOf } from "./time.js";
 
@@ -55,7 +55,7 @@ function sinceOf(text: string): Past["since"] {
  * messages that it may not read would count.
  */
 export function startOfPast(
-  { broker }: Pick<HttpContext, "broker">,
+  { broker }: { readonly broker: Broker },
   filters: FilterSet,
   { last, since }: Past,
   through = broker.head,

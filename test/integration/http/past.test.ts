@@ -1,0 +1,261 @@
+/** `last` and `since` on history, and the messages and retained messages of filters. */
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { expectProblem, jsonOf, type RecordAnswer } from "../../support/answers.js";
+import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { as, closedHost, grant, revoke } from "./access/closed-host.js";
+
+const NDJSON = { accept: "application/x-ndjson" };
+const MINUTE_MS = 60_000;
+let host: HttpHost;
+/** The time of `a0`; each of the five rounds is a minute after the one before, and the last was a minute ago. */
+let firstMs: number;
+
+const get = (path: string, headers = {}) => fetch(`${host.url}${path}`, { headers });
+async function publish(topic: string, body: string, query = "", headers = {}): Promise<void> {
+  const init = { method: "POST", body, headers };
+  expect((await fetch(`${host.url}/topic/messages?topic=${topic}${query}`, init)).status).toBe(201);
+}
+
+/** The payloads of each page, by the `Link` header. */
+async function pages(path: string, headers = {}): Promise<string[]> {
+  const found: string[] = [];
+  for (let url: URL | null = new URL(path, host.url); url !== null; ) {
+    const response: Response = await fetch(url, { headers });
+    expect([response.status, response.headers.get("jangada-unknown-parameters")]).toEqual([200, null]);
+    const link = /<(.*)>; rel="next"/.exec(response.headers.get("link") ?? "")?.[1];
+    let records: readonly RecordAnswer[];
+    if (headers === NDJSON)
+      records = (await response.text())
+        .split("\n")
+        .slice(0, -1)
+        .map((line) => JSON.parse(line));
+    else {
+      const { messages, next } = await jsonOf(response);
+      expect(next === null).toBe(link === undefined);
+      records = messages;
+    }
+    found.push(records.map(({ payload }) => payload).join(" "));
+    url = link === undefined ? null : new URL(link, url);
+  }
+  return found;
+}
+
+beforeAll(async () => {
+  host = await startHttpHost();
+  firstMs = host.broker.timeMs;
+  for (let i = 0; i < 5; i += 1) {
+    await publish("p/a", `a${i}`);
+    await publish("p/b", `b${i}`);
+    await publish("other", "x");
+    host.broker.timeMs += MINUTE_MS;
+  }
+});
+afterAll(() => host.close());
+
+describe.each(["/topics/p%2Fa/messages?", "/topic/messages?topic=p/a&", "/messages?topic=p/a&"])(
+  "%s",
+  (route) => {
+    it.each([
+      ["last=2", ["a3 a4"]],
+      ["last=0", [""]],
+      ["last=9", ["a0 a1 a2 a3 a4"]],
+      ["last=3&limit=2", ["a2 a3", "a4"]],
+      ["since=2m", ["a3 a4"]],
+      ["since=2m59s", ["a3 a4"]],
+      ["since=1s", [""]],
+      ["since=0", ["a0 a1 a2 a3 a4"]],
+      ["since=3m&limit=2", ["a2 a3", "a4"]],
+      ["since=2m&last=4", ["a3 a4"]],
+      ["since=4m&last=1", ["a4"]],
+    ])("%s gives %j", async (query, expected) => {
+      expect(await pages(`${route}${query}`)).toEqual(expected);
+      expect(await pages(`${route}${query}`, NDJSON)).toEqual(expected);
+    });
+
+    it("takes a time, which is included", async () => {
+      const ms = firstMs + 3 * MINUTE_MS;
+      const inLisbon = new Date(ms + 60 * MINUTE_MS).toISOString().replace("Z", "+01:00");
+      for (const since of [ms, new Date(ms).toISOString(), inLisbon])
+        expect(await pages(`${route}since=${since}`)).toEqual(["a3 a4"]);
+      expect(await pages(`${route}since=${ms + 1}`)).toEqual(["a4"]);
+    });
+
+    it("goes on from an `after` that is added to the first page's address", async () => {
+      const first = `${route}last=3&limit=1`;
+      const { next } = await jsonOf(await get(first));
+      expect((await jsonOf(await get(`${first}&after=${next}`))).messages).toMatchObject([{ payload: "a3" }]);
+    });
+
+    it.each([
+      ["last=-1", "?last= is a whole number from 0 to 100000"],
+      ["last=100001", "?last= is a whole number from 0 to 100000"],
+      ["last=1&last=2", "?last= is given more than once"],
+      ["since=10", "?since= needs a unit, such as 10s or 10m"],
+      ["since=1700000000", "looks like seconds: multiply it by 1000"],
+      ["since=yesterday", "?since= is a duration with a unit, such as 30s"],
+      ["since=-5m", "?since= is a duration"],
+      ["since=", "?since= is a duration"],
+      ["since=2030-01-31T18:00:00", "a time with its zone"],
+      ["since=2030-02-30T18:00:00Z", "a time with its zone"],
+    ])("refuses %s", async (query, cause) => {
+      const problem = await jsonOf(await get(`${route}${query}`));
+      expect(problem).toMatchObject({
+        status: 400,
+        code: "invalid_request",
+        detail: expect.stringContaining(cause),
+      });
+    });
+
+    it("names `last` for the word of other programs", async () => {
+      expect((await get(`${route}tail=1`)).headers.get("jangada-unknown-parameters")).toBe(
+        "tail; nearest=last",
+      );
+    });
+  },
+);
+
+describe("the last messages", () => {
+  it("are not the expired or the trimmed ones, and come in one page", async () => {
+    for (const body of ["trimmed", "k1", "k2"]) await publish("brief", body);
+    host.broker.store.trim(host.broker.topic("brief")!.id, host.broker.head - 2);
+    for (let i = 0; i < 3; i += 1) await publish("brief", "expired", "&expires=1");
+    await publish("brief", "k3");
+    host.broker.timeMs += 1_000;
+    expect(await pages("/topics/brief/messages?last=2")).toEqual(["k2 k3"]);
+    expect(await pages("/messages?topic=brief&last=4")).toEqual(["k1 k2 k3"]);
+  });
+
+  it("fill a page beyond the usual limit", async () => {
+    await publish("long", "1\n".repeat(1_200), "", { "content-type": "application/x-ndjson" });
+    const counts = async (last: number) =>
+      (await pages(`/topics/long/messages?last=${last}`)).map((page) => page.split(" ").length);
+    expect([await counts(150), await counts(1_100)]).toEqual([[150], [1_000, 100]]);
+  });
+});
+
+describe("the messages of filters", () => {
+  it("are in the order of the stream, each once", async () => {
+    expect(await pages("/messages?topic=p/+&topic=p/%23&limit=4")).toEqual([
+      "a0 b0 a1 b1",
+      "a2 b2 a3 b3",
+      "a4 b4",
+    ]);
+    expect(await pages("/messages?topic=p/a&topic=p/b&last=3")).toEqual(["b3 a4 b4"]);
+    expect(await pages("/messages?topic=nowhere&topic=no/+&last=3")).toEqual([""]);
+  });
+
+  it("tell of a gap after an id", async () => {
+    await publish("cut/a", "1");
+    const after = host.broker.eventId(host.broker.head);
+    await publish("cut/a", "2");
+    host.broker.store.trim(host.broker.topic("cut/a")!.id, host.broker.head);
+    const gap = { after, resumedAt: host.broker.eventId(host.broker.head) };
+    expect(await jsonOf(await get(`/messages?topic=cut/+&after=${after}`))).toEqual({
+      messages: [],
+      next: null,
+      gap,
+    });
+  });
+
+  it("end at the position in the header, whatever is published during the search", async () => {
+    await publish("race", "before");
+    const { store } = host.broker;
+    const search = store.startOfPast.bind(store);
+    vi.spyOn(store, "startOfPast").mockImplementationOnce(async (query) => {
+      await publish("race", "meanwhile");
+      return search(query);
+    });
+    const response = await get("/messages?topic=race&last=5");
+    expect(await jsonOf(response)).toMatchObject({ messages: [{ payload: "before" }], next: null });
+    expect(await pages(`/messages?topic=race&after=${response.headers.get("jangada-position")}`)).toEqual([
+      "meanwhile",
+    ]);
+  });
+});
+
+describe("the retained messages of filters", () => {
+  it("come by topic, in pages, without cleared and expired ones", async () => {
+    for (const name of ["r/c/x", "r/a/x", "r/b/x", "r/b/y", "r", "r/gone/x", "rest"])
+      await publish(name, name, "&retain=true");
+    await publish("r/gone/x", "", "&retain=true");
+    await publish("r/brief/x", "x", "&retain=true&expires=1");
+    await publish("r/plain/x", "x");
+    host.broker.timeMs += 1_000;
+    expect(await pages("/retained?topic=r/+/x&limit=2")).toEqual(["r/a/x r/b/x", "r/c/x"]);
+    expect(await pages("/retained?topic=r/%23&topic=r/b/+&limit=5", NDJSON)).toEqual([
+      "r r/a/x r/b/x r/b/y r/c/x",
+    ]);
+    expect(await pages("/retained?topic=rest&topic=r/a/x&limit=1")).toEqual(["r/a/x", "rest"]);
+    const response = await get("/retained?topic=nowhere");
+    expect(response.headers.get("jangada-position")).toBe(host.broker.eventId(host.broker.head));
+    expect(await jsonOf(response)).toEqual({ messages: [], next: null });
+  });
+
+  it("end a page at its bytes", async () => {
+    for (const name of "abc") await publish(`big/${name}`, name.repeat(600_000), "&retain=true");
+    expect((await pages("/retained?topic=big/+")).map(({ length }) => length)).toEqual([1_200_001, 600_000]);
+  });
+
+  it("cost a page's worth of topics, wherever the page is", async () => {
+    await publish("fleet/0", "x", "&retain=true");
+    const model = host.broker.publishes.at(-1)!;
+    for (let i = 1; i < 3_000; i += 1) host.broker.performElsewhere("2", { ...model, topic: `fleet/${i}` });
+    const looks = vi.spyOn(host.broker.machine, "retained");
+    expect((await pages("/retained?topic=fleet/+&limit=500")).map(({ length }) => length)).toEqual(
+      Array(6).fill(999),
+    );
+    expect(looks.mock.calls.length).toBe(3_005);
+    // More topics than one turn looks at.
+    expect(await pages("/retained?topic=+/999")).toEqual(["x"]);
+  });
+});
+
+it.each([
+  ["/messages", "invalid_request"],
+  ["/retained", "invalid_request"],
+  ["/messages?topic=a/%23/b", "invalid_filter"],
+  ["/retained?topic=", "invalid_filter"],
+  ["/messages?topic=$share/g/a", "invalid_topic"],
+  ["/messages?topic=a&after=nonsense", "invalid_cursor"],
+  ["/retained?topic=a&cursor=!", "invalid_request"],
+  ["/retained?topic=a&limit=1001", "invalid_request"],
+])("%s is 400 %s", async (path, code) => {
+  await expectProblem(await get(path), 400, code);
+});
+
+describe.each([
+  ["/messages?last=2&topic=", "messages"],
+  ["/retained?limit=2&topic=", "retainedPage"],
+] as const)("%s under grants", (route, method) => {
+  async function closed() {
+    const host = await closedHost([grant("ann", "read", "s/a"), grant("ann", "read", "s/b")]);
+    for (const name of "abcd") await host.admin(`POST /topic/messages?topic=s/${name}&retain=true`, name);
+    const read = async (filter: string) => {
+      const { outcome, json } = await host.ask(`GET ${route}${filter}`, as("ann"));
+      return outcome === 200 ? [json.messages.map(({ topic }: RecordAnswer) => topic), json.next] : outcome;
+    };
+    const revokeDuringRead = (...filters: string[]): void => {
+      const original = host.broker[method].bind(host.broker) as (...parts: unknown[]) => never;
+      vi.spyOn(host.broker, method).mockImplementationOnce((...parts: unknown[]) => {
+        host.change(...filters.map((filter) => revoke("ann", "read", filter)));
+        return original(...parts);
+      });
+    };
+    return { host, read, revokeDuringRead };
+  }
+
+  it("counts and gives only what the reader may read", async () => {
+    const { host, read } = await closed();
+    expect(await read("%23")).toEqual([["s/a", "s/b"], null]);
+    expect([await read("s/c"), await read("s/a&topic=t/+")]).toEqual(["not_authorized", "not_authorized"]);
+    expect(await host.outcome(`GET ${route}s/a`)).toBe("login_required");
+  });
+
+  it("gives nothing of a right that is revoked during the read", async () => {
+    const { read, revokeDuringRead } = await closed();
+    revokeDuringRead("s/b");
+    expect(await read("s/+")).toEqual([["s/a"], null]);
+    revokeDuringRead("s/a");
+    expect(await read("s/+")).toBe("not_authorized");
+  });
+});
