@@ -1,11 +1,11 @@
 /** The client of a node or cluster: publishes, subscribes and reads history, with failover between nodes. */
-import { topicPath } from "./address.js";
+import { type Query, topicPath } from "./address.js";
 import { ask } from "./ask.js";
 import { type ConsumeOptions, consume, type Job } from "./consume.js";
-import { followWithCookie } from "./cookie-stream.js";
-import { type Credentials, checkedCredentials, type Token, usesCookie } from "./credentials.js";
+import { type Credentials, checkedCredentials } from "./credentials.js";
 import {
   checkDelays,
+  checkMarks,
   type Delayed,
   type DelayOptions,
   delayedIn,
@@ -15,11 +15,12 @@ import {
 } from "./delays.js";
 import { JangadaError } from "./errors.js";
 import type { Request } from "./exchange.js";
-import { type ConnectionState, follow } from "./follow.js";
+import { type HistoryOptions, history, retainedMessages } from "./history.js";
 import { type Identity, identityAt, logIn, logOut } from "./login.js";
 import { checkedRecord, TopicMessage } from "./message.js";
 import { Nodes } from "./nodes.js";
 import { page } from "./page.js";
+import type { Presence } from "./presences.js";
 import {
   type BatchOptions,
   type Payload,
@@ -28,37 +29,17 @@ import {
   publishOne,
 } from "./publishing.js";
 import { shaped } from "./shape.js";
-import type { ReadFrom } from "./shared-stream.js";
-import { cursorOf, type Gap, type StreamItem } from "./stream-item.js";
-import { streamName, tabs } from "./tabs.js";
+import {
+  type PresencesOptions,
+  type Subscribed,
+  type SubscribeOptions,
+  Subscription,
+} from "./subscribing.js";
+import { createTicket, type Ticket, type TicketOptions } from "./tickets.js";
 import { type Cancellable, Topics } from "./topics.js";
 
 /** How the client logs in. A web page without a token or a password uses the cookie of `logIn`. */
-export interface ClientOptions extends Credentials {}
-
-export interface SubscribeOptions {
-  /**
-   * `earliest`, or the id of the last message processed; by default the subscription starts live. Do not pass
-   * the id of a message that `isRetained`: its position may be far in the past.
-   */
-  readonly from?: string;
-  /** Matching retained messages come first, marked `isRetained`; once more when the connection is lost among them. */
-  readonly retained?: boolean;
-  /** Ends the subscription, as `break` does. */
-  readonly signal?: AbortSignal;
-  /**
-   * Whether a site's tabs share one connection for the same filters (true). Older and retained messages come
-   * over a separate connection, which closes some seconds later. Ignored with a password, or a `token` that
-   * is a function.
-   */
-  readonly isShared?: boolean;
-  /** Instead of the client's own login. */
-  readonly token?: Token;
-  /** Messages were trimmed before they could be read. Called in its place between the messages. */
-  readonly onGap?: (gap: Gap) => void;
-  /** The connection was made, or lost; it is made again by itself. */
-  readonly onConnection?: (state: ConnectionState) => void;
-}
+export interface ClientOptions extends Omit<Credentials, "isTicket"> {}
 
 /** The position of a published message. */
 export interface Published {
@@ -84,17 +65,16 @@ export class Jangada {
   readonly topics: Topics;
   readonly #nodes: Nodes;
   readonly #credentials: Credentials;
+  readonly #hasAddresses: boolean;
   #knowsDelays = false;
 
   /**
    * Takes the HTTP address of one node or of several: all serve the same, and when one dies the client goes on with the next. Left out: the
    * node that the page comes from, or the one on this machine. Throws `invalid_request`.
    */
-  constructor(
-    nodes: string | URL | readonly (string | URL)[] = page.location?.origin ?? "http://127.0.0.1:8080",
-    options: ClientOptions = {},
-  ) {
-    this.#nodes = new Nodes([nodes].flat());
+  constructor(nodes?: string | URL | readonly (string | URL)[], options: ClientOptions = {}) {
+    this.#nodes = new Nodes([nodes ?? page.location?.origin ?? "http://127.0.0.1:8080"].flat());
+    this.#hasAddresses = nodes !== undefined;
     this.#credentials = checkedCredentials(options);
     this.topics = new Topics(this.#nodes, this.#credentials);
   }
@@ -128,6 +108,7 @@ export class Jangada {
   ): Promise<Published | Delayed> {
     const request = { ...(await publishOne(payload, options)), path: topicPath(topic, "/messages") };
     if (isDelayed(options)) return this.#publishLater(topic, request, options);
+    await this.#checkMarks(topic, options);
     return shaped<Published>(
       await ask(this.#nodes, { ...request, credentials: this.#credentials }, options.timeoutMs),
       {
@@ -161,6 +142,7 @@ export class Jangada {
   ): Promise<PublishedBatch | Delayed> {
     const request = { ...publishLines(payloads, options), path: topicPath(topic, "/messages") };
     if (isDelayed(options)) return this.#publishLater(topic, request, options);
+    await this.#checkMarks(topic, options);
     return shaped<PublishedBatch>(
       await ask(this.#nodes, { ...request, credentials: this.#credentials }, options.timeoutMs),
       {
@@ -200,50 +182,59 @@ export class Jangada {
 
   /**
    * The messages of one or more topics or filters (`+` for one level, `#` for all below). The subscription
-   * survives lost connections and dead nodes without gaps or duplicates. It ends with `break`, `signal`, or
+   * survives lost connections and dead nodes without gaps or duplicates. It ends with `break`, `signal`, `until`, or
    * the deletion of its only topic. Throws `JangadaError` for a permanent refusal.
    */
   async *subscribe(
-    filters: string | readonly string[],
+    filters: Subscribed,
     options: SubscribeOptions = {},
   ): AsyncGenerator<TopicMessage, void, void> {
-    for await (const item of this.#items([filters].flat(), options)) {
+    for await (const item of this.#subscription(filters, options).items()) {
       if (item.kind === "message") yield new TopicMessage(item.record, item.id === undefined);
       else if (item.kind === "gap") options.onGap?.(item.gap);
     }
   }
 
   /**
-   * A topic's stored messages, oldest first, optionally `after` an event id. Throws `topic_not_found`,
-   * `invalid_cursor`.
+   * Who is present on the topics of the filters: the whole list at first, and again after each change, oldest first. It is
+   * right after lost connections and gaps too. Throws `JangadaError` for a permanent refusal.
    */
-  async *history(
-    topic: string,
-    { after, signal, onGap }: Pick<SubscribeOptions, "signal" | "onGap"> & { readonly after?: string } = {},
+  async *presences(
+    filters: Subscribed,
+    options: PresencesOptions = {},
+  ): AsyncGenerator<readonly Presence[], void, void> {
+    yield* this.#subscription(filters, options).presences();
+  }
+
+  /** Makes a ticket, with which `subscribe` or an `EventSource` reads these filters without a login. Throws `JangadaError`. */
+  createTicket(filters: string | readonly string[], options: TicketOptions = {}): Promise<Ticket> {
+    return createTicket(this.#nodes, this.#credentials, [filters].flat(), options);
+  }
+
+  /**
+   * The stored messages of topics or filters, oldest first. Throws `invalid_cursor`, and `topic_not_found` for a single
+   * topic without `last` and `since`.
+   */
+  history(
+    filters: string | readonly string[],
+    options: HistoryOptions = {},
   ): AsyncGenerator<TopicMessage, void, void> {
-    const path = topicPath(topic, "/messages");
-    let cursor: string | undefined = after;
-    do {
-      const query = { after: cursor, limit: HISTORY_PAGE_MESSAGES };
-      const answer = await ask(this.#nodes, {
-        method: "GET",
-        path,
-        query,
-        signal,
-        credentials: this.#credentials,
-      });
-      const page = shaped<HistoryPage>(answer, { messages: "object", next: "any" });
-      if (page.gap !== undefined) onGap?.(page.gap);
-      for (const record of page.messages) yield new TopicMessage(checkedRecord(record));
-      cursor = page.next ?? undefined;
-    } while (cursor !== undefined);
+    return history((path, query) => this.#get(path, query, options.signal), filters, options);
+  }
+
+  /** The retained messages of topics or filters. */
+  retainedMessages(
+    filters: string | readonly string[],
+    { signal }: Cancellable = {},
+  ): AsyncGenerator<TopicMessage, void, void> {
+    return retainedMessages((path, query) => this.#get(path, query, signal), filters);
   }
 
   /** A topic's retained message, if it has one. */
   async retained(topic: string, { signal }: Cancellable = {}): Promise<TopicMessage | undefined> {
     const path = topicPath(topic, "/retained");
     try {
-      const record = await ask(this.#nodes, { method: "GET", path, signal, credentials: this.#credentials });
+      const record = await this.#get(path, {}, signal);
       return new TopicMessage(checkedRecord(record), true);
     } catch (failure) {
       const isNone = failure instanceof JangadaError && /^(topic|retained)_not_found$/.test(failure.code);
@@ -271,34 +262,19 @@ export class Jangada {
     return ask(this.#nodes, { method: "DELETE", ...request }, timeoutMs);
   }
 
-  #items(filters: readonly string[], options: SubscribeOptions): AsyncGenerator<StreamItem, void, void> {
-    const { from, retained = false, isShared = true } = options;
-    const { withCredentials } = this.#credentials;
-    const credentials =
-      options.token === undefined ? this.#credentials : { token: options.token, withCredentials };
-    const nodes = this.#nodes;
-    const signal = options.signal ?? new AbortController().signal;
-    const onConnection = (state: ConnectionState): void => options.onConnection?.(state);
-    const sharing = isShared ? tabs : undefined;
-    if (page.location !== undefined && usesCookie(credentials)) {
-      const stream = { nodes, tabs: sharing, filters, retained, credentials, signal, onConnection };
-      return followWithCookie(stream, cursorOf(from));
-    }
-    const readFrom: ReadFrom = (cursor, ending, onState, isRetainedToo = false) =>
-      follow(nodes, { filters, retained: isRetainedToo, credentials, signal: ending }, cursor, onState);
-    // A function may give another user's token next time, and a password must not stand in the name of a lock.
-    if (sharing === undefined || typeof credentials.token !== "string") {
-      return readFrom(cursorOf(from), signal, onConnection, retained);
-    }
-    const name = streamName(nodes, credentials.token, filters);
-    return sharing.read(name, readFrom, cursorOf(from), signal, onConnection, retained);
+  /** An older node would ignore `event` and `end`. Delays came with them, so their check tells. */
+  async #checkMarks(topic: string, { event, end, signal, timeoutMs }: BatchOptions): Promise<void> {
+    if (this.#knowsDelays || (event === undefined && end !== true)) return;
+    await checkMarks((key) => this.#cancel(topic, key, signal, timeoutMs));
+    this.#knowsDelays = true;
   }
-}
 
-const HISTORY_PAGE_MESSAGES = 500;
+  #get(path: string, query: Query, signal: AbortSignal | undefined): Promise<unknown> {
+    return ask(this.#nodes, { method: "GET", path, query, signal, credentials: this.#credentials });
+  }
 
-interface HistoryPage {
-  readonly messages: readonly unknown[];
-  readonly next: string | null;
-  readonly gap?: Gap;
+  #subscription(subscribed: Subscribed, options: SubscribeOptions): Subscription {
+    const client = { nodes: this.#nodes, credentials: this.#credentials, hasAddresses: this.#hasAddresses };
+    return new Subscription(client, subscribed, options);
+  }
 }

@@ -10,7 +10,7 @@ import { Nodes } from "./nodes.js";
 import type { StreamRequest } from "./read-stream.js";
 import { fullJitterMs, pause } from "./retry.js";
 import type { ReadFrom } from "./shared-stream.js";
-import type { Cursor, StreamItem } from "./stream-item.js";
+import { type Cursor, endsRetained, isLast, type StreamItem } from "./stream-item.js";
 import { streamName, type Tabs } from "./tabs.js";
 
 /** Nodes behind one address may disagree about an identity for a while. */
@@ -48,9 +48,9 @@ export async function* followWithCookie(
         onStart,
       )) {
         if (item.id !== undefined) cursor = { after: item.id };
-        if (item.kind === "idle" || (item.kind === "message" && item.id !== undefined)) retained = false;
+        if (endsRetained(item)) retained = false;
         yield item;
-        if (item.kind === "deleted") return;
+        if (isLast(item)) return;
       }
     } catch (failure) {
       if (!(failure instanceof IdentityChanged)) throw failure;
@@ -82,7 +82,7 @@ async function* underOneLogin(
   };
   const how = [start, stream.signal, onConnection, stream.retained] as const;
   if (identity === undefined) return yield* readFrom(...how);
-  yield* tabs.read(streamName(nodes, identity, stream.filters), readFrom, ...how, onStart);
+  yield* tabs.read(streamName(nodes, identity, stream.filters, stream.more), readFrom, ...how, onStart);
 }
 
 /** Equal for logins that get the same messages. */

@@ -14,6 +14,8 @@ export interface Credentials {
   readonly password?: string | undefined;
   /** The page's cookie also goes to nodes of another origin. They must name the page in `--cors-origins`: browsers refuse `*` here. */
   readonly withCredentials?: boolean | undefined;
+  /** The token is a ticket, which goes in the query. */
+  readonly isTicket?: boolean;
 }
 
 /** A copy. Throws `invalid_request` for credentials that cannot be sent. */

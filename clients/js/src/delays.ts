@@ -2,6 +2,7 @@
 import type { Query } from "./address.js";
 import { JangadaError } from "./errors.js";
 import { shaped } from "./shape.js";
+import { unsupported } from "./stream-options.js";
 
 export type DelayOptions = (
   | {
@@ -69,6 +70,15 @@ export async function checkDelays(cancel: (key: string) => Promise<unknown>): Pr
     const advice = "the node does not know delays, so nothing was published: upgrade all nodes";
     throw new JangadaError("delay_unsupported", advice, { status });
   }
+}
+
+/** The same check for `event` and `end`, which every node that knows delays knows too. Throws `unsupported`. */
+export function checkMarks(cancel: (key: string) => Promise<unknown>): Promise<void> {
+  return checkDelays(cancel).catch((failure: unknown) => {
+    const isOld =
+      failure instanceof JangadaError && /^(delay_unsupported|upgrade_pending)$/.test(failure.code);
+    throw isOld ? unsupported('"event" and "end", so nothing was published') : failure;
+  });
 }
 
 /** Throws `delay_ignored` for the answer to an ordinary publish, and `bad_answer`. */

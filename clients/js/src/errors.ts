@@ -12,6 +12,8 @@ export type ClientErrorCode =
   | "cookie_refused"
   /** The node is too old for `delay` and `at`. Nothing was published. */
   | "delay_unsupported"
+  /** The node is too old for an option or a call, and would give a wrong result. Nothing was published. */
+  | "unsupported"
   /** A delayed message was published at once. */
   | "delay_ignored"
   /** The reason of a job's `signal`. */

@@ -42,10 +42,10 @@ export class Exchange {
 
   /** Sends the request and gives the head of a good answer. Throws `JangadaError`. */
   async begin(): Promise<Response> {
-    const { token, user, password = "" } = this.#request.credentials ?? {};
+    const { token, user, password = "", isTicket } = this.#request.credentials ?? {};
     if (user !== undefined) return this.#send(basic(user, password));
     const sendWith = (text: string | undefined): Promise<Response> =>
-      this.#send(text === undefined ? undefined : bearer(text));
+      isTicket ? this.#send(undefined, text) : this.#send(text === undefined ? undefined : bearer(text));
     if (typeof token !== "function") return sendWith(token);
     const first = await this.#given(() => token());
     try {
@@ -58,9 +58,9 @@ export class Exchange {
     }
   }
 
-  async #send(authorization: string | undefined): Promise<Response> {
+  async #send(authorization: string | undefined, ticket?: string): Promise<Response> {
     const { method, path, query, headers, body, credentials } = this.#request;
-    const answering = fetch(addressAt(this.#node, path, query), {
+    const answering = fetch(addressAt(this.#node, path, { ...query, ticket }), {
       method,
       headers: { ...headers, ...(authorization === undefined ? {} : { authorization }) },
       signal: this.#connection.signal,
@@ -114,7 +114,15 @@ export class Exchange {
     return new Promise((resolve, reject) => {
       const fail = (cause: unknown): void => {
         clearTimeout(patience);
-        reject(new JangadaError("unreachable", `there is no token: ${cause}`, { cause }));
+        const isTicket = this.#request.credentials?.isTicket;
+        // The refusal of a new ticket, or an answer that is no ticket, would be the same at every try.
+        if (isTicket && cause instanceof JangadaError) reject(cause);
+        else
+          reject(
+            new JangadaError("unreachable", `there is no ${isTicket ? "ticket" : "token"}: ${cause}`, {
+              cause,
+            }),
+          );
       };
       const patience = setTimeout(fail, ANSWER_MS_MAX, "nobody gave one in time");
       signal.addEventListener("abort", () => fail("it was called off"));

@@ -3,7 +3,7 @@ import { isRetryable, JangadaError } from "./errors.js";
 import type { Nodes } from "./nodes.js";
 import { readStream, type StreamRequest } from "./read-stream.js";
 import { fullJitterMs, pause } from "./retry.js";
-import type { Cursor, StreamItem } from "./stream-item.js";
+import { type Cursor, endsRetained, isLast, type StreamItem } from "./stream-item.js";
 
 export type ConnectionState =
   | { readonly state: "open"; readonly node: string }
@@ -13,7 +13,7 @@ export type ConnectionState =
 const FIRST_WAIT_MS_MAX = 1_000;
 
 /**
- * Everything from `start` on, once and in order. Ends when the request's signal is aborted, the consumer stops, or the only topic is deleted. Throws
+ * Everything from `start` on, once and in order. Ends when the request's signal is aborted, the consumer stops, the only topic is deleted, or `until` is reached. Throws
  * `JangadaError` when it is refused for good. A failure of `beforeConnecting` counts as one of the connection.
  */
 export function follow(
@@ -24,18 +24,25 @@ export function follow(
   beforeConnecting?: (node: URL) => Promise<void>,
 ): AsyncGenerator<StreamItem, void, void> {
   let node = nodes.current;
+  let wasOpen = false;
+  const tooOld = new Set<URL>();
   return resuming(start, request, {
     async connect(cursor, retained) {
       node = nodes.current;
       await beforeConnecting?.(node);
       return readStream(node, { ...request, retained }, cursor);
     },
-    onOpen: () => onConnection({ state: "open", node: node.origin }),
+    onOpen() {
+      wasOpen = true;
+      onConnection({ state: "open", node: node.origin });
+    },
     onLost(
       attempt,
       failure = new JangadaError("unreachable", `the node at ${node.origin} ended the stream`),
     ) {
-      if (!isRetryable(failure)) throw failure;
+      // During an upgrade another node will do, and so will the last one when it is back.
+      const isOneOld = failure.code === "unsupported" && (wasOpen || tooOld.add(node).size < nodes.count);
+      if (!isOneOld && !isRetryable(failure)) throw failure;
       nodes.leave(node);
       const retryInMs = (failure.retryAfterMs ?? 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
       onConnection({ state: "lost", code: failure.code, reason: failure.message, retryInMs });
@@ -73,9 +80,9 @@ export async function* resuming(
         if (item.kind === "open") source.onOpen();
         else attempt = 0;
         if (item.id !== undefined) cursor = { after: item.id };
-        if (item.kind === "idle" || (item.kind === "message" && item.id !== undefined)) retained = false;
+        if (endsRetained(item)) retained = false;
         yield item;
-        if (item.kind === "deleted") return;
+        if (isLast(item)) return;
       }
     } catch (failure) {
       if (isOver()) return;

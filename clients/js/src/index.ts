@@ -4,16 +4,19 @@ export {
   Jangada,
   type Published,
   type PublishedBatch,
-  type SubscribeOptions,
 } from "./client.js";
 export type { ConsumeOptions, Job, RetryOptions } from "./consume.js";
 export type { Token } from "./credentials.js";
 export type { Delayed, DelayOptions } from "./delays.js";
 export { type ClientErrorCode, JangadaError } from "./errors.js";
 export type { ConnectionState } from "./follow.js";
+export type { HistoryOptions } from "./history.js";
 export type { Identity } from "./login.js";
 export { onLoginChange } from "./login-changes.js";
 export { TopicMessage } from "./message.js";
+export type { Presence } from "./presences.js";
 export type { Payload, PublishOptions } from "./publishing.js";
 export type { Gap } from "./stream-item.js";
+export type { PresencesOptions, SubscribeOptions } from "./subscribing.js";
+export type { Ticket, TicketOptions, TicketSource } from "./tickets.js";
 export type { DeletedTopics, Retention, RetentionChange, Topic, TopicSort, Topics } from "./topics.js";

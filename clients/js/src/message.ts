@@ -11,6 +11,8 @@ export interface MessageRecord {
   readonly payloadBase64?: string;
   readonly contentType?: string;
   readonly retain?: boolean;
+  readonly event?: string;
+  readonly end?: boolean;
   readonly userProperties?: readonly (readonly [name: string, value: string])[];
   readonly responseTopic?: string;
   readonly correlationData?: string;
@@ -33,6 +35,10 @@ export class TopicMessage {
   readonly responseTopic: string | undefined;
   /** Data for the response to carry back (MQTT 5.0, 3.3.2.3.6). */
   readonly correlationData: Uint8Array<ArrayBuffer> | undefined;
+  /** The name that the publisher gave it. */
+  readonly event: string | undefined;
+  /** The publisher marked it as the last. */
+  readonly end: boolean;
   /** The publisher set the retain flag. */
   readonly retain: boolean;
   /** The message was sent as its topic's retained message, not as a new one. */
@@ -51,6 +57,8 @@ export class TopicMessage {
     this.responseTopic = responseTopic;
     this.correlationData = correlationData === undefined ? undefined : bytesOf(correlationData);
     this.retain = record.retain ?? false;
+    this.event = eventOf(record);
+    this.end = record.end ?? propertyOf(record, "jangada-end") === "true";
     this.isRetained = isRetained;
     this.#text = record.payload;
     this.#base64 = record.payloadBase64 ?? "";
@@ -77,6 +85,15 @@ export class TopicMessage {
       throw new SyntaxError(`the message ${this.id} of ${this.topic} is not JSON`, { cause });
     }
   }
+}
+
+/** An older node gives the name only as the user property that stores it. */
+export function eventOf(record: Partial<MessageRecord>): string | undefined {
+  return record.event ?? propertyOf(record, "jangada-event");
+}
+
+function propertyOf({ userProperties }: Partial<MessageRecord>, wanted: string): string | undefined {
+  return userProperties?.find(([name]) => name === wanted)?.[1];
 }
 
 function bytesOf(base64: string): Uint8Array<ArrayBuffer> {

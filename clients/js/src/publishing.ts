@@ -8,6 +8,10 @@ export type Payload = string | number | boolean | object | null;
 export interface PublishOptions {
   /** Keeps the message for later subscribers; an empty payload deletes the topic's retained message. */
   readonly retain?: boolean;
+  /** The message's name, by which an `EventSource` can listen. */
+  readonly event?: string;
+  /** Marks the message, or the last of a batch, as the one that ends subscriptions with `until: "end"`. */
+  readonly end?: boolean;
   /** Seconds after which the message is no longer delivered. */
   readonly expiresSeconds?: number;
   /** The QoS that MQTT subscribers see at most (1). */
@@ -93,7 +97,13 @@ function publish(
   }
   if (responseTopic !== undefined) headers["jangada-response-topic"] = encodeURIComponent(responseTopic);
   if (correlationData !== undefined) headers["jangada-correlation-data"] = base64Of(correlationData);
-  return { method: "POST", query: { retain, expires: expiresSeconds, qos }, headers, body, signal };
+  return {
+    method: "POST",
+    query: { retain, expires: expiresSeconds, qos, event: options.event, end: options.end },
+    headers,
+    body,
+    signal,
+  };
 }
 
 interface Written {

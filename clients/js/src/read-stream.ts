@@ -4,13 +4,24 @@ import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import { Exchange, type Request } from "./exchange.js";
 import { checkedRecord, objectIn } from "./message.js";
-import type { Cursor, StreamItem } from "./stream-item.js";
+import { type Cursor, RETAINED_PENDING, type StreamItem } from "./stream-item.js";
+import {
+  APPLIED_HEADER,
+  checkApplied,
+  isPast,
+  type StreamOptions,
+  streamQuery,
+  unsupported,
+} from "./stream-options.js";
 
 export interface StreamRequest {
   /** Topics, or filters with `+` and `#`. */
   readonly filters: readonly string[];
   /** Whether matching retained messages come first. */
   readonly retained: boolean;
+  readonly more?: StreamOptions;
+  /** Whether items of the kind `place` come too. */
+  readonly tellsPlaces?: boolean;
   readonly credentials: Credentials;
   readonly signal: AbortSignal | undefined;
 }
@@ -19,6 +30,8 @@ export interface StreamRequest {
 export const STREAM_TYPES = "text/event-stream, application/problem+json";
 /** Has the newest event id at the time that the stream opens. */
 export const POSITION_HEADER = "jangada-position";
+/** The status for a stream that starts after its end. */
+export const NOTHING_FOLLOWS = 204;
 /** A node sends a comment every 15 s; three missed ones mean that the connection is dead. */
 export const SILENCE_MS_MAX = 45_000;
 /** The largest payload there can be, escaped as JSON in the worst way. */
@@ -30,20 +43,35 @@ export async function* readStream(
   request: StreamRequest,
   cursor: Cursor,
 ): AsyncGenerator<StreamItem, void, void> {
-  const exchange = new Exchange(node, httpRequest(request, cursor));
+  const asked = httpRequest(request, cursor);
+  const exchange = new Exchange(node, asked);
   try {
-    const response = await exchange.begin();
+    const response = await exchange.begin().catch((failure: unknown) => {
+      throw request.credentials.isTicket ? ticketFailure(failure) : failure;
+    });
+    if (response.status === NOTHING_FOLLOWS) return yield { kind: "end" };
+    checkApplied(asked.query ?? {}, response.headers.get(APPLIED_HEADER));
     const newest = response.headers.get(POSITION_HEADER) ?? undefined;
     yield { kind: "open", id: startOf(request, cursor, newest) };
-    const itemsIn = streamParser();
+    const itemsIn = streamParser(request.tellsPlaces);
     for await (const part of exchange.textOf(response, SILENCE_MS_MAX)) yield* itemsIn(part);
   } finally {
     exchange.end();
   }
 }
 
+/** An older node does not see the ticket, and asks for filters instead. */
+export function ticketFailure(failure: unknown): unknown {
+  const isOld = failure instanceof JangadaError && failure.message.includes("?topic= is missing");
+  return isOld ? unsupported("tickets") : failure;
+}
+
+/** An id that ends its block, and so belongs to no event. */
+const PLACE = /\nid: ([^\n]+)\n\n$/;
+const PLACE_LENGTH_MAX = 200;
+
 /** A function that takes a stream's text piece by piece, and gives the items that each completes. It throws `bad_answer`. */
-export function streamParser(): (text: string) => StreamItem[] {
+export function streamParser(tellsPlaces = false): (text: string) => StreamItem[] {
   const ready: StreamItem[] = [];
   const parser = createParser({
     maxBufferSize: EVENT_LENGTH_MAX,
@@ -55,19 +83,31 @@ export function streamParser(): (text: string) => StreamItem[] {
     },
     onEvent: (event) => ready.push(...itemsOf(event)),
   });
+  // The parser does not report such an id.
+  let recent = "\n";
+  const feedLine = (line: string): void => {
+    parser.feed(line);
+    recent = (recent + line).slice(-PLACE_LENGTH_MAX);
+    const id = line === "\n" ? PLACE.exec(recent)?.[1] : undefined;
+    if (id !== undefined) ready.push({ kind: "place", id });
+  };
   return (text) => {
-    parser.feed(text);
+    if (tellsPlaces) for (const line of text.match(/[^\n]*\n|[^\n]+/g) ?? []) feedLine(line);
+    else parser.feed(text);
     return ready.splice(0);
   };
 }
 
 /** The cursor is in the query: a header would cost a CORS preflight for every cross-origin connection. */
-function httpRequest({ filters, retained, credentials, signal }: StreamRequest, cursor: Cursor): Request {
+function httpRequest(
+  { filters, retained, more = {}, credentials, signal }: StreamRequest,
+  cursor: Cursor,
+): Request {
   const from = typeof cursor === "object" ? cursor.after : cursor === "earliest" ? cursor : undefined;
   return {
     method: "GET",
     path: "stream",
-    query: { topic: filters, format: "json", retained, from },
+    query: { topic: filters, format: "json", retained, from, ...streamQuery(more, cursor === "live") },
     headers: { accept: STREAM_TYPES },
     credentials,
     signal,
@@ -75,19 +115,15 @@ function httpRequest({ filters, retained, credentials, signal }: StreamRequest, 
 }
 
 /**
- * The suffix of an event id whose retained messages are pending. Those published after the id come in the
- * stream instead, so none comes twice.
- */
-const RETAINED_PENDING = "~retained";
-
-/**
  * A node announces where a live stream begins, so that a stream lost before its first event can resume there.
  */
 export function startOf(
-  { retained }: Pick<StreamRequest, "retained">,
+  { retained, more = {} }: Pick<StreamRequest, "retained" | "more">,
   cursor: Cursor,
   newest: string | undefined,
 ): string | undefined {
+  // The past begins at the stream's first place.
+  if (cursor === "live" && isPast(more)) return undefined;
   if (cursor === "live") return newest === undefined || !retained ? newest : `${newest}${RETAINED_PENDING}`;
   return cursor === "earliest" ? undefined : cursor.after;
 }
@@ -101,7 +137,8 @@ function itemsOf({ event = "message", id, data }: EventSourceMessage): StreamIte
       return [{ kind: "gap", id, gap: { after: String(after), resumedAt: String(resumedAt) } }];
     }
     case "deleted":
-      return [{ kind: "deleted" }];
+    case "end":
+      return [{ kind: event }];
     default:
       // Unknown events from a newer node are ignored, as EventSource does.
       return [];

@@ -9,7 +9,7 @@ import { Condition } from "./condition.js";
 import type { ConnectionState } from "./follow.js";
 import type { Channel, Locks } from "./page.js";
 import type { Cursor, StreamItem } from "./stream-item.js";
-import { type Mark, Tail } from "./tail.js";
+import { isAtOrBefore, type Mark, Tail } from "./tail.js";
 import { Turns } from "./turns.js";
 
 type TabMessage =
@@ -145,7 +145,8 @@ export class SharedStream {
       reader.cursor = cursorAt(this.#tail.ends);
       reader.onStart?.(reader.cursor);
     }
-    return this.#tail.placeAfter(markOf(reader.cursor));
+    const mark = markOf(reader.cursor);
+    return this.#tail.placeAfter(mark) ?? (isFresh(reader.cursor) ? this.#tail.placeBefore(mark) : undefined);
   }
 
   /** Reads over the reader's own connection until the reader can join the tail. */
@@ -196,7 +197,7 @@ export class SharedStream {
     for (let place = from; ; place += 1) {
       const item = await this.#tail?.at(place, signal);
       if (item === undefined) return;
-      yield item;
+      if (!isFresh(reader.cursor) || !isBefore(item, markOf(reader.cursor))) yield item;
     }
   }
 
@@ -306,6 +307,15 @@ export class SharedStream {
     this.#channel.close();
     this.#onEnd();
   }
+}
+
+/** Such a reader may join a tail that has not come so far yet, or whose last item is older: it needs no connection of its own. */
+function isFresh(cursor: Cursor): boolean {
+  return typeof cursor === "object" && cursor.isFresh === true;
+}
+
+function isBefore(item: StreamItem, mark: Mark): boolean {
+  return isAtOrBefore((item.kind === "gap" ? item.gap.resumedAt : item.id) ?? "", mark);
 }
 
 function cursorAt(mark: Mark): Cursor {

@@ -15,16 +15,37 @@ export type StreamItem =
   | { readonly kind: "gap"; readonly id: string | undefined; readonly gap: Gap }
   /** Everything up to the event id `upTo` has been sent, and nothing for some seconds. */
   | { readonly kind: "idle"; readonly id?: undefined; readonly upTo: string }
-  /** The stream's only topic was deleted: nothing follows. */
-  | { readonly kind: "deleted"; readonly id?: undefined };
+  /** An id without an event. Only for a reader that asks, since they are not shared between tabs. */
+  | { readonly kind: "place"; readonly id: string }
+  /** The stream's only topic was deleted, or `until` is reached: nothing follows. */
+  | { readonly kind: "deleted" | "end"; readonly id?: undefined };
+
+/**
+ * The suffix of an event id whose retained messages are pending. Those published after the id come in the
+ * stream instead, so none comes twice.
+ */
+export const RETAINED_PENDING = "~retained";
+
+/** Whether the item shows that no retained message is still to come. */
+export function endsRetained({ kind, id }: StreamItem): boolean {
+  if (kind === "place") return !id.endsWith(RETAINED_PENDING);
+  return kind === "idle" || (kind === "message" && id !== undefined);
+}
+
+export function isLast({ kind }: StreamItem): boolean {
+  return kind === "deleted" || kind === "end";
+}
 
 /** The position in an event id; `earliest` is 0. `NaN` if unknown, so that every comparison is false. */
 export function positionIn(id: string): number {
   return id === "earliest" ? 0 : Number.parseInt(id, 10);
 }
 
-/** Where a reader begins: at the next message published, at the oldest stored one, or after an event id. */
-export type Cursor = "live" | "earliest" | { readonly after: string };
+/**
+ * Where a reader begins: at the next message published, at the oldest stored one, or after an event id. `isFresh`: a node
+ * has just given that id.
+ */
+export type Cursor = "live" | "earliest" | { readonly after: string; readonly isFresh?: true };
 
 /** The cursor for `earliest`, an event id, or nothing. */
 export function cursorOf(from: string | undefined): Cursor {

@@ -3,10 +3,18 @@ import type { Nodes } from "./nodes.js";
 import { type Channel, page } from "./page.js";
 import { type ReadFrom, SharedStream, type TabPorts } from "./shared-stream.js";
 import type { StreamItem } from "./stream-item.js";
+import type { PresenceOptions } from "./stream-options.js";
 
 /** Readers share a stream only under the same `identity`: a token, the user of the cookie, or `null` at open nodes. */
-export function streamName(nodes: Nodes, identity: string | null, filters: readonly string[]): string {
-  return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort()]);
+export function streamName(
+  nodes: Nodes,
+  identity: string | null,
+  filters: readonly string[],
+  { presence, info, grace }: PresenceOptions = {},
+): string {
+  // The leading tab's connection holds the presence for all.
+  const held = (presence ?? info ?? grace) === undefined ? [] : [presence, info, grace];
+  return JSON.stringify(["jangada", nodes.key, identity, [...filters].sort(), ...held]);
 }
 
 export class Tabs {

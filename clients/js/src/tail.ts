@@ -65,6 +65,11 @@ export class Tail {
     return mark === this.#begins ? this.#first : undefined;
   }
 
+  /** The first place, if the tail begins no later than `mark`. The reader skips the items up to its mark. */
+  placeBefore(mark: Mark): number | undefined {
+    return isAtOrBefore(this.#begins, mark) ? this.#first : undefined;
+  }
+
   /**
    * Adds the item that follows `mark`, unless it is a duplicate. After a hole the tail starts over, and all
    * readers lose their places.
@@ -125,6 +130,12 @@ export class Tail {
     this.#characters -= lengthOf(item);
     this.#begins = item.id ?? this.#begins;
   }
+}
+
+/** Positions compare only between ids that are the same in all else: a restore begins other ids. */
+export function isAtOrBefore(one: Mark, other: Mark): boolean {
+  const restOf = (mark: Mark): string => mark.replace(/^\d+/, "");
+  return restOf(one) === restOf(other) && positionIn(one) <= positionIn(other);
 }
 
 function lengthOf(item: StreamItem): number {

@@ -1,0 +1,63 @@
+/** What a stream may ask for beside its filters, and the check against a node that ignores it. Pure. */
+import type { Query } from "./address.js";
+import { JangadaError } from "./errors.js";
+
+export interface PastOptions {
+  /** Begins with the last so many stored messages, oldest first. An event id to start after is stronger. */
+  readonly last?: number | undefined;
+  /** Begins with the messages since then: a date, milliseconds since 1970, or a time ago such as `"10m"`. */
+  readonly since?: Date | number | string | undefined;
+}
+
+export interface PresenceOptions {
+  /** A topic that has a retained message for as long as the subscription lasts. It needs the right to write. */
+  readonly presence?: string | undefined;
+  /** For the readers of the presence, up to 1 KiB. Anything but text goes as JSON. */
+  readonly info?: string | object | undefined;
+  /** Seconds for which the presence outlasts its last connection (10). */
+  readonly grace?: number | undefined;
+}
+
+export interface StreamOptions extends PastOptions, PresenceOptions {
+  /** Ends after a message that was published with `end`, and at once if it starts after that message. */
+  readonly until?: "end" | undefined;
+}
+
+/** Names the parameters of `CHECKED` that a node has followed. */
+export const APPLIED_HEADER = "jangada-applied";
+const CHECKED = ["last", "since", "presence", "until"] as const;
+
+export function isPast({ last, since }: PastOptions): boolean {
+  return last !== undefined || since !== undefined;
+}
+
+export function pastQuery({ last, since }: PastOptions): Query {
+  return { last, since: typeof since === "string" || since === undefined ? since : Math.floor(+since) };
+}
+
+export function presenceFields({ presence, info, grace }: PresenceOptions) {
+  return { presence, info: typeof info === "object" ? JSON.stringify(info) : info, grace };
+}
+
+/** The past is for the first connection alone: a later one goes on from its cursor. */
+export function streamQuery(options: StreamOptions, isFirst: boolean): Query {
+  return { ...(isFirst && pastQuery(options)), ...presenceFields(options), until: options.until };
+}
+
+/** An older node ignores what it does not know, and would start live, hold no presence or never end. Throws `unsupported`. */
+export function checkApplied(query: Query, header: string | null | undefined): void {
+  const applied = header?.split(/, */) ?? [];
+  const ignored = CHECKED.find((name) => query[name] !== undefined && !applied.includes(name));
+  if (ignored !== undefined) throw unsupported(`"${ignored}"`);
+}
+
+export function unsupported(what: string): JangadaError {
+  return new JangadaError("unsupported", `the node is too old for ${what}: upgrade all nodes`);
+}
+
+/** For `catch`: an older node does not have the route. */
+export function orUnsupported(what: string): (failure: unknown) => never {
+  return (failure) => {
+    throw failure instanceof JangadaError && failure.code === "not_found" ? unsupported(what) : failure;
+  };
+}

@@ -1,0 +1,81 @@
+/** Tickets: addresses that stream some filters without any other login. */
+import { ask } from "./ask.js";
+import type { Credentials } from "./credentials.js";
+import { JangadaError } from "./errors.js";
+import type { Nodes } from "./nodes.js";
+import { shaped } from "./shape.js";
+import { orUnsupported, type PresenceOptions, presenceFields } from "./stream-options.js";
+import type { Cancellable } from "./topics.js";
+
+export interface Ticket {
+  /** Keep it as secret as a password. An `EventSource` can open it too. */
+  readonly url: string;
+  /** Milliseconds since 1970. */
+  readonly expires: number;
+}
+
+export interface TicketOptions extends PresenceOptions, Cancellable {
+  readonly expiresSeconds?: number | undefined;
+}
+
+type Given = Pick<Ticket, "url"> | string;
+
+/** A ticket or its `url`, or a function that makes one: it is called at the start, and again when a node refuses the last. */
+export type TicketSource = Given | (() => Given | Promise<Given>);
+
+/** Throws `invalid_request` for `info` or `grace` without a presence. */
+export function ticketBody(topics: readonly string[], options: TicketOptions): string {
+  const { presence: topic, info, grace } = presenceFields(options);
+  if (topic === undefined && (info ?? grace) !== undefined)
+    throw new JangadaError("invalid_request", "info and grace need a presence");
+  const presence = topic === undefined ? undefined : { topic, info, grace };
+  return JSON.stringify({ topics, presence, expiresSeconds: options.expiresSeconds });
+}
+
+export async function createTicket(
+  nodes: Nodes,
+  credentials: Credentials,
+  topics: readonly string[],
+  options: TicketOptions,
+): Promise<Ticket> {
+  const answer = await ask(nodes, {
+    method: "POST",
+    path: "tickets",
+    headers: { "content-type": "application/json" },
+    body: ticketBody(topics, options),
+    signal: options.signal,
+    credentials,
+  }).catch(orUnsupported("tickets"));
+  return shaped<Ticket>(answer, { url: "string", expires: "number" });
+}
+
+/** The secret in a ticket's address, and the node that it names. Throws `invalid_request`, which does not quote it. */
+export function partsOf(ticket: Given): { readonly secret: string; readonly node: URL } {
+  try {
+    const url = new URL(typeof ticket === "string" ? ticket : ticket.url);
+    const secret = url.searchParams.get("ticket");
+    if (secret !== null) return { secret, node: new URL(".", url) };
+  } catch {
+    // Reported below, like any other address without a ticket.
+  }
+  throw new JangadaError("invalid_request", "a ticket is its whole address: https://HOST/stream?ticket=...");
+}
+
+/** The credentials of one subscription, which keep a ticket through reconnects until it is refused. */
+export function ticketCredentials(source: TicketSource, onNode: (node: URL) => void): Credentials {
+  let secret: string | undefined;
+  const take = (ticket: Given): string => {
+    const parts = partsOf(ticket);
+    onNode(parts.node);
+    return parts.secret;
+  };
+  if (typeof source !== "function") return { isTicket: true, token: take(source) };
+  return {
+    isTicket: true,
+    async token(last) {
+      if (last?.isRefused) secret = undefined;
+      secret ??= take(await source());
+      return secret;
+    },
+  };
+}
