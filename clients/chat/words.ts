@@ -1,6 +1,6 @@
 /**
  * The chat's format for all clients: `chat/ROOM/said` carries the messages as JSON, and `chat/ROOM/here/NAME`
- * is retained while that user is in the room.
+ * is retained while that user is in the room, as a presence or by the client itself.
  */
 
 /** A chat message. `id` identifies duplicates. */
@@ -14,11 +14,11 @@ export const saidTopic = (room: string): string => `chat/${room}/said`;
 /** Retained while the user is in the room; an empty payload means that the user has left. */
 export const hereTopic = (room: string, name: string): string => `chat/${room}/here/${name}`;
 
-/** Presence that lasts until the client or its will clears it. */
-export const HERE = "here";
-/** Presence that expires unless renewed, for clients without a will. */
-export const hereFor = (seconds: number): string => `${HERE} ${seconds}`;
-/** As many digits as a timer can hold. */
+/** Covers a reload or a change of node, so that neither shows as leaving. */
+export const GRACE_SECONDS = 3;
+/** How many messages are shown on entering. */
+export const LAST_MESSAGES = { terminal: 20, page: 100 } as const;
+/** From a client with neither a presence nor a will: it lasts so many seconds, with as many digits as a timer can hold. */
 const HERE_FOR = /^here (\d{1,6})$/;
 
 /** `null` for a payload that is not a chat message: any client may publish to the topic. */
@@ -77,6 +77,11 @@ export class People {
       );
     }
     if (isKnown !== this.#expiries.has(name)) this.#onChange(name, !isKnown);
+  }
+
+  /** Removes all but these. */
+  keep(names: ReadonlySet<string>): void {
+    for (const name of this.names) if (!names.has(name)) this.hear(name, "");
   }
 
   /** Stops the expiry timers. */

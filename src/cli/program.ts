@@ -19,10 +19,12 @@ import { completionOf } from "./completion/completion.js";
 import { consumer } from "./consumers/consumer.js";
 import { delayed } from "./consumers/delayed.js";
 import { doctor } from "./doctor/doctor.js";
+import { presence } from "./presence.js";
 import { pub } from "./pub/pub.js";
 import { serve } from "./serve/serve.js";
 import { sessions } from "./sessions.js";
 import { sub } from "./sub/sub.js";
+import { ticket } from "./ticket.js";
 import { top } from "./top/top.js";
 import { topics } from "./topics.js";
 
@@ -73,6 +75,7 @@ const COMMANDS: readonly CliCommand[] = [
   consumer,
   delayed,
   sessions,
+  presence,
   cluster,
   backup,
   restore,
@@ -81,6 +84,7 @@ const COMMANDS: readonly CliCommand[] = [
   grant,
   revoke,
   issuer,
+  ticket,
   access,
   certs,
   top,

@@ -5,7 +5,7 @@ import { Account, Admitted } from "../../dashboard/src/login.js";
 import { Notice } from "../../dashboard/src/notice.js";
 import { useLogin } from "../../dashboard/src/use-login.js";
 import { messageOf } from "../../dashboard/src/use-polled.js";
-import { leaveRoom, useRoom } from "./use-room.js";
+import { useRoom } from "./use-room.js";
 
 const NAME_KEY = "jangada chat name";
 /** One topic level, as in `jangada chat`. */
@@ -53,23 +53,20 @@ function Chat(): VNode {
   const login = useLogin(30_000);
   const user = login.identity?.user ?? null;
   const name = user !== null && new RegExp(`^${ONE_LEVEL}$`).test(user) ? user : chosen;
-  const beforeLogout = async (): Promise<void> => {
-    if (name !== null) await leaveRoom(room, name);
-  };
   return (
     <Notice user={user}>
       <header>
         <h1>{room}</h1>
         {name === null || name === user || login.showsForm ? null : <p>as {name}</p>}
-        <Account login={login} beforeLogout={beforeLogout} />
+        <Account login={login} />
       </header>
       <main>
         <Admitted login={login}>
-          {({ read }) =>
+          {({ read, write }) =>
             name === null ? (
               <Introduction onName={introduce} />
             ) : (
-              <Talk rights={read.join()} room={room} name={name} />
+              <Talk rights={JSON.stringify([read, write])} room={room} name={name} />
             )
           }
         </Admitted>
@@ -122,7 +119,7 @@ function Talk({ room, name, rights }: Readonly<Record<"room" | "name" | "rights"
     <section>
       <p class="state">
         <span class={`dot ${trouble === null ? "open" : "lost"}`} aria-hidden="true" />
-        {trouble ?? `here: ${here.join(", ")}`}
+        {trouble ?? (here.length === 0 ? "connected" : `here: ${here.join(", ")}`)}
       </p>
       <div class="tail" role="log" aria-label="What is said" ref={log}>
         <ol>

@@ -1,17 +1,26 @@
 /** A hook for one chat room: its history, live messages and people, and a function to post. */
+
+import { JangadaError, type Presence } from "@jangada/client";
 import { useEffect, useState } from "preact/hooks";
-import { HOME, jangada } from "../../dashboard/src/api.js";
+import { jangada } from "../../dashboard/src/api.js";
 import { lookAtLogin } from "../../dashboard/src/use-login.js";
 import { messageOf } from "../../dashboard/src/use-polled.js";
-import { hereFor, hereTopic, People, type Said, Seen, saidIn, saidTopic } from "../words.js";
+import {
+  GRACE_SECONDS,
+  hereTopic,
+  LAST_MESSAGES,
+  People,
+  type Said,
+  Seen,
+  saidIn,
+  saidTopic,
+} from "../words.js";
 
 const WORDS_MAX = 500;
-/** A page has no MQTT will, so its presence expires unless the page renews it. */
-const HERE_SECONDS = 90;
-const HERE_EVERY_MS = 30_000;
 
 export interface Room {
   readonly words: readonly Said[];
+  /** Empty for a user who may not see the list. */
   readonly here: readonly string[];
   /** `null` while the stream is open; else why it is not. */
   readonly trouble: string | null;
@@ -33,22 +42,16 @@ export function useRoom(room: string, name: string, rights: string): Room {
     const listen = async (): Promise<void> => {
       // Deleting the topic ends the subscription, but the next message creates the topic again.
       while (!signal.aborted) {
-        const options = { from: "earliest", signal, onConnection };
+        const options = { last: LAST_MESSAGES.page, signal, onConnection };
         for await (const message of jangada.subscribe(saidTopic(room), options)) {
           const said = saidIn(message.text());
           if (said !== null && seen.isNew(said)) setWords((before) => [...before, said].slice(-WORDS_MAX));
         }
       }
     };
-    const meet = async (): Promise<void> => {
-      const start = hereTopic(room, "").length;
-      for await (const message of jangada.subscribe(hereTopic(room, "+"), { retained: true, signal })) {
-        people.hear(message.topic.slice(start), message.text());
-      }
-    };
     setWords([]);
     setHere([]);
-    for (const following of [listen(), meet()]) {
+    for (const following of [listen(), meet(room, name, people, signal)]) {
       following.catch((error: unknown) => {
         setTrouble(messageOf(error));
         lookAtLogin();
@@ -58,8 +61,7 @@ export function useRoom(room: string, name: string, rights: string): Room {
       ending.abort();
       people.close();
     };
-  }, [room, rights]);
-  useEffect(() => stay(room, name), [room, name]);
+  }, [room, name, rights]);
   const say = (text: string): Promise<unknown> =>
     jangada.publish(saidTopic(room), {
       id: crypto.getRandomValues(new Uint32Array(3)).join("-"),
@@ -69,30 +71,27 @@ export function useRoom(room: string, name: string, rights: string): Room {
   return { words, here, trouble, say };
 }
 
-/** Runs before a logout, which may take away the right to publish. If this fails, the presence expires. */
-export async function leaveRoom(room: string, name: string): Promise<void> {
-  await jangada.publish(hereTopic(room, name), "", { retain: true, timeoutMs: 0 }).catch(() => undefined);
-}
-
-/** Announces the user's presence until the returned function is called or the page is closed. */
-function stay(room: string, name: string): () => void {
-  const topic = hereTopic(room, name);
-  const announce = (): void => {
-    const options = { retain: true, expiresSeconds: HERE_SECONDS };
-    jangada.publish(topic, hereFor(HERE_SECONDS), options).catch(() => undefined);
-  };
-  // A closing page can only send a beacon.
-  const leave = (): void => {
-    // In the query too, which gets through every proxy.
-    const name = encodeURIComponent(topic);
-    navigator.sendBeacon(new URL(`topics/${name}/messages?retain=true&topic=${name}`, HOME));
-  };
-  announce();
-  const timer = setInterval(announce, HERE_EVERY_MS);
-  addEventListener("pagehide", leave);
-  return () => {
-    clearInterval(timer);
-    removeEventListener("pagehide", leave);
-    leave();
-  };
+/**
+ * Keeps `people` up to date, and holds the user's presence. A user who may not write it gets the list alone, and one who
+ * may not read the list goes without.
+ */
+async function meet(room: string, name: string, people: People, signal: AbortSignal): Promise<void> {
+  const nameOf = ({ topic }: Presence): string => topic.slice(hereTopic(room, "").length);
+  for (const own of [{ presence: hereTopic(room, name), grace: GRACE_SECONDS }, {}]) {
+    try {
+      const heard = new WeakSet<Presence>();
+      for await (const list of jangada.presences(hereTopic(room, "+"), { ...own, signal })) {
+        people.keep(new Set(list.map(nameOf)));
+        for (const one of list) {
+          // Hearing it again would renew an entry that expires.
+          if (!heard.has(one)) people.hear(nameOf(one), one.info || "here");
+          heard.add(one);
+        }
+      }
+      return;
+    } catch (failure) {
+      if (!(failure instanceof JangadaError)) throw failure;
+    }
+  }
+  people.keep(new Set());
 }

@@ -24,12 +24,12 @@ type Given = Pick<Ticket, "url"> | string;
 export type TicketSource = Given | (() => Given | Promise<Given>);
 
 /** Throws `invalid_request` for `info` or `grace` without a presence. */
-export function ticketBody(topics: readonly string[], options: TicketOptions): string {
+export function ticketBody(topics: readonly string[], options: TicketOptions): object {
   const { presence: topic, info, grace } = presenceFields(options);
   if (topic === undefined && (info ?? grace) !== undefined)
     throw new JangadaError("invalid_request", "info and grace need a presence");
   const presence = topic === undefined ? undefined : { topic, info, grace };
-  return JSON.stringify({ topics, presence, expiresSeconds: options.expiresSeconds });
+  return { topics, presence, expiresSeconds: options.expiresSeconds };
 }
 
 export async function createTicket(
@@ -42,7 +42,7 @@ export async function createTicket(
     method: "POST",
     path: "tickets",
     headers: { "content-type": "application/json" },
-    body: ticketBody(topics, options),
+    body: JSON.stringify(ticketBody(topics, options)),
     signal: options.signal,
     credentials,
   }).catch(orUnsupported("tickets"));

@@ -2,10 +2,10 @@
 import { connect } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
 import { connect as connectTls } from "node:tls";
-import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
-import { HERE, hereTopic, type Said, saidIn, saidTopic } from "../../../clients/chat/words.js";
+import mqtt, { type IClientOptions, type MqttClient, type Packet } from "mqtt";
+import { GRACE_SECONDS, hereTopic, type Said, saidIn, saidTopic } from "../../../clients/chat/words.js";
 import { ClientFailure } from "../base/failure.js";
-import { mqttRefusal, proofFor } from "../remote/identity.js";
+import { isRefusal, mqttRefusal, proofFor } from "../remote/identity.js";
 import { clientTls } from "../tls/client-tls.js";
 import { endpointOf } from "../tls/endpoint.js";
 import { tlsCause } from "../tls/tls-failure.js";
@@ -27,8 +27,8 @@ export interface RoomOptions {
 }
 
 const SESSION_SECONDS = 3_600;
-/** The will's delay. A failover takes a second or two, during which the user should stay listed. */
-const GONE_AFTER_SECONDS = 10;
+/** MQTT 5.0, 2.4. */
+const FIRST_FAILURE_CODE = 0x80;
 const TRY_AGAIN_MS = 500;
 /** How long leaving waits for outstanding acknowledgements. */
 const LEAVE_MS_MAX = 2_000;
@@ -40,6 +40,8 @@ export class ChatRoom {
   readonly #options: RoomOptions;
   readonly #events: RoomEvents;
   #isConnected = true;
+  #hasList = false;
+  #isListed = false;
   /** Publishes that no node has acknowledged yet. */
   readonly #unacknowledged = new Set<Promise<unknown>>();
 
@@ -52,16 +54,35 @@ export class ChatRoom {
     client.on("close", this.#lost);
   }
 
-  /** Resolves once the client is subscribed. Throws `ClientFailure` when no node accepts the client. */
-  static async enter(options: RoomOptions, events: RoomEvents): Promise<ChatRoom> {
-    const client = clientOf(options);
+  /**
+   * Resolves once the client is subscribed. A user who may not hold a presence enters without. Throws `ClientFailure` when no
+   * node accepts the client.
+   */
+  static async enter(options: RoomOptions, events: RoomEvents, isPresent = true): Promise<ChatRoom> {
+    const client = clientOf(options, isPresent);
     client.on("message", (topic, payload) => tell(options.room, topic, payload.toString("utf8"), events));
     const refused = refusalOf(client, options.room);
-    await Promise.race([refused, connected(client, options.urls)]);
+    try {
+      await Promise.race([refused, connected(client, options.urls)]);
+    } catch (failure) {
+      client.end(true);
+      if (!isPresent || !isRefusal(failure) || failure.code === "login_failed") throw failure;
+      return await ChatRoom.enter(options, events, false);
+    }
     const room = new ChatRoom(client, options, events, refused);
     await Promise.race([refused, room.#subscribe()]);
-    await room.#announce(HERE);
+    room.#isListed = isPresent && room.#hasList;
     return room;
+  }
+
+  /** Whether the user's grants cover the list of who is here. */
+  get hasList(): boolean {
+    return this.#hasList;
+  }
+
+  /** Whether the user should appear in that list. */
+  get isListed(): boolean {
+    return this.#isListed;
   }
 
   /** Resolves when the message is committed. While the client is disconnected, messages queue in order. */
@@ -77,7 +98,7 @@ export class ChatRoom {
   }
 
   /**
-   * Clears the presence and the session, if a node answers soon. Throws `ClientFailure` if a message is still
+   * Clears the session, if a node answers soon. Throws `ClientFailure` if a message is still
    * unacknowledged.
    */
   async leave(): Promise<void> {
@@ -91,28 +112,27 @@ export class ChatRoom {
 
   async #goodbye(): Promise<void> {
     await Promise.allSettled(this.#unacknowledged);
-    await this.#announce("");
     await this.#client.endAsync(false, { properties: { sessionExpiryInterval: 0 } });
   }
 
   /** Retained messages come only for a subscription that is new (`rh`). */
-  #subscribe(): Promise<unknown> {
+  async #subscribe(): Promise<void> {
     const { room } = this.#options;
-    return this.#client.subscribeAsync([saidTopic(room), hereTopic(room, "+")], { qos: 1, rh: 1 });
+    const filters = [saidTopic(room), hereTopic(room, "+")];
+    this.#client.on("packetreceive", this.#granted);
+    // The library rejects when any filter is refused. `refused` has the case in which that matters.
+    await this.#client.subscribeAsync(filters, { qos: 1, rh: 1 }).catch(() => undefined);
+    this.#client.off("packetreceive", this.#granted);
   }
 
-  async #announce(word: string): Promise<void> {
-    const { room, name } = this.#options;
-    await this.#client
-      .publishAsync(hereTopic(room, name), word, { qos: 1, retain: true })
-      .catch(() => undefined);
-  }
+  readonly #granted = (packet: Packet): void => {
+    if (packet.cmd === "suback") this.#hasList = Number(packet.granted[1]) < FIRST_FAILURE_CODE;
+  };
 
   readonly #found = (): void => {
     this.#isConnected = true;
     // A kept session that has lost the right to read is only silent; a SUBACK tells, through `refused`.
-    this.#subscribe().catch(() => undefined);
-    void this.#announce(HERE).then(() => this.#events.connected(true));
+    void this.#subscribe().then(() => this.#events.connected(true));
   };
 
   /** Also called for every node that is tried in vain. */
@@ -126,7 +146,8 @@ function refusalOf(client: MqttClient, room: string): Promise<never> {
   return new Promise((_, reject) => {
     client.on("packetreceive", (packet) => {
       const refusal = mqttRefusal(
-        packet,
+        // The room works without its list, which is the second filter.
+        packet.cmd === "suback" ? ({ ...packet, granted: packet.granted.slice(0, 1) } as Packet) : packet,
         `the room, which needs read,write on chat/${room}/#`,
         client.options,
       );
@@ -158,20 +179,27 @@ function connected(client: MqttClient, urls: readonly string[]): Promise<void> {
 }
 
 /** Tries the nodes in turn, each with the login for it: a local secret belongs to one node. */
-function clientOf(options: RoomOptions): MqttClient {
+function clientOf(options: RoomOptions, isPresent: boolean): MqttClient {
   let tries = 0;
-  return new mqtt.MqttClient((client) => {
-    const { url, mqtt: login } = proofFor(new URL(options.urls[tries % options.urls.length] ?? ""));
-    tries += 1;
-    Object.assign(client.options, login);
-    const endpoint = endpointOf(url);
-    return url.protocol === "mqtts:"
-      ? connectTls({ ...endpoint, ...clientTls().options })
-      : connect(endpoint);
-  }, connectOptions(options));
+  return new mqtt.MqttClient(
+    (client) => {
+      const { url, mqtt: login } = proofFor(new URL(options.urls[tries % options.urls.length] ?? ""));
+      tries += 1;
+      Object.assign(client.options, login);
+      const endpoint = endpointOf(url);
+      return url.protocol === "mqtts:"
+        ? connectTls({ ...endpoint, ...clientTls().options })
+        : connect(endpoint);
+    },
+    connectOptions(options, isPresent),
+  );
 }
 
-function connectOptions({ room, name, clientId }: RoomOptions): IClientOptions {
+function connectOptions({ room, name, clientId }: RoomOptions, isPresent: boolean): IClientOptions {
+  const userProperties = {
+    "jangada-presence": hereTopic(room, name),
+    "jangada-grace": String(GRACE_SECONDS),
+  };
   return {
     clientId,
     protocolVersion: 5,
@@ -180,14 +208,7 @@ function connectOptions({ room, name, clientId }: RoomOptions): IClientOptions {
     reconnectPeriod: TRY_AGAIN_MS,
     // A node that is starting or stopping refuses: the next one may not.
     reconnectOnConnackError: true,
-    properties: { sessionExpiryInterval: SESSION_SECONDS },
-    will: {
-      topic: hereTopic(room, name),
-      payload: Buffer.alloc(0),
-      qos: 1,
-      retain: true,
-      properties: { willDelayInterval: GONE_AFTER_SECONDS },
-    },
+    properties: { sessionExpiryInterval: SESSION_SECONDS, ...(isPresent && { userProperties }) },
   };
 }
 

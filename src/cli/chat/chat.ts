@@ -2,7 +2,8 @@
 
 import { userInfo } from "node:os";
 import { clearLine, createInterface, cursorTo, type Interface } from "node:readline";
-import { People, type Said, Seen, saidIn, saidTopic } from "../../../clients/chat/words.js";
+import { setTimeout as pause } from "node:timers/promises";
+import { LAST_MESSAGES, People, type Said, Seen, saidIn, saidTopic } from "../../../clients/chat/words.js";
 import { escaped } from "../../../clients/format.js";
 import { text } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
@@ -26,10 +27,14 @@ const options = {
   url: { ...urlOption, help: "where what was said before is asked for (JANGADA_URL)" },
 };
 
-const HISTORY_LINES = 20;
+/** Some of the messages may be repeats, or no chat messages. */
+const HISTORY_MESSAGES = 5 * LAST_MESSAGES.terminal;
+/** How long entering waits for the user's own presence. */
+const OWN_PRESENCE_MS_MAX = 2_000;
 const HISTORY_PAGE = 1_000;
 /** Short, because the chat works without its history. */
 const HISTORY_SILENCE_MS_MAX = 5_000;
+const NO_LIST = "* the list needs the right to read chat/ROOM/here/+";
 const ID_LENGTH = 12;
 /** A level of a topic: whole, and no wildcard. */
 const ONE_LEVEL = /^[^/+#\p{Cc}]{1,64}$/u;
@@ -91,13 +96,15 @@ function mqttUrls(list: string): readonly string[] {
   return urls;
 }
 
-/** The last page or two of a room's history; empty if the room is new or the node does not answer. */
+/** The end of a room's history; empty if the room is new or the node does not answer. An older node gives all of it, in pages. */
 async function saidBefore(base: URL, room: string): Promise<readonly Said[]> {
   const ask = async (rest: string, after?: string): Promise<Fields> => {
     const url = address(
       base,
       topicPath(saidTopic(room), rest),
-      rest === "" ? {} : { limit: HISTORY_PAGE, after },
+      rest === ""
+        ? {}
+        : { limit: HISTORY_PAGE, after, last: after === undefined ? HISTORY_MESSAGES : undefined },
     );
     return fieldsOf(jsonOf(await request(url, {}, HISTORY_SILENCE_MS_MAX)));
   };
@@ -125,7 +132,9 @@ class ChatTerminal {
   readonly #seen = new Seen();
   readonly #people = new People((name, isHere) => {
     if (name !== this.#name) this.#show(`* ${name} ${isHere ? "is here" : "has left"}`);
+    else if (isHere) this.#onListed();
   });
+  #onListed = (): void => undefined;
   #lines: Interface | undefined;
 
   constructor(name: string) {
@@ -141,15 +150,22 @@ class ChatTerminal {
     const { ChatRoom } = await import("./chat-room.js");
     const meanwhile: Said[] = [];
     let hear = (said: Said): void => void meanwhile.push(said);
+    const listed = new Promise<boolean>((resolve) => {
+      this.#onListed = () => resolve(true);
+    });
     const room = await ChatRoom.enter(options, {
       said: (said) => hear(said),
       here: (name, word) => this.#people.hear(name, word),
       connected: (isConnected) =>
         note(isConnected ? "connected again" : "the node is gone; looking for another one"),
     });
+    if (room.isListed && !(await Promise.race([listed, pause(OWN_PRESENCE_MS_MAX, false, { ref: false })])))
+      note(
+        "you are not in the room's list yet: that needs a leader, and all nodes upgraded to a release with presence",
+      );
     // Read after subscribing, so that no message falls between history and the live stream.
     const before = (await saidBefore(history, options.room)).filter((said) => this.#seen.isNew(said));
-    for (const said of before.slice(-HISTORY_LINES)) this.#tell(said);
+    for (const said of before.slice(-LAST_MESSAGES.terminal)) this.#tell(said);
     hear = (said) => this.#hear(said);
     for (const said of meanwhile) this.#hear(said);
     await Promise.race([room.refused, this.#type(room)]);
@@ -169,7 +185,7 @@ class ChatTerminal {
     lines.prompt();
     for await (const line of lines) {
       if (line === "/quit") break;
-      if (line === "/who") this.#show(`here: ${this.#people.names.join(", ")}`);
+      if (line === "/who") this.#show(room.hasList ? `here: ${this.#people.names.join(", ")}` : NO_LIST);
       // Not awaited, so that the user can leave while no node answers.
       else if (line.trim() !== "")
         room

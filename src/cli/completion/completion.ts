@@ -175,8 +175,11 @@ async function within(
   const inline = /^--[\w-]+=/.exec(last)?.[0] ?? "";
   const placeholder = flags.get(/^--([\w-]+)$/.exec(inline.slice(0, -1) || (args.at(-1) ?? ""))?.[1] ?? "");
   const given = Object.fromEntries(Object.entries(values).filter(([, value]) => typeof value === "string"));
-  if (takesFlags && placeholder === "CONSUMER")
-    return (await namesAt(given, CONSUMERS, "").catch(() => [])).map((word) => inline + word);
+  const ofFlag = placeholder === "CONSUMER" || placeholder === "TOPIC" ? LISTINGS[placeholder] : undefined;
+  if (takesFlags && ofFlag !== undefined)
+    return (await namesAt(given, ofFlag, last.slice(inline.length)).catch(() => [])).map(
+      (word) => inline + word,
+    );
   if (takesFlags && placeholder) {
     return FILE_PLACEHOLDERS.includes(placeholder)
       ? "files"

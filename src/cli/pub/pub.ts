@@ -1,6 +1,6 @@
 /** `jangada pub`: publishes over HTTP, with an Idempotency-Key so that it may try again without publishing twice. */
 
-import { checkDelays, delayedIn } from "../../../clients/js/src/delays.js";
+import { checkDelays, checkMarks, delayedIn } from "../../../clients/js/src/delays.js";
 import type { Advice } from "../../config/flags.js";
 import { count, path, printable, seconds, toggle } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
@@ -23,6 +23,11 @@ const options = {
   qos: { kind: count(0, 2), help: "the QoS that MQTT subscribers see at most (1)" },
   retain: { kind: toggle(), help: "keep it as the topic's retained message; an empty one deletes that" },
   expires: { kind: seconds(), help: "do not deliver it after so long, such as 90s or 1h" },
+  event: { kind: printable("NAME"), help: "the message's name, by which an EventSource can listen" },
+  end: {
+    kind: toggle(),
+    help: "mark it as the last, which ends sub --until-end; lines are followed by an empty one",
+  },
   "content-type": { kind: printable("TYPE"), help: "media type of the payload" },
   file: { kind: path("PATH"), help: "read this file instead of standard input" },
   ndjson: { kind: toggle(), help: "every line of the input is a message; sent in batches, with progress" },
@@ -90,12 +95,21 @@ export const pub: CliCommand = {
       throw new ConfigError(`flag --${lines.flag}: reads standard input or --file, so there is no MESSAGE`);
     const givenKey = idempotencyKeyOf(given, lines);
     const base = await logIn(given);
-    const publisher = new Publisher((part) => targetOf(base, topicPath(topic, part), given));
+    const publisher = new Publisher((part) =>
+      targetOf(base, topicPath(topic, part), lines === null ? given : { ...given, end: false }),
+    );
     const key = givenKey ?? systemRandom.tag(KEY_LENGTH);
     deferOutputErrors();
-    if (lines !== null)
+    if (given.event !== undefined || given.end === true)
+      await checkMarks((unused) => cancelDelayed(base, topic, unused)).catch((failure: unknown) => {
+        throw explained(failure, base, "delays");
+      });
+    if (lines !== null) {
       await publishLines(publisher, lines, { ...given, key, isAgain: givenKey !== undefined });
-    else if (isDelayed(given)) {
+      // A line of a pipe is published before it is known to be the last.
+      const ending = new Publisher((part) => address(base, topicPath(topic, part), { end: true }));
+      if (given.end === true) await publishOne(ending, Buffer.alloc(0), `${key}-end`, given);
+    } else if (isDelayed(given)) {
       const payload = await payloadOf(message, given.file);
       await checkDelays((unused) => cancelDelayed(base, topic, unused))
         .then(() => publishOne(publisher, payload, key, given))
@@ -113,6 +127,8 @@ function linesOf(given: PubOptions): LineKind | null {
   const kind = given.records === true ? RECORDS : given.ndjson === true ? PAYLOADS : null;
   if (kind === null && given.skip !== undefined)
     throw new ConfigError("flag --skip: counts lines; only with --ndjson or --records");
+  if (kind === RECORDS && given.event !== undefined)
+    throw new ConfigError("flag --event: not with --records, which keep their own names");
   return kind;
 }
 
@@ -143,6 +159,8 @@ function targetOf(base: URL, route: string, given: PubOptions): URL {
     retain: given.retain === true ? "true" : undefined,
     expires: given.expires,
     qos: given.qos,
+    event: given.event,
+    end: given.end,
     ...(isDelayed(given) && { delay: given.delay, at: given.at, key: given.key }),
   });
 }

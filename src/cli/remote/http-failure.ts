@@ -79,6 +79,9 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ["?delay=", "--delay"],
   ["?at=", "--at"],
   ["?key=", "--key"],
+  ...["event", "last", "since", "presence", "info", "grace"].map(
+    (name) => [`?${name}=`, `--${name}`] as const,
+  ),
   // The command adds a remedy of its own.
   [": send a name and password (curl -u NAME) or a bearer token, or log in on the dashboard", ""],
   [": an administrator can grant it", ""],

@@ -3,11 +3,13 @@ import { StringDecoder } from "node:string_decoder";
 import { resuming } from "../../../clients/js/src/follow.js";
 import type { MessageRecord } from "../../../clients/js/src/message.js";
 import {
+  NOTHING_FOLLOWS,
   POSITION_HEADER,
   SILENCE_MS_MAX,
   STREAM_TYPES,
   startOf,
   streamParser,
+  ticketFailure,
 } from "../../../clients/js/src/read-stream.js";
 import {
   type Cursor,
@@ -16,6 +18,13 @@ import {
   positionIn,
   type StreamItem,
 } from "../../../clients/js/src/stream-item.js";
+import {
+  APPLIED_HEADER,
+  checkApplied,
+  isPast,
+  type StreamOptions,
+  streamQuery,
+} from "../../../clients/js/src/stream-options.js";
 import { ClientFailure } from "../base/failure.js";
 import { note, oneLine } from "../base/output.js";
 import { address, open, topicPath } from "../remote/http.js";
@@ -33,27 +42,36 @@ export interface Subscriber {
   readonly onDrop: (reason: string, lossless: boolean) => void;
 }
 
+export interface Asked {
+  readonly from: string | undefined;
+  readonly retained: boolean;
+  readonly more: StreamOptions;
+}
+
 /**
- * Starts after `from`, or live. Runs until the subscriber ends it or its only topic is deleted. Throws `ClientFailure`
+ * Runs until the subscriber ends it, `until` is reached or its only topic is deleted. Throws `ClientFailure`
  * when the node refuses for good.
  */
 export async function followStream(
   url: URL,
-  from: string | undefined,
+  asked: Asked,
   { signal, onMessage, onDrop }: Subscriber,
 ): Promise<void> {
+  const { from } = asked;
   let hasAnswered = false;
-  let lossless = from !== undefined;
+  let lossless = from !== undefined || isPast(asked.more);
   const items = resuming(
     cursorOf(from),
-    { retained: false, signal },
+    { retained: asked.retained, signal },
     {
-      connect: async (cursor) => connection(url, from, cursor, signal),
+      connect: async (cursor, retained) => connection(url, { ...asked, retained }, cursor, signal),
       onOpen() {
         hasAnswered = true;
       },
       onLost(attempt, failure) {
-        if (failure !== undefined && !isWorthRetrying(failure, hasAnswered))
+        // Behind a proxy, during an upgrade, the next node may be a new one again.
+        const isOneOld = hasAnswered && failure?.code === "unsupported";
+        if (failure !== undefined && !isOneOld && !isWorthRetrying(failure, hasAnswered))
           throw new ClientFailure(failure.code, failure.message);
         const reason = failure?.code === "no_answer" ? "the node has gone silent" : failure?.message;
         onDrop(reason ?? "the node ended the stream", lossless);
@@ -79,19 +97,32 @@ export function streamAddress(base: URL, filters: readonly string[]): URL {
 
 async function* connection(
   url: URL,
-  from: string | undefined,
+  { from, retained, more }: Asked,
   cursor: Cursor,
   signal: AbortSignal,
 ): AsyncGenerator<StreamItem> {
   // The user's text goes in the query, since a header cannot carry every character.
   const isResumed = typeof cursor === "object" && cursor.after !== from;
   const headers = { accept: STREAM_TYPES, ...(isResumed && { "last-event-id": cursor.after }) };
-  const asked = isResumed ? url : address(url, "", { from });
-  const { head, body } = await open(asked, { headers, signal }, SILENCE_MS_MAX);
-  yield { kind: "open", id: startOf({ retained: false }, cursor, head.headers[POSITION_HEADER]?.toString()) };
-  const itemsIn = streamParser();
-  const decoder = new StringDecoder();
-  for await (const chunk of body) yield* itemsIn(decoder.write(chunk));
+  const query = { retained, from: isResumed ? undefined : from, ...streamQuery(more, cursor === "live") };
+  const { head, body } = await open(address(url, "", query), { headers, signal }, SILENCE_MS_MAX).catch(
+    (failure: unknown) => {
+      throw url.searchParams.has("ticket") ? ticketFailure(failure) : failure;
+    },
+  );
+  try {
+    if (head.statusCode === NOTHING_FOLLOWS) return yield { kind: "end" };
+    checkApplied(query, head.headers[APPLIED_HEADER]?.toString());
+    yield {
+      kind: "open",
+      id: startOf({ retained, more }, cursor, head.headers[POSITION_HEADER]?.toString()),
+    };
+    const itemsIn = streamParser(retained || isPast(more));
+    const decoder = new StringDecoder();
+    for await (const chunk of body) yield* itemsIn(decoder.write(chunk));
+  } finally {
+    head.destroy();
+  }
 }
 
 /** Only a restore or a recovery makes a stream resume before the reader's position. */

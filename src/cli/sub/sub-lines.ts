@@ -1,5 +1,6 @@
 /** How `jangada sub` writes a message: its bytes, its record, or a text with letters that stand for its parts. */
 
+import { eventOf } from "../../../clients/js/src/message.js";
 import { ConfigError } from "../../errors.js";
 import { oneLine } from "../base/output.js";
 import { recordLine } from "../pub/records.js";
@@ -14,6 +15,7 @@ const LETTERS: Readonly<Record<string, readonly [what: string, of: (record: Prin
   o: ["offset in the topic", ({ offset }) => offset ?? ""],
   i: ["event id", ({ id }) => id ?? ""],
   I: ["time", ({ timestamp }) => new Date(Number(timestamp)).toISOString()],
+  e: ["event name", (record) => eventOf(record) ?? ""],
   C: ["content type", ({ contentType }) => contentType ?? ""],
 };
 
@@ -53,8 +55,11 @@ function payloadLine(record: PrintedRecord): Uint8Array {
 /** Control characters but for tabs and line feeds. */
 const TERMINAL_CONTROLS = /(?![\t\n])\p{Cc}/gu;
 
+/** A pipe gets no event name, since a program reads the payloads. */
 function harmlessPayloadLine(record: PrintedRecord): string {
-  return `${bytesOf(record).toString().replace(TERMINAL_CONTROLS, "\u{fffd}")}\n`;
+  const event = eventOf(record);
+  const name = event === undefined ? "" : `[${oneLine(event)}] `;
+  return `${name}${bytesOf(record).toString().replace(TERMINAL_CONTROLS, "\u{fffd}")}\n`;
 }
 
 function bytesOf({ payload, payloadBase64 = "" }: PrintedRecord): Buffer {

@@ -1,15 +1,19 @@
 /** `jangada sub`: prints messages as payloads or records, across disconnections and restarts. */
 
+import { partsOf } from "../../../clients/js/src/tickets.js";
 import type { Advice } from "../../config/flags.js";
-import { count, text, toggle } from "../../config/kinds.js";
+import { count, printable, text, toggle } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { endWithin, note, oneLine, print } from "../base/output.js";
 import { explained } from "../consumers/api.js";
+import { address, nodeUrl } from "../remote/http.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
+import { chooseTls } from "../tls/client-tls.js";
 import { Worker } from "./exec-jobs.js";
 import { checkSyntax, environmentOf, JobCommand } from "./job-command.js";
+import { presenceFlags, presenceOf } from "./presence-flags.js";
 import { printJobs } from "./print-jobs.js";
 import { followStream, type Subscriber, streamAddress } from "./stream.js";
 import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
@@ -19,6 +23,18 @@ const CONCURRENCY_MAX = 1_000;
 
 const options = {
   from: { kind: text("earliest|ID"), help: "start after this event id, or with all that is kept (live)" },
+  last: { kind: count(0, limits.lastMax), help: "start with the last so many messages" },
+  since: {
+    kind: printable("TIME"),
+    help: "start with the messages since then, such as 10m or 2030-01-31T18:00:00Z",
+  },
+  retained: { kind: toggle(), help: "start with the retained messages, such as those of who is present" },
+  "until-end": { kind: toggle(), help: "end after a message of pub --end" },
+  ...presenceFlags,
+  ticket: {
+    kind: text("URL"),
+    help: "in place of filters and a login: follow this address of jangada ticket",
+  },
   format: {
     kind: text("payload|json|TEXT"),
     help: "payload: the bytes and a line feed; json: a record a line; or a text with the letters below",
@@ -50,6 +66,8 @@ const ADVICE: Advice = [
   [["t", "topic", "filter"], "the topic is an argument: jangada sub 'room/#'"],
   [["v", "verbose"], "--format '%t %p' shows the topics"],
   [["from-beginning", "all", "earliest"], "did you mean --from earliest?"],
+  [["until", "end"], "did you mean --until-end?"],
+  [["n", "tail"], "did you mean --last?"],
   [["json"], "did you mean --format json?"],
   [["q", "qos"], "sub needs no QoS: it resumes after a drop"],
 ];
@@ -68,16 +86,14 @@ export const sub: CliCommand = {
   takes: ["FILTER..."],
   details: () =>
     "FILTER is a topic, or has the wildcards + (one level) and # (all below). After a drop it goes on where it stopped.\n" +
+    "On a terminal a named message begins with [NAME]; for a program, --format json and %e give the name.\n" +
     "'$SYS/#', in single quotes, gives the node's own figures.\n" +
-    `Gaps and drops are told on standard error. Ends on Ctrl-C, after --count, or when the topic is deleted.\n\n${CONSUMER_HELP}\n\n${optionsHelp(options)}\n\n${LETTERS_HELP}`,
+    `Gaps and drops are told on standard error. Ends on Ctrl-C, after --count or --until-end, or when the topic is deleted.\n\n${CONSUMER_HELP}\n\n${optionsHelp(options)}\n\n${LETTERS_HELP}`,
   async run(argv) {
     const { options: given, positionals: filters } = readArguments(argv, options, ADVICE);
     checkCompany(given);
     if (given.consumer !== undefined) return await consume(given.consumer, filters, given);
-    if (filters.length === 0) throw new ConfigError("sub needs a FILTER, or --consumer");
-    if (filters.length > limits.streamFiltersMax) {
-      throw new ConfigError(`sub takes at most ${limits.streamFiltersMax} filters`);
-    }
+    checkFilters(filters, given);
     if (WORD.test(given.from ?? "") && given.from !== "earliest")
       throw new ConfigError(
         "flag --from: earliest, or the id of an event; without it, what is published from now on",
@@ -96,14 +112,24 @@ export const sub: CliCommand = {
     // A column of bare numbers tells a person nothing.
     const defaultFormat = process.stdout.isTTY && sys.length > 0 ? "%t %p" : "payload";
     const lineOf = linesAs(given.format ?? defaultFormat, process.stdout.isTTY);
-    const base = await logIn(given);
+    const base = given.ticket === undefined ? await logIn(given) : await ticketAddress(given.ticket, given);
     const subscriber: Subscriber = {
       signal: ended.signal,
       onMessage: printer(lineOf, given.count ?? Number.POSITIVE_INFINITY),
       onDrop: (reason, lossless) => note(dropNote(reason, lossless)),
     };
     const sources: Promise<void>[] = [];
-    if (stored.length > 0) sources.push(followStream(streamAddress(base, stored), given.from, subscriber));
+    const { from, last, since, retained = false } = given;
+    const more = {
+      last,
+      since,
+      ...presenceOf(given),
+      until: given["until-end"] ? ("end" as const) : undefined,
+    };
+    if (stored.length > 0 || sys.length === 0) {
+      const url = given.ticket === undefined ? streamAddress(base, stored) : base;
+      sources.push(followStream(url, { from, retained, more }, subscriber));
+    }
     // Loaded only here, so that other subscriptions start without the MQTT client.
     if (sys.length > 0)
       sources.push(import("./follow-sys.js").then(({ followSys }) => followSys(base, sys, subscriber)));
@@ -111,6 +137,41 @@ export const sub: CliCommand = {
     return 0;
   },
 };
+
+/** The flags that only a stream of stored topics has. */
+const STREAM_FLAGS = [
+  "last",
+  "since",
+  "retained",
+  "until-end",
+  "presence",
+  "info",
+  "grace",
+  "ticket",
+] as const;
+
+/** Throws `ConfigError`. */
+function checkFilters(filters: readonly string[], given: SubOptions): void {
+  if (given.ticket !== undefined && filters.length > 0)
+    throw new ConfigError("sub takes no FILTER with --ticket, which has its own");
+  if (filters.length === 0 && (given.ticket ?? given.presence) === undefined)
+    throw new ConfigError("sub needs a FILTER, or --consumer");
+  if (filters.length > limits.streamFiltersMax)
+    throw new ConfigError(`sub takes at most ${limits.streamFiltersMax} filters`);
+  const flag = STREAM_FLAGS.find((name) => name in given);
+  if (flag !== undefined && filters.length > 0 && filters.every((filter) => filter.startsWith("$SYS/")))
+    throw new ConfigError(`flag --${flag}: not for $SYS topics, which are not stored`);
+}
+
+/** The ticket's stream, at its own node or that of `--url`. No login is chosen: the ticket is the only one. */
+async function ticketAddress(ticket: string, given: SubOptions): Promise<URL> {
+  if (!/^https?:.*[?&]ticket=/.test(ticket) || !URL.canParse(ticket))
+    throw new ConfigError("flag --ticket: the whole address that jangada ticket prints, in quotes");
+  const { secret, node } = partsOf(ticket);
+  const base = given.url === undefined ? node : nodeUrl(given.url);
+  await chooseTls(given, base.protocol === "https:");
+  return address(base, "stream", { ticket: secret, format: "json" });
+}
 
 /** Throws `ConfigError` for a flag that would have no effect. */
 function checkCompany(given: SubOptions): void {
@@ -121,6 +182,19 @@ function checkCompany(given: SubOptions): void {
   ] as const;
   for (const [flag, other] of needs)
     if (flag in given && !(other in given)) throw new ConfigError(`flag --${flag}: only with --${other}`);
+  const apart = [
+    ["consumer", STREAM_FLAGS],
+    ["from", ["last", "since"]],
+    ["ticket", ["presence", "user"]],
+  ] as const;
+  for (const [other, flags] of apart) {
+    const flag = flags.find((name) => name in given);
+    if (flag !== undefined && other in given)
+      throw new ConfigError(`flag --${flag}: not together with --${other}`);
+  }
+  for (const flag of ["info", "grace"])
+    if (flag in given && (given.presence ?? given.ticket) === undefined)
+      throw new ConfigError(`flag --${flag}: only with --presence`);
   if (given.consumer !== undefined && given.from !== undefined)
     throw new ConfigError("flag --from: a consumer has its own place, which jangada consumer seek moves");
   if (given.exec !== undefined && given.format !== undefined)

@@ -1,0 +1,49 @@
+/** `jangada ticket`: makes an address that streams some filters without any other login. */
+import { ticketBody } from "../../clients/js/src/tickets.js";
+import { seconds } from "../config/kinds.js";
+import { ConfigError } from "../errors.js";
+import { jsonOption, report } from "./access/api.js";
+import { type CliCommand, optionsHelp, readArguments } from "./base/command.js";
+import { explained, withJson } from "./consumers/api.js";
+import { field } from "./pub/publisher.js";
+import { address, fieldsOf, jsonOf, request } from "./remote/http.js";
+import { logIn, nodeOptions } from "./remote/log-in.js";
+import { presenceFlags, presenceOf } from "./sub/presence-flags.js";
+
+const options = {
+  expires: { kind: seconds(), help: "the ticket ends after so long, such as 90s or 1h" },
+  ...presenceFlags,
+  json: jsonOption,
+  ...nodeOptions,
+};
+
+export const ticket: CliCommand = {
+  name: "ticket",
+  usage: "ticket FILTER... [flags]",
+  summary: "make an address that streams these filters without a login",
+  options,
+  takes: ["FILTER..."],
+  details: () =>
+    "Prints the address, for an EventSource, curl or jangada sub --ticket. It is a secret, and gives no other right.\n" +
+    `It ends with its time, or with the login or the right that made it.\n\n${optionsHelp(options)}`,
+  async run(argv) {
+    const { options: given, positionals: filters } = readArguments(argv, options, [
+      [["t", "topic", "topics", "filter"], "filters are arguments: jangada ticket 'room/#'"],
+      [["ttl", "expires-seconds"], "did you mean --expires?"],
+    ]);
+    if (filters.length === 0) throw new ConfigError("ticket needs a FILTER");
+    for (const flag of ["info", "grace"])
+      if (flag in given && !("presence" in given))
+        throw new ConfigError(`flag --${flag}: only with --presence`);
+    const body = ticketBody(filters, { ...presenceOf(given), expiresSeconds: given.expires });
+    const base = await logIn(given);
+    const answer = await request(address(base, "tickets"), withJson("POST", body)).catch(
+      (failure: unknown) => {
+        throw explained(failure, base, "tickets");
+      },
+    );
+    const made = fieldsOf(jsonOf(answer));
+    await report(given, made, [field(made, "url")]);
+    return 0;
+  },
+};
