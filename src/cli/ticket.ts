@@ -8,7 +8,7 @@ import { explained, withJson } from "./consumers/api.js";
 import { field } from "./pub/publisher.js";
 import { address, fieldsOf, jsonOf, request } from "./remote/http.js";
 import { logIn, nodeOptions } from "./remote/log-in.js";
-import { presenceFlags, presenceOf } from "./sub/presence-flags.js";
+import { presenceFlags } from "./sub/presence-flags.js";
 
 const options = {
   expires: { kind: seconds(), help: "the ticket ends after so long, such as 90s or 1h" },
@@ -35,7 +35,7 @@ export const ticket: CliCommand = {
     for (const flag of ["info", "grace"])
       if (flag in given && !("presence" in given))
         throw new ConfigError(`flag --${flag}: only with --presence`);
-    const body = ticketBody(filters, { ...presenceOf(given), expiresSeconds: given.expires });
+    const body = ticketBody(filters, { ...given, expiresSeconds: given.expires });
     const base = await logIn(given);
     const answer = await request(address(base, "tickets"), withJson("POST", body)).catch(
       (failure: unknown) => {

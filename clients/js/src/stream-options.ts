@@ -14,8 +14,8 @@ export interface PresenceOptions {
   readonly presence?: string | undefined;
   /** For the readers of the presence, up to 1 KiB. Anything but text goes as JSON. */
   readonly info?: string | object | undefined;
-  /** Seconds for which the presence outlasts its last connection (10). */
-  readonly grace?: number | undefined;
+  /** How long the presence outlasts its last connection: seconds, or a time such as `"2m"` (10). */
+  readonly grace?: number | string | undefined;
 }
 
 export interface StreamOptions extends PastOptions, PresenceOptions {

@@ -105,12 +105,16 @@ async function* connection(
   const isResumed = typeof cursor === "object" && cursor.after !== from;
   const headers = { accept: STREAM_TYPES, ...(isResumed && { "last-event-id": cursor.after }) };
   const query = { retained, from: isResumed ? undefined : from, ...streamQuery(more, cursor === "live") };
-  const { head, body } = await open(address(url, "", query), { headers, signal }, SILENCE_MS_MAX).catch(
+  // Ends the request also when its body is never read.
+  const over = new AbortController();
+  const end = (): void => over.abort();
+  signal.addEventListener("abort", end);
+  try {
+  const { head, body } = await open(address(url, "", query), { headers, signal: over.signal }, SILENCE_MS_MAX).catch(
     (failure: unknown) => {
       throw url.searchParams.has("ticket") ? ticketFailure(failure) : failure;
     },
   );
-  try {
     if (head.statusCode === NOTHING_FOLLOWS) return yield { kind: "end" };
     checkApplied(query, head.headers[APPLIED_HEADER]?.toString());
     yield {
@@ -121,7 +125,8 @@ async function* connection(
     const decoder = new StringDecoder();
     for await (const chunk of body) yield* itemsIn(decoder.write(chunk));
   } finally {
-    head.destroy();
+    signal.removeEventListener("abort", end);
+    end();
   }
 }
 

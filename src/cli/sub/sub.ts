@@ -13,7 +13,7 @@ import { logIn, nodeOptions } from "../remote/log-in.js";
 import { chooseTls } from "../tls/client-tls.js";
 import { Worker } from "./exec-jobs.js";
 import { checkSyntax, environmentOf, JobCommand } from "./job-command.js";
-import { presenceFlags, presenceOf } from "./presence-flags.js";
+import { presenceFlags } from "./presence-flags.js";
 import { printJobs } from "./print-jobs.js";
 import { followStream, type Subscriber, streamAddress } from "./stream.js";
 import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
@@ -119,11 +119,11 @@ export const sub: CliCommand = {
       onDrop: (reason, lossless) => note(dropNote(reason, lossless)),
     };
     const sources: Promise<void>[] = [];
-    const { from, last, since, retained = false } = given;
+    const { from, last, since, presence, info, grace, retained = false } = given;
     const more = {
       last,
       since,
-      ...presenceOf(given),
+      presence, info, grace,
       until: given["until-end"] ? ("end" as const) : undefined,
     };
     if (stored.length > 0 || sys.length === 0) {

@@ -1,6 +1,9 @@
 /** What every reader of a chat works out for itself: who is here, and what it has been told already. */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { HERE, hereFor, People, Seen } from "../../../clients/chat/words.js";
+import { People, Seen } from "../../../clients/chat/words.js";
+
+const HERE = "here";
+const hereFor = (seconds: number): string => `here ${seconds}`;
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
