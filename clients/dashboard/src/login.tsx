@@ -9,20 +9,12 @@ import type { Login } from "./use-login.js";
 
 interface AccountProps {
   readonly login: Login;
-  /** Runs while the login still counts. */
-  readonly beforeLogout?: () => Promise<unknown>;
 }
 
-export function Account({
-  login: { identity, showsForm, setForm },
-  beforeLogout,
-}: AccountProps): VNode | null {
+export function Account({ login: { identity, showsForm, setForm } }: AccountProps): VNode | null {
   const runAction = useRunAction();
   if (identity === null || identity.open || showsForm) return null;
-  const logOut = async (): Promise<void> => {
-    await beforeLogout?.();
-    await jangada.logOut();
-  };
+  const logOut = (): Promise<void> => jangada.logOut();
   return (
     <div class="account">
       <bdi title={identity.user ?? undefined}>{identity.user ?? "not logged in"}</bdi>

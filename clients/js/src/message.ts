@@ -87,9 +87,13 @@ export class TopicMessage {
   }
 }
 
+/** Names that a node does not pass on. */
+const NO_NAME = /^(?:gap|deleted|binary|position|end|error|open|\s.*|.*\s|)$|[\p{Cc}\u2028\u2029]/u;
+
 /** An older node gives the name only as the user property that stores it. */
 export function eventOf(record: Partial<MessageRecord>): string | undefined {
-  return record.event ?? propertyOf(record, "jangada-event");
+  const stored = propertyOf(record, "jangada-event");
+  return record.event ?? (stored === undefined || NO_NAME.test(stored) ? undefined : stored);
 }
 
 function propertyOf({ userProperties }: Partial<MessageRecord>, wanted: string): string | undefined {

@@ -98,9 +98,11 @@ export class Subscription {
   }
 
   presences(): AsyncGenerator<readonly Presence[], void, void> {
+    // Every connection of a ticket holds its presence, and the first one gives the info.
+    const more = this.#credentials.isTicket ? presenceFields(this.#options) : {};
     return presenceLists(
       {
-        snapshot: (onRetained, onOpen) => this.#place({ retained: true }, onRetained, onOpen),
+        snapshot: (onRetained, onOpen) => this.#place({ retained: true, more }, onRetained, onOpen),
         changes: (cursor, signal, onConnection) =>
           this.#read(cursor, { retained: false, signal }, onConnection),
       },

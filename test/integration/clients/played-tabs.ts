@@ -168,7 +168,7 @@ export class PlayedTab {
       while (read > head() && !signal.aborted) await site.news.wait(signal);
       onConnection({ state: "open", node: "n" });
       yield { kind: "open", id: cursor === "earliest" ? undefined : String(read) };
-      if (retained === true) yield { ...item(0), id: undefined };
+      if (retained === true) yield { ...item(0), id: undefined } as StreamItem;
       let toldAtMs = performance.now();
       while (!signal.aborted) {
         if (this.isGone) await NEVER;

@@ -11,6 +11,7 @@ import {
   type Published,
   type PublishedBatch,
   type PublishOptions,
+  type TicketSource,
   type Topic,
   type TopicMessage,
 } from "../../../clients/js/src/index.js";
@@ -65,7 +66,9 @@ it("a job is a message that can be answered", () => {
 it("a subscription is a loop over messages", () => {
   type Item<Source> = Source extends AsyncIterable<infer Of> ? Of : never;
   expectTypeOf<Item<ReturnType<typeof client.subscribe>>>().toEqualTypeOf<TopicMessage>();
-  expectTypeOf(client.subscribe).parameter(0).toEqualTypeOf<string | readonly string[]>();
+  expectTypeOf(client.subscribe)
+    .parameter(0)
+    .toEqualTypeOf<string | readonly string[] | { readonly ticket: TicketSource }>();
   const options = { onGap: (gap: Gap) => gap.after, onConnection: ({ state }: ConnectionState) => state };
   expectTypeOf(client.subscribe).toBeCallableWith("a", {
     signal: AbortSignal.timeout(1),

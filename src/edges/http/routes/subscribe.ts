@@ -11,6 +11,7 @@ import { accountWithRoom, readableFilters } from "../access/stream-rights.js";
 import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { marksOf } from "../message/marks.js";
+import type { CorsHeaders } from "../request/origins.js";
 import { pastQuery, startOfPast } from "../request/past.js";
 import { flag, flagAlias } from "../request/query.js";
 import { topicParams } from "../request/topic-path.js";
@@ -36,6 +37,21 @@ async function assertTopicsExist(context: HttpContext, filters: FilterSet): Prom
 function assertReadable({ broker }: HttpContext): void {
   const readiness = broker.readiness();
   if (!readiness.ready && !readiness.canRead) throw new JangadaError("not_ready", readiness.reason);
+}
+
+const APPLIED_HEADER = "Jangada-Applied";
+const APPLIED = /(?<=[?&])(?:last|since|presence|until)(?==)/g;
+
+/** An older node ignores these parameters without a sign. By this header a client knows that they were followed. */
+function withApplied(url: string | undefined, headers: CorsHeaders): CorsHeaders {
+  const names = url?.match(APPLIED);
+  if (!names) return headers;
+  const exposed = headers["Access-Control-Expose-Headers"];
+  return {
+    ...headers,
+    [APPLIED_HEADER]: names.join(", "),
+    ...(exposed !== undefined && { "Access-Control-Expose-Headers": `${exposed}, ${APPLIED_HEADER}` }),
+  };
 }
 
 /** Runs `judge` with the login of the request, as `Guard.admit` does. */
@@ -112,7 +128,7 @@ async function begin(
   const request = reply.request.raw;
   const openWith = (plan: StreamPlan, presence: StreamPresence | null): Promise<boolean> =>
     admit((login) => {
-      const headers = { ...cors.headersOf(request), ...placeHeader(context, plan) };
+      const headers = { ...withApplied(request.url, cors.headersOf(request)), ...placeHeader(context, plan) };
       presence?.assertHeld();
       return streams.open(request, reply.raw, plan, login, headers, presence);
     });
@@ -195,6 +211,12 @@ const BOTH_ROUTES = {
         "Events until either side closes the connection. `event: gap` tells of trimmed history, `event: deleted` that the topic is gone, `event: end` that the last message has come, `event: binary` of a payload in base64; an `EventSource` is told its place by `event: position`, without data. Line ends within a bare payload arrive as LF; the envelope keeps every byte.",
       body: { [EVENT_STREAM_TYPE]: z.string(), [NDJSON_TYPE]: z.string() },
       headers: {
+        [APPLIED_HEADER]: z
+          .string()
+          .optional()
+          .describe(
+            "Which of `last`, `since`, `presence` and `until` the query has. An older node ignores them, and sends no such header.",
+          ),
         [POSITION_HEADER]: z
           .string()
           .describe(
