@@ -8,7 +8,6 @@ import { type Cursor, RETAINED_PENDING, type StreamItem } from "./stream-item.js
 import {
   APPLIED_HEADER,
   checkApplied,
-  isPast,
   type StreamOptions,
   streamQuery,
   unsupported,
@@ -28,7 +27,7 @@ export interface StreamRequest {
 
 /** For `Accept`. A node reports temporary refusals only to clients that accept the second type, unlike EventSource. */
 export const STREAM_TYPES = "text/event-stream, application/problem+json";
-/** Has the newest event id at the time that the stream opens. */
+/** Has the newest event id at the time that the stream opens; with `last` or `since`, the id after which it begins. */
 export const POSITION_HEADER = "jangada-position";
 /** The status for a stream that starts after its end. */
 export const NOTHING_FOLLOWS = 204;
@@ -118,12 +117,10 @@ function httpRequest(
  * A node announces where a live stream begins, so that a stream lost before its first event can resume there.
  */
 export function startOf(
-  { retained, more = {} }: Pick<StreamRequest, "retained" | "more">,
+  { retained }: Pick<StreamRequest, "retained">,
   cursor: Cursor,
   newest: string | undefined,
 ): string | undefined {
-  // The past begins at the stream's first place.
-  if (cursor === "live" && isPast(more)) return undefined;
   if (cursor === "live") return newest === undefined || !retained ? newest : `${newest}${RETAINED_PENDING}`;
   return cursor === "earliest" ? undefined : cursor.after;
 }

@@ -28,7 +28,7 @@ export const RETAINED_PENDING = "~retained";
 
 /** Whether the item shows that no retained message is still to come. */
 export function endsRetained({ kind, id }: StreamItem): boolean {
-  if (kind === "place") return !id.endsWith(RETAINED_PENDING);
+  if (kind === "place") return !id.includes(RETAINED_PENDING);
   return kind === "idle" || (kind === "message" && id !== undefined);
 }
 

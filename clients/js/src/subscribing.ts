@@ -147,7 +147,7 @@ export class Subscription {
     const nodes = this.#nodes;
     const credentials = this.#credentials;
     const more = { ...past, ...presenceFields(this.#options), until: this.#options.until };
-    const request = { filters: this.#filters, credentials, more, tellsPlaces: isPast(more) };
+    const request = { filters: this.#filters, credentials, more };
     if (page.location !== undefined && usesCookie(credentials))
       return followWithCookie({ ...request, nodes, tabs: this.#tabs, retained, signal, onConnection }, start);
     const readFrom: ReadFrom = (cursor, ending, onState, isRetainedToo = false) =>

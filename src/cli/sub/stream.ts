@@ -21,7 +21,6 @@ import {
 import {
   APPLIED_HEADER,
   checkApplied,
-  isPast,
   type StreamOptions,
   streamQuery,
 } from "../../../clients/js/src/stream-options.js";
@@ -59,7 +58,7 @@ export async function followStream(
 ): Promise<void> {
   const { from } = asked;
   let hasAnswered = false;
-  let lossless = from !== undefined || isPast(asked.more);
+  let lossless = from !== undefined;
   const items = resuming(
     cursorOf(from),
     { retained: asked.retained, signal },
@@ -110,18 +109,20 @@ async function* connection(
   const end = (): void => over.abort();
   signal.addEventListener("abort", end);
   try {
-  const { head, body } = await open(address(url, "", query), { headers, signal: over.signal }, SILENCE_MS_MAX).catch(
-    (failure: unknown) => {
+    const { head, body } = await open(
+      address(url, "", query),
+      { headers, signal: over.signal },
+      SILENCE_MS_MAX,
+    ).catch((failure: unknown) => {
       throw url.searchParams.has("ticket") ? ticketFailure(failure) : failure;
-    },
-  );
+    });
     if (head.statusCode === NOTHING_FOLLOWS) return yield { kind: "end" };
     checkApplied(query, head.headers[APPLIED_HEADER]?.toString());
     yield {
       kind: "open",
-      id: startOf({ retained, more }, cursor, head.headers[POSITION_HEADER]?.toString()),
+      id: startOf({ retained }, cursor, head.headers[POSITION_HEADER]?.toString()),
     };
-    const itemsIn = streamParser(retained || isPast(more));
+    const itemsIn = streamParser(retained);
     const decoder = new StringDecoder();
     for await (const chunk of body) yield* itemsIn(decoder.write(chunk));
   } finally {

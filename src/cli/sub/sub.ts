@@ -123,7 +123,9 @@ export const sub: CliCommand = {
     const more = {
       last,
       since,
-      presence, info, grace,
+      presence,
+      info,
+      grace,
       until: given["until-end"] ? ("end" as const) : undefined,
     };
     if (stored.length > 0 || sys.length === 0) {

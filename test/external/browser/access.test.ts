@@ -286,5 +286,6 @@ it("chat.py logs in and talks to the page, or says why it cannot", async () => {
   await shows("[role=log]", "py: oi");
   await click("Log out");
   await shows("main", "Log in");
-  expect(await new Jangada(admin.url, admin.account).retained("chat/sala/here/watcher")).toBeUndefined();
+  const root = new Jangada(admin.url, admin.account);
+  await expect.poll(() => root.retained("chat/sala/here/watcher"), { timeout: 15_000 }).toBeUndefined();
 });

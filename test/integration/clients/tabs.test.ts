@@ -62,6 +62,22 @@ describe("tabs", () => {
     expect(readers.map(({ states }) => states)).toEqual(readers.map(() => ["open"]));
   });
 
+  it("need no second connection for a place that a node has just given, wherever it lies in the tail or after it", async () => {
+    const site = new PlayedSite();
+    const first = new Reader(site.open(), "live");
+    await pass();
+    site.publish();
+    site.publish();
+    await pass();
+    const later = ["1", "3"].map((after) => new Reader(site.open(), { after, isFresh: true }));
+    await pass();
+    site.publish();
+    site.publish();
+    await pass();
+    expect([first, ...later].map(({ got }) => got)).toEqual([[1, 2, 3, 4], [2, 3, 4], [4]]);
+    expect(site.opened).toBe(1);
+  });
+
   it("have one each for different streams, and none when nobody reads", async () => {
     const site = new PlayedSite();
     const tab = site.open();

@@ -1,0 +1,98 @@
+/** The commands for the past, named events, ends, presence and tickets, at a real node with users and at an older one. */
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { linesAs } from "../../../src/cli/sub/sub-lines.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { Admin } from "../clients/closed-node.js";
+import { node, outcomeOf, problem, run, saying, start } from "./support.js";
+
+let broker: TestNode;
+let admin: Admin;
+let env: Record<string, string>;
+beforeAll(async () => {
+  broker = await startTestNode();
+  admin = await Admin.close(broker.url);
+  env = { JANGADA_URL: broker.url, JANGADA_USER: "root", JANGADA_PASSWORD: admin.account.password };
+});
+afterAll(() => broker.close());
+
+async function jangada(line: string, input = "", variables = env): Promise<string> {
+  const { code, stdout, stderr } = await run(line.split(" "), { env: variables, input });
+  expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
+  return stdout.toString().trimEnd();
+}
+
+it("sub starts in the past and ends with the last message, also by a ticket", async () => {
+  await jangada("pub job --ndjson --event step --end", "1\n2\n3\n");
+  expect(await jangada("sub job --last 3 --until-end --format %e:%p")).toBe("step:2\nstep:3\n:");
+  const [id, ticket] = await Promise.all([
+    jangada("pub other done --end"),
+    jangada("ticket other --expires 1m"),
+  ]);
+  expect(await jangada(`sub --ticket ${ticket} --since 10m --until-end`, "", {})).toBe("done");
+  expect(await jangada(`sub other --from ${id} --until-end`)).toBe("");
+});
+
+it("a terminal shows the event's name, and a pipe gets the payload alone", () => {
+  const record = { event: "step", payload: "1" };
+  expect([true, false].map((isTerminal) => String(linesAs("payload", isTerminal)(record)))).toEqual([
+    "[step] 1\n",
+    "1\n",
+  ]);
+});
+
+it("sub holds a presence for as long as it runs", async () => {
+  const holder = start("sub on/+ --presence on/ana --info busy --grace 0".split(" "), env);
+  onTestFinished(() => void holder.kill("SIGKILL"));
+  await saying(holder.stdout, '"info":"busy"');
+  const watcher = start("sub on/+ --retained --count 2".split(" "), env);
+  await saying(watcher.stdout, '"info":"busy"');
+  holder.kill("SIGTERM");
+  expect((await outcomeOf(watcher)).stdout.toString()).toBe("\n");
+});
+
+it("presence clients shows and changes the setting", async () => {
+  expect(await jangada("presence clients")).toBe("off");
+  expect(await jangada("presence clients on --json")).toBe('{"enabled":true}');
+  expect(await jangada("presence clients off")).toBe("off");
+});
+
+it("the chat works without the list for a user who may only talk", async () => {
+  const { password } = await admin.addUser("eva", "chat/r/said");
+  const chat = start(["chat", "r", "--mqtt", `mqtt://127.0.0.1:${broker.mqttPort}`], {
+    ...env,
+    JANGADA_USER: "eva",
+    JANGADA_PASSWORD: password,
+  });
+  onTestFinished(() => void chat.kill("SIGKILL"));
+  chat.stdin.write("/who\nhello\n");
+  expect(await saying(chat.stdout, "eva: hello")).toContain("the list needs the right to read");
+});
+
+it.each([
+  ["sub t --last 1", 'unsupported: the node is too old for "last"'],
+  ["pub t a --event e", "so nothing was published"],
+  ["ticket t", "has no tickets: upgrade it"],
+])("%s does not pass unnoticed at an older node", async (line, said) => {
+  const old = await node(({ url }, response) => {
+    if (url.includes("stream")) response.writeHead(200).write(":\n\n");
+    else problem(response, 404, "not_found", "no such route");
+  });
+  const { code, stderr } = await run([...line.split(" "), "--url", old.url]);
+  expect({ code, stderr, requests: old.seen.length }).toEqual({
+    code: 1,
+    stderr: expect.stringContaining(said),
+    requests: 1,
+  });
+});
+
+it.each([
+  ["sub t --from earliest --last 1", "flag --last: not together with --from"],
+  ["sub t --info a", "flag --info: only with --presence"],
+  ["sub --ticket abc", "flag --ticket: the whole address"],
+  ["presence clients yes", "takes on or off"],
+])("%s is wrong usage", async (line, said) => {
+  expect(await run(line.split(" "), { env })).toMatchObject({
+    code: 2,
+    stderr: expect.stringContaining(said),
+  });
+});

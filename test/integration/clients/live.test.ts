@@ -1,0 +1,220 @@
+/** The client's tickets, presence, named events, ends and past, at a real node and through lost connections. */
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { Jangada, type Presence, type TopicMessage } from "../../../clients/js/src/index.js";
+import { streamParser } from "../../../clients/js/src/read-stream.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { Admin } from "./closed-node.js";
+import { answer, type Deed, playNode, stream } from "./played-node.js";
+import { read } from "./reading.js";
+
+let node: TestNode;
+let admin: Admin;
+let client: Jangada;
+beforeAll(async () => {
+  node = await startTestNode();
+  admin = await Admin.close(node.url);
+  client = new Jangada(node.url, admin.account);
+});
+afterAll(() => node.close());
+
+const textsOf = (messages: readonly TopicMessage[]): string[] => messages.map((message) => message.text());
+const numbers = (count: number): string[] => Array.from({ length: count }, (_, number) => String(number));
+
+async function cutStreamsOf(filter: string): Promise<void> {
+  const { clients } = await admin.ask<{ clients: { id: string; subscriptions: string[] }[] }>(
+    "GET",
+    "/clients",
+  );
+  for (const { id, subscriptions } of clients)
+    if (subscriptions.includes(filter)) await admin.ask("DELETE", `/clients/${id}`);
+}
+
+/** Holds a presence until the returned function is called. */
+function hold(presence: string, info?: object): () => void {
+  const leaving = new AbortController();
+  void read(client.subscribe([], { presence, info, grace: 0, signal: leaving.signal }));
+  onTestFinished(() => leaving.abort());
+  return () => leaving.abort();
+}
+
+describe("the past", () => {
+  it("of history comes in pages, for filters too", async () => {
+    await client.publishBatch("pages/a", numbers(700));
+    await client.publish("pages/b", "b");
+    expect(await read(client.history("pages/+"))).toHaveLength(701);
+    expect(textsOf(await read(client.history(["pages/a", "pages/b"], { last: 2 })))).toEqual(["699", "b"]);
+    expect(await read(client.history("pages/a", { since: "10m" }))).toHaveLength(700);
+    expect(await read(client.history("pages/a", { since: new Date(Date.now() + 60_000) }))).toEqual([]);
+    const texts: string[] = [];
+    for await (const message of client.history("pages/a", { last: 600 })) {
+      if (texts.push(message.text()) === 1) await client.publish("pages/a", "later");
+    }
+    expect(texts).toEqual(numbers(700).slice(100));
+  });
+
+  it("has the retained messages of filters, in pages", async () => {
+    await Promise.all(numbers(520).map((name) => client.publish(`kept/${name}`, name, { retain: true })));
+    const messages = await read(client.retainedMessages("kept/+"));
+    expect(textsOf(messages).sort()).toEqual(numbers(520).sort());
+    expect(messages[0]?.isRetained).toBe(true);
+  });
+
+  it("of a subscription is neither repeated nor skipped by a reconnect", async () => {
+    await client.publishBatch("past", numbers(5));
+    const texts: string[] = [];
+    for await (const message of client.subscribe("past", { last: 2, until: "end" })) {
+      if (texts.push(message.text()) > 1) continue;
+      await cutStreamsOf("past");
+      await client.publishBatch("past", ["5", "6", "7"], { end: true });
+    }
+    expect(texts).toEqual(numbers(8).slice(3));
+  });
+
+  it("begins at the same place when the first connection brought nothing", async () => {
+    const opened: Deed = (_, response) =>
+      void response.writeHead(200, { "jangada-position": "3-0-a", "jangada-applied": "last" }).end();
+    const played = await playNode(opened, stream("event: deleted\ndata: {}\n\n"));
+    await read(new Jangada(played.url).subscribe("t", { last: 2 }));
+    expect(played.asked).toEqual([
+      "/stream?topic=t&format=json&last=2",
+      "/stream?topic=t&format=json&from=3-0-a",
+    ]);
+  });
+});
+
+it("a named message keeps its name, and the last one ends the loop, also of a reader that has it already", async () => {
+  await client.publish("job", "half", { event: "progress" });
+  const { id } = await client.publish("job", "all", { event: "done", end: true });
+  await client.publish("job", "next");
+  const messages = await read(client.subscribe("job", { from: "earliest", until: "end" }));
+  expect(messages).toMatchObject([
+    { event: "progress", end: false },
+    { event: "done", end: true },
+  ]);
+  expect(await read(client.subscribe("job", { from: id, until: "end" }))).toEqual([]);
+  await expect(client.publish("job", "", { event: "gap" })).rejects.toMatchObject({
+    code: "invalid_request",
+  });
+});
+
+describe("the list of who is present", () => {
+  const namesIn = (list: readonly Presence[]): string => list.map(({ topic }) => topic.split("/")[1]).join();
+
+  it("comes at once and after each change, and is read anew after a lost connection", async () => {
+    const lists = client.presences("on/+");
+    const next = async (): Promise<readonly Presence[]> => (await lists.next()).value ?? [];
+    expect(await next()).toEqual([]);
+    const leave = hold("on/ana", { mood: "fine" });
+    expect(await next()).toEqual([
+      { topic: "on/ana", user: "root", since: expect.any(Date), info: '{"mood":"fine"}' },
+    ]);
+    await client.publish("on/eva", "no presence, since it is not retained");
+    await client.publish("on/lamp", "online", { retain: true });
+    expect((await next())[1]).toMatchObject({ topic: "on/lamp", user: "", info: "online" });
+    leave();
+    expect(namesIn(await next())).toBe("lamp");
+    await cutStreamsOf("on/+");
+    // No message tells of this departure.
+    await client.topics.delete("on/lamp");
+    expect(await next()).toEqual([]);
+    await lists.return();
+  });
+
+  it("is read anew after a gap, and is never given in part", async () => {
+    const kept = (topic: string): string =>
+      `data: ${JSON.stringify({ id: "1-0-a", topic, offset: 0, timestamp: 0, payload: "x", retain: true })}\n\n`;
+    const played = await playNode(
+      stream(`id: 5-0-a~retained\n\n${kept("on/ana")}${kept("on/bia")}id: 5-0-a\n\n`),
+      stream('event: gap\ndata: {"after":"5-0-a","resumedAt":"9-0-a"}\n\n'),
+      stream(`id: 9-0-a~retained\n\n${kept("on/gone")}`, "ends"),
+      stream(`id: 9-0-a~retained\n\n${kept("on/bia")}id: 9-0-a\n\n`),
+    );
+    expect((await read(new Jangada(played.url).presences("on/+"), 2)).map(namesIn)).toEqual([
+      "ana,bia",
+      "bia",
+    ]);
+  });
+
+  it("finds its place wherever the stream's text is cut", () => {
+    const text = ":\n\nid: 1~retained\n\nevent: other\nid: 2\ndata: id: 3\n\nid: 4\n\n";
+    for (let at = 0; at <= text.length; at += 1) {
+      const parse = streamParser(true);
+      expect([...parse(text.slice(0, at)), ...parse(text.slice(at))].map(({ id }) => id)).toEqual([
+        "1~retained",
+        "4",
+      ]);
+    }
+  });
+});
+
+describe("a ticket", () => {
+  it("is followed at its own address, with its presence", async () => {
+    const ticket = await client.createTicket("seen/+", { presence: "seen/me" });
+    for await (const list of new Jangada().presences({ ticket }, { info: "hello" })) {
+      if (list.length === 0) continue;
+      expect(list).toMatchObject([{ topic: "seen/me", user: "root", info: "hello" }]);
+      break;
+    }
+  });
+
+  it("is renewed when it expires, and the subscription goes on where it stopped, at another address", async () => {
+    const down = await playNode(answer(503));
+    await client.publish("mine", "0");
+    let made = 0;
+    const ticket = async (): Promise<string> => {
+      made += 1;
+      if (made === 2) await client.publishBatch("mine", ["1", "2"], { end: true });
+      const { url } = await client.createTicket("mine", { expiresSeconds: made === 1 ? 2 : 60 });
+      return url.replace(node.url, down.url);
+    };
+    const page = new Jangada([down.url, node.url]);
+    expect(textsOf(await read(page.subscribe({ ticket }, { last: 1, until: "end" })))).toEqual(numbers(3));
+    expect(made).toBe(2);
+  });
+
+  it("that is refused, or is none, ends the subscription", async () => {
+    const { url } = await client.createTicket("mine");
+    const failure = (ticket: string | (() => string)) => read(new Jangada(node.url).subscribe({ ticket }));
+    await expect(failure(`${url}A`)).rejects.toMatchObject({ status: 401 });
+    await expect(failure(() => `${url}A`)).rejects.toMatchObject({ status: 401 });
+    await expect(failure("abc")).rejects.toMatchObject({ code: "invalid_request" });
+    await expect(failure(() => "abc")).rejects.toMatchObject({ code: "invalid_request" });
+  });
+});
+
+describe("an older node", () => {
+  const old: Deed = (request, response) => {
+    const { url = "" } = request;
+    if (url.includes("ticket="))
+      answer(400, { code: "invalid_request", detail: "?topic= is missing" })(request, response);
+    else
+      (url.startsWith("/stream") ? stream(":\n\n") : answer(404, { code: "not_found" }))(request, response);
+  };
+
+  it.each<[string, (client: Jangada) => Promise<unknown>]>([
+    ["last", (at) => read(at.subscribe("t", { last: 1 }))],
+    ["since", (at) => read(at.subscribe("t", { since: "1m" }))],
+    ["presence", (at) => read(at.subscribe("t", { presence: "p" }))],
+    ["until", (at) => read(at.subscribe("t", { until: "end" }))],
+    ["last", (at) => read(at.history("t", { last: 1 }))],
+    ["retained", (at) => read(at.retainedMessages("t/#"))],
+    ["event", (at) => at.publish("t", "", { event: "e" })],
+    ["end", (at) => at.publishBatch("t", ["a"], { end: true })],
+    ["tickets", (at) => at.createTicket("t")],
+    ["tickets", (at) => read(at.subscribe({ ticket: "http://127.0.0.1/stream?ticket=a" }))],
+  ])("is named as too old for %s, and nothing is published", async (word, use) => {
+    const played = await playNode(old);
+    await expect(use(new Jangada(played.url))).rejects.toMatchObject({
+      code: "unsupported",
+      message: expect.stringContaining(word),
+    });
+    expect(played.asked).toHaveLength(1);
+  });
+
+  it("is passed over for a newer one", async () => {
+    const played = await playNode(old);
+    await client.publish("mixed", "a", { end: true });
+    const mixed = new Jangada([played.url, node.url], admin.account);
+    expect(textsOf(await read(mixed.subscribe("mixed", { last: 1, until: "end" })))).toEqual(["a"]);
+  });
+});
