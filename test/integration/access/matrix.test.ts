@@ -76,6 +76,24 @@ function holds(table: typeof BEFORE, id: number): void {
     );
   });
 
+  test.each([
+    ["/stream?", ["publish"]],
+    ["/stream?topic=TOPIC&", ["publish", "subscribe"]],
+    ["/topics/TOPIC/stream?", ["publish", "subscribe"]],
+  ])("a presence on %s needs %j", async (path, acts) => {
+    await Promise.all(
+      CLIENTS.map(async (name) => {
+        const { node, proof, refusal, kept, fresh } = cellOf(name, id);
+        const stream = path.replace("TOPIC", encodeURIComponent(`${kept}/a`));
+        const answer = await ask(node, proof, `GET ${stream}presence=${fresh}/here&grace=0`);
+        await answer.body?.cancel();
+        const isPermitted = acts.every((act) => table.get(name)!.has(act));
+        expect.soft(answer.status, name).toBe(isPermitted ? 200 : refusal);
+        if (!isPermitted) expect.soft(await stage.has(`${fresh}/here`), name).toBe(false);
+      }),
+    );
+  });
+
   test("every route", async () => {
     await Promise.all(
       CLIENTS.map(async (name) => {

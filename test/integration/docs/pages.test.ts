@@ -63,6 +63,16 @@ const CHAPTERS: readonly Chapter[] = [
     begins: "with one node",
   },
   { page: "docs/http.md", sections: ["Publishing", "Streams", "History and state"], begins: "with one node" },
+  {
+    page: "docs/streams.md",
+    sections: [
+      "Named events",
+      "Streams that end",
+      "Beginning in the past",
+      "Names and ends in batches, records and MQTT",
+    ],
+    begins: "with one node",
+  },
   { page: "docs/delays.md", sections: ["Over HTTP", "Over MQTT"], begins: "with one node" },
   {
     page: "docs/webhooks.md",

@@ -63,6 +63,7 @@ it.each([
   ["a message", {}, PATH],
   ["the topic in the query", {}, "/topic/messages?topic=b/%C3%A4"],
   ["a delay", {}, `${PATH}?delay=10m&key=k`],
+  ["a name and an end", {}, `${PATH}?event=done&end=true`],
   ["no acknowledgement", {}, `${PATH}?ack=none`],
   ["a batch", { "Content-Type": "application/x-ndjson" }, PATH],
   ["a page of an allowed origin", { Origin: "https://app.example" }, PATH],

@@ -83,6 +83,18 @@ describe("an envelope", () => {
   });
 });
 
+it("readers with the same options share an encoder, whatever their kind, and others do not", () => {
+  const all = (["raw", "json"] as const).flatMap((body) =>
+    (["none", "name", "topic"] as const).flatMap((naming) =>
+      [false, true].map((untilEnd) => ({ body, naming, untilEnd })),
+    ),
+  );
+  for (const style of all)
+    for (const reader of ["standard", "eventSource", "withoutBlankLines"] as const)
+      expect(styles.of({ ...style }, reader).encoder).toBe(styles.of(style).encoder);
+  expect(new Set(all.map((style) => styles.of(style).encoder)).size).toBe(all.length);
+});
+
 describe("a batch", () => {
   const batch = [stored(1, "one"), stored(2, "gone", { expiresAtMs: 5_000 }), stored(3, "three")];
 

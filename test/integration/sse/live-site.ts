@@ -1,0 +1,44 @@
+/** Publishes and streams at one address, for the tests of a stream's options. Streams are closed when their test ends. */
+import { expect, onTestFinished } from "vitest";
+import { StreamClient } from "../../support/stream-client.js";
+
+type Headers = Record<string, string>;
+
+export const NDJSON = "application/x-ndjson";
+
+export function siteAt(url: () => string) {
+  return {
+    /** `target` is a topic and the rest of a query. Gives the id of the (last) message. */
+    async publish(target: string, body: string | Buffer, headers: Headers = {}): Promise<string> {
+      const answer = await fetch(`${url()}/topic/messages?topic=${target}`, {
+        method: "POST",
+        body,
+        headers,
+      });
+      const { id, lastId, detail } = (await answer.json()) as Record<string, string>;
+      expect(answer.status, detail).toBe(201);
+      return id ?? lastId ?? "";
+    },
+    async stream(query: string, headers: Headers = {}): Promise<StreamClient> {
+      const client = await StreamClient.open(`${url()}/stream?${query}`, headers);
+      onTestFinished(() => client.close());
+      return client;
+    },
+    async status(query: string, headers: Headers = {}): Promise<number> {
+      const answer = await fetch(`${url()}/stream?${query}`, { headers });
+      await answer.body?.cancel();
+      return answer.status;
+    },
+  };
+}
+
+/** Each event as "name data". */
+export const told = ({ events }: StreamClient): string[] =>
+  events.map(({ event = "message", data }) => `${event} ${data}`);
+
+/** The id that a stream gives before its first message. */
+export async function placeOf(client: StreamClient): Promise<string> {
+  const place = /^id: (.+)\n/m;
+  await client.until(({ text }) => place.test(text));
+  return place.exec(client.text)![1]!;
+}

@@ -1,0 +1,229 @@
+/** Named events and streams that end, on two real nodes. */
+import { EventSource } from "eventsource";
+import { connectAsync } from "mqtt";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { expectProblem } from "../../support/answers.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { until } from "../../support/until.js";
+import { ProxyTerrain } from "../cluster/proxy-terrain.js";
+import { NDJSON, placeOf, siteAt, told } from "./live-site.js";
+
+const terrain = new ProxyTerrain("/nowhere");
+const nodes: TestNode[] = [];
+const { publish, stream, status } = siteAt(() => nodes[0]!.url);
+const other = siteAt(() => nodes[1]!.url);
+
+beforeAll(async () => {
+  for (const id of [1, 2]) {
+    const { peer, advertised } = await terrain.place(id);
+    const peerAdvertise = `${advertised.host}:${advertised.port}`;
+    const joinUrl = nodes[0]?.url ?? null;
+    nodes.push(await startTestNode({ nodeId: String(id), joinUrl, peerPort: peer.port, peerAdvertise }));
+  }
+  await vi.waitFor(() => other.publish("ready", ""), { timeout: 20_000 });
+}, 60_000);
+
+afterAll(async () => {
+  await Promise.all(nodes.map((node) => node.close()));
+  await terrain.close();
+});
+
+const post = (path: string, body = "x") => fetch(`${nodes[0]!.url}${path}`, { method: "POST", body });
+const RESERVED = ["gap", "deleted", "binary", "position", "end", "error", "open"];
+const BROKEN = ["", " gap", "end ", "a\nevent: end", "a\rb", "a\u2028b", "a".repeat(1_025)];
+const end = (topic: string): string => `end {"topic":"${topic}"}`;
+
+async function device() {
+  const client = await connectAsync({ port: nodes[0]!.mqttPort, host: "127.0.0.1", protocolVersion: 5 });
+  onTestFinished(() => client.endAsync());
+  return (topic: string, payload: string, userProperties: Record<string, string>) =>
+    client.publishAsync(topic, payload, { qos: 1, properties: { userProperties } });
+}
+
+describe("named events", () => {
+  it("come by name, by topic or unnamed, to readers of the same messages", async () => {
+    const options = ["&event=name", "&event=topic", ""];
+    const readers = await Promise.all(options.map((it) => stream(`topic=n/%23&format=raw${it}`)));
+    await publish("n/a&event=pedido%20n%C2%BA1", "one\nevent: end");
+    await publish("n/ç", "two");
+    await publish("n/a&event=image", Buffer.from([0xff]));
+    for (const reader of readers) await reader.count(3);
+    expect(readers.map(told)).toEqual([
+      ["pedido nº1 one\nevent: end", "message two", "binary /w=="],
+      ["n/a one\nevent: end", "n/ç two", "binary /w=="],
+      ["message one\nevent: end", "message two", "binary /w=="],
+    ]);
+    const { events } = await (await other.stream("topic=n/%23&event=name&from=earliest")).count(3);
+    expect(events[2]?.event).toBe("image");
+    expect(JSON.parse(events[2]!.data)).toMatchObject({ event: "image", payloadBase64: "/w==" });
+  });
+
+  it("keep their names when they are retained or delayed", async () => {
+    await publish("kept&event=state&retain=true", "1");
+    const reader = await stream("topic=kept&event=name&format=raw&retained=true&until=end");
+    await publish("kept&event=late&end=true&delay=1ms", "2");
+    expect(told(await reader.ended())).toEqual(["state 1", "late 2", end("kept")]);
+  });
+
+  it.each([...RESERVED, ...BROKEN])("cannot be published as %j", async (name) => {
+    const refused = [
+      await post(`/topics/forged/messages?event=${encodeURIComponent(name)}`),
+      await post("/topics/forged/records", JSON.stringify({ payload: "x", event: name })),
+    ];
+    for (const answer of refused) {
+      const cause = RESERVED.includes(name) ? `cannot be "${name}"` : "is a name of 1 to 1024 bytes";
+      expect([answer.status, await answer.json()]).toMatchObject([
+        400,
+        { detail: expect.stringContaining(cause) },
+      ]);
+    }
+  });
+
+  it("cannot be forged by a user property or a topic", async () => {
+    const send = await device();
+    const byName = await stream("topic=forged&event=name&format=raw");
+    const names = [...RESERVED, ...BROKEN.filter((name) => name !== "")];
+    for (const name of [...names, "fine"]) await send("forged", "x", { "jangada-event": name });
+    expect(told(await byName.count(names.length + 1))).toEqual([...names.map(() => "message x"), "fine x"]);
+
+    const topics = [...RESERVED, " gap"].map(encodeURIComponent);
+    const byTopic = await stream(`topic=${topics.join("&topic=")}&event=topic&format=raw`);
+    for (const topic of topics) await publish(topic, "x");
+    expect(told(await byTopic.count(topics.length))).toEqual(topics.map(() => "message x"));
+  });
+
+  it("in a batch name every line, a record keeps its own, and the last one is the end", async () => {
+    await publish("lines&event=row&end=true", "1\n2\n", { "content-type": NDJSON });
+    await post(
+      "/topics/records/records?event=row&end=true",
+      '{"payload":"1","event":"own"}\n{"payload":"2"}',
+    );
+    const read = async (topic: string) =>
+      told(await (await stream(`topic=${topic}&from=earliest&event=name&format=raw&until=end`)).ended());
+    expect(await read("lines")).toEqual(["row 1", "row 2", end("lines")]);
+    expect(await read("records")).toEqual(["own 1", "row 2", end("records")]);
+
+    const exported = await fetch(`${nodes[0]!.url}/topics/records/messages`, { headers: { accept: NDJSON } });
+    await post("/topics/copy/records", await exported.text());
+    expect(await read("copy")).toEqual(["own 1", "row 2", end("copy")]);
+  });
+
+  it("count for an idempotency key", async () => {
+    const headers = { "idempotency-key": "k" };
+    const id = await publish("once&event=a", "x", headers);
+    expect(await publish("once&event=a", "x", headers)).toBe(id);
+    for (const query of ["event=b", "event=a&end=true"]) {
+      const answer = await fetch(`${nodes[0]!.url}/topics/once/messages?${query}`, {
+        method: "POST",
+        body: "x",
+        headers,
+      });
+      await expectProblem(answer, 409, "idempotency_conflict");
+    }
+  });
+});
+
+describe("a stream with until=end", () => {
+  it("stops at the first end, also within a batch, and others go on", async () => {
+    const [ending, lasting] = [await stream("topic=e/%23&format=raw&until=end"), await stream("topic=e/%23")];
+    await post("/topics/e%2F1/records", '{"payload":"1"}\n{"payload":"2","end":true}\n{"payload":"3"}');
+    expect(told(await ending.ended())).toEqual(["message 1", "message 2", end("e/1")]);
+    expect((await lasting.count(3)).data.map((it) => JSON.parse(it).end)).toEqual([
+      undefined,
+      true,
+      undefined,
+    ]);
+  });
+
+  it("is ended by an MQTT publisher, and as NDJSON has a last line", async () => {
+    const reader = await stream("topic=by-mqtt&until=end", { accept: NDJSON });
+    await (await device())("by-mqtt", "done", { "jangada-end": "true" });
+    const [record, last, ...more] = (await reader.ended()).lines as [{ id: string }, { end: { id: string } }];
+    expect([record, last, more]).toMatchObject([
+      { payload: "done", end: true },
+      { end: { topic: "by-mqtt" } },
+      [],
+    ]);
+    for (const id of [record.id, last.end.id])
+      expect(await other.status(`topic=by-mqtt&until=end&lastEventId=${id}`, { accept: NDJSON })).toBe(204);
+  });
+
+  it.each(["topic=r/1", "topic=r/%2B&retained=true", "topic=r/1&topic=x&from=earliest", "topic=r/1&last=5"])(
+    "(%s) answers a reconnect with 204 at every node, by the id of the message or of the event",
+    async (asked) => {
+      const before = await publish("r/1", "1");
+      const last = await publish("r/1&end=true", "2");
+      await publish("r/1", "3");
+      const query = `${asked}&until=end&format=raw`;
+      const resumed = await (await other.stream(query, { "last-event-id": before })).ended();
+      expect(told(resumed)).toEqual(["message 2", end("r/1")]);
+      expect(resumed.events[0]?.id).toBe(last);
+      for (const { id } of resumed.events)
+        for (const at of [status, other.status]) expect(await at(query, { "last-event-id": id! })).toBe(204);
+      const lasting = await stream("topic=r/1&format=raw", { "last-event-id": resumed.events[1]!.id! });
+      expect((await lasting.count(1)).data).toEqual(["3"]);
+    },
+  );
+
+  it("is over for good after its topic was deleted", async () => {
+    await publish("gone&end=true", "x");
+    const { events } = await (await stream("topic=gone&until=end&from=earliest")).ended();
+    await fetch(`${nodes[0]!.url}/topics/gone`, { method: "DELETE" });
+    expect(await status("topic=gone&until=end", { "last-event-id": events[1]!.id! })).toBe(204);
+  });
+
+  it("that begins right after an earlier end, or at the end of another topic, resumes", async () => {
+    const earlier = await publish("again&end=true", "first");
+    const first = await stream("topic=again&until=end");
+    const places = [await placeOf(first), first.response.headers.get("jangada-position")!];
+    await publish("again&end=true", "second");
+    for (const id of places) {
+      const resumed = await other.stream("topic=again&until=end&format=raw", { "last-event-id": id });
+      expect(told(await resumed.ended())).toEqual(["message second", end("again")]);
+    }
+    expect(await status("topic=unrelated&until=end", { "last-event-id": earlier })).toBe(200);
+  });
+
+  it("ends after the retained messages if one is an end, but replays what it was asked for", async () => {
+    await publish("job/log", "1");
+    await publish("job/progress&retain=true", "2");
+    await publish("job/done&retain=true&end=true", "3");
+    const query = "topic=job/done&topic=job/log&topic=job/progress&until=end&format=raw&retained=true";
+    const late = await (await stream(query)).ended();
+    expect(told(late)).toEqual(["message 3", "message 2", end("job/done")]);
+    expect(await other.status(query, { "last-event-id": late.events[2]!.id! })).toBe(204);
+    const interrupted = await other.stream(query, { "last-event-id": await placeOf(late) });
+    expect(told(await interrupted.ended())).toEqual(told(late));
+    expect((await (await stream(`${query}&from=earliest`)).ended()).data.slice(2, -1)).toEqual([
+      "1",
+      "2",
+      "3",
+    ]);
+    expect((await (await stream(`${query}&last=3`)).ended()).data.slice(0, -1)).toEqual(["1", "2", "3"]);
+  });
+
+  it("makes an EventSource stop by itself", async () => {
+    await publish("answer&event=token", "Hello");
+    const statuses: number[] = [];
+    const source = new EventSource(
+      `${nodes[1]!.url}/topics/answer/stream?from=earliest&event=name&until=end`,
+      {
+        fetch: async (url, init) => {
+          const answer = await fetch(url, init);
+          statuses.push(answer.status);
+          return answer;
+        },
+      },
+    );
+    onTestFinished(() => source.close());
+    const seen: string[] = [];
+    for (const name of ["token", "end"])
+      source.addEventListener(name, ({ data }) => seen.push(`${name} ${data}`));
+    await publish("answer&event=token&end=true", "");
+    await until(() => source.readyState === source.CLOSED);
+    expect([seen, statuses]).toEqual([
+      ["token Hello", "token ", end("answer")],
+      [200, 204],
+    ]);
+  });
+});
