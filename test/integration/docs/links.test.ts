@@ -7,7 +7,15 @@ import { readText } from "../../tidy/source.js";
 const pagesIn = (directory: string): string[] =>
   readdirSync(directory).flatMap((name) => (name.endsWith(".md") ? [join(directory, name)] : []));
 
-const PAGES = [".", "docs", "docker", "clients/js", "clients/chat", "clients/dashboard"].flatMap(pagesIn);
+const PAGES = [
+  ".",
+  "docs",
+  "docker",
+  "clients/js",
+  "clients/chat",
+  "clients/dashboard",
+  "clients/examples",
+].flatMap(pagesIn);
 const GENERATED = ["docs/configuration.md"];
 
 const proseOf = (page: string): string => readText(page).replace(/^```[\s\S]*?^```/gm, "");

@@ -1,0 +1,71 @@
+/** What the three back ends share: a call to Jangada, and a small web server in place of your framework. */
+import { readFile } from "node:fs/promises";
+import { createServer } from "node:http";
+import { extname } from "node:path";
+
+const { JANGADA_URL = "http://127.0.0.1:8080", JANGADA_USER, JANGADA_PASSWORD, PORT = "3000" } = process.env;
+const LOGIN = `Basic ${Buffer.from(`${JANGADA_USER}:${JANGADA_PASSWORD}`).toString("base64")}`;
+const TYPES = new Map([
+  [".html", "text/html"],
+  [".css", "text/css"],
+  [".js", "text/javascript"],
+]);
+const FORM_BYTES_MAX = 65_536;
+
+export const jangadaUrl = JANGADA_URL;
+
+/**
+ * Calls Jangada with the back end's login: a POST if there is a body, else a GET.
+ * @param {string} path
+ * @param {Record<string, string>} query
+ * @param {string | object} [body]
+ */
+export async function jangada(path, query, body) {
+  const isText = typeof body === "string";
+  const response = await fetch(`${JANGADA_URL}${path}?${new URLSearchParams(query)}`, {
+    method: body === undefined ? "GET" : "POST",
+    headers: { Authorization: LOGIN, "Content-Type": isText ? "text/plain" : "application/json" },
+    ...(body === undefined ? {} : { body: isText ? body : JSON.stringify(body) }),
+  });
+  const text = await response.text();
+  if (!response.ok) throw new Error(`Jangada answered ${response.status} to ${path}: ${text}`);
+  return JSON.parse(text);
+}
+
+/** @typedef {(form: URLSearchParams, cookies: string) => Response | Promise<Response>} Route */
+
+/** @param {string | URL} url */
+export function file(url) {
+  const headers = { "Content-Type": `${TYPES.get(extname(String(url)))}; charset=utf-8` };
+  return async () => new Response(await readFile(new URL(url)), { headers });
+}
+
+/** @param {Record<string, Route>} routes Their keys are a method and a path, as in "GET /". */
+export function serve(routes) {
+  routes["GET /style.css"] = file(new URL("style.css", import.meta.url));
+  const server = createServer(async (request, response) => {
+    const answer = await answerOf(routes, request).catch((error) => {
+      console.error(error);
+      return new Response("The back end failed. Its log has the cause.", { status: 500 });
+    });
+    response.writeHead(answer.status, Object.fromEntries(answer.headers)).end(await answer.text());
+  });
+  server.listen(Number(PORT), "localhost", () => console.log(`Open http://localhost:${PORT}`));
+  server.on("error", ({ message }) => {
+    console.error(`${message}. Choose another port with the variable PORT.`);
+    process.exit(1);
+  });
+}
+
+/**
+ * @param {Record<string, Route>} routes
+ * @param {import("node:http").IncomingMessage} request
+ */
+async function answerOf(routes, request) {
+  const route = routes[`${request.method} ${request.url?.split("?")[0]}`];
+  if (route === undefined) return new Response("There is no such page.", { status: 404 });
+  let form = "";
+  for await (const chunk of request.setEncoding("utf8")) if (form.length <= FORM_BYTES_MAX) form += chunk;
+  if (form.length > FORM_BYTES_MAX) return new Response("The text is too long.", { status: 413 });
+  return route(new URLSearchParams(form), request.headers.cookie ?? "");
+}

@@ -1,0 +1,34 @@
+/** A board in htmx. The back end publishes pieces of HTML, and one stream brings each to its list by the event's name. */
+import { readFile } from "node:fs/promises";
+import { file, jangada, jangadaUrl, serve } from "../back-end.js";
+
+const STREAM = `${jangadaUrl}/stream?topic=board/questions&topic=board/news&event=name&format=raw&last=20`;
+
+/**
+ * htmx puts a message into the page as HTML. So users' text is escaped, and only the back end may write to the topics.
+ * @param {string} text
+ */
+const escaped = (text) => text.replace(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
+
+/**
+ * @param {string} topic
+ * @param {string} event
+ * @returns {import("../back-end.js").Route}
+ */
+const publishTo = (topic, event) => async (form) => {
+  await jangada("/topic/messages", { topic, event }, `<li>${escaped(form.get("text") ?? "")}</li>`);
+  return new Response(null, { status: 204 });
+};
+
+serve({
+  "GET /": async () => {
+    const page = await readFile(new URL("index.html", import.meta.url), "utf8");
+    return new Response(page.replace("STREAM_URL", escaped(STREAM)), {
+      headers: { "Content-Type": "text/html" },
+    });
+  },
+  "GET /htmx.js": file(import.meta.resolve("htmx.org/dist/htmx.min.js")),
+  "GET /sse.js": file(import.meta.resolve("htmx-ext-sse/dist/sse.min.js")),
+  "POST /questions": publishTo("board/questions", "question"),
+  "POST /news": publishTo("board/news", "news"),
+});

@@ -1,0 +1,69 @@
+/** Starts one example with a node of its own, which is removed at the end: `node clients/examples/start.js NAME`. */
+import { execFileSync, spawn } from "node:child_process";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import { fileURLToPath } from "node:url";
+
+/** The arguments of each `jangada grant` that an example needs. */
+const GRANTS = new Map([
+  ["notifications", ["backend read,write inbox/+", "backend read,write online/+"]],
+  ["htmx", ["backend write board/+", "@everyone read board/+"]],
+  ["answer", ["backend read,write answers/+"]],
+]);
+const PROGRAM = fileURLToPath(new URL("../../dist/jangada.js", import.meta.url));
+/** The level of a warning in the log. */
+const WARNING = 40;
+
+const name = process.argv[2] ?? "";
+const grants = GRANTS.get(name) ?? fail(`Name an example: ${[...GRANTS.keys()].join(", ")}.`);
+if (!existsSync(PROGRAM)) fail("Jangada is not built yet. Run `npm ci` first.");
+
+// These variables may name a real cluster, in which the commands below must not add users.
+for (const key of Object.keys(process.env)) if (key.startsWith("JANGADA_")) delete process.env[key];
+const { PORT = "3000" } = process.env;
+const data = mkdtempSync(join(tmpdir(), "jangada-example-"));
+const flags = ["--http-port", "0", "--mqtt-port", "0"];
+// A ticket works from any origin, but this page reads without one.
+if (name === "htmx") flags.push("--cors-origins", `http://localhost:${PORT}`);
+const node = spawn(process.execPath, [PROGRAM, "serve", "--data-dir", data, ...flags], {
+  stdio: ["ignore", "pipe", "inherit"],
+});
+process.on("exit", () => {
+  node.kill("SIGKILL");
+  rmSync(data, { recursive: true, force: true, maxRetries: 5 });
+});
+for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) process.on(signal, () => process.exit());
+node.on("exit", () => fail("The node has stopped."));
+
+const url = await new Promise((resolve) => {
+  createInterface({ input: node.stdout }).on("line", (line) => {
+    const { msg, level, http } = JSON.parse(line);
+    if (msg === "ready") resolve(`http://${http}`);
+    else if (level >= WARNING) console.error(line);
+  });
+});
+// The first user is an administrator, which the back end should not be.
+jangada("user add admin");
+const password = jangada("user add backend");
+for (const grant of grants) jangada(`grant ${grant}`);
+console.log(`Jangada runs at ${url}`);
+
+Object.assign(process.env, { JANGADA_URL: url, JANGADA_USER: "backend", JANGADA_PASSWORD: password });
+await import(`./${name}/server.js`);
+
+/** @param {string} command */
+function jangada(command) {
+  const args = [PROGRAM, ...command.split(" "), "--data-dir", data, "--url", url];
+  return execFileSync(process.execPath, args, { encoding: "utf8", stdio: "pipe" }).trim();
+}
+
+/**
+ * @param {string} message
+ * @returns {never}
+ */
+function fail(message) {
+  console.error(message);
+  process.exit(1);
+}
