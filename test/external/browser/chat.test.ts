@@ -10,7 +10,7 @@ import { Child } from "../../../load/lib/children.js";
 import { builtFile, findProgram, repositoryRoot } from "../../../load/lib/paths.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { freePort, removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.js";
-import { launchBrowser } from "./support.js";
+import { launchBrowser, PATIENCE } from "./support.js";
 
 const ROOM = "sala";
 const directory = temporaryDirectory("chat");
@@ -143,6 +143,49 @@ it("whoever is here for a while only is not listed for longer", async () => {
   await publish("here/tab", "here 2", "?retain=true&expires=2");
   await expect.poll(() => state.textContent(), { timeout: 10_000 }).toContain("tab");
   await expect.poll(() => state.textContent(), { timeout: 10_000 }).not.toContain("tab");
+});
+
+it("eight tabs are one person on two connections, begin with the last messages, and show names as text", async () => {
+  const node = new URL(page.url()).origin;
+  const lines = Array.from({ length: 120 }, (_, id) =>
+    JSON.stringify({ id: `${id}`, from: "<b>eva", text: `<i>${id}` }),
+  );
+  const headers = { "content-type": "application/x-ndjson" };
+  await fetch(`${node}/topics/chat%2Ffull%2Fsaid/messages`, {
+    method: "POST",
+    headers,
+    body: lines.join("\n"),
+  });
+  await fetch(`${node}/topics/chat%2Ffull%2Fhere%2F%3Cu%3E/messages?retain=true`, {
+    method: "POST",
+    body: "here",
+  });
+  const tabs: Page[] = [];
+  while (tabs.length < 8) {
+    const tab = await browser.newPage();
+    tabs.push(tab);
+    await tab.goto(`${node}/chat#full`);
+    await expect.poll(() => tab.locator(".state").textContent(), PATIENCE).toBe("here: <u>, bia");
+    await expect.poll(() => tab.getByRole("listitem").count(), PATIENCE).toBe(100);
+    expect(await tab.getByRole("listitem").first().textContent()).toBe("<b>eva: <i>20");
+  }
+  const { clients } = (await (await fetch(`${node}/clients`)).json()) as {
+    clients: { subscriptions: string[] }[];
+  };
+  expect(clients.filter(({ subscriptions }) => subscriptions[0]?.startsWith("chat/full/"))).toHaveLength(2);
+
+  // The first tab has read for all of them.
+  await tabs.shift()?.close();
+  await tabs[0]?.getByLabel("Say").fill("still here");
+  await tabs[0]?.getByLabel("Say").press("Enter");
+  for (const tab of tabs) {
+    await expect.poll(() => tab.getByRole("listitem").last().textContent(), PATIENCE).toBe("bia: still here");
+    await tab.close();
+  }
+  const own = `${node}/topics/chat%2Ffull%2Fhere%2Fbia`;
+  await expect.poll(async () => (await fetch(`${own}/retained`)).status, PATIENCE).toBe(404);
+  const { messages } = (await (await fetch(`${own}/messages`)).json()) as { messages: { payload: string }[] };
+  expect(messages.map(({ payload }) => payload !== "")).toEqual([true, false]);
 });
 
 it("a room whose name is no URL is a room", async () => {

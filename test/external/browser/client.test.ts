@@ -120,6 +120,23 @@ it("tabs that may have no channels, as where a site may keep nothing, read each 
   for (const tab of tabs) await expect.poll(() => textsIn(tab)).toEqual(["1"]);
 });
 
+it("a page of another origin follows a ticket, and the last messages of a topic", async () => {
+  await client.publishBatch("answer", ["1", "2", "3"], { end: true });
+  const ticket = await client.createTicket("answer");
+  const tab = await openTab("answer", { last: 1, presence: "reading/1" });
+  await expect.poll(() => textsIn(tab), { timeout: 15_000 }).toEqual(["3"]);
+  const texts = await tab.evaluate(
+    `import("@jangada/client").then(async ({ Jangada }) => {
+      const texts = [];
+      const ticket = ${JSON.stringify(ticket)};
+      for await (const message of new Jangada().subscribe({ ticket }, { last: 2, until: "end" })) texts.push(message.text());
+      return texts;
+    })`,
+  );
+  expect(texts).toEqual(["2", "3"]);
+  await tab.close();
+});
+
 it("a page publishes a job with a delay, and works it off", async () => {
   await addConsumer(urlOf(server), "jobs");
   const page = await browser.newPage();

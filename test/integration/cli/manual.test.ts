@@ -14,10 +14,11 @@ it("all succeed", { timeout: 90_000 }, async () => {
   onTestFinished(close);
   const lines = commandsIn(readText("docs/cli.md")).map(({ text }) =>
     text
-      .replace("npx jangada", `${quoted(process.execPath)} ${quoted(PROGRAM)}`)
+      .replaceAll("npx jangada", `${quoted(process.execPath)} ${quoted(PROGRAM)}`)
       .replace("http://127.0.0.1:8080", url),
   );
   const env = { PATH: process.env["PATH"], JANGADA_URL: url };
   const { stdout } = await promisify(exec)(lines.join(" && "), { cwd: emptyFolder(), env });
   expect(stdout).toContain("room/1 hello\nroom/1 -5\nroom/1 1\nroom/1 2\nroom/1 3\njangada version");
+  expect(stdout).toMatch(/\nresult done\n\{"user":"","since":\d+,"info":"busy"\}\ndone\non\n/);
 });

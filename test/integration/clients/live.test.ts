@@ -53,10 +53,14 @@ describe("the past", () => {
   });
 
   it("has the retained messages of filters, in pages", async () => {
-    await Promise.all(numbers(520).map((name) => client.publish(`kept/${name}`, name, { retain: true })));
+    for (const name of numbers(3)) await client.publish(`kept/${name}`, name, { retain: true });
     const messages = await read(client.retainedMessages("kept/+"));
-    expect(textsOf(messages).sort()).toEqual(numbers(520).sort());
+    expect(textsOf(messages).sort()).toEqual(numbers(3));
     expect(messages[0]?.isRetained).toBe(true);
+    const record = { id: "1-0-a", topic: "t", offset: 0, timestamp: 0, payload: "" };
+    const played = await playNode(...["c", null].map((next) => answer(200, { messages: [record], next })));
+    expect(await read(new Jangada(played.url).retainedMessages("#"))).toHaveLength(2);
+    expect(played.asked[1]).toContain("cursor=c");
   });
 
   it("of a subscription is neither repeated nor skipped by a reconnect", async () => {
