@@ -51,14 +51,16 @@ export class PastSearch {
   async #goBack({ topics, last, nowMs }: PastQuery, lowest: number, through: number): Promise<number> {
     const { table, reader } = this.#parts;
     const turns = new TurnCounter(LOOKS_PER_TURN);
-    const window = new Window(Math.min(last, PAGE_MESSAGES_MAX));
+    let window = new Window(last);
     let states = "ids" in topics ? table.above(topics.ids, lowest) : null;
     let [start, upper, missing, expired] = [through, through, last, 0];
     while (missing > 0) {
       // A predicate is tried on the newest messages first, until it is cheaper to try it on every topic.
       if (states === null && "accepts" in topics && through - upper + window.width > table.size)
         states = await table.accepted(topics.accepts, lowest);
-      if (states !== null) upper = newestUpTo(states, upper);
+      const newest = states === null ? upper : newestUpTo(states, upper);
+      // The width that a stretch without messages led to says nothing about the messages before it.
+      if (newest < upper) [upper, window] = [newest, new Window(missing)];
       if (upper <= lowest) break;
       const after = Math.max(lowest, upper - window.width);
       const query: ReadQuery = {
@@ -77,6 +79,8 @@ export class PastSearch {
         missing -= counted.length;
         expired += page.messages.length - kept.length;
         upper = after;
+        if (states !== null && missing > 0)
+          window.widenTo(Math.min(missing, PAGE_MESSAGES_MAX / 2) * meanDistance(states, upper));
       }
       if (missing > 0 && turns.isDue((states?.length ?? 0) + query.through - after)) await nextTurn();
     }
@@ -103,8 +107,13 @@ class Window {
   /** Where the last page that overflowed ended. A window that grew before it is there would overflow again. */
   #crowdedThrough = Number.POSITIVE_INFINITY;
 
-  constructor(width: number) {
-    this.width = width;
+  constructor(missing: number) {
+    this.width = Math.min(missing, PAGE_MESSAGES_MAX);
+  }
+
+  /** Takes an estimate, unless a page has overflowed and so shown that the messages are not spread evenly. */
+  widenTo(width: number): void {
+    if (!Number.isFinite(this.#crowdedThrough)) this.width = Math.max(this.width, Math.ceil(width));
   }
 
   adapt({ after, through, messagesMax, bytesMax }: ReadQuery, { messages, next }: ReadPage): void {
@@ -130,6 +139,17 @@ function newestUpTo(states: readonly TopicState[], through: number): number {
   for (const { messages, firstPosition, lastPosition } of states)
     if (messages > 0 && firstPosition <= through) newest = Math.max(newest, lastPosition);
   return Math.min(newest, through);
+}
+
+/** The positions from one message of these topics to the next if they are spread evenly; too few rather than too many. */
+function meanDistance(states: readonly TopicState[], through: number): number {
+  let [oldest, count] = [through, 1];
+  for (const { messages, firstPosition } of states) {
+    if (messages === 0 || firstPosition > through) continue;
+    oldest = Math.min(oldest, firstPosition);
+    count += messages;
+  }
+  return (through - oldest) / count;
 }
 
 /** The topics that may have a message in a window. */

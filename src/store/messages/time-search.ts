@@ -25,11 +25,13 @@ export async function positionBefore(
   if (older > 0) return firstPosition + older - 1;
   // The messages up to `after` are older, and those above `through` are not.
   let [after, through] = [0, firstPosition - 1];
+  /** The first segment that is known to begin with a message that is not older. */
+  let later = Number.POSITIVE_INFINITY;
   // The list is made anew at each step: retention and rewrites go on meanwhile.
   for (let first = catalog.firstAbove(after); first !== null; first = catalog.firstAbove(after)) {
     if (after >= through || first.basePosition >= through) break;
-    const segments = catalog.between(after, through);
-    const middle = segments.length > 2 ? segments[segments.length >>> 1] : undefined;
+    const segments = catalog.between(after, through).filter(({ number }) => number < later);
+    const middle = segments.length > 1 ? segments[segments.length >>> 1] : undefined;
     const { version } = catalog;
     try {
       if (middle === undefined) {
@@ -41,7 +43,7 @@ export async function positionBefore(
       }
       const { position, timestampMs } = await catalog.use(middle, (handle) => checkedStart(middle, handle));
       if (timestampMs < timeMs) after = position;
-      else through = position - 1;
+      else [through, later] = [Math.min(through, position - 1), middle.number];
     } catch (error) {
       if (error instanceof JangadaError) throw error;
       if (!(error instanceof SegmentReplaced) && version === catalog.version)
