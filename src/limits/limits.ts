@@ -196,7 +196,7 @@ const httpLimits = {
   http2ConnectionWindowBytes: 4 * MIB,
   /** HTTP/2: a connection that holds more gets no new streams. Unsent bytes count for each stream, even if they are shared. */
   http2SessionBytesMax: 256 * MIB,
-  /** HTTP/2: resets, pings and settings of one connection together, at once and then in each second. */
+  /** HTTP/2: broken streams, pings and settings of one connection together, at once and then in each second. */
   http2ControlBurst: 2_000,
   http2ControlPerSecond: 200,
   /** SSE: a comment this often keeps proxies awake; `retry:` tells browsers how long to wait before reconnecting. */

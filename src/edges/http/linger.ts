@@ -56,6 +56,8 @@ export function refuseUnread(
   if (response.headersSent || response.destroyed) return;
   const extra = refusalHeaders(cors, request, problem);
   if (shouldReconnect(request, problem)) {
+    // An HTTP/2 client would else ask this node again over the same connection, past any balancer.
+    if (problem.status !== 429) response.shouldKeepAlive = false;
     makeReconnect(request, response, extra);
     return;
   }

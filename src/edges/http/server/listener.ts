@@ -157,6 +157,11 @@ export class HttpListener {
   /** Accepts no more connections, and no more streams of HTTP/2. `server.close()` would also cut off responses that are not fully sent. */
   stopListening(): void {
     void this.#ports.close();
+    this.sendAwayHttp2();
+  }
+
+  /** Tells the clients of HTTP/2 to take their next request to a new connection, which a balancer may give to another node. */
+  sendAwayHttp2(): void {
     this.#http2.close();
   }
 

@@ -33,7 +33,7 @@ export interface HttpEdgeOptions extends Omit<HttpListenerOptions, "logger" | "w
 /** `connectionsOpen` also counts publishers, which `clients()` does not list. */
 export interface HttpEdge extends Edge {
   readonly connectionsOpen: number;
-  /** Answers the pulls that wait, without messages. */
+  /** Answers the pulls that wait, without messages, and sends GOAWAY to the clients of HTTP/2. */
   endPulls(): void;
 }
 
@@ -115,6 +115,7 @@ class NodeHttpEdge implements HttpEdge {
 
   endPulls(): void {
     this.#pulls.endAll();
+    this.#listener.sendAwayHttp2();
   }
 
   async stop(): Promise<void> {
