@@ -20,6 +20,7 @@ await launch("bench", {
     "pulling,idle-consumers,waiting-pull",
     "workers beside NATS JetStream, idle consumers, a waiting pull",
   ),
+  http2: comparison("http2", "fan-out to event streams over HTTP/2, beside HTTP/1.1 with TLS"),
   presence: comparison("presence", "10,000 event streams open, with a presence each and without"),
   qos2: comparison("mqtt-qos2", "QoS 2 across nodes, beside mosquitto"),
   demo: comparison("live-app", "one live app, built in three ways"),

@@ -53,6 +53,10 @@ export class ClusterNode {
     return this.#server?.mqtts ?? null;
   }
 
+  get https(): Address | null {
+    return this.#server?.https ?? null;
+  }
+
   /** It is started with `--join`, and was no founder. */
   get joins(): boolean {
     return this.#flags.includes("--join");

@@ -43,6 +43,7 @@ const GROUP = "X25519";
 
 interface DialOptions {
   readonly onread?: OnReadOpts;
+  readonly ALPNProtocols?: string[] | undefined;
   /** The TLS session to resume. */
   readonly session?: Buffer | undefined;
 }

@@ -15,7 +15,11 @@ export interface DrainHandlers {
 }
 
 /** Connects; resolves once the connection is up. Rejects when it is refused. */
-export function drainSocket(address: Address, handlers: DrainHandlers): Promise<Socket> {
+export function drainSocket(
+  address: Address,
+  handlers: DrainHandlers,
+  ALPNProtocols?: string[],
+): Promise<Socket> {
   const onread: OnReadOpts = {
     buffer: sharedBuffer,
     callback: (length) => {
@@ -25,7 +29,7 @@ export function drainSocket(address: Address, handlers: DrainHandlers): Promise<
   };
   return new Promise((resolve, reject) => {
     let failure: Error | undefined;
-    const socket = dial(address, { onread });
+    const socket = dial(address, { onread, ALPNProtocols });
     socket.on("error", (error) => {
       failure = error;
       reject(error);

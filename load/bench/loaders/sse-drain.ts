@@ -6,12 +6,16 @@
  *   begin {base}                                 counts anew; payload numbers below `base` do not count
  *   report {} -> SseDrainReport
  */
-import { type ClientRequest, type IncomingMessage, request } from "node:http";
+import { once } from "node:events";
+import { type ClientRequest, request } from "node:http";
+import { connect as connectHttp2 } from "node:http2";
+import type { Readable } from "node:stream";
 import { createParser } from "eventsource-parser";
 import { serveCommands } from "../../lib/loader.js";
 import type { Address } from "../../lib/server.js";
 import { inParallel } from "../../lib/support.js";
 import { dial } from "../../lib/tls.js";
+import { drainHttp2 } from "../clients/drain-http2.js";
 import { drainSocket } from "../clients/drain-socket.js";
 import { type SequenceReport, SequenceTally, sequenceIn } from "../clients/sequence.js";
 
@@ -30,6 +34,8 @@ interface ConnectArgs extends Address {
   readonly path: string;
   readonly count: number;
   readonly samples: number;
+  /** Streams of each HTTP/2 connection; HTTP/1.1 without it. */
+  readonly http2Streams?: number;
 }
 
 const CONNECTS_AT_ONCE = 50;
@@ -38,13 +44,14 @@ const sampledRequests: ClientRequest[] = [];
 let drainedBytes = 0;
 let drainedStreams = 0;
 let sampledBytesBefore = 0;
+let sampledHttp2Bytes = 0;
 let closed = 0;
 
 function sampledBytesNow(): number {
-  return sampledRequests.reduce((sum, sampled) => sum + (sampled.socket?.bytesRead ?? 0), 0);
+  return sampledRequests.reduce((sum, sampled) => sum + (sampled.socket?.bytesRead ?? 0), sampledHttp2Bytes);
 }
 
-function readStream(response: IncomingMessage, tally: SequenceTally): void {
+function readStream(response: Readable, tally: SequenceTally): void {
   const parser = createParser({ onEvent: (event) => tally.add(sequenceIn(event.data)) });
   response.setEncoding("utf8");
   response.on("data", (text: string) => parser.feed(text));
@@ -96,9 +103,49 @@ function openDrained(args: ConnectArgs): Promise<void> {
   });
 }
 
+/** As large as a browser's. */
+const SAMPLED_WINDOW_BYTES = 6 * 2 ** 20;
+
+async function openSampledHttp2(args: ConnectArgs): Promise<void> {
+  const session = connectHttp2(`https://${args.host}:${args.port}`, {
+    createConnection: () => dial(args, { ALPNProtocols: ["h2"] }),
+    settings: { initialWindowSize: SAMPLED_WINDOW_BYTES },
+  });
+  await once(session, "connect");
+  session.on("error", () => undefined).setLocalWindowSize(SAMPLED_WINDOW_BYTES);
+  const stream = session.request({ ":path": args.path, accept: "text/event-stream" });
+  const [{ ":status": status }] = await once(stream, "response");
+  if (status !== 200) throw new Error(`stream answered ${status}`);
+  const tally = new SequenceTally();
+  tallies.push(tally);
+  readStream(stream, tally);
+  // The events are ASCII, and a failure shows as a closed stream.
+  stream
+    .on("error", () => undefined)
+    .on("data", (text: string) => {
+      sampledHttp2Bytes += text.length;
+    });
+}
+
+async function connectOverHttp2(args: ConnectArgs, samples: number, streamsEach: number): Promise<void> {
+  await inParallel(samples, CONNECTS_AT_ONCE, () => openSampledHttp2(args));
+  drainedStreams = args.count - samples;
+  await inParallel(Math.ceil(drainedStreams / streamsEach), CONNECTS_AT_ONCE, (at) =>
+    drainHttp2(args, args.path, Math.min(streamsEach, drainedStreams - at * streamsEach), {
+      onBytes: (length) => {
+        drainedBytes += length;
+      },
+      onClose: () => {
+        closed += 1;
+      },
+    }),
+  );
+}
+
 serveCommands({
   connect: async (args: ConnectArgs) => {
     const samples = Math.min(args.samples, args.count);
+    if (args.http2Streams !== undefined) return connectOverHttp2(args, samples, args.http2Streams);
     await inParallel(args.count, CONNECTS_AT_ONCE, (at) =>
       at < samples ? openSampled(args) : openDrained(args),
     );

@@ -9,6 +9,7 @@ import { cluster } from "./cluster.js";
 import { idleConsumers, pulling, waitingPull } from "./consumers.js";
 import { broadcast, pairs, share, streams } from "./fleet.js";
 import { http } from "./http.js";
+import { http2 } from "./http2.js";
 import { liveApp } from "./live-app.js";
 import { fanout, qos1, qos2 } from "./mqtt.js";
 import { presence } from "./presence.js";
@@ -20,6 +21,7 @@ export const PARTS = {
   broadcast,
   streams,
   http,
+  http2,
   "live-app": liveApp,
   steady,
   "mqtt-fanout": fanout,

@@ -35,7 +35,7 @@ const SETTLE_MS = 30_000;
 /** Streams get the same bytes; what differs is the moment of counting. */
 const UNEVEN_SHARE = 0.02;
 
-type Route = Address & { readonly path: string };
+type Route = Address & { readonly path: string; readonly http2Streams?: number | undefined };
 export type Site = Record<"publish" | "stream", Route>;
 
 function publish(route: Route, base: number, measureMs: number): Promise<HttpLoadReport> {
