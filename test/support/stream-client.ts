@@ -18,9 +18,13 @@ export class StreamClient {
   }
 
   /** Opens a stream; the answer has to be 200. */
-  static async open(url: string, headers: Record<string, string> = {}): Promise<StreamClient> {
+  static async open(
+    url: string,
+    headers: Record<string, string> = {},
+    send: typeof fetch = fetch,
+  ): Promise<StreamClient> {
     const abort = new AbortController();
-    const response = await fetch(url, { headers, signal: abort.signal });
+    const response = await send(url, { headers, signal: abort.signal });
     if (response.status !== 200) throw new Error(`${response.status} ${await response.text()}`);
     return new StreamClient(response, abort);
   }

@@ -154,7 +154,7 @@ const HTTP: Probes = {
 };
 
 export function follow({ node, proof }: Cell, prefix: string, query = ""): Promise<StreamClient> {
-  return StreamClient.open(urlOf(node, `/stream?topic=${prefix}/%23${query}`), headersOf(proof));
+  return StreamClient.open(urlOf(node, `/stream?topic=${prefix}/%23${query}`), headersOf(proof), node.http2);
 }
 
 /** The text of a stream up to its sentinel; "" for a refusal. */
@@ -190,8 +190,13 @@ const SSE: Probes = {
 
 export const TRANSPORTS: readonly Transport[] = ["3.1.1", "5.0", "WebSocket"];
 
-export const PROBES: readonly (readonly [string, Probes])[] = [
-  ...TRANSPORTS.map((transport) => [`MQTT ${transport}`, mqttProbes(transport)] as const),
+/** These also run over HTTP/2. */
+export const HTTP_PROBES: readonly (readonly [string, Probes])[] = [
   ["HTTP", HTTP],
   ["SSE", SSE],
+];
+
+export const PROBES: readonly (readonly [string, Probes])[] = [
+  ...TRANSPORTS.map((transport) => [`MQTT ${transport}`, mqttProbes(transport)] as const),
+  ...HTTP_PROBES,
 ];

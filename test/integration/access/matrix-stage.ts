@@ -1,6 +1,8 @@
 /** Real node processes with an administrator, and MQTT.js clients that keep what they hear: for the matrix and the pitfalls. */
 import { createHmac, generateKeyPairSync, sign } from "node:crypto";
+import { readFileSync } from "node:fs";
 import { connect, type IClientOptions, type MqttClient, type Packet } from "mqtt";
+import { Agent, fetch as undiciFetch } from "undici";
 import { expect, vi } from "vitest";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { Cluster } from "../../../load/lib/cluster.js";
@@ -11,6 +13,8 @@ import { LoopbackTerrain } from "../../../load/lib/terrain.js";
 export interface Ports {
   readonly http: Address;
   readonly mqtt: Address;
+  /** Sends requests over HTTP/2, to `http` as a TLS port. */
+  readonly http2?: typeof fetch;
 }
 
 /** A password, a token or no login. */
@@ -20,8 +24,8 @@ export type Transport = "3.1.1" | "5.0" | "WebSocket";
 export const NOT_AUTHORIZED = 0x87;
 export const PATIENT = { timeout: 20_000, interval: 25 };
 
-export function urlOf({ http }: Ports, path: string): string {
-  return `http://${http.host}:${http.port}${path}`;
+export function urlOf({ http, http2 }: Ports, path: string): string {
+  return `${http2 === undefined ? "http" : "https"}://${http.host}:${http.port}${path}`;
 }
 
 export function headersOf(proof: Proof): Record<string, string> {
@@ -33,11 +37,19 @@ export function headersOf(proof: Proof): Record<string, string> {
 export function ask(node: Ports, proof: Proof, request: string, body?: unknown): Promise<Response> {
   const [method = "", path = ""] = request.split(" ");
   const type = body === undefined ? {} : { "content-type": "application/json" };
-  return fetch(urlOf(node, path), {
+  return (node.http2 ?? fetch)(urlOf(node, path), {
     method,
     headers: { ...headersOf(proof), ...type },
     body: JSON.stringify(body),
   });
+}
+
+/** One connection to each node carries the requests of all logins, as that of a proxy does. */
+export function http2Fetch(caFile: string): typeof fetch {
+  const connect = { ca: readFileSync(caFile) };
+  const dispatcher = new Agent({ allowH2: true, connections: 1, pipelining: 1_000, connect });
+  return ((url: string, init: object) =>
+    undiciFetch(url, { ...init, dispatcher })) as unknown as typeof fetch;
 }
 
 const keys = generateKeyPairSync("rsa", { modulusLength: 2048 });

@@ -4,10 +4,11 @@ import { connect } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { generate } from "mqtt-packet";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { makeCertificate, tlsFlags } from "../../../load/lib/tls.js";
 import { PacketType } from "../../../src/edges/mqtt/packets/protocol.js";
 import { sample } from "../../support/effort.js";
-import { type Cell, follow, PROBES, pairOf, TRANSPORTS } from "./matrix-probes.js";
-import { ask, Device, type Proof, Stage, tokenOf } from "./matrix-stage.js";
+import { type Cell, follow, HTTP_PROBES, PROBES, pairOf, TRANSPORTS } from "./matrix-probes.js";
+import { ask, Device, http2Fetch, type Proof, Stage, tokenOf } from "./matrix-stage.js";
 import { ACTS, AFTER, BEFORE, PACKETS, ROUTES } from "./matrix-table.js";
 
 const CLIENTS = [...BEFORE.keys()];
@@ -16,10 +17,13 @@ const BAD_LOGINS = ["blocked", "expired", "foreign"];
 
 let stage: Stage;
 let proofs: Readonly<Record<string, Proof>>;
+let http2: typeof fetch;
 let cells = 0;
 
 beforeAll(async () => {
-  stage = await Stage.start(NODES.length);
+  const certificate = await makeCertificate();
+  http2 = http2Fetch(certificate.caFile);
+  stage = await Stage.start(NODES.length, tlsFlags(certificate));
   const { root } = stage;
   proofs = {
     nobody: null,
@@ -48,12 +52,13 @@ beforeAll(async () => {
 
 afterAll(() => stage?.close());
 
-function cellOf(name: string, id: number): Cell {
+function cellOf(name: string, id: number, isHttp2 = false): Cell {
+  const node = stage.cluster.node(id);
   cells += 1;
   const refusal = ["nobody", ...BAD_LOGINS].includes(name) ? 401 : 403;
   return {
     stage,
-    node: stage.cluster.node(id),
+    node: isHttp2 ? { http: node.https!, mqtt: node.mqtt, http2 } : node,
     proof: proofs[name]!,
     refusal,
     fresh: `${name}/${cells}`,
@@ -62,14 +67,19 @@ function cellOf(name: string, id: number): Cell {
 }
 
 function holds(table: typeof BEFORE, id: number): void {
-  test.each(PROBES)("%s", async (_, probes) => {
+  holdsOver(table, id, false);
+  describe("over HTTP/2", () => holdsOver(table, id, true));
+}
+
+function holdsOver(table: typeof BEFORE, id: number, isHttp2: boolean): void {
+  test.each(isHttp2 ? HTTP_PROBES : PROBES)("%s", async (_, probes) => {
     await Promise.all(
       CLIENTS.map(async (name) => {
         for (const act of ACTS) {
           const probe = probes[act];
           if (typeof probe === "string") continue;
           expect
-            .soft(await probe(cellOf(name, id)).catch(String), `${name}: ${act}`)
+            .soft(await probe(cellOf(name, id, isHttp2)).catch(String), `${name}: ${act}`)
             .toBe(table.get(name)!.has(act));
         }
       }),
@@ -97,7 +107,7 @@ function holds(table: typeof BEFORE, id: number): void {
   test("every route", async () => {
     await Promise.all(
       CLIENTS.map(async (name) => {
-        const { node, proof, refusal, kept, fresh } = cellOf(name, id);
+        const { node, proof, refusal, kept, fresh } = cellOf(name, id, isHttp2);
         for (const [route, [act, status, query = "", body]] of Object.entries(ROUTES)) {
           const topic = encodeURIComponent(`${route.startsWith("DELETE") ? fresh : kept}/a`);
           const request = `${route}?${query}`
@@ -168,11 +178,15 @@ function readersOf(name: string, id: number): Promise<() => Promise<void>>[] {
       };
     }),
   );
-  const overSse = follow(cell, prefix).then((stream) => async () => {
-    await (keeps ? stream.until(({ text }) => text.includes(`${prefix}/a`)) : stream.ended());
-    expect(stream.text.includes(`${prefix}/a`), `${name}, SSE, node ${id}`).toBe(keeps);
-  });
-  return [...overMqtt, overSse];
+  const overSse = [cell, cellOf(name, id, true)].map((over) =>
+    follow(over, prefix).then((stream) => async () => {
+      await (keeps ? stream.until(({ text }) => text.includes(`${prefix}/a`)) : stream.ended());
+      expect(stream.text.includes(`${prefix}/a`), `${name}, SSE, node ${id}`).toBe(keeps);
+      // undici sends no POST on a connection that has an open request.
+      stream.close();
+    }),
+  );
+  return [...overMqtt, ...overSse];
 }
 
 test("the revocation reaches open connections and streams at both nodes, before the next message", async () => {

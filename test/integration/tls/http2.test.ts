@@ -12,6 +12,7 @@ import { gzipSync } from "node:zlib";
 import fc from "fast-check";
 import { Agent, fetch } from "undici";
 import { afterAll, expect, onTestFinished, test } from "vitest";
+import { findProgram } from "../../../load/lib/paths.js";
 import { offeredProtocols } from "../../../src/edges/listen/client-hello.js";
 import { until } from "../../support/until.js";
 import { certify, root } from "./certificates.js";
@@ -118,6 +119,25 @@ test("bodies arrive whole: of unknown length, empty, large, compressed, and afte
   );
 });
 
+test("a content type keeps its bytes on the way in and out", async () => {
+  const session = await sessionAt(https);
+  const type = Buffer.from("text/plain; name=voilà").toString("latin1");
+  await ask2(session, "POST /topics/typed/messages?retain=true", { "content-type": type }, "x");
+  const device = await mqttAt(`mqtts://${mqtts}`);
+  await device.publishAsync("spaced", "x", {
+    qos: 1,
+    retain: true,
+    properties: { contentType: "text/plain " },
+  });
+  for (const path of ["/topics/typed/retained", "/topics/spaced/retained"]) {
+    const { headers } = (await ask(https, path)).resume();
+    expect((await ask2(session, `GET ${path}`)).headers["content-type"]).toBe(headers["content-type"]);
+  }
+  expect((await ask2(session, "GET /topics/typed/messages")).json["messages"]).toMatchObject([
+    { contentType: "text/plain; name=voilà" },
+  ]);
+});
+
 test("a body that is cut off is not published", async () => {
   const [session, lost] = [await sessionAt(https), await sessionAt(https)];
   const request = "POST /topics/cut/messages";
@@ -190,7 +210,8 @@ test("undici publishes and follows", async () => {
   expect(text).toContain("data: hello");
 });
 
-test("curl publishes, and is told of a payload that is too large", async () => {
+test("curl publishes, and is told of a payload that is too large", async (context) => {
+  if (findProgram("curl") === null) context.skip("curl is not installed here");
   const large = join(folder, "large");
   writeFileSync(large, Buffer.alloc(3 * 2 ** 20));
   const curl = async (data: string): Promise<string> => {

@@ -1,0 +1,229 @@
+/** What one HTTP/2 connection and each of its streams may cost. Time passes only as the tests have it. */
+import { once } from "node:events";
+import { type ClientHttp2Session, constants } from "node:http2";
+import { connect as connectTls, type TLSSocket } from "node:tls";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { HttpListener } from "../../../src/edges/http/server/listener.js";
+import type { HttpEdgeOptions } from "../../../src/edges/http/server/server.js";
+import { TlsService } from "../../../src/edges/listen/tls-service.js";
+import { limits } from "../../../src/limits/limits.js";
+import { systemClock } from "../../../src/runtime/clock.js";
+import { silentLogger } from "../../../src/runtime/logger.js";
+import { pairOf } from "../../../src/security/certificate-files.js";
+import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { until } from "../../support/until.js";
+import { middle, root, server } from "./certificates.js";
+import { ask2, Exchange, follow2, pinged, sessionAt } from "./http2-client.js";
+import { placeOf } from "./support.js";
+
+const PUBLISH = "POST /topics/a/messages";
+
+async function start(
+  overrides: Partial<HttpEdgeOptions> = {},
+): Promise<HttpHost & { https: string; clock: ManualClock }> {
+  const clock = new ManualClock();
+  const file = { place: "", bytes: Buffer.from(server.cert + middle.cert + server.key) };
+  const pair = pairOf(file, file);
+  const service = new TlsService(
+    { pair: () => pair, material: () => ({ ...pair, ca: [] }), watch: () => vi.fn(), reload: vi.fn() },
+    { clock: systemClock, logger: silentLogger, tlsCert: "", tlsKey: null, tlsClientCa: null },
+  );
+  const open = vi.spyOn(HttpListener.prototype, "open");
+  const host = await startHttpHost({ clock, tls: { service, port: 0 }, ...overrides });
+  const https = (open.mock.contexts[0] as HttpListener).secureAddress ?? "";
+  open.mockRestore();
+  onTestFinished(async () => {
+    service.close();
+    const closed = host.close();
+    clock.advance(2_000);
+    await closed;
+    expect(host.errors).toEqual([]);
+  });
+  return { ...host, https, clock };
+}
+
+test("a stream that is not read falls behind alone, and catches up without loss", async () => {
+  const { https, edge } = await start();
+  const session = await sessionAt(https);
+  const [slow, quick] = [await follow2(session, "a"), await follow2(session, "a")];
+  slow.stream.pause();
+  const marks = Array.from({ length: 30 }, (_, nth) => `<${nth}>`);
+  for (const mark of marks) await ask2(session, PUBLISH, {}, mark.padStart(64 * 1024, "x"));
+  await quick.through("<29>");
+  expect(edge.clients().map((client) => client.view().behind)).toEqual([true, false]);
+  const written = (edge.clients()[0]!.backlog()?.cursor ?? marks.length) * 64 * 1024;
+  expect(written).toBeLessThan(3 * limits.subscriberBufferBytesMax);
+  slow.stream.resume();
+  expect((await slow.through("<29>")).text.match(/<\d+>/g)).toEqual(marks);
+});
+
+test("a kick ends one stream: cleanly if it keeps up, otherwise by a reset", async () => {
+  const { https, edge } = await start();
+  const session = await sessionAt(https);
+  const [stalled, kicked, spared] = [
+    await follow2(session, "a"),
+    await follow2(session, "b"),
+    await follow2(session, "b"),
+  ];
+  stalled.stream.pause();
+  await ask2(session, PUBLISH, {}, "x".repeat(900_000));
+  await pinged(session);
+  expect([edge.kick("sse-1"), edge.kick("sse-2")]).toEqual([true, true]);
+  await Promise.all([stalled.closed(), kicked.closed()]);
+  expect([stalled.stream.rstCode, kicked.stream.rstCode]).toEqual([constants.NGHTTP2_INTERNAL_ERROR, 0]);
+  await ask2(session, "POST /topics/b/messages", {}, "after");
+  await spared.through("after");
+  await until(() => edge.clientCount === 1 && edge.connectionsOpen === 1);
+});
+
+test("each stream counts as a connection, and frees its place", async () => {
+  const { https, edge } = await start({ connectionsMax: 3 });
+  const session = await sessionAt(https);
+  const streams = await Promise.all([1, 2, 3].map(() => follow2(session, "a")));
+  expect(edge.connectionsOpen).toBe(3);
+  expect((await ask2(session, PUBLISH)).json).toMatchObject({ code: "too_many_connections" });
+  const late = await sessionAt(https);
+  expect((await ask2(late, "GET /healthz")).status).toBe(503);
+  streams[0]!.stream.close();
+  await until(() => late.destroyed && edge.connectionsOpen === 2);
+  await ask2(session, PUBLISH, {}, "room again");
+  await streams[1]!.through("room again");
+  session.destroy();
+  await until(() => edge.connectionsOpen === 0 && edge.clientCount === 0);
+});
+
+test("a stalled body gets 408 and holds up no other publish; a slow one arrives", async () => {
+  const { https, clock, broker } = await start({ requestTimeoutMs: 6_000 });
+  const session = await sessionAt(https);
+  const [stalled, slow] = [new Exchange(session, PUBLISH), new Exchange(session, PUBLISH)];
+  stalled.stream.write("half");
+  expect((await ask2(session, PUBLISH, {}, "other")).status).toBe(201);
+  for (let second = 0; second < 7; second += 1) {
+    slow.stream.write("x".repeat(2 * limits.httpBodyBytesPerSecondMin));
+    await pinged(session);
+    clock.advance(1_000);
+  }
+  await stalled.through("the rest of the body did not come");
+  stalled.stream.end("too late");
+  slow.stream.end();
+  await slow.closed();
+  expect([stalled.status, slow.status, broker.publishes.length]).toEqual([408, 201, 2]);
+});
+
+test("a connection is closed if it asks for nothing, or is idle for long; an open stream keeps it", async () => {
+  const { https, clock } = await start();
+  const [mute, idle, busy] = [await sessionAt(https), await sessionAt(https), await sessionAt(https)];
+  await ask2(idle, "GET /healthz");
+  await follow2(busy, "a");
+  await pinged(idle);
+  clock.advance(limits.connectTimeoutMs);
+  await until(() => mute.destroyed);
+  expect((await ask2(idle, "GET /healthz")).status).toBe(200);
+  await pinged(idle);
+  clock.advance(limits.httpKeepAliveMs);
+  await until(() => idle.destroyed);
+  expect((await ask2(busy, "GET /healthz")).status).toBe(200);
+});
+
+function frame(type: number, flags: number, stream: number, payload = Buffer.alloc(0)): Buffer {
+  const head = Buffer.from([0, 0, 0, type, flags, 0, 0, 0, 0]);
+  head.writeUIntBE(payload.length, 0, 3);
+  head.writeUInt32BE(stream, 5);
+  return Buffer.concat([head, payload]);
+}
+
+/** A client that writes its own frames, and never closes its side. */
+async function bare(https: string): Promise<TLSSocket> {
+  const socket = connectTls({ ...placeOf(https), ca: root.cert, ALPNProtocols: ["h2"] });
+  onTestFinished(() => void socket.destroy());
+  await once(socket, "secureConnect");
+  socket.allowHalfOpen = true;
+  socket.write(Buffer.concat([Buffer.from("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"), frame(4, 0, 0)]));
+  return socket.on("error", () => undefined).resume();
+}
+
+/** GET, https, :authority and :path in HPACK. */
+const STREAM = Buffer.from("\x82\x87\x01\x01x\x04\x10/topics/a/stream", "latin1");
+const request = (nth: number): Buffer => frame(1, 5, 2 * nth + 1, STREAM);
+const CANCEL = Buffer.from([0, 0, 0, constants.NGHTTP2_CANCEL]);
+
+async function expectServed(session: ClientHttp2Session): Promise<void> {
+  expect((await ask2(session, PUBLISH)).status).toBe(201);
+}
+
+test.each<[string, (nth: number) => Buffer[]]>([
+  ["broken streams", (nth) => [request(nth), frame(8, 0, 2 * nth + 1, Buffer.from("7fffffff", "hex"))]],
+  ["pings", () => [frame(6, 0, 0, Buffer.alloc(8))]],
+  ["settings", () => [frame(4, 0, 0)]],
+  ["pieces of one head", (nth) => [frame(nth === 0 ? 1 : 9, 0, 1)]],
+])("a connection with too many %s is closed, and others go on", async (_name, framesOf) => {
+  const { https, edge, clock } = await start();
+  const other = await sessionAt(https);
+  const socket = await bare(https);
+  await until(() => edge.connectionsOpen === 2);
+  for (let nth = 0; nth <= limits.http2ControlBurst + 200 && !socket.readableEnded; nth += 200) {
+    socket.write(Buffer.concat(Array.from({ length: 200 }, (_, more) => framesOf(nth + more)).flat()));
+    await expectServed(other);
+  }
+  await until(() => socket.readableEnded || socket.destroyed);
+  await pinged(other);
+  clock.advance(1_000);
+  await until(() => edge.connectionsOpen === 1 && edge.clientCount === 0);
+  await expectServed(other);
+});
+
+test("a connection that resets its streams as fast as it opens them is served no further", async () => {
+  const { https, edge, clock } = await start();
+  const other = await sessionAt(https);
+  await follow2(other, "a");
+  const socket = await bare(https);
+  const chunks: Buffer[] = [];
+  socket.on("data", (chunk: Buffer) => chunks.push(chunk));
+  const resets = Array.from({ length: 5_000 }, (_, nth) => [request(nth), frame(3, 0, 2 * nth + 1, CANCEL)]);
+  socket.write(Buffer.concat([...resets.flat(), request(resets.length)]));
+  const goAway = frame(7, 0, 0).subarray(3);
+  await until(() => Buffer.concat(chunks).includes(goAway));
+  const answers = Buffer.concat(chunks);
+  const lastStream = answers.readUInt32BE(answers.indexOf(goAway) + goAway.length);
+  expect((lastStream - 1) / 2).toBeLessThanOrEqual(limits.http2ControlBurst);
+  await until(() => edge.clientCount === 1);
+  await expectServed(other);
+  clock.advance(limits.httpKeepAliveMs + 1_000);
+  await until(() => edge.connectionsOpen === 1);
+});
+
+test("a node that sends its clients away, or cannot serve a stream, says GOAWAY", async () => {
+  const { https, edge } = await start({ connectionsMax: 1 });
+  const session = await sessionAt(https);
+  const stream = await follow2(session, "a");
+  await follow2(session, "a", { accept: "text/event-stream", "cache-control": "no-cache" });
+  await until(() => session.closed);
+  expect(stream.isClosed).toBe(false);
+  session.destroy();
+  await until(() => edge.connectionsOpen === 0);
+  const next = await sessionAt(https);
+  edge.endPulls();
+  await until(() => next.destroyed);
+});
+
+test("a connection gets no more streams than it was told", async () => {
+  const { https, edge } = await start();
+  const other = await sessionAt(https);
+  expect(other.remoteSettings.maxConcurrentStreams).toBe(limits.http2StreamsMax);
+  const socket = await bare(https);
+  socket.write(Buffer.concat(Array.from({ length: limits.http2StreamsMax + 20 }, (_, nth) => request(nth))));
+  await until(() => edge.clientCount >= limits.http2StreamsMax);
+  await pinged(other);
+  expect(edge.clientCount).toBe(limits.http2StreamsMax);
+});
+
+test("twenty tabs with five streams each may all be reloaded again and again", async () => {
+  const { https } = await start();
+  const session = await sessionAt(https);
+  for (let reload = 0; reload < 5; reload += 1) {
+    const streams = await Promise.all(Array.from({ length: 100 }, () => follow2(session, "a")));
+    for (const { stream } of streams) stream.close(constants.NGHTTP2_CANCEL);
+  }
+  await expectServed(session);
+});
