@@ -13,7 +13,7 @@ import { certificateOf, noteCertificate } from "../../security/client-certificat
 /** HTTP/2 forbids these (RFC 9113, 8.2.2). */
 const CONNECTION_HEADERS = new Set(["connection", "keep-alive", "transfer-encoding", "upgrade"]);
 /** HTTP/1.1 ignores them, HTTP/2 forbids them (8.2.1), and the content type of a message from MQTT may have them. */
-const OUTER_SPACES = /^[ \t]+|[ \t]+$/g;
+const OUTER_SPACES = /^[ \t]+|(?<![ \t])[ \t]+$/g;
 const BROKEN_OFF = new Error("the node broke the stream off");
 
 /**
