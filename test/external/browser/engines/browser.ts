@@ -26,13 +26,13 @@ export class Browser {
     this.#stop = stop;
   }
 
-  /** Opens a page in a window of its own, since pages do less in a tab behind another; resolves when it is loaded. */
-  async open(url: string): Promise<Tab> {
+  /** Opens a page in a window of its own by default, since pages do less in a tab behind another; resolves when it is loaded. */
+  async open(url: string, type: "window" | "tab" = "window"): Promise<Tab> {
     const window = await this.#inTurn(async () => {
       // The one that was used last may be closed: then only the first one can open another.
       this.#first ??= await this.#session.send("GetWindowHandle");
       await this.#session.send("SwitchToWindow", { handle: this.#first });
-      return this.#session.send("NewWindow", { type: "window" });
+      return this.#session.send("NewWindow", { type });
     });
     const { handle } = window as { handle: string };
     const tab = new Tab((...command) =>

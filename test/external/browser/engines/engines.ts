@@ -19,6 +19,9 @@ const START_MS_MAX = 60_000;
 /** A proxy that is not there, for all that is not on this machine: Firefox asks its maker for news at every start. */
 const NOWHERE = { host: "127.0.0.1", port: 9 } as const;
 
+/** For the certificates that the tests make (W3C WebDriver 2, 7). */
+const CAPABILITIES = { acceptInsecureCerts: true } as const;
+
 interface Started {
   readonly session: Session;
   /** In the order in which they have to end. */
@@ -42,7 +45,10 @@ async function chromium(profile: string): Promise<Started> {
     // It does not start as root otherwise.
     ...(process.getuid?.() === 0 ? ["--no-sandbox"] : []),
   ];
-  return { session: await overHttp(port, { "goog:chromeOptions": { binary, args } }), children: [driver] };
+  return {
+    session: await overHttp(port, { ...CAPABILITIES, "goog:chromeOptions": { binary, args } }),
+    children: [driver],
+  };
 }
 
 async function firefox(profile: string): Promise<Started> {
@@ -64,7 +70,7 @@ async function firefox(profile: string): Promise<Started> {
   const match = (line: string): string | undefined =>
     /Marionette\s+INFO\s+Listening on port (\d+)/.exec(line)?.[1];
   const listening = Number(await child.waitForLine(match, START_MS_MAX, "its port"));
-  return { session: await overMarionette(listening), children: [child] };
+  return { session: await overMarionette(listening, CAPABILITIES), children: [child] };
 }
 
 async function webkit(profile: string): Promise<Started> {
@@ -78,7 +84,7 @@ async function webkit(profile: string): Promise<Started> {
   });
   if (!(await waitUntil(() => accepts(port), START_MS_MAX)))
     throw new Error(`WebKitWebDriver: ${driver.tail}`);
-  return { session: await overHttp(port, {}), children: [driver, screen] };
+  return { session: await overHttp(port, CAPABILITIES), children: [driver, screen] };
 }
 
 const STARTS = { chromium, firefox, webkit } as const;

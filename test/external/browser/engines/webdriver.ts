@@ -69,7 +69,7 @@ function onFrames(socket: Socket, take: (frame: Frame) => void): void {
 }
 
 /** Begins a session at a Firefox that listens on a port of this machine. */
-export async function overMarionette(port: number): Promise<Session> {
+export async function overMarionette(port: number, capabilities: object): Promise<Session> {
   const socket = connect(port, "127.0.0.1");
   const waiting = new Map<number, { resolve(value: unknown): void; reject(error: Error): void }>();
   let lastId = 0;
@@ -93,7 +93,7 @@ export async function overMarionette(port: number): Promise<Session> {
       const text = JSON.stringify([0, lastId, command, parameters]);
       socket.write(`${Buffer.byteLength(text)}:${text}`);
     });
-  await ask("WebDriver:NewSession");
+  await ask("WebDriver:NewSession", capabilities);
   return {
     send: (command, parameters) => ask(`WebDriver:${command}`, parameters),
     async end() {

@@ -1,5 +1,7 @@
 /** Tickets at a whole node: certificates, tokens with many groups or a withdrawn key, presences, restarts and the log. */
 import { randomUUID, X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import { connect } from "node:http2";
 import { json } from "node:stream/consumers";
 import { afterAll, expect, it, onTestFinished } from "vitest";
 import { createLogger } from "../../../../src/runtime/logger.js";
@@ -41,6 +43,39 @@ it("a certificate makes a ticket that needs no certificate, and does not outlast
   const stream = await askOverTls(https, `/stream${search}`);
   expect(await admin.readersOf("devices/dev-17/#")).toEqual(["dev-17"]);
   stream.destroy();
+});
+
+it("over HTTP/2 a ticket counts for its own request, and for no other on the connection", async () => {
+  const session = connect(`https://${https}`, { ca: root.cert });
+  onTestFinished(() => session.destroy());
+  const made = session.request({ ":method": "POST", ":path": "/tickets", ...ROOT });
+  const { url } = (await json(made.end(JSON.stringify({ topics: ["shared"] })))) as { url: string };
+  const { origin, search } = new URL(url);
+  expect(origin).toBe(`https://${https}`);
+  const headOf = async (path: string) =>
+    (await once(session.request({ ":path": path, origin: "https://pages.example" }), "response"))[0];
+  expect(await headOf(`/stream${search}`)).toMatchObject({
+    ":status": 200,
+    "access-control-allow-origin": "https://pages.example",
+  });
+  expect(await headOf("/stream?topic=shared")).toMatchObject({ ":status": 401 });
+  expect(await headOf(`/stream${search}&topic=other`)).toMatchObject({ ":status": 403 });
+});
+
+it("the holder can ask for the past, names and an end, and a page of another site can read the last 204", async () => {
+  const url = `${await ticketOf(ROOT, { topics: ["job"] })}&last=2&event=name&format=raw&until=end`;
+  for (const [text, more] of [
+    ["1", ""],
+    ["2", "&event=step"],
+    ["3", "&end=true"],
+  ])
+    await ask(admin.url, `POST /topic/messages?topic=job${more}`, ROOT, text);
+  const { events } = await (await follow(url)).ended();
+  expect(events).toMatchObject([{ event: "step", data: "2" }, { data: "3" }, { event: "end" }]);
+  const origin = "https://pages.example";
+  const lastId = events.findLast(({ id }) => id !== undefined)?.id ?? "";
+  const { status, headers } = await fetch(url, { headers: { origin, "last-event-id": lastId } });
+  expect([status, headers.get("access-control-allow-origin")]).toEqual([204, origin]);
 });
 
 it("a back end gives each of its users a presence, whose info the page can choose only where it is left open", async () => {

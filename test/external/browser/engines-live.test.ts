@@ -1,0 +1,185 @@
+/** A plain EventSource in all three engines: twenty tabs over HTTPS, and a page of another site that follows by a ticket while its node dies. */
+import { join } from "node:path";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { Cluster } from "../../../load/lib/cluster.js";
+import type { ClusterNode } from "../../../load/lib/cluster-node.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { type Account, Admin } from "../../integration/clients/closed-node.js";
+import { as, ask } from "../../integration/http/access/closed-host.js";
+import { startTlsNode } from "../../integration/tls/support.js";
+import { readText } from "../../tidy/source.js";
+import { Front } from "../recipes/front.js";
+import { PROXIES } from "../recipes/proxies.js";
+import type { Browser, Tab } from "./engines/browser.js";
+import { ENGINES, startBrowser } from "./engines/engines.js";
+import { servePage } from "./support.js";
+
+const BACK = { timeout: 45_000 } as const;
+const TABS = 20;
+/** The lines of the manual that open a new EventSource when the browser has given up. */
+const FOLLOW = /```js\n(async function follow.*?)```/s.exec(readText("docs/tickets.md"))?.[1];
+
+const directory = temporaryDirectory("engines-live");
+let pages: Awaited<ReturnType<typeof servePage>>;
+/** `localhost` is another site than the nodes' 127.0.0.1. No node names it in `--cors-origins`. */
+let otherSite: string;
+let cluster: Cluster;
+let front: Front;
+let root: Account;
+let shop: Account;
+
+const urlOf = ({ http }: ClusterNode): string => `http://${http.host}:${http.port}`;
+
+beforeAll(async () => {
+  pages = await servePage();
+  otherSite = pages.origin.replace("127.0.0.1", "localhost");
+  cluster = await Cluster.start({ size: 3, terrain: new LoopbackTerrain(directory) });
+  const admin = await Admin.close(urlOf(cluster.node(1)));
+  root = admin.account;
+  shop = await admin.addUser("shop", "private/#");
+  const nodes = cluster.nodes.map(({ http, mqtt }) => ({ http: http.port, mqtt: mqtt.port }));
+  front = await Front.start(PROXIES.nginx, { nodes, directory: join(directory, "nginx") });
+});
+afterAll(async () => {
+  await front?.stop();
+  await cluster?.close();
+  pages?.server.closeAllConnections();
+  pages?.server.close();
+  removeDirectory(directory);
+});
+
+async function ticketAt(url: string, topic: string, expiresSeconds?: number): Promise<string> {
+  const body = { topics: [topic], expiresSeconds };
+  const { status, json } = await ask(url, "POST /tickets", as(shop.user, shop.password), body);
+  expect(status).toBe(201);
+  return json.url;
+}
+
+/** The key makes it safe to repeat the publish during an election. */
+async function publish(topic: string, text: string): Promise<void> {
+  const headers = {
+    ...as(shop.user, shop.password),
+    "content-type": "text/plain",
+    "idempotency-key": `${topic}-${text}`,
+  };
+  const send = () => ask(urlOf(cluster.running[0]!), `POST /topic/messages?topic=${topic}`, headers, text);
+  await expect.poll(async () => (await send()).status, BACK).toBeLessThan(300);
+}
+
+async function nodeWithReader(topic: string): Promise<ClusterNode> {
+  for (const node of cluster.running) {
+    const admin = Object.assign(new Admin(urlOf(node)), { account: root });
+    if ((await admin.readersOf(topic)).length > 0) return node;
+  }
+  throw new Error(`no node has a reader of ${topic}`);
+}
+
+async function listen(tab: Tab, url: string): Promise<void> {
+  await tab.add(`
+    window.texts = [];
+    window.errors = 0;
+    window.source = new EventSource(${JSON.stringify(url)});
+    source.onmessage = ({ data }) => texts.push(JSON.parse(data).payload);
+    source.onerror = () => { errors += 1; };`);
+  await expect.poll(() => tab.run("window.source?.readyState"), BACK).toBe(1);
+}
+
+describe.each(ENGINES)("in %s", (engine) => {
+  let browser: Browser;
+  beforeAll(async () => {
+    browser = await startBrowser(engine);
+  });
+  afterAll(() => browser?.close());
+
+  async function open(url: string, type?: "tab"): Promise<Tab> {
+    const tab = await browser.open(url, type);
+    onTestFinished(() => tab.close(), BACK.timeout);
+    return tab;
+  }
+
+  it("twenty tabs over HTTPS each get a message, and a POST goes through", { timeout: 300_000 }, async () => {
+    const { https, close } = await startTlsNode({ tlsClientCa: null });
+    onTestFinished(close);
+    const tabs: Tab[] = [];
+    while (tabs.length < TABS) {
+      const tab = await open(`https://${https}/metrics`, "tab");
+      await listen(tab, "/stream?topic=news");
+      tabs.push(tab);
+    }
+    const post = `fetch("/topics/news/messages", { method: "POST", body: "to all" }).then(({ status }) => status)`;
+    expect(await tabs[0]?.run(post)).toBe(201);
+    for (const tab of tabs)
+      await expect.poll(() => tab.run("[texts, errors]"), BACK).toEqual([["to all"], 0]);
+  });
+
+  it("a page of another site follows a private topic by a ticket, through a proxy, across its node's death", async () => {
+    const topic = `private/proxy/${engine}`;
+    const tab = await open(otherSite);
+    await listen(tab, await ticketAt(`http://${front.address}`, topic));
+    await publish(topic, "before");
+    await expect.poll(() => tab.run("texts"), BACK).toEqual(["before"]);
+    const node = await nodeWithReader(topic);
+    await node.kill();
+    onTestFinished(async () => void (await node.start()), BACK.timeout);
+    await publish(topic, "meanwhile");
+    await expect.poll(() => tab.run("texts"), BACK).toEqual(["before", "meanwhile"]);
+    await publish(topic, "after");
+    await expect.poll(() => tab.run("texts"), BACK).toEqual(["before", "meanwhile", "after"]);
+  });
+
+  it("at one node's own address a plain EventSource waits for it, except in Firefox; the manual's lines always go on", async () => {
+    const topic = `private/direct/${engine}`;
+    const node = cluster.node(3);
+    const url = await ticketAt(urlOf(node), topic);
+    const tab = await open(otherSite);
+    await listen(tab, url);
+    await tab.add(`${FOLLOW}
+      window.followed = [];
+      follow(async () => ${JSON.stringify(url)}, ({ payload }) => followed.push(payload));`);
+    const admin = Object.assign(new Admin(urlOf(node)), { account: root });
+    await expect.poll(() => admin.readersOf(topic), BACK).toEqual(["shop", "shop"]);
+    await publish(topic, "before");
+    await expect.poll(() => tab.run("[texts, followed]"), BACK).toEqual([["before"], ["before"]]);
+    await node.kill();
+    await publish(topic, "meanwhile");
+    // The second error is a refused connection.
+    await expect.poll(() => tab.run("errors > 1 || source.readyState === 2"), BACK).toBe(true);
+    await node.start();
+    await expect.poll(() => tab.run("followed"), BACK).toEqual(["before", "meanwhile"]);
+    const plain = engine === "firefox" ? [["before"], 2] : [["before", "meanwhile"], 1];
+    await expect.poll(() => tab.run("[texts, source.readyState]"), BACK).toEqual(plain);
+  });
+
+  it("the manual's lines take a new ticket when one has expired, and miss nothing", async () => {
+    const topic = `private/expiry/${engine}`;
+    const tab = await open(otherSite);
+    const home = `http://${front.address}`;
+    await tab.add(`${FOLLOW}
+      window.followed = [];
+      window.asked = [];
+      follow(() => new Promise((give) => asked.push(give)), ({ payload }) => followed.push(payload));`);
+    await expect.poll(() => tab.run("window.asked?.length"), BACK).toBe(1);
+    await tab.run(`asked[0](${JSON.stringify(await ticketAt(home, topic, 5))})`);
+    await expect.poll(() => tab.run("asked.length"), BACK).toBe(2);
+    await publish(topic, "between");
+    await tab.run(`asked[1](${JSON.stringify(await ticketAt(home, topic))})`);
+    await expect.poll(() => tab.run("followed"), BACK).toEqual(["between"]);
+  });
+
+  it("/login tells a page of another site that its cookie will not be sent, which is true", async () => {
+    const { node, close } = await startTlsNode({ corsOrigins: [otherSite] });
+    onTestFinished(close);
+    const { url, account } = await Admin.close(`http://${node.http}`);
+    const tab = await open(otherSite);
+    const login = (more: object) =>
+      tab.run(
+        `fetch("${url}/login", ${JSON.stringify({ credentials: "include", ...more })}).then((answer) => answer.json())`,
+      );
+    expect(await login({ method: "POST", body: JSON.stringify(account) })).toMatchObject({
+      user: "root",
+      warning: expect.stringContaining("POST /tickets"),
+    });
+    expect(await login({})).toMatchObject({ user: null });
+  });
+});
