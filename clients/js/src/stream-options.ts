@@ -35,8 +35,18 @@ export function pastQuery({ last, since }: PastOptions): Query {
   return { last, since: typeof since === "string" || since === undefined ? since : Math.floor(+since) };
 }
 
-export function presenceFields({ presence, info, grace }: PresenceOptions) {
+export function presenceFields({
+  presence,
+  info,
+  grace,
+}: PresenceOptions): Omit<PresenceOptions, "info"> & { readonly info: string | undefined } {
   return { presence, info: typeof info === "object" ? JSON.stringify(info) : info, grace };
+}
+
+/** Throws `invalid_request` for options that a node would ignore. */
+export function checkPresence({ presence, info, grace }: PresenceOptions): void {
+  if (presence === undefined && (info ?? grace) !== undefined)
+    throw new JangadaError("invalid_request", "info and grace need presence, the topic to hold");
 }
 
 /** The past is for the first connection alone: a later one goes on from its cursor. */

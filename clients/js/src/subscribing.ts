@@ -8,8 +8,15 @@ import { page } from "./page.js";
 import { type Presence, presenceLists } from "./presences.js";
 import type { StreamRequest } from "./read-stream.js";
 import type { ReadFrom } from "./shared-stream.js";
-import { type Cursor, cursorOf, endsRetained, type Gap, type StreamItem } from "./stream-item.js";
-import { isPast, presenceFields, type StreamOptions } from "./stream-options.js";
+import {
+  type Cursor,
+  cursorOf,
+  endsRetained,
+  type Gap,
+  RETAINED_PENDING,
+  type StreamItem,
+} from "./stream-item.js";
+import { checkPresence, isPast, presenceFields, type StreamOptions } from "./stream-options.js";
 import { streamName, type Tabs, tabs } from "./tabs.js";
 import { type TicketSource, ticketCredentials } from "./tickets.js";
 
@@ -75,6 +82,7 @@ export class Subscription {
       });
       return;
     }
+    checkPresence(options);
     this.#nodes = nodes;
     this.#filters = [subscribed].flat();
     this.#credentials =
@@ -94,7 +102,9 @@ export class Subscription {
     if (this.#tabs === undefined) return yield* read("live", { last, since });
     // Tabs share by cursors, so a short connection first finds where the past begins.
     const start = await this.#place({ retained: false, more: { last, since } });
-    if (start !== undefined) yield* read(start);
+    if (typeof start !== "object") return;
+    // A retained message that is part of that past comes once, in its place.
+    yield* read(retained ? { after: start.after + RETAINED_PENDING } : start);
   }
 
   presences(): AsyncGenerator<readonly Presence[], void, void> {

@@ -4,7 +4,7 @@ import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import type { Nodes } from "./nodes.js";
 import { shaped } from "./shape.js";
-import { orUnsupported, type PresenceOptions, presenceFields } from "./stream-options.js";
+import { checkPresence, orUnsupported, type PresenceOptions, presenceFields } from "./stream-options.js";
 import type { Cancellable } from "./topics.js";
 
 export interface Ticket {
@@ -25,9 +25,8 @@ export type TicketSource = Given | (() => Given | Promise<Given>);
 
 /** Throws `invalid_request` for `info` or `grace` without a presence. */
 export function ticketBody(topics: readonly string[], options: TicketOptions): object {
+  checkPresence(options);
   const { presence: topic, info, grace } = presenceFields(options);
-  if (topic === undefined && (info ?? grace) !== undefined)
-    throw new JangadaError("invalid_request", "info and grace need a presence");
   const presence = topic === undefined ? undefined : { topic, info, grace };
   return { topics, presence, expiresSeconds: options.expiresSeconds };
 }

@@ -79,6 +79,8 @@ const COMMAND_WORDS: readonly (readonly [http: string, command: string])[] = [
   ["?delay=", "--delay"],
   ["?at=", "--at"],
   ["?key=", "--key"],
+  ["presence.info", "--info"],
+  ["presence.grace", "--grace"],
   ...["event", "last", "since", "presence", "info", "grace"].map(
     (name) => [`?${name}=`, `--${name}`] as const,
   ),

@@ -10,6 +10,8 @@ import { localSecretFor } from "./local-nodes.js";
 export type Identity =
   | { readonly by: "password"; readonly user: string; readonly password: string }
   | { readonly by: "token"; readonly token: string }
+  /** The address has the proof. */
+  | { readonly by: "ticket" }
   /** The secret of the node that is asked, if the directory has it; else no login. */
   | { readonly by: "directory"; readonly directory: string };
 
@@ -40,7 +42,7 @@ export function proofFor(asked: URL): Proof {
   }
   if (identity?.by === "password") return basic(url, identity.user, identity.password);
   if (identity?.by === "token") return bearer(url, identity.token);
-  const local = identity && localSecretFor(identity.directory, url);
+  const local = identity?.by === "directory" ? localSecretFor(identity.directory, url) : undefined;
   if (local === undefined)
     return { url, headers: {}, mqtt: { username: undefined, password: undefined }, isLocal: false };
   url.host = local.host;
@@ -73,6 +75,7 @@ export function withRemedy(failure: ClientFailure): ClientFailure {
 }
 
 function remedyOf(code: string): string {
+  if (identity?.by === "ticket") return "jangada ticket makes one";
   if (code === "not_authorized")
     return "an administrator gives rights with jangada grant and jangada user join";
   if (identity?.by === "password")

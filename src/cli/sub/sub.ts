@@ -9,6 +9,7 @@ import { type CliCommand, type Given, optionsHelp, readArguments } from "../base
 import { endWithin, note, oneLine, print } from "../base/output.js";
 import { explained } from "../consumers/api.js";
 import { address, nodeUrl } from "../remote/http.js";
+import { actAs } from "../remote/identity.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { chooseTls } from "../tls/client-tls.js";
 import { Worker } from "./exec-jobs.js";
@@ -165,13 +166,14 @@ function checkFilters(filters: readonly string[], given: SubOptions): void {
     throw new ConfigError(`flag --${flag}: not for $SYS topics, which are not stored`);
 }
 
-/** The ticket's stream, at its own node or that of `--url`. No login is chosen: the ticket is the only one. */
+/** The ticket's stream, at its own node or that of `--url`. The ticket is the only login. */
 async function ticketAddress(ticket: string, given: SubOptions): Promise<URL> {
   if (!/^https?:.*[?&]ticket=/.test(ticket) || !URL.canParse(ticket))
     throw new ConfigError("flag --ticket: the whole address that jangada ticket prints, in quotes");
   const { secret, node } = partsOf(ticket);
   const base = given.url === undefined ? node : nodeUrl(given.url);
   await chooseTls(given, base.protocol === "https:");
+  actAs({ by: "ticket" });
   return address(base, "stream", { ticket: secret, format: "json" });
 }
 

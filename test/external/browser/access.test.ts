@@ -262,7 +262,7 @@ it("a visitor follows what is public, and a reader of $SYS looks without acting"
 
 it("chat.py logs in and talks to the page, or says why it cannot", async () => {
   const { password } = await admin.addUser("py");
-  await admin.grant("@users", "chat/#", ["read", "write"]);
+  await admin.grant("@users", "chat/sala/#", ["read", "write"]);
   await open("chat#sala");
   const python = (JANGADA_PASSWORD: string) => {
     const args = [
@@ -288,4 +288,21 @@ it("chat.py logs in and talks to the page, or says why it cannot", async () => {
   await shows("main", "Log in");
   const root = new Jangada(admin.url, admin.account);
   await expect.poll(() => root.retained("chat/sala/here/watcher"), { timeout: 15_000 }).toBeUndefined();
+});
+
+it.each([
+  ["may only talk", "connected", ["chat/narrow/said"]],
+  ["may only read the list", "here: lamp", ["chat/narrow/said", "chat/narrow/here/+"]],
+])("the chat works for a user who %s", async (_, state, readable) => {
+  const account = await admin.addUser(`guest${readable.length}`, "chat/narrow/said");
+  for (const filter of readable) await admin.grant(account.user, filter);
+  await new Jangada(admin.url, admin.account).publish("chat/narrow/here/lamp", "here", { retain: true });
+  await open("chat#narrow");
+  await logIn(account);
+  await fill({ Say: "hello" });
+  await page.keyboard.press("Enter");
+  await shows("[role=log]", `${account.user}: hello`);
+  await expect.poll(() => page.locator(".state").textContent(), PATIENCE).toBe(state);
+  await click("Log out");
+  await shows("main", "Log in");
 });

@@ -121,10 +121,10 @@ it("tabs that may have no channels, as where a site may keep nothing, read each 
 });
 
 it("a page of another origin follows a ticket, and the last messages of a topic", async () => {
-  await client.publishBatch("answer", ["1", "2", "3"], { end: true });
+  await client.publishBatch("answer", ["1", "2", "3"], { end: true, retain: true });
   const ticket = await client.createTicket("answer");
-  const tab = await openTab("answer", { last: 1, presence: "reading/1" });
-  await expect.poll(() => textsIn(tab), { timeout: 15_000 }).toEqual(["3"]);
+  const tab = await openTab("answer", { last: 2, retained: true, presence: "reading/1" });
+  await expect.poll(() => textsIn(tab), { timeout: 15_000 }).toEqual(["2", "3"]);
   const texts = await tab.evaluate(
     `import("@jangada/client").then(async ({ Jangada }) => {
       const texts = [];

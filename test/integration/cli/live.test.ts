@@ -29,6 +29,9 @@ it("sub starts in the past and ends with the last message, also by a ticket", as
     jangada("ticket other --expires 1m"),
   ]);
   expect(await jangada(`sub --ticket ${ticket} --since 10m --until-end`, "", {})).toBe("done");
+  expect((await run(["sub", "--ticket", `${ticket}A`])).stderr).toMatch(
+    /login_failed: .*; jangada ticket makes one\n$/,
+  );
   expect(await jangada(`sub other --from ${id} --until-end`)).toBe("");
 });
 

@@ -139,6 +139,12 @@ describe("the list of who is present", () => {
     ]);
   });
 
+  it("refuses an info without a presence, which a node would ignore", async () => {
+    await expect(read(client.presences("on/+", { info: "a" }))).rejects.toMatchObject({
+      code: "invalid_request",
+    });
+  });
+
   it("finds its place wherever the stream's text is cut", () => {
     const text = ":\n\nid: 1~retained\n\nevent: other\nid: 2\ndata: id: 3\n\nid: 4\n\n";
     for (let at = 0; at <= text.length; at += 1) {
