@@ -1,6 +1,6 @@
 /**
  * `npm run bench past -- [--mib 100] [--requests 100]`: how long `last=10` and `since=` take on a node's store, and on one ten times as
- * large. Fails if an answer is wrong, or takes more than three times as long on the large store.
+ * large. Fails if an answer is wrong, or takes several times as long on the large store.
  */
 import { HttpConnection } from "../lib/http-client.js";
 import { Options } from "../lib/options.js";
@@ -18,6 +18,8 @@ const LINES_PER_BATCH = 256;
 const CONNECTIONS = 50;
 /** Searches take the logarithm of the store, and a time of a millisecond is noisy. */
 const RATIO_MAX = 3;
+/** Each segment with a part of the answer takes reads of its own: here two in the small store, and ten in the large one. */
+const SPREAD = { name: "a topic spread over the store", ratioMax: 6 };
 /** On a busy machine most requests wait for a core longer than they work. */
 const QUICK_SHARE = 0.1;
 
@@ -27,7 +29,7 @@ const CASES = [
   ["a filter of 20 topics", "/messages?topic=busy/+&last=10", 10],
   ["all topics", "/messages?topic=%23&last=10", 10],
   ["a topic far back", "/topic/messages?topic=first&last=10", 10],
-  ["a topic spread over the store", "/topic/messages?topic=rare&last=10", 10],
+  [SPREAD.name, "/topic/messages?topic=rare&last=10", 10],
   [`a filter of ${OLD_TOPICS} topics far back`, "/messages?topic=old/%23&last=10", 10],
   ["a filter that matches nothing", "/messages?topic=none/%23&last=10", 0],
   ["the same, with wildcards first", "/messages?topic=+/+/none&last=10", 0],
@@ -113,7 +115,7 @@ runMain(async () => {
     for (const [name, path, count] of CASES) {
       const [small = 0, large = 0] = await measure(stores, path, count, requests);
       rows.push([name, `${small.toFixed(2)} ms`, `${large.toFixed(2)} ms`, (large / small).toFixed(1)]);
-      if (large > RATIO_MAX * small) hasFailed = true;
+      if (large > small * (name === SPREAD.name ? SPREAD.ratioMax : RATIO_MAX)) hasFailed = true;
     }
     const table = {
       title: "The last ten messages",
