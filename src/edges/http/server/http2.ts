@@ -14,7 +14,7 @@ import {
 import type { TLSSocket } from "node:tls";
 import { RateLimitedLog } from "../../../../common/rate-limited-log.js";
 import { limits } from "../../../limits/limits.js";
-import type { Cancel } from "../../../runtime/clock.js";
+import { type Cancel, systemClock } from "../../../runtime/clock.js";
 import type { Logger } from "../../../runtime/logger.js";
 import type { HttpContext } from "../context.js";
 import { Http2Request, Http2Response, StreamSocket } from "../http2-exchange.js";
@@ -94,6 +94,7 @@ class Http2Connection {
   /** What is left of `limits.http2ControlBurst`. */
   #credit: number = limits.http2ControlBurst;
   #creditAtMs: number;
+  #isFlooded = false;
 
   constructor(socket: TLSSocket, shared: Shared) {
     const { clock, connections } = shared;
@@ -152,10 +153,13 @@ class Http2Connection {
     const earned = ((nowMs - this.#creditAtMs) * limits.http2ControlPerSecond) / 1_000;
     this.#credit = Math.min(limits.http2ControlBurst, this.#credit + earned) - 1;
     this.#creditAtMs = nowMs;
-    if (this.#credit >= 0 || this.#session.destroyed) return;
+    if (this.#credit >= 0 || this.#isFlooded || this.#session.destroyed) return;
+    this.#isFlooded = true;
     metrics.refused("overloaded");
     log.warn("http2-flood", { address: this.#socket.remoteAddress }, FLOODED);
-    this.#session.destroy(undefined, constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    this.#session.goaway(constants.NGHTTP2_ENHANCE_YOUR_CALM);
+    // Node writes the frame at the end of this turn of the real event loop, unless the session is gone by then.
+    systemClock.soon(() => this.#session.destroy());
     this.#destroySoon();
   };
 
@@ -168,6 +172,7 @@ class Http2Connection {
     const { answer, connections, connectionsMax, metrics } = this.#shared;
     // Every error closes the stream, which is all that its request has to know.
     stream.on("error", ignore);
+    if (this.#isFlooded) return;
     // The connection itself has been counted for its first stream.
     const isFirst = this.#streams === 0;
     if (!isFirst && connections.connectionsOpen >= connectionsMax + REFUSED_AT_ONCE_MAX) {
