@@ -73,6 +73,7 @@ const CHAPTERS: readonly Chapter[] = [
     ],
     begins: "with one node",
   },
+  { page: "docs/history.md", sections: ["History"], begins: "with one node" },
   { page: "docs/tickets.md", sections: ["Making one"], begins: "with one node" },
   { page: "docs/delays.md", sections: ["Over HTTP", "Over MQTT"], begins: "with one node" },
   {
