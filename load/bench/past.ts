@@ -20,8 +20,6 @@ const CONNECTIONS = 50;
 const RATIO_MAX = 3;
 /** Each segment with a part of the answer takes reads of its own: here two in the small store, and ten in the large one. */
 const SPREAD = { name: "a topic spread over the store", ratioMax: 6 };
-/** On a busy machine most requests wait for a core longer than they work. */
-const QUICK_SHARE = 0.1;
 
 /** A name, a path and the messages in its answer. TIME is that of the store's middle. */
 const CASES = [
@@ -94,7 +92,7 @@ async function measure(
     }
   }
   for (const { connection } of askers) connection.close();
-  return askers.map(({ times }) => percentile(times, QUICK_SHARE));
+  return askers.map(({ times }) => percentile(times, 0.5));
 }
 
 runMain(async () => {
@@ -122,7 +120,7 @@ runMain(async () => {
       columns: ["of", `${mib} MiB`, `${10 * mib} MiB`, "ratio"],
       rows,
       notes: [
-        `The 10th percentile of ${requests} requests over HTTP. Messages have ${LINE_BYTES} bytes; the files are in the system's cache.`,
+        `The median of ${requests} requests over HTTP. Messages have ${LINE_BYTES} bytes; the files are in the system's cache.`,
       ],
     };
     console.log(renderText(table));

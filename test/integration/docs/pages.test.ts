@@ -75,6 +75,11 @@ const CHAPTERS: readonly Chapter[] = [
   },
   { page: "docs/history.md", sections: ["History"], begins: "with one node" },
   { page: "docs/tickets.md", sections: ["Making one"], begins: "with one node" },
+  {
+    page: "docs/presence.md",
+    sections: ["Holding one", "The comings and goings of devices"],
+    begins: "with one node",
+  },
   { page: "docs/delays.md", sections: ["Over HTTP", "Over MQTT"], begins: "with one node" },
   {
     page: "docs/webhooks.md",
