@@ -1,7 +1,7 @@
 /** `--tls-client-ca` and `--ca` with intermediate authorities. */
 import { createPrivateKey, createPublicKey } from "node:crypto";
 import { once } from "node:events";
-import { writeFileSync } from "node:fs";
+import { renameSync, writeFileSync } from "node:fs";
 import { Agent } from "node:https";
 import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
@@ -62,9 +62,11 @@ async function useCa(...listed: Pair[]): Promise<void> {
   const before = changes();
   // A further root, so that the authorities differ from the ones before.
   writeFileSync(
-    join(folder, "ca.pem"),
+    join(folder, "next"),
     pem(...listed, ...(listed.length > 1 ? [await certify("CN=spare")] : [])),
   );
+  // A node that reads during a write in place may get only the first certificate.
+  renameSync(join(folder, "next"), join(folder, "ca.pem"));
   await eventually(() => expect(changes()).toBeGreaterThan(before));
 }
 
