@@ -3,7 +3,6 @@
  * process at the end of an envelope, so that a batch of messages is leased together.
  */
 import { limits } from "../../limits/limits.js";
-import { consumerOfDeadTopic } from "../../topic-names/topic-name.js";
 import { TopicTrie } from "../../topic-names/topic-trie.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner, StoredMessage, TopicRef } from "../effects.js";
@@ -126,8 +125,8 @@ export class Consumers {
   /** The jobs of a deleted topic go at the end of the envelope, so that a table is searched once for many topics. */
   forgetTopic(topic: TopicRef): void {
     if (this.#byNumber.size === 0) return;
-    const writer = this.byName(consumerOfDeadTopic(topic.name) ?? "") ?? [];
-    for (const consumer of this.#matching(topic).concat(writer)) {
+    // A consumer may have jobs from filters that it no longer has.
+    for (const consumer of this.#byNumber.values()) {
       if (consumer.size === 0) continue;
       this.touch(consumer);
       this.#deletedTopics.set(
