@@ -11,7 +11,7 @@ import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey } from "../records/records.js";
 import { encodeConsumer } from "./consumer-records.js";
 import { ConsumerState } from "./consumer-state.js";
-import type { Consumer } from "./consumer-view.js";
+import type { Consumer, Job } from "./consumer-view.js";
 
 /** The cache of consumers by topic is cleared at this size. */
 const CACHED_TOPICS_MAX = 16_384;
@@ -26,7 +26,7 @@ export class Consumers {
   readonly #due = new DueTimes<ConsumerState>();
   /** Changed in this envelope, each with its `dueMs` from before. */
   readonly #touched = new Map<ConsumerState, number>();
-  readonly #deletedTopics = new Map<ConsumerState, Set<number>>();
+  readonly #deletedTopics = new Set<number>();
   /** The numbers of those that changed since the last checkpoint. */
   readonly #changed = new Set<number>();
   /** The memory of each consumer when it was last settled, and the sum. */
@@ -123,18 +123,9 @@ export class Consumers {
   }
 
   /** The jobs of a deleted topic go at the end of the envelope, so that a table is searched once for many topics. */
-  forgetTopic(topic: TopicRef): void {
-    if (this.#byNumber.size === 0) return;
-    // A consumer may have jobs from filters that it no longer has.
-    for (const consumer of this.#byNumber.values()) {
-      if (consumer.size === 0) continue;
-      this.touch(consumer);
-      this.#deletedTopics.set(
-        consumer,
-        (this.#deletedTopics.get(consumer) ?? new Set<number>()).add(topic.id),
-      );
-    }
-    this.#byTopic.delete(topic.id);
+  forgetTopic({ id }: TopicRef): void {
+    if (this.#byNumber.size > 0) this.#deletedTopics.add(id);
+    this.#byTopic.delete(id);
   }
 
   expire(nowMs: number): void {
@@ -147,9 +138,8 @@ export class Consumers {
 
   /** Ends an envelope. `isUp` says whether a process can still answer its pulls. */
   settle(nowMs: number, isUp: (owner: SessionOwner) => boolean, effects: EffectList): void {
+    if (this.#deletedTopics.size > 0) this.#dropDeleted();
     if (this.#touched.size === 0) return;
-    for (const [{ table }, ids] of this.#deletedTopics) table.removeAll(({ topicId }) => ids.has(topicId));
-    this.#deletedTopics.clear();
     for (const [consumer, dueMsBefore] of [...this.#touched].sort(([a], [b]) => a.number - b.number)) {
       const { number, table } = consumer;
       const exists = this.#byNumber.has(number);
@@ -191,6 +181,17 @@ export class Consumers {
 
   writeAll(out: RecordBatch): void {
     for (const consumer of this.all()) write(out, consumer);
+  }
+
+  /** Every table is searched, because a consumer may have jobs from filters that it no longer has. */
+  #dropDeleted(): void {
+    const isDeleted = ({ topicId }: Job): boolean => this.#deletedTopics.has(topicId);
+    for (const consumer of this.all()) {
+      if (![...consumer.table.all()].some(isDeleted)) continue;
+      this.touch(consumer);
+      consumer.table.removeAll(isDeleted);
+    }
+    this.#deletedTopics.clear();
   }
 
   #count(consumer: ConsumerState): void {
