@@ -222,7 +222,8 @@ class Http2Connection {
     response.closed(!this.#socket.destroyed);
     if (!socket.destroyed) this.#spareSockets.push(socket);
     else if (!isBrokenByNode && !response.writableFinished) this.#charge();
-    if (!response.shouldKeepAlive) this.close();
+    // Node 20.15 loses the answer if its session is closed in the turn that writes it.
+    if (!response.shouldKeepAlive) systemClock.soon(() => this.close());
   }
 }
 
