@@ -225,3 +225,12 @@ test("twenty tabs with five streams each may all be reloaded again and again", a
   }
   await expectServed(session);
 });
+
+test("streams whose writes are paced get every message in order", async () => {
+  const { https } = await start();
+  const session = await sessionAt(https);
+  const streams = await Promise.all(Array.from({ length: 200 }, () => follow2(session, "a")));
+  const marks = Array.from({ length: 20 }, (_, nth) => `<${nth}>`);
+  for (const mark of marks) await ask2(session, PUBLISH, {}, mark);
+  for (const stream of streams) expect((await stream.through("<19>")).text.match(/<\d+>/g)).toEqual(marks);
+});
