@@ -32,11 +32,14 @@ import { Gate } from "../security/gate.js";
 import { LocalSecretFile } from "../security/local-secret.js";
 import { loadCertificate, type ServedCertificate } from "../security/served-certificate.js";
 import { registerUsage } from "../security/usage.js";
+import { FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
-import { Lifecycle } from "./lifecycle.js";
+import { Lifecycle, sleep } from "./lifecycle.js";
 import { startMonitoring } from "./monitoring.js";
 import { type NodeParts, systemPorts } from "./ports.js";
 
+const FIRST_BEHAVIOUR_MS = 500;
+const FIRST_BEHAVIOUR_POLL_MS = 2;
 const OPEN_TO_ALL = "everybody who reaches this address may publish, subscribe and delete topics";
 const NO_USER_YET =
   "clients must log in, and there is no user yet: run `jangada user add NAME` on this machine (in a container with `docker exec`; " +
@@ -285,12 +288,22 @@ async function listenThenStartCore(
   try {
     const storage = await createStorage(parts, GROUP);
     const core = createCore(systemPorts(parts, storage));
-    await keptAlive(startCore(core));
+    await keptAlive(startCore(core).then(() => firstBehaviour(core)));
     return { core, storage };
   } catch (error) {
     listener.abandon();
     throw error;
   }
+}
+
+/**
+ * A new cluster begins with the first release's behaviour, and its leader adopts the newest a moment later. A script that has
+ * waited for /readyz would otherwise be told `upgrade_pending`.
+ */
+async function firstBehaviour({ serving: { broker } }: Core): Promise<void> {
+  const deadlineMs = systemClock.monotonicMs() + FIRST_BEHAVIOUR_MS;
+  while (broker.behaviour === FIRST_BEHAVIOUR && broker.head === 0 && systemClock.monotonicMs() < deadlineMs)
+    await sleep(systemClock, FIRST_BEHAVIOUR_POLL_MS);
 }
 
 /** Where clients elsewhere may be sent; "" without --mqtt-advertise if the node listens everywhere, or its certificate lacks the address. */
