@@ -152,7 +152,10 @@ export interface Broker {
   messages(filters: FilterSet, after: number, limit: number, through: number): Promise<ReadPage>;
 
   /** The position after which the messages that are asked for follow. */
-  startOfPast(filters: FilterSet, past: Pick<PastQuery, "last" | "sinceMs" | "through">): Promise<number>;
+  startOfPast(
+    filters: FilterSet,
+    past: Pick<PastQuery, "last" | "sinceMs" | "through" | "isWanted">,
+  ): Promise<number>;
 
   /** The kept message at a position if the filters match it, even when it has expired. */
   matchAt(filters: FilterSet, position: number): Promise<StoredMessage | undefined>;

@@ -12,8 +12,10 @@ import { type Filter, FilterSet } from "../topics/filter-set.js";
 /** The topics that matched the filters of one chunk's SUBSCRIBEs. */
 interface Matched {
   readonly topics: readonly string[];
-  /** The head at that time; messages retained later are delivered live. */
+  /** Where the reader's stream begins; messages retained later come in it. */
   readonly asOf: number;
+  /** The head at that time. It is above `asOf` for a stream that begins in the past. */
+  readonly head: number;
   readonly release: () => void;
 }
 
@@ -37,7 +39,7 @@ export class RetainedQueue {
     if (topics.length === 0) return;
     const release = this.#broker.holdList(topics.length);
     if (release === null) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
-    this.#waiting.push({ topics, asOf, release });
+    this.#waiting.push({ topics, asOf, head: this.#broker.head, release });
     const total = this.#waiting.reduce((sum, matched) => sum + matched.topics.length, 0);
     // Bounds the queue of a client that keeps subscribing without reading: one entry a topic.
     if (total > limits.retainedMessagesMax) this.#merge(asOf);
@@ -56,7 +58,7 @@ export class RetainedQueue {
       if (matched === undefined || topic === undefined) break;
       this.#step(matched);
       const message = filters.matches(topic) ? this.#lookUp(topic) : undefined;
-      if (message === undefined || message.position > matched.asOf) continue;
+      if (message === undefined || this.#comesInItsPlace(message, matched)) continue;
       messages.push(message);
       bytes += bodyBytes(message);
     }
@@ -67,6 +69,14 @@ export class RetainedQueue {
     for (const { release } of this.#waiting) release();
     this.#waiting = [];
     this.#at = 0;
+  }
+
+  /** A retained message outlives the history of its topic, and a replay would then not bring it. */
+  #comesInItsPlace({ position, topic }: StoredMessage, { asOf, head }: Matched): boolean {
+    if (position <= asOf || position > head) return position > asOf;
+    return (
+      this.#broker.trimmedThrough(new FilterSet([{ filter: topic.name, qos: 0 }]), position - 1) < position
+    );
   }
 
   /** Only wildcards need a scan of the retained messages. */
@@ -97,6 +107,6 @@ export class RetainedQueue {
     this.clear();
     // The merged list is no longer than those that it replaces.
     const release = this.#broker.holdList(topics.size) ?? (() => undefined);
-    this.#waiting = [{ topics: [...topics], asOf, release }];
+    this.#waiting = [{ topics: [...topics], asOf, head: this.#broker.head, release }];
   }
 }

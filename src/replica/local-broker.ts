@@ -161,7 +161,7 @@ export class LocalBroker implements Broker, Management {
 
   async startOfPast(
     filters: FilterSet,
-    past: Pick<PastQuery, "last" | "sinceMs" | "through">,
+    past: Pick<PastQuery, "last" | "sinceMs" | "through" | "isWanted">,
   ): Promise<number> {
     const { store, brokers, nowMs, isPaused } = this.#options;
     if (isPaused?.()) throw new JangadaError("not_ready", PAUSED);

@@ -48,6 +48,8 @@ export interface PastQuery {
   readonly sinceMs: number;
   /** Messages that have expired by this time do not count. */
   readonly nowMs: number;
+  /** Once this is false, the search may end with any position. */
+  readonly isWanted?: () => boolean;
 }
 
 export interface TopicStats {

@@ -85,7 +85,9 @@ export function announceClients(state: State, effects: EffectList): void {
     // Many clients draw a new id for each connection, and those would stay for ever.
     const expiresAtMs = reason !== null && isPassing ? time + limits.goneClientMs : 0;
     const value = { clientId, connected: reason === null, user, node, time, reason };
-    retain(state, topic, value, effects, { expiresAtMs });
+    // At the ceiling of retained messages only the empty one fits, and the last one must not stay when it is wrong.
+    if (retain(state, topic, value, effects, { expiresAtMs }).kind === "failed")
+      retain(state, topic, null, effects);
   }
 }
 

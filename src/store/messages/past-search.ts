@@ -48,13 +48,17 @@ export class PastSearch {
     return this.#goBack(query, older, through);
   }
 
-  async #goBack({ topics, last, nowMs }: PastQuery, lowest: number, through: number): Promise<number> {
+  async #goBack(
+    { topics, last, nowMs, isWanted }: PastQuery,
+    lowest: number,
+    through: number,
+  ): Promise<number> {
     const { table, reader } = this.#parts;
     const turns = new TurnCounter(LOOKS_PER_TURN);
     let window = new Window(last);
     let states = "ids" in topics ? table.above(topics.ids, lowest) : null;
     let [start, upper, missing, expired] = [through, through, last, 0];
-    while (missing > 0) {
+    while (missing > 0 && isWanted?.() !== false) {
       // A predicate is tried on the newest messages first, until it is cheaper to try it on every topic.
       if (states === null && "accepts" in topics && through - upper + window.width > table.size)
         states = await table.accepted(topics.accepts, lowest);

@@ -4,7 +4,7 @@ import { NO_LOGIN } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
 import type { TicketScope } from "../../../security/tickets.js";
 import { Query } from "../request/query.js";
-import { pathOf } from "../request/topic-path.js";
+import { REDEEMED } from "../request/ticket-address.js";
 import type { Audit } from "./audit.js";
 import type { Guard } from "./guard.js";
 import { isRefusal } from "./requirement.js";
@@ -45,7 +45,7 @@ export async function redeemTicket(
   const asked = new Query(url);
   try {
     const { scope } = await guard.takeTicket(request, asked.one("ticket") ?? "");
-    request.url = `${pathOf(url)}?ticket&${queryWithin(scope, asked)}`;
+    request.url = REDEEMED + queryWithin(scope, asked);
   } catch (error) {
     if (isRefusal(error) && error.code === "login_failed") audit.refused(request, NO_LOGIN, error.code);
     throw error;

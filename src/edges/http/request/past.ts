@@ -52,14 +52,15 @@ function sinceOf(text: string): Past["since"] {
 
 /**
  * The position after which to read, as of the position `through`. The filters must be narrowed to the reader's rights, or
- * messages that it may not read would count.
+ * messages that it may not read would count. The search is given up when the client of `response` has left.
  */
 export function startOfPast(
   { broker }: { readonly broker: Broker },
+  response: { readonly destroyed: boolean },
   filters: FilterSet,
   { last, since }: Past,
   through = broker.head,
 ): Promise<number> {
   const sinceMs = "atMs" in since ? since.atMs : Math.max(0, broker.nowMs() - since.agoMs);
-  return broker.startOfPast(filters, { last, sinceMs, through });
+  return broker.startOfPast(filters, { last, sinceMs, through, isWanted: () => !response.destroyed });
 }

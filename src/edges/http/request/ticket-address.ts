@@ -10,12 +10,17 @@ const PATH = "/stream";
 const HAS_TICKET = /[?&]ticket(?:[=&]|$)/;
 /** Only our own tickets: other software has a parameter of this name too, and routes ignore what they do not know. */
 const HAS_OUR_TICKET = new RegExp(`[?&]ticket=${TICKET_PREFIX}`);
+const HAS_SUBJECT = /[?&](?:topic|presence)=/;
+/** How the URL begins once its ticket has been replaced by what it stands for. */
+export const REDEEMED = `${PATH}?ticket&`;
 const HOST = /^(?:[\w.-]+|\[[\da-f:.]+\])(?::\d{1,5})?$/i;
 
 /** Both the guard and CORS ask this, so an answer that any page may read is never one to a cookie. */
 export function isTicketAddress({ method, url = "" }: RequestHead): boolean {
   const isRead = method === "GET" || method === "HEAD" || method === "OPTIONS";
-  return isRead && HAS_TICKET.test(url) && pathOf(url) === PATH;
+  if (!isRead || !HAS_TICKET.test(url) || pathOf(url) !== PATH) return false;
+  // A stream that names its own subject may have another software's ticket.
+  return HAS_OUR_TICKET.test(url) || url.startsWith(REDEEMED) || !HAS_SUBJECT.test(url);
 }
 
 /** Refuses a ticket on another route. Ignoring it would work on an open node, and fail only once there are users. */

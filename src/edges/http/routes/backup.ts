@@ -11,7 +11,7 @@ const TYPE = "application/octet-stream";
 const HEADERS = { "Content-Type": TYPE, "Cache-Control": "no-store", "X-Accel-Buffering": "no" };
 const NO_PAGES = "a web page may not take a backup, whatever --cors-origins says: use jangada backup";
 const NO_STRANGERS =
-  "this node is open but has rules of access, so its backup holds the key of future logins: take it on the node's machine, or add a user first";
+  "this node is open but has rules of access or has made a ticket, so its backup holds the key of future logins: take it on the node's machine, or add a user first";
 const NO_SECRETS =
   "this node is open and listens beyond loopback, and its backup holds the secrets of webhooks: take it on the node's machine, or add a user first";
 

@@ -67,7 +67,7 @@ async function messages(
   const after = afterId === undefined ? 0 : await caughtUp(context, () => broker.positionOf(afterId));
   const { page, through } = await withinRights(context, call.request, filters, async (readable) => {
     const through = broker.head;
-    const start = past === null ? after : await startOfPast(context, readable, past, through);
+    const start = past === null ? after : await startOfPast(context, call.reply.raw, readable, past, through);
     // Pages that are read at the same time are all in memory.
     const page = await context.answers.make(call.reply.raw, pageBytes(context, limit), () =>
       broker.messages(readable, start, limit, through),

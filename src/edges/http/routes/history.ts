@@ -49,7 +49,8 @@ async function history(
     through: broker.head,
   }));
   const filters = new FilterSet([{ filter: topic.name, qos: 0 }]);
-  const start = asked.past === null ? after : await startOfPast(context, filters, asked.past, through);
+  const start =
+    asked.past === null ? after : await startOfPast(context, call.reply.raw, filters, asked.past, through);
   // Pages that are read at the same time are all in memory.
   return context.answers.make(call.reply.raw, pageBytes(context, asked.limit, topic.bytes), async () => {
     const page = await broker.history(topic, start, asked.limit, through);

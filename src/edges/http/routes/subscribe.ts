@@ -4,16 +4,19 @@ import * as z from "zod";
 import type { Login } from "../../../access/model.js";
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
+import type { PresenceRequest } from "../../../presence/presences.js";
+import { type Account, hasRates } from "../../../security/usage.js";
 import { consumerOfDeadTopic, isWildcard } from "../../../topic-names/topic-name.js";
-import type { FilterSet } from "../../../topics/filter-set.js";
+import { FilterSet } from "../../../topics/filter-set.js";
 import { assertMet } from "../access/requirement.js";
-import { accountWithRoom, readableFilters } from "../access/stream-rights.js";
+import { accountWithRoom, readableFilters, takePlace } from "../access/stream-rights.js";
 import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { marksOf } from "../message/marks.js";
 import type { CorsHeaders } from "../request/origins.js";
 import { pastQuery, startOfPast } from "../request/past.js";
 import { flag, flagAlias } from "../request/query.js";
+import { isTicketAddress } from "../request/ticket-address.js";
 import { topicParams } from "../request/topic-path.js";
 import { withEndToCome } from "../stream/cursor.js";
 import { EVENT_STREAM_TYPE, NDJSON_TYPE } from "../stream/stream-formats.js";
@@ -39,6 +42,8 @@ function assertReadable({ broker }: HttpContext): void {
   if (!readiness.ready && !readiness.canRead) throw new JangadaError("not_ready", readiness.reason);
 }
 
+const NO_FOREIGN_PRESENCE =
+  "pages of this origin may not hold a presence here: give the page a ticket, or name its origin in --cors-origins";
 const APPLIED_HEADER = "Jangada-Applied";
 const APPLIED = /(?<=[?&])(?:last|since|presence|until)(?==)/g;
 
@@ -98,6 +103,13 @@ async function open(
   const { guard, streamFormats } = context;
   assertReadable(context);
   const subject = subjectOf(request.raw.url ?? "", single);
+  // A presence writes, and any page can make a browser send this GET.
+  if (
+    subject.presence !== null &&
+    !isTicketAddress(request.raw) &&
+    context.cors.isForeignPage(request.headers)
+  )
+    throw new JangadaError("forbidden", NO_FOREIGN_PRESENCE);
   const admit: Admit = (judge) => guard.admit(request.raw, judge);
   const plan = await caughtUp(context, () => streamPlanOf(context, streamFormats, request.raw, subject));
   // Before the client may learn whether a topic exists.
@@ -112,9 +124,21 @@ async function open(
   await assertTopicsExist(context, plan.filters);
   if (!context.broker.takesClients) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
   const { past } = plan;
-  const found = past === null ? plan : startingAfter(plan, await startOfPast(context, readable, past));
+  const found =
+    past === null ? plan : startingAfter(plan, await startOfPast(context, reply.raw, readable, past));
   await begin(reply, context, found, admit);
   return reply.hijack();
+}
+
+/** An arrival is a publish of its user. A further tab or a reconnect publishes nothing, and is free. Throws `rate_limited`. */
+function chargeArrival({ broker }: HttpContext, account: Account, { topic, info }: PresenceRequest): void {
+  if (!hasRates(account.limits) || broker.retained(new FilterSet([{ filter: topic, qos: 0 }])).length > 0)
+    return;
+  if (!account.mayPublish()) {
+    const detail = "presences of this user arrive faster than its rate of publishes allows";
+    throw new JangadaError("rate_limited", detail, { retryAfterSeconds: Math.ceil(account.waitMs / 1_000) });
+  }
+  account.publish(1, Buffer.byteLength(info ?? ""));
 }
 
 /** The reply is unsent until the stream is open, so a failure here can be answered with a problem. */
@@ -126,8 +150,14 @@ async function begin(
 ): Promise<void> {
   const { broker, cors, gate, presences, streams } = context;
   const request = reply.request.raw;
+  let leavePlace: (() => void) | null = null;
+  const giveBack = (): void => {
+    leavePlace?.();
+    leavePlace = null;
+  };
   const openWith = (plan: StreamPlan, presence: StreamPresence | null): Promise<boolean> =>
     admit((login) => {
+      giveBack();
       const headers = { ...withApplied(request.url, cors.headersOf(request)), ...placeHeader(context, plan) };
       presence?.assertHeld();
       return streams.open(request, reply.raw, plan, login, headers, presence);
@@ -137,8 +167,11 @@ async function begin(
   // Others may answer the arrival before the stream is open, so it starts before the arrival.
   const plan = asked.start === "live" ? startingAfter(asked, broker.head) : asked;
   const presence = await admit((login) => {
-    // A stream that its user has no room for must not show as present.
-    accountWithRoom(gate, login, permitted(context, login, plan));
+    // A stream that its user has no room for must not show as present, so it takes its place before it waits.
+    const filters = permitted(context, login, plan);
+    const account = accountWithRoom(gate, login, filters);
+    chargeArrival(context, account, wanted);
+    leavePlace = takePlace(account, filters);
     return new StreamPresence(presences, wanted, login);
   });
   let isOpen = false;
@@ -146,6 +179,7 @@ async function begin(
     await presence.accepted();
     isOpen = await openWith(plan, presence);
   } finally {
+    giveBack();
     if (!isOpen) presence.release();
   }
 }

@@ -90,7 +90,7 @@ describe("the address", () => {
       await follow(url, beside);
     expect((await host.admin("GET /clients")).json.clients).toMatchObject(Array(4).fill({ user: "ann" }));
     expect(await host.outcome(`${get}&topic=bob/a`, as("root"))).toBe("not_authorized");
-    for (const ticket of ["ticket=", "ticket", "topic=ann/a&ticket=x"])
+    for (const ticket of ["ticket=", "ticket", "topic=ann/a&ticket=jgt1_x"])
       expect(await host.outcome(`GET /stream?${ticket}`, as("root"))).toBe("login_failed");
 
     const connection = await RawConnection.open(Number(new URL(url).port));

@@ -1,0 +1,69 @@
+/** A presence gets around no guard of a publish, and a start in the past loses no retained message. */
+import { expect, it, onTestFinished } from "vitest";
+import { startHttpHost } from "../../support/http-edge-host.js";
+import { startTestNode } from "../../support/test-node.js";
+import { Admin } from "../clients/closed-node.js";
+import { as, ask, closedHost, grant, limit } from "../http/access/closed-host.js";
+import { siteAt } from "./live-site.js";
+
+async function openHost() {
+  const host = await startHttpHost();
+  onTestFinished(() => host.close());
+  return { host, ...siteAt(() => host.url) };
+}
+
+it.each([{ origin: "https://other.example" }, { "sec-fetch-site": "cross-site" }])(
+  "a page with %j may read an open node, and holds a presence only by a ticket",
+  async (page) => {
+    const node = await startTestNode();
+    onTestFinished(() => node.close());
+    const { status } = siteAt(() => node.url);
+    const { url } = (await ask(node.url, "POST /tickets", {}, { presence: "here" })).json;
+    const queries = ["topic=a", "presence=here", new URL(url).search.slice(1)];
+    expect(await Promise.all(queries.map((query) => status(query, page)))).toEqual([200, 403, 200]);
+  },
+);
+
+it("arrivals count against the user's rate, and further tabs do not", async () => {
+  const host = await closedHost([grant("ann", "write", "on/#"), limit("ann", { bytesPerSecond: 10 })]);
+  const { stream, status } = siteAt(() => host.url);
+  const queryOf = (name: string) => `presence=on/${name}&info=${"x".repeat(1_000)}`;
+  await stream(queryOf("a"), as("ann"));
+  expect([await status(queryOf("a"), as("ann")), await status(queryOf("b"), as("ann"))]).toEqual([200, 429]);
+});
+
+it("of streams that come together, only those within the user's limit become present", async () => {
+  const node = await startTestNode();
+  onTestFinished(() => node.close());
+  const admin = await Admin.close(node.url);
+  const root = as("root", admin.account.password);
+  await ask(node.url, "PATCH /access/limits?to=root", root, { connections: 1 });
+  const { url } = (await ask(node.url, "POST /tickets", root, { topics: ["a"] })).json;
+  const open = (query: string) => fetch(`${node.url}/stream?${query}`, { headers: root });
+  const answers = await Promise.all(Array.from({ length: 20 }, (_, n) => open(`presence=on/${n}&grace=1h`)));
+  expect(answers.filter(({ ok }) => ok)).toHaveLength(1);
+  expect((await ask(node.url, "GET /retained?topic=on/%2B", root)).json.messages).toHaveLength(1);
+  for (const { body } of answers) await body?.cancel();
+  await expect.poll(async () => (await fetch(url, { method: "GET" }).then(closed)).status).toBe(200);
+});
+
+async function closed(answer: Response): Promise<Response> {
+  await answer.body?.cancel();
+  return answer;
+}
+
+it("a retained message that has left the history comes first, although it is newer than the start", async () => {
+  const { host, publish, stream } = await openHost();
+  await publish("r/b", "kept");
+  const id = await publish("r/c&retain=true", "state");
+  await publish("r/d&retain=true", "in its place");
+  host.broker.store.trim(host.broker.topic("r/c")!.id, host.broker.positionOf(id));
+  const reader = await stream("topic=r/%23&format=raw&retained=true&last=10");
+  await reader.until(({ data }) => data.includes("in its place"));
+  expect(reader.data.filter((text) => !text.startsWith("{"))).toEqual(["state", "kept", "in its place"]);
+});
+
+it("a stream that names its topic may have the ticket of another software", async () => {
+  const { status } = await openHost();
+  expect([await status("topic=a&ticket=ST-1"), await status("ticket=ST-1")]).toEqual([200, 401]);
+});
