@@ -147,7 +147,8 @@ test("a body that is cut off is not published", async () => {
   begun[0]!.destroy();
   begun[1]!.destroy(new Error("given up"));
   lost.destroy();
-  await ask2(session, request, { "content-length": 9 }, "short");
+  // The HTTP/2 library of Node 24 ends the whole connection for a wrong length.
+  await ask2(await sessionAt(https), request, { "content-length": 9 }, "short");
   await ask2(session, request, {}, "whole");
   expect((await ask2(session, "GET /topics/cut/messages")).json["messages"]).toMatchObject([
     { payload: "whole" },
