@@ -18,8 +18,6 @@ const LINES_PER_BATCH = 256;
 const CONNECTIONS = 50;
 /** Searches take the logarithm of the store, and a time of a millisecond is noisy. */
 const RATIO_MAX = 3;
-/** Each segment with a part of the answer takes reads of its own: here two in the small store, and ten in the large one. */
-const SPREAD = { name: "a topic spread over the store", ratioMax: 6 };
 
 /** A name, a path and the messages in its answer. TIME is that of the store's middle. */
 const CASES = [
@@ -27,7 +25,7 @@ const CASES = [
   ["a filter of 20 topics", "/messages?topic=busy/+&last=10", 10],
   ["all topics", "/messages?topic=%23&last=10", 10],
   ["a topic far back", "/topic/messages?topic=first&last=10", 10],
-  [SPREAD.name, "/topic/messages?topic=rare&last=10", 10],
+  ["a topic spread over the store", "/topic/messages?topic=rare&last=10", 10],
   [`a filter of ${OLD_TOPICS} topics far back`, "/messages?topic=old/%23&last=10", 10],
   ["a filter that matches nothing", "/messages?topic=none/%23&last=10", 0],
   ["the same, with wildcards first", "/messages?topic=+/+/none&last=10", 0],
@@ -113,7 +111,7 @@ runMain(async () => {
     for (const [name, path, count] of CASES) {
       const [small = 0, large = 0] = await measure(stores, path, count, requests);
       rows.push([name, `${small.toFixed(2)} ms`, `${large.toFixed(2)} ms`, (large / small).toFixed(1)]);
-      if (large > small * (name === SPREAD.name ? SPREAD.ratioMax : RATIO_MAX)) hasFailed = true;
+      if (large > small * RATIO_MAX) hasFailed = true;
     }
     const table = {
       title: "The last ten messages",
