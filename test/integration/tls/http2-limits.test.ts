@@ -226,7 +226,7 @@ test("twenty tabs with five streams each may all be reloaded again and again", a
   await expectServed(session);
 });
 
-test("streams whose writes are paced get every message in order", async () => {
+test("many streams of one connection get every message in order", async () => {
   const { https } = await start();
   const session = await sessionAt(https);
   const streams = await Promise.all(Array.from({ length: 200 }, () => follow2(session, "a")));

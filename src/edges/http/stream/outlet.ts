@@ -3,7 +3,6 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import type { Writable } from "node:stream";
 import { Http2Response } from "../http2-exchange.js";
-import { paced } from "./http2-pace.js";
 
 export interface Outlet {
   /** Takes the body's bytes past Node's response. Its buffer and its `drain` belong to this stream alone. */
@@ -54,7 +53,7 @@ class Http2Outlet implements Outlet {
   readonly #response: Http2Response;
 
   constructor(response: Http2Response) {
-    this.wire = paced(response.stream);
+    this.wire = response.stream;
     this.address = addressOf(response.socket);
     this.#response = response;
   }
