@@ -415,8 +415,19 @@ export interface BuryCommand extends OfConsumer {
   readonly letter: Pick<OutgoingMessage, "payload" | "contentType" | "properties"> | null;
 }
 
-/** "gone" pauses the consumer. The order is part of the format. */
-export const ENDPOINT_STATES = ["up", "down", "gone"] as const;
+/** A message that a bridge has got from the other broker. It counts only from the process that has claimed the bridge. */
+export interface ReceiveCommand extends OfConsumer {
+  readonly kind: "receive";
+  readonly topic: string;
+  readonly autoCreate: boolean;
+  readonly message: OutgoingMessage;
+}
+
+/**
+ * "gone" pauses the consumer. The last three are a bridge's: "linked" has the protocol as its reason, "refused" counts a message
+ * that came in and cannot be stored, and "note" only sets the last error. The order is part of the format.
+ */
+export const ENDPOINT_STATES = ["up", "down", "gone", "linked", "refused", "note"] as const;
 
 /** The pushing process says how the endpoint is doing, so that every node can show it. */
 export interface ReportPushCommand extends OfConsumer {
@@ -434,6 +445,7 @@ export type ConsumerCommand =
   | AckCommand
   | FillCommand
   | BuryCommand
+  | ReceiveCommand
   | (OfConsumer & { readonly kind: "claim-push" })
   | ReportPushCommand;
 

@@ -13,6 +13,7 @@ export function needsRoom(command: Command): boolean {
     case "put-consumer":
       return command.revision === 0;
     case "bury":
+    case "receive":
     case "hold-presence":
     case "delay":
     case "create-topic":

@@ -1,5 +1,6 @@
 /** A node's part in consumers: pulls on every node, and upkeep and pushes on the leader. It sets no timer for an idle consumer. */
 import { type Effect, isSameOwner } from "../state-machine/effects.js";
+import type { Dialer } from "./bridge/link.js";
 import { Keeper } from "./keeper.js";
 import type { ConsumerParts } from "./parts.js";
 import { Pulls } from "./pulls.js";
@@ -14,12 +15,12 @@ export class ConsumerService {
   readonly #pusher: Pusher;
   #isRunning = false;
 
-  constructor(parts: ConsumerParts, sender: Sender) {
+  constructor(parts: ConsumerParts, sender: Sender, dialer: Dialer) {
     this.#parts = { ...parts, leads: () => this.#isRunning && parts.leads() };
     this.#sender = sender;
     this.pulls = new Pulls(this.#parts);
     this.#keeper = new Keeper(this.#parts);
-    this.#pusher = new Pusher(this.#parts, sender);
+    this.#pusher = new Pusher(this.#parts, sender, dialer);
   }
 
   /** Only once the node has caught up and found out whether its data is a copy: nothing may be pushed before. */

@@ -3,7 +3,12 @@ import { RateLimitedLog } from "../../common/rate-limited-log.js";
 import type { Command, JobSource } from "../commands/command.js";
 import { JangadaError } from "../errors.js";
 import { limits } from "../limits/limits.js";
-import { type Consumer, deadTopicOf, type Job } from "../state-machine/consumers/consumer-view.js";
+import {
+  type Consumer,
+  deadTopicOf,
+  type Job,
+  publisherOf,
+} from "../state-machine/consumers/consumer-view.js";
 import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
 import { FilterSet } from "../topics/filter-set.js";
 import { letterOf, originalOf } from "./dead-letter.js";
@@ -109,6 +114,7 @@ export class Keeper {
     const { position, topic } = message;
     const { name } = isRedrive ? originalOf(message).message.topic : topic;
     if (hasExpired(this.#parts, message) || !consumer.reads(name)) return null;
+    if (message.publisher === publisherOf(consumer)) return null;
     const lane = isRedrive ? (this.#parts.machine().topicByName(name) ?? topic).id : topic.id;
     return { position, topicId: topic.id, lane, bytes: bodyBytes(message) };
   }

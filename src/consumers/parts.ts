@@ -11,7 +11,12 @@ import type { MessageStore, TopicSelection } from "../store/message-store.js";
 import type { FilterSet } from "../topics/filter-set.js";
 
 export interface ConsumerParts {
-  readonly broker: Pick<Broker, "submit" | "eventId" | "trimmedThrough">;
+  readonly broker: Pick<
+    Broker,
+    "submit" | "eventId" | "trimmedThrough" | "head" | "saturated" | "onceDrained"
+  >;
+  /** For what a bridge brings in. */
+  readonly config: { readonly autoCreate: boolean; readonly payloadBytesMax: number };
   /** A getter, because a snapshot replaces the machine. */
   readonly machine: () => Machine;
   readonly store: Pick<MessageStore, "read" | "readRecent" | "lastPosition">;

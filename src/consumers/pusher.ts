@@ -7,6 +7,9 @@ import { limits } from "../limits/limits.js";
 import type { Cancel } from "../runtime/clock.js";
 import type { Consumer, Job } from "../state-machine/consumers/consumer-view.js";
 import { isSameOwner, type Lease, leaseOf } from "../state-machine/effects.js";
+import { Bridge } from "./bridge/bridge.js";
+import { isBridge } from "./bridge/bridge-settings.js";
+import type { Dialer } from "./bridge/link.js";
 import { judge, readJobs } from "./job-reader.js";
 import { ackOf, type ConsumerParts, printable, RETRY_MS, submit } from "./parts.js";
 import type { PushOutcome, Sender } from "./sender.js";
@@ -42,10 +45,12 @@ interface Shared {
 
 export class Pusher {
   readonly #shared: Shared;
-  readonly #runs = new Map<number, Run>();
+  readonly #dialer: Dialer;
+  readonly #runs = new Map<number, Run | Bridge>();
   readonly #claiming = new Set<number>();
 
-  constructor(parts: ConsumerParts, sender: Sender) {
+  constructor(parts: ConsumerParts, sender: Sender, dialer: Dialer) {
+    this.#dialer = dialer;
     this.#shared = { parts, sender, load: new Load(), blocked: new Set() };
   }
 
@@ -54,7 +59,8 @@ export class Pusher {
     const { self } = this.#shared.parts;
     const consumer = this.#toPush(number);
     const run = this.#runs.get(number);
-    if (consumer !== undefined && run !== undefined && isSameOwner(consumer.owner, self())) {
+    const isOwn = consumer !== undefined && isSameOwner(consumer.owner, self());
+    if (isOwn && run !== undefined && run instanceof Bridge === isBridge(consumer.settings.destination)) {
       run.look();
       return;
     }
@@ -79,6 +85,8 @@ export class Pusher {
     this.#claiming.add(number);
     const result = await submit(parts, { kind: "claim-push", consumer: number });
     if (result.kind === "failed") await new Promise<void>((resolve) => parts.clock.after(RETRY_MS, resolve));
+    else if (isBridge(this.#toPush(number)?.settings.destination ?? ""))
+      this.#runs.set(number, new Bridge(parts, this.#dialer, number));
     else this.#runs.set(number, new Run(this.#shared, number));
     this.#claiming.delete(number);
     this.look(number);

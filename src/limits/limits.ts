@@ -110,6 +110,15 @@ const consumerLimits = {
   /** The pause after a push to an endpoint that is down doubles from the first to the second. `Retry-After` may ask for up to the third. */
   outageFirstMs: 1_000,
   outageMsMax: 300_000,
+  /** The bodies that one bridge has read and that the other broker has not acknowledged. */
+  bridgeBytesMax: 8 * MIB,
+  /** The messages that the other broker may send before a bridge has acknowledged the first. */
+  bridgeReceiveMax: 4_096,
+  /** For a bridge's connection, and again for its CONNACK. */
+  bridgeConnectMs: 10_000,
+  /** The pause between a bridge's connections doubles from the first to the second. */
+  bridgePauseFirstMs: 250,
+  bridgePauseMsMax: 30_000,
   retryAfterMsMax: 24 * HOUR_MS,
 };
 

@@ -5,7 +5,9 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
 import type { ServeConfig } from "../config/config.js";
+import type { Dialer } from "../consumers/bridge/link.js";
 import type { Sender } from "../consumers/sender.js";
+import { createDialer } from "../edges/bridge/link.js";
 import { envelopeJson } from "../edges/http/message/envelope.js";
 import { propertyHeaders } from "../edges/http/message/properties.js";
 import type { SocketBudget } from "../edges/socket-budget.js";
@@ -30,7 +32,7 @@ import { type PeerPorts, systemNetwork } from "./peers.js";
 
 /** What the serving half needs. It has no log, no disk and no peers. */
 export interface ServingPorts {
-  readonly config: Pick<ServeConfig, "nodeId" | "topicsMax" | "autoCreate">;
+  readonly config: Pick<ServeConfig, "nodeId" | "topicsMax" | "autoCreate" | "payloadBytesMax">;
   readonly limits: {
     readonly submit: SubmitterOptions["limits"];
     readonly fanout: FanoutLimits;
@@ -45,6 +47,7 @@ export interface ServingPorts {
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, "publishSeconds" | "deliverySeconds" | "wallClockJumps">;
   readonly sender: Sender;
+  readonly dialer: Dialer;
   readonly lifecycle: Lifecycle;
 }
 
@@ -116,6 +119,7 @@ const TICK_MS = 50;
 export function systemPorts(parts: NodeParts, storage: FileStorage): CorePorts {
   const { config, directory, logger } = parts;
   const submitPatienceMs = Math.max(limits.submitPatienceMs, 5 * config.electionTimeoutMs);
+  const outward = { ...systemAddresses(config.pushNetworks), dial: systemDial, sockets: parts.sockets };
   return {
     ...parts,
     limits: {
@@ -133,12 +137,8 @@ export function systemPorts(parts: NodeParts, storage: FileStorage): CorePorts {
     behaviour: NEWEST_BEHAVIOUR,
     clock: systemClock,
     uptimeMs: systemUptimeMs,
-    sender: createWebhookSender({
-      ...systemAddresses(config.pushNetworks),
-      dial: systemDial,
-      sockets: parts.sockets,
-      forms: { envelopeJson, propertyHeaders },
-    }),
+    sender: createWebhookSender({ ...outward, forms: { envelopeJson, propertyHeaders } }),
+    dialer: createDialer(outward),
     nextTurn,
     random: systemRandom,
     memory: givenMemory(),

@@ -147,7 +147,7 @@ function createBroker(
 }
 
 function createConsumers(
-  { logger, lifecycle, sender }: ServingPorts,
+  { config, logger, lifecycle, sender, dialer }: ServingPorts,
   { replica, store, leads }: Upstream,
   { brokers, sessions, clock }: Parts,
   broker: LocalBroker,
@@ -155,6 +155,7 @@ function createConsumers(
   return new ConsumerService(
     {
       broker,
+      config,
       machine: () => replica.machine,
       store,
       selection: (filters) => brokers.selection(filters),
@@ -165,6 +166,7 @@ function createConsumers(
       logger,
     },
     sender,
+    dialer,
   );
 }
 

@@ -296,7 +296,10 @@ export class LocalBroker implements Broker, Management {
     if (machine.topicCount + awaited < this.#options.topicsMax) return false;
     if (command.kind === "delay" && machine.isAwaited(command.topic)) return false;
     const isPublish =
-      command.kind === "publish" || command.kind === "delay" || command.kind === "hold-presence";
+      command.kind === "publish" ||
+      command.kind === "delay" ||
+      command.kind === "hold-presence" ||
+      command.kind === "receive";
     if (command.kind !== "create-topic" && !(isPublish && command.autoCreate)) return false;
     return machine.topicByName(command.topic) === undefined;
   }

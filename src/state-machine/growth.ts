@@ -9,6 +9,7 @@ import type {
   SubscribeCommand,
   Will,
 } from "../commands/command.js";
+import { publishOf } from "./commands/consumer-commands.js";
 import { firstAnswerTo } from "./commands/delay-commands.js";
 import { lastRetained } from "./commands/publish.js";
 import { keyOf } from "./commands/subscription-commands.js";
@@ -46,6 +47,8 @@ export function growthOf(state: State, command: Command): Growth | null {
   switch (command.kind) {
     case "publish":
       return ofPublish(state, command);
+    case "receive":
+      return ofPublish(state, publishOf(command));
     case "delay":
       return ofDelay(state, command);
     case "create-topic":

@@ -26,6 +26,11 @@ export function simPorts(host: Host, space: StorageSpace, sender: CorePorts["sen
     behaviour: host.behaviour,
     clock,
     sender,
+    dialer: {
+      open: () => {
+        throw new Error("no life makes a bridge");
+      },
+    },
     uptimeMs: () => clock.monotonicMs(),
     // A turn takes time, so that entries are applied within most checkpoints.
     nextTurn: () => clock.sleep(1),
@@ -60,6 +65,7 @@ function configOf({ id, arrival, setting: { profile } }: Host): CorePorts["confi
     joinUrl: arrival === "founds" ? null : "any member",
     isLearner: arrival === "joins as learner",
     autoCreate: true,
+    payloadBytesMax: 2 ** 20,
     topicsMax: 1_000,
     retentionAgeMs: profile.retentionAgeMs,
     retentionBytes: profile.retentionBytes,

@@ -64,6 +64,9 @@ const EDGE_VIEW = [
   RUNTIME,
   "src/broker.ts",
   "src/cluster-control.ts",
+  "src/consumers/bridge/bridge-settings.ts",
+  "src/consumers/bridge/link.ts",
+  "src/consumers/bridge/mapping.ts",
   "src/consumers/consumers.ts",
   "src/consumers/sender.ts",
   "src/overview/",
@@ -251,6 +254,7 @@ export const IMPORT_TABLE: readonly Row[] = [
     ],
   },
   { files: "src/edges/webhook/", may: [...EDGE_VIEW, "src/config/", "node:"] },
+  { files: "src/edges/bridge/", may: [...EDGE_VIEW, "src/edges/webhook/", "node:", "npm:mqtt", "npm:ws"] },
   // Ports, TLS and the PROXY protocol for both edges; addresses are read as the settings have them.
   { files: "src/edges/listen/", may: [...EDGE_VIEW, "src/config/", "node:"] },
   { files: "src/edges/mqtt/", may: [...EDGE_VIEW, "src/config/peer-address.ts", "node:"] },

@@ -10,6 +10,7 @@
  *     bury     consumer job hasLetter [contentType properties payload]
  *     claim    consumer
  *     report   consumer revision endpoint reason
+ *     receive  consumer topic autoCreate message
  */
 import {
   ACK_OUTCOMES,
@@ -24,6 +25,7 @@ import type { ByteReader } from "./byte-reader.js";
 import type { ByteWriter } from "./byte-writer.js";
 import { readFlag, readJobSource, readSettings, writeJobSource, writeSettings } from "./consumer-values.js";
 import { CONSUMER } from "./format.js";
+import { decodeMessage, encodeMessage } from "./message.js";
 
 const KINDS = [
   "put-consumer",
@@ -34,6 +36,7 @@ const KINDS = [
   "bury",
   "claim-push",
   "report-push",
+  "receive",
 ] as const;
 const PAUSES = [null, false, true] as const;
 
@@ -59,6 +62,11 @@ export function encodeConsumerCommand(writer: ByteWriter, command: ConsumerComma
     case "bury":
       writeBury(writer, command);
       break;
+    case "receive":
+      writer.text(command.topic);
+      writer.byte(Number(command.autoCreate));
+      encodeMessage(writer, command.message);
+      break;
     case "report-push":
       writer.varint(command.revision);
       writer.byte(ENDPOINT_STATES.indexOf(command.endpoint));
@@ -80,6 +88,14 @@ export function decodeConsumerCommand(reader: ByteReader): ConsumerCommand {
       return readFill(reader, consumer);
     case "bury":
       return { kind, consumer, job: reader.varint(), letter: readLetter(reader) };
+    case "receive":
+      return {
+        kind,
+        consumer,
+        topic: reader.sharedText(),
+        autoCreate: readFlag(reader),
+        message: decodeMessage(reader),
+      };
     case "report-push": {
       const revision = reader.varint();
       return { kind, consumer, revision, endpoint: reader.oneOf(ENDPOINT_STATES), reason: reader.text() };

@@ -4,22 +4,22 @@
  */
 
 import { FatalError } from "../../errors.js";
-import {
-  type Actor,
-  type Command,
-  type CreateTopicCommand,
-  type DelayCommand,
-  type Envelope,
-  type GenesisCommand,
-  NO_PROPERTIES,
-  type OutgoingMessage,
-  type PublishCommand,
-  type UpdateTopicCommand,
+import type {
+  Actor,
+  Command,
+  CreateTopicCommand,
+  DelayCommand,
+  Envelope,
+  GenesisCommand,
+  OutgoingMessage,
+  PublishCommand,
+  UpdateTopicCommand,
 } from "../command.js";
 import { readActor, readChanges } from "./access.js";
 import { ByteReader } from "./byte-reader.js";
 import { decodeConsumerCommand } from "./consumers.js";
 import * as format from "./format.js";
+import { decodeMessage } from "./message.js";
 import { readPacketId } from "./open-exchange.js";
 import { decodePresenceCommand } from "./presence.js";
 import { decodeSessionCommand } from "./session-format.js";
@@ -160,19 +160,6 @@ function decodeMessages(reader: ByteReader): OutgoingMessage[] {
   const messages: OutgoingMessage[] = [];
   for (let i = 0; i < count; i += 1) messages.push(decodeMessage(reader));
   return messages;
-}
-
-function decodeMessage(reader: ByteReader): OutgoingMessage {
-  const flags = reader.byte();
-  if ((flags & ~format.MESSAGE_BITS) !== 0) throw reader.malformed("unknown flag");
-  const qos = flags & format.MESSAGE_QOS_MASK;
-  if (qos !== 0 && qos !== 1 && qos !== 2) throw reader.malformed("no such QoS");
-  const contentType = (flags & format.MESSAGE_CONTENT_TYPE) !== 0 ? reader.sharedText() : "";
-  const expiresAtMs = (flags & format.MESSAGE_EXPIRES) !== 0 ? reader.varint() : 0;
-  const properties = (flags & format.MESSAGE_PROPERTIES) !== 0 ? reader.blob() : NO_PROPERTIES;
-  const payload = reader.blob();
-  const retain = (flags & format.MESSAGE_RETAIN) !== 0;
-  return { payload, contentType, qos, retain, expiresAtMs, properties };
 }
 
 function decodeCreate(reader: ByteReader, flags: number): CreateTopicCommand {

@@ -9,7 +9,6 @@ import type {
   Command,
   CreateTopicCommand,
   DelayCommand,
-  OutgoingMessage,
   PublishCommand,
   SessionCommand,
   UpdateTopicCommand,
@@ -18,6 +17,7 @@ import { writeActor, writeChanges } from "./access.js";
 import { ByteWriter } from "./byte-writer.js";
 import { encodeConsumerCommand } from "./consumers.js";
 import * as format from "./format.js";
+import { encodeMessage } from "./message.js";
 import { writePacketId } from "./open-exchange.js";
 import { encodePresenceCommand } from "./presence.js";
 import { encodeSessionCommand } from "./session-format.js";
@@ -158,6 +158,7 @@ function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string |
     case "ack":
     case "fill":
     case "bury":
+    case "receive":
     case "claim-push":
     case "report-push":
       encodeConsumerCommand(writer, command);
@@ -234,20 +235,6 @@ function encodePublisher(writer: ByteWriter, publisher: number, receipt: Publish
   if (receipt === null) return;
   writer.varint(receipt.epoch);
   writePacketId(writer, receipt.packetId);
-}
-
-function encodeMessage(writer: ByteWriter, message: OutgoingMessage): void {
-  const { contentType, expiresAtMs, properties } = message;
-  let flags: number = message.qos;
-  if (message.retain) flags |= format.MESSAGE_RETAIN;
-  if (contentType !== "") flags |= format.MESSAGE_CONTENT_TYPE;
-  if (expiresAtMs !== 0) flags |= format.MESSAGE_EXPIRES;
-  if (properties.byteLength !== 0) flags |= format.MESSAGE_PROPERTIES;
-  writer.byte(flags);
-  if (contentType !== "") writer.text(contentType);
-  if (expiresAtMs !== 0) writer.varint(expiresAtMs);
-  if (properties.byteLength !== 0) writer.blob(properties);
-  writer.blob(message.payload);
 }
 
 function encodeCreate(writer: ByteWriter, command: CreateTopicCommand): void {

@@ -1,7 +1,7 @@
 /** Opens a connection to an endpoint. Only an IP address that the guard has just allowed is dialled, never a name. */
 import { once } from "node:events";
 import { connect as connectTcp, isIP, type Socket } from "node:net";
-import { connect as connectTls } from "node:tls";
+import { type ConnectionOptions, connect as connectTls } from "node:tls";
 import type { SocketBudget } from "../socket-budget.js";
 import { type AddressParts, allowedAddresses, hostOf } from "./addresses.js";
 
@@ -43,19 +43,20 @@ export class Connecting {
     this.#patienceMs = patienceMs;
   }
 
-  /** Resolves after the TLS handshake, if there is one. So a rejection proves that nothing was sent. */
-  async open(): Promise<Socket> {
+  /** Resolves after the TLS handshake, if there is one. So a rejection proves that nothing was sent. The defaults are those of HTTP. */
+  async open(
+    port = Number(this.#url.port || (this.#url.protocol === "https:" ? 443 : 80)),
+    tls: ConnectionOptions | null = this.#url.protocol === "https:" ? {} : null,
+  ): Promise<Socket> {
     this.#endMs = this.#parts.clock.monotonicMs() + this.#patienceMs;
     const host = hostOf(this.#url);
-    const isEncrypted = this.#url.protocol === "https:";
-    const port = Number(this.#url.port || (isEncrypted ? 443 : 80));
     const found = allowedAddresses(host, this.#parts);
     const addresses = await this.#step(found, this.#leftMs(), "the name server gave no answer");
     const socket = await this.#dialAny(interleaved(addresses), port);
-    if (!isEncrypted) return socket;
+    if (tls === null) return socket;
     // The name for the server is no IP address, and has no final dot (RFC 6066, 3).
     const name = isIP(host) === 0 && { servername: host.replace(/\.$/, "") };
-    const secure = connectTls({ socket, host, ...name });
+    const secure = connectTls({ ...tls, socket, host, ...name });
     return await this.#ready(secure, "secureConnect", this.#leftMs(), "the TLS handshake did not end");
   }
 

@@ -72,6 +72,7 @@ function apply(state: State, command: Command, envelope: Envelope, effects: Effe
     case "ack":
     case "fill":
     case "bury":
+    case "receive":
     case "claim-push":
     case "report-push":
       return applyConsumerCommand(state, command, ownerOf(envelope), effects);

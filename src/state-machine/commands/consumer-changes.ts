@@ -43,8 +43,7 @@ export function pausePushes({ consumers, timeMs }: State, changed: (consumer: Co
     // A new node may have the id and the incarnation of an old one.
     consumer.pulls = [];
     if (!consumer.isPushed) continue;
-    consumer.releaseAll();
-    consumer.owner = null;
+    consumer.disown();
     consumer.downSinceMs = 0;
     if (!consumer.isPaused) consumer.note(COPIED, timeMs);
     consumer.isPaused = true;

@@ -4,14 +4,16 @@ import type {
   BuryCommand,
   ConsumerCommand,
   FillCommand,
+  PublishCommand,
   PullCommand,
   PutConsumerCommand,
+  ReceiveCommand,
   ReportPushCommand,
 } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
 import { CONSUMERS_SINCE } from "../behaviour.js";
 import type { ConsumerState } from "../consumers/consumer-state.js";
-import { problemOfName, problemOfSettings } from "../consumers/consumer-view.js";
+import { problemOfName, problemOfSettings, publisherOf, refusalOf } from "../consumers/consumer-view.js";
 import { type CommandResult, DONE, type EffectList, isSameOwner, type SessionOwner } from "../effects.js";
 import { NO_RETENTION } from "../records/records.js";
 import type { State } from "../state.js";
@@ -48,9 +50,12 @@ export function applyConsumerCommand(
       return applyBury(state, consumer, command, effects);
     case "claim-push":
       if (!consumer.isPushed) return CHANGED;
-      consumer.releaseAll();
+      consumer.disown();
       consumer.owner = origin;
       return DONE;
+    case "receive":
+      // A deposed leader's messages would come after the newer ones that its successor has stored.
+      return isSameOwner(consumer.owner, origin) ? applyReceive(state, consumer, command, effects) : CHANGED;
     case "report-push":
       return isSameOwner(consumer.owner, origin) ? applyReport(state, consumer, command) : CHANGED;
   }
@@ -72,11 +77,11 @@ function applyPut(state: State, command: PutConsumerCommand): CommandResult {
   }
   consumers.touch(consumer);
   if (consumer.isPushed !== (settings.destination !== "")) {
-    consumer.releaseAll();
-    consumer.owner = null;
+    consumer.disown();
     consumer.pulls = [];
-    consumer.downSinceMs = 0;
   }
+  if (settings.destination !== consumer.settings.destination) consumer.downSinceMs = 0;
+  if (settings.destination !== consumer.settings.destination || isPaused === true) consumer.link = null;
   // New filters may match later messages of the backlog.
   if (consumer.backlog !== null) consumer.newest = head;
   consumers.configure(consumer, settings);
@@ -181,11 +186,49 @@ function applyBury(
   return DONE;
 }
 
+/** A message that can never be stored is counted and succeeds, so that it does not hold up the later ones. */
+function applyReceive(
+  state: State,
+  consumer: ConsumerState,
+  command: ReceiveCommand,
+  effects: EffectList,
+): CommandResult {
+  const refuse = (problem: string): CommandResult => {
+    consumer.counts.refused += 1;
+    consumer.note(refusalOf(command.topic, problem).toWellFormed(), state.timeMs);
+    return DONE;
+  };
+  if (consumer.isPaused || consumer.isUnauthorized) return CHANGED;
+  if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
+  const result = applyPublish(state, publishOf(command), effects);
+  if (result.kind !== "failed") consumer.counts.received += 1;
+  else if (result.code === "invalid_topic") return refuse("that is no topic's name");
+  else if (result.code === "topic_not_found")
+    return refuse("there is no such topic; create it, or turn on --auto-create");
+  return result;
+}
+
+export function publishOf({ consumer, topic, message, autoCreate }: ReceiveCommand): PublishCommand {
+  const publisher = publisherOf({ number: consumer });
+  return {
+    kind: "publish",
+    topic,
+    messages: [message],
+    autoCreate,
+    idempotency: null,
+    publisher,
+    receipt: null,
+  };
+}
+
 function applyReport({ timeMs }: State, consumer: ConsumerState, command: ReportPushCommand): CommandResult {
   const { endpoint, reason, revision } = command;
+  if (endpoint === "refused") consumer.counts.refused += 1;
   // The answer may be that of an address which has been replaced since.
-  if (revision !== consumer.revision) return CHANGED;
-  if (endpoint !== "up") consumer.note(reason, timeMs);
+  else if (revision !== consumer.revision) return CHANGED;
+  if (endpoint !== "up" && endpoint !== "linked") consumer.note(reason, timeMs);
+  if (endpoint === "refused" || endpoint === "note") return DONE;
+  consumer.link = endpoint === "linked" && reason !== "" ? { sinceMs: timeMs, protocol: reason } : null;
   if (endpoint === "gone") consumer.isPaused = true;
   consumer.downSinceMs = endpoint === "down" ? consumer.downSinceMs || timeMs : 0;
   return DONE;

@@ -3,6 +3,7 @@ import type { OutgoingMessage, PublishCommand } from "../../commands/command.js"
 import { assertInvariant } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import { ROOM_SINCE } from "../behaviour.js";
+import { BRIDGE_PUBLISHERS } from "../consumers/consumer-view.js";
 import {
   type CommandResult,
   clientNumberOf,
@@ -132,8 +133,9 @@ function append(
   return published(topic.name, messages.length, firstPosition, firstOffset, timestampMs, false);
 }
 
-/** The client number of a session; 0 when there is no such session. */
+/** The client number of a session; 0 when there is no such session. A bridge keeps its own number. */
 function clientOf(state: State, session: number): number {
+  if (session > BRIDGE_PUBLISHERS) return session;
   const clientId = state.sessions.byNumber(session)?.clientId;
   return clientId === undefined ? 0 : clientNumberOf(clientId);
 }

@@ -2,7 +2,8 @@
  * A consumer as one record, since behaviour 6. A node of "" stands for no owner.
  *
  *     c/<number>  name createdAtMs settings revision isPaused owner downSinceMs lostAtMs hasError [message atMs] cursor newest trimmedThrough
- *                 redriveCursor redriveThrough done retried lost buried dead nextNumber count job... count pull...
+ *                 redriveCursor redriveThrough done retried lost buried dead nextNumber count job... count pull... [bridge]
+ *     bridge      received refused protocol [sinceMs]
  *     job         number flags position topicId lane bytes lease attempt dueMs [reason]
  *     pull        owner pull max untilMs
  *     owner       node [incarnation]
@@ -53,6 +54,12 @@ export function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): voi
     writeOwner(writer, owner);
     for (const value of [pull, max, untilMs]) writer.varint(value);
   }
+  const { link, counts } = consumer;
+  if (link === null && counts.received + counts.refused === 0) return;
+  writer.varint(counts.received);
+  writer.varint(counts.refused);
+  writer.text(link?.protocol ?? "");
+  if (link !== null) writer.varint(link.sinceMs);
 }
 
 /** Throws `FatalError` `store_corrupt` or `store_version`. */
@@ -82,6 +89,12 @@ export function decodeConsumer(
     consumer.expect(job.dueMs);
   }
   consumer.pulls = reader.list(readPull);
+  if (reader.remaining > 0) {
+    consumer.counts.received = reader.varint();
+    consumer.counts.refused = reader.varint();
+    const protocol = reader.text();
+    if (protocol !== "") consumer.link = { protocol, sinceMs: reader.varint() };
+  }
   reader.end();
   return consumer;
 }

@@ -18,6 +18,7 @@ import {
   type ConsumerCounts,
   deadTopicOf,
   type Job,
+  publisherOf,
   type Range,
   rightsOfUser,
 } from "./consumer-view.js";
@@ -55,9 +56,18 @@ export class ConsumerState implements Consumer {
   isPaused = false;
   owner: SessionOwner | null = null;
   downSinceMs = 0;
+  link: Consumer["link"] = null;
   lostAtMs = 0;
   lastError: Consumer["lastError"] = null;
-  readonly counts: ConsumerCounts = { done: 0, retried: 0, lost: 0, buried: 0, dead: 0 };
+  readonly counts: ConsumerCounts = {
+    done: 0,
+    retried: 0,
+    lost: 0,
+    buried: 0,
+    dead: 0,
+    received: 0,
+    refused: 0,
+  };
   /** Every matching message up to here is finished or in the table. */
   cursor = 0;
   /** No matching message lies above this. */
@@ -140,12 +150,28 @@ export class ConsumerState implements Consumer {
     const { user, filters } = this.settings;
     const rights = user === "" ? ALL_RIGHTS : rightsOfUser(access, user);
     this.#rights = rights;
-    this.isUnauthorized = filters.every((filter) => rights.within(filter)?.length === 0);
+    this.isUnauthorized =
+      filters.length === 0
+        ? rights.write.length === 0
+        : filters.every((filter) => rights.within(filter)?.length === 0);
+    if (this.isUnauthorized) this.link = null;
+  }
+
+  mayWrite(topic: string): boolean {
+    return this.#rights.mayWrite(topic);
+  }
+
+  /** Ends the claim of the process that pushes it. */
+  disown(): void {
+    this.releaseAll();
+    this.owner = null;
+    this.link = null;
   }
 
   /** Takes a new message that a filter matches. Returns whether that changed anything. */
   take(message: StoredMessage): boolean {
     const { position, topic } = message;
+    if (message.publisher === publisherOf(this)) return false;
     if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
     if (this.cursor >= this.newest) {
       const hasRoom = this.room > 0;

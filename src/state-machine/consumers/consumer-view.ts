@@ -41,6 +41,9 @@ export interface ConsumerCounts {
   /** All dead letters, and those since the last redrive. */
   buried: number;
   dead: number;
+  /** Of a bridge: the messages that came in and were stored, and those that could not be. */
+  received: number;
+  refused: number;
 }
 
 /** Valid until the next entry is applied. */
@@ -59,6 +62,8 @@ export interface Consumer {
   readonly owner: SessionOwner | null;
   /** Since when its endpoint is down; 0 while it is not. */
   readonly downSinceMs: number;
+  /** A bridge's connection; `null` while it has none. */
+  readonly link: { readonly sinceMs: number; readonly protocol: string } | null;
   readonly lastError: { readonly message: string; readonly atMs: number } | null;
   /** When it last found that retention had removed messages which it needed; 0 for never. */
   readonly lostAtMs: number;
@@ -85,6 +90,18 @@ export function deadTopicOf(consumer: string): string {
   return DEAD_PREFIX + consumer;
 }
 
+/** Above the number of any session. */
+export const BRIDGE_PUBLISHERS = 2 ** 48;
+
+/** The `publisher` of the messages that came in by a bridge, which do not go out by it again. */
+export function publisherOf({ number }: Pick<Consumer, "number">): number {
+  return BRIDGE_PUBLISHERS + number;
+}
+
+export function refusalOf(topic: string, problem: string): string {
+  return `a message that came in on ${JSON.stringify(topic.slice(0, 200))} was not stored: ${problem}`;
+}
+
 /** The rights with which a consumer reads as this user. Groups that only a token or a certificate confers do not count. */
 export function rightsOfUser(access: AccessRules, user: string): Rights {
   const by = access.user(user)?.password ? "password" : "certificate";
@@ -94,7 +111,8 @@ export function rightsOfUser(access: AccessRules, user: string): Rights {
 /** Pulling and acknowledging need the consumer's user, or the right to read all its filters. */
 export function mayPull(access: AccessRules, login: Login, { user, filters }: ConsumerSettings): boolean {
   if (!access.admits(login)) return false;
-  return (user !== "" && login.user === user) || access.rightsOf(login, "").mayReadAll(filters);
+  if (user !== "" && login.user === user) return true;
+  return filters.length > 0 && access.rightsOf(login, "").mayReadAll(filters);
 }
 
 /** Why a consumer cannot have this name; `null` if it can. */
@@ -116,8 +134,9 @@ export function problemOfFilter(filter: string): string | null {
 
 /** The machine's own check. An edge checks first, with the names that its users know. */
 export function problemOfSettings(settings: ConsumerSettings): string | null {
-  const { filters, maxOpen, ackWaitMs, maxAttempts, backoffMs } = settings;
-  if (filters.length === 0 || filters.length > limits.consumerFiltersMax)
+  const { filters, maxOpen, ackWaitMs, maxAttempts, backoffMs, destination } = settings;
+  // A bridge may only bring messages in.
+  if ((filters.length === 0 && destination === "") || filters.length > limits.consumerFiltersMax)
     return `a consumer has 1 to ${limits.consumerFiltersMax} filters`;
   if (maxOpen < 1 || maxOpen > limits.consumerOpenMax) return `maxOpen is 1 to ${limits.consumerOpenMax}`;
   if (maxAttempts < 1 || ackWaitMs < 1) return "maxAttempts and ackWaitSeconds must be above 0";

@@ -1,0 +1,187 @@
+/** Runs one bridge, from a claim until another process or a change ends it: keeps one connection, and reports how it is doing. */
+import type { ReportPushCommand } from "../../commands/command.js";
+import { limits } from "../../limits/limits.js";
+import type { Cancel } from "../../runtime/clock.js";
+import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
+import type { Lease } from "../../state-machine/effects.js";
+import { ackOf, type ConsumerParts, printable, RETRY_MS, submit } from "../parts.js";
+import { Answers } from "./answers.js";
+import { type BridgeSettings, readBridge } from "./bridge-settings.js";
+import { Inbound } from "./inbound.js";
+import type { Dialer, Link, LinkEnd, LinkTerms } from "./link.js";
+import { TopicMap } from "./mapping.js";
+import { Outbound } from "./outbound.js";
+
+/** A connection that has lasted so long was no failed try. */
+const STEADY_MS = 10_000;
+
+interface Connection {
+  readonly link: Link;
+  readonly beganMs: number;
+  terms?: LinkTerms;
+  inbound?: Inbound;
+  outbound?: Outbound;
+  /** Of its subscriptions. */
+  problem: string;
+}
+
+export class Bridge {
+  readonly #parts: ConsumerParts;
+  readonly #dialer: Dialer;
+  readonly #number: number;
+  readonly #answers: Answers;
+  #revision = 0;
+  #destination = "";
+  #settings: BridgeSettings | null = null;
+  #connection: Connection | null = null;
+  /** The tries that have failed in a row. They choose the address and the pause. */
+  #failures = 0;
+  #cancelPause: Cancel | null = null;
+  /** The job on which the last connections ended while it was sent alone, and how many did. */
+  #suspect = { job: 0, ends: 0 };
+  #isAnnouncing = false;
+  #isStopped = false;
+
+  constructor(parts: ConsumerParts, dialer: Dialer, number: number) {
+    this.#parts = parts;
+    this.#dialer = dialer;
+    this.#number = number;
+    this.#answers = new Answers(parts, number, () => this.look());
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#answers.stop();
+    this.#endPause();
+    this.#disconnect(this.#parts.machine().consumers.byNumber(this.#number) === undefined);
+  }
+
+  /** Called after every change of the consumer. */
+  look(): void {
+    const consumer = this.#consumer();
+    if (consumer === undefined) return;
+    const { revision, settings, isPaused, isUnauthorized } = consumer;
+    // An operator who has changed or resumed the bridge expects a try now.
+    if (revision !== this.#revision) this.#endPause();
+    this.#revision = revision;
+    if (this.#settings === null || settings.destination !== this.#destination) {
+      this.#disconnect();
+      this.#destination = settings.destination;
+      this.#settings = readBridge(settings.destination);
+    }
+    if (isPaused || isUnauthorized) {
+      this.#disconnect();
+      for (const job of consumer.open)
+        if (!this.#answers.has(job.number)) this.#answers.add(ackOf(job, "release"));
+    } else if (this.#connection?.outbound !== undefined) {
+      if (consumer.link === null) void this.#announce(this.#connection);
+      this.#connection.outbound.look();
+    } else if (this.#connection === null && this.#cancelPause === null) this.#connect(this.#settings);
+  }
+
+  #consumer(): Consumer | undefined {
+    return this.#isStopped ? undefined : this.#parts.machine().consumers.byNumber(this.#number);
+  }
+
+  #connect(settings: BridgeSettings): void {
+    const urls = [settings.url, ...settings.fallbacks];
+    const fail = (end: LinkEnd): void => this.#ended(connection, end, urls.length);
+    const link: Link = this.#dialer.open(settings, urls[this.#failures % urls.length] ?? settings.url, {
+      connected: (terms) => {
+        const consumer = this.#consumer();
+        connection.terms = terms;
+        if (consumer !== undefined)
+          connection.inbound = new Inbound({ ...both, replay: terms.replay }, consumer);
+      },
+      subscribed: (problem) => {
+        connection.problem = problem;
+        connection.outbound = new Outbound({
+          ...both,
+          answers: this.#answers,
+          sendMax: connection.terms?.sendMax ?? 1,
+        });
+        this.look();
+      },
+      received: (message, acknowledge) => connection.inbound?.take(message, acknowledge),
+      ended: fail,
+    });
+    const both = {
+      parts: this.#parts,
+      consumer: () => this.#consumer(),
+      link,
+      topics: new TopicMap(settings),
+      fail,
+    };
+    const connection: Connection = { link, beganMs: this.#parts.clock.monotonicMs(), problem: "" };
+    this.#connection = connection;
+  }
+
+  #disconnect(endsSession = false): void {
+    const connection = this.#connection;
+    this.#connection = null;
+    connection?.inbound?.stop();
+    connection?.outbound?.stop();
+    connection?.link.close(endsSession);
+  }
+
+  #ended(connection: Connection, { reason, mayBeRefusal }: LinkEnd, addresses: number): void {
+    const { clock, logger } = this.#parts;
+    const consumer = this.#consumer();
+    if (connection !== this.#connection || consumer === undefined) return;
+    this.#disconnect();
+    const { outbound, beganMs } = connection;
+    const alone = outbound?.alone;
+    if (mayBeRefusal && alone !== undefined) this.#blame(consumer, alone, reason);
+    const wasSteady = alone === undefined && clock.monotonicMs() - beganMs >= STEADY_MS;
+    const hasWorked = outbound !== undefined && (outbound.delivered > 0 || wasSteady);
+    this.#failures = hasWorked ? 0 : this.#failures + 1;
+    const rounds = Math.floor(this.#failures / addresses);
+    this.#cancelPause = clock.after(
+      Math.min(limits.bridgePauseFirstMs * 2 ** rounds, limits.bridgePauseMsMax),
+      () => {
+        this.#cancelPause = null;
+        this.look();
+      },
+    );
+    if (consumer.downSinceMs === 0)
+      logger.warn(
+        { consumer: consumer.name, reason: printable(reason) },
+        "a bridge has no connection: its messages wait",
+      );
+    void this.#report("down", reason);
+  }
+
+  /** In MQTT 3.1.1 a broker refuses a message by hanging up. That message would otherwise hold up the bridge for ever. */
+  #blame({ settings }: Consumer, lease: Lease, reason: string): void {
+    const ends = this.#suspect.job === lease.number ? this.#suspect.ends + 1 : 1;
+    this.#suspect = { job: lease.number, ends };
+    // One lost connection says nothing about a message.
+    if (ends < Math.max(2, settings.maxAttempts)) return;
+    this.#answers.add(ackOf(lease, "dead", `${ends} connections ended on this message: ${reason}`));
+  }
+
+  #endPause(): void {
+    this.#cancelPause?.();
+    this.#cancelPause = null;
+    this.#failures = 0;
+  }
+
+  async #announce({ terms, problem }: Connection): Promise<void> {
+    if (this.#isAnnouncing || terms === undefined) return;
+    this.#isAnnouncing = true;
+    const { clock, logger } = this.#parts;
+    const fields = { consumer: this.#consumer()?.name, protocol: terms.protocol };
+    const linked = this.#report("linked", terms.protocol);
+    if (problem !== "") void this.#report("note", problem);
+    if (await linked) logger.info(fields, "a bridge is connected");
+    else await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve));
+    this.#isAnnouncing = false;
+    this.look();
+  }
+
+  /** Resolves with whether the report counts. */
+  async #report(endpoint: ReportPushCommand["endpoint"], reason: string): Promise<boolean> {
+    const command = { consumer: this.#number, revision: this.#revision, endpoint, reason: printable(reason) };
+    return (await submit(this.#parts, { kind: "report-push", ...command })).kind !== "failed";
+  }
+}

@@ -1,0 +1,58 @@
+/** Opens the bytes of a bridge's connection: TCP or TLS, and WebSocket over either. */
+import { once } from "node:events";
+import type { Duplex } from "node:stream";
+import type { ConnectionOptions } from "node:tls";
+import type { BridgeSettings } from "../../consumers/bridge/bridge-settings.js";
+import { limits } from "../../limits/limits.js";
+import { Connecting, type ConnectParts } from "../webhook/connect.js";
+
+const PORTS: Readonly<Record<string, number>> = { "mqtt:": 1883, "mqtts:": 8883, "ws:": 80, "wss:": 443 };
+
+export function portOf(url: URL): number {
+  return Number(url.port || PORTS[url.protocol]);
+}
+
+function tlsOf({ ca, cert, key, alpn, verifyHostname }: BridgeSettings): ConnectionOptions {
+  return {
+    ...(ca !== "" && { ca }),
+    ...(cert !== "" && { cert, key }),
+    ...(alpn !== "" && { ALPNProtocols: [alpn] }),
+    ...(!verifyHostname && { checkServerIdentity: () => undefined }),
+  };
+}
+
+/** Rejects when `signal` aborts. */
+export async function openStream(
+  url: URL,
+  settings: BridgeSettings,
+  parts: ConnectParts,
+  signal: AbortSignal,
+): Promise<Duplex> {
+  signal.throwIfAborted();
+  const tls = /^(mqtts|wss):/.test(url.protocol) ? tlsOf(settings) : null;
+  const connecting = new Connecting(url, parts, limits.bridgeConnectMs);
+  const cancel = (): void => connecting.cancel();
+  signal.addEventListener("abort", cancel);
+  const socket = await connecting
+    .open(portOf(url), tls)
+    .finally(() => signal.removeEventListener("abort", cancel));
+  if (url.protocol.startsWith("mqtt")) return socket;
+  let isLate = false;
+  const cancelWait = parts.clock.after(limits.bridgeConnectMs, () => {
+    isLate = true;
+    socket.destroy();
+  });
+  try {
+    const { WebSocket, createWebSocketStream } = await import("ws");
+    const options = { createConnection: () => socket, perMessageDeflate: false };
+    const webSocket = new WebSocket(url, "mqtt", options as object).on("error", () => undefined);
+    const stream = createWebSocketStream(webSocket).on("error", () => undefined);
+    await once(webSocket, "open", { signal });
+    return stream;
+  } catch (error) {
+    socket.destroy();
+    throw isLate ? new Error(`there was no WebSocket within ${limits.bridgeConnectMs / 1_000} s`) : error;
+  } finally {
+    cancelWait();
+  }
+}

@@ -1,0 +1,341 @@
+/** A bridge's connection, by the `mqtt` package: finds the version that the other broker speaks, subscribes, and carries messages. */
+import type { Duplex } from "node:stream";
+import type { IClientOptions, IConnackPacket, IPublishPacket, MqttClient } from "mqtt";
+import type { BridgeSettings } from "../../consumers/bridge/bridge-settings.js";
+import type { Dialer, Link, LinkListener, LinkMessage } from "../../consumers/bridge/link.js";
+import { remoteFiltersOf } from "../../consumers/bridge/mapping.js";
+import { limits } from "../../limits/limits.js";
+import { filterMatches } from "../../topic-names/topic-name.js";
+import type { ConnectParts } from "../webhook/connect.js";
+import { Echoes } from "./link-echoes.js";
+import { causeOfError, reasonOfRefusedMessage, wordsOfCode } from "./link-failure.js";
+import { bufferOf, messageOf, packetBytes, propertiesOf, pubackOf } from "./link-packets.js";
+import { openStream, portOf } from "./link-stream.js";
+
+/** "bridge" is 3.1.1 with mosquitto's flag in the version byte, which asks for No Local and Retain As Published. */
+type Dialect = "5.0" | "bridge" | "3.1.1";
+
+const DIALECTS: Readonly<Record<BridgeSettings["protocol"], readonly Dialect[]>> = {
+  auto: ["5.0", "bridge", "3.1.1"],
+  "5.0": ["5.0"],
+  "3.1.1": ["bridge", "3.1.1"],
+};
+const UNSUPPORTED_VERSION: readonly number[] = [1, 0x84];
+const QUOTA_EXCEEDED = 0x97;
+/** The reason codes of a DISCONNECT that a message can cause. */
+const ABOUT_A_MESSAGE: readonly number[] = [0x80, 0x81, 0x82, 0x83, 0x87, 0x90, 0x95, 0x99, 0x9a, 0x9b];
+const NEVER_EXPIRES = 0xffff_ffff;
+/** The window for a broker that names none. Packet identifiers must not run out, and brokers of 3.1.1 have no way to push back. */
+const SEND_MAX = 1_024;
+const CLOSE_MS = 1_000;
+/** Given to the package in place of a success, it goes on reading and leaves the PUBACK to the link. */
+const ACKNOWLEDGED_LATER = new Error("acknowledged later");
+
+interface Peer {
+  readonly client: MqttClient;
+  readonly stream: Duplex;
+  readonly dialect: Dialect;
+  /** Set once the link uses this connection. */
+  connack: IConnackPacket | null;
+  /** The reason code of its CONNACK or DISCONNECT, or 0; and its first error. */
+  code: number;
+  error: Error | null;
+}
+
+export function createDialer(parts: ConnectParts): Dialer {
+  // An echo may come over the next connection.
+  const echoes = new WeakMap<BridgeSettings, Echoes>();
+  return {
+    open(settings, url, listener) {
+      const known = echoes.get(settings) ?? new Echoes(parts.clock);
+      echoes.set(settings, known);
+      return new MqttLink(parts, settings, new URL(url), listener, known);
+    },
+  };
+}
+
+function optionsOf(
+  { clientId, username, password, keepAliveSeconds }: BridgeSettings,
+  dialect: Dialect,
+): IClientOptions {
+  const properties = { sessionExpiryInterval: NEVER_EXPIRES, receiveMaximum: limits.bridgeReceiveMax };
+  return {
+    ...(dialect === "5.0" ? { protocolVersion: 5, properties } : { protocolVersion: 4 }),
+    // MQTT 3.1.1 has no password without a user name.
+    ...(username + password !== "" && { username }),
+    ...(password !== "" && { password }),
+    clientId,
+    clean: false,
+    keepalive: keepAliveSeconds,
+    connectTimeout: limits.bridgeConnectMs,
+    manualConnect: true,
+    reconnectPeriod: 0,
+    resubscribe: false,
+    timerVariant: "native",
+    // The cache is 65,536 buffers.
+    writeCache: false,
+    log: () => undefined,
+  };
+}
+
+class MqttLink implements Link {
+  readonly #parts: ConnectParts;
+  readonly #settings: BridgeSettings;
+  readonly #url: URL;
+  readonly #listener: LinkListener;
+  readonly #filters: readonly string[];
+  readonly #echoes: Echoes;
+  /** The fingerprints of messages without a PUBACK, whose echo may never come. */
+  readonly #unconfirmed = new Set<{ readonly fingerprint: string }>();
+  readonly #closed = new AbortController();
+  #peer: Peer | null = null;
+  #isPaused = false;
+  #readOn: (() => void) | null = null;
+  #pubacks: Buffer[] = [];
+
+  constructor(
+    parts: ConnectParts,
+    settings: BridgeSettings,
+    url: URL,
+    listener: LinkListener,
+    echoes: Echoes,
+  ) {
+    this.#parts = parts;
+    this.#settings = settings;
+    this.#url = url;
+    this.#listener = listener;
+    this.#filters = remoteFiltersOf(settings);
+    this.#echoes = echoes;
+    this.#negotiate().catch((error: Error) => this.#failToConnect(causeOfError(error, url, settings)));
+  }
+
+  send(message: LinkMessage, done: (refusal: string) => void): void {
+    const peer = this.#peer;
+    if (peer?.connack == null || this.#isClosed) return;
+    const { maximumQoS, retainAvailable, maximumPacketSize } = peer.connack.properties ?? {};
+    const { topic, payload } = message;
+    if (topic === "") {
+      done("without the local prefix its topic is empty; give the bridge a prefix");
+      return;
+    }
+    if (maximumPacketSize !== undefined && packetBytes(message) > maximumPacketSize) {
+      done(`the other broker takes packets of up to ${maximumPacketSize} bytes; raise its limit`);
+      return;
+    }
+    const mayEcho = peer.dialect === "3.1.1" && this.#filters.some((filter) => filterMatches(filter, topic));
+    const echo = mayEcho ? { fingerprint: Echoes.fingerprintOf(message) } : null;
+    if (echo !== null) {
+      this.#echoes.expect(echo.fingerprint);
+      this.#unconfirmed.add(echo);
+    }
+    const properties = peer.dialect === "5.0" ? propertiesOf(message) : undefined;
+    const options = {
+      qos: maximumQoS === 0 ? 0 : 1,
+      retain: message.retain && retainAvailable !== false,
+      properties,
+    };
+    peer.client.publish(topic, bufferOf(payload), options as object, (error) => {
+      if (this.#isClosed) return;
+      const code = (error as { code?: unknown } | null | undefined)?.code;
+      if (echo !== null) this.#unconfirmed.delete(echo);
+      if (!error) done("");
+      else if (typeof code !== "number")
+        this.#end(`the connection to ${this.#place} has failed: ${error.message}`, false);
+      // A full disk there is no fault of the message, and must not turn a whole backlog into dead letters.
+      else if (code === QUOTA_EXCEEDED)
+        this.#end(`${this.#place} takes no messages now: ${wordsOfCode(code)}`, false);
+      else done(reasonOfRefusedMessage(code));
+    });
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    const readOn = this.#readOn;
+    this.#isPaused = false;
+    this.#readOn = null;
+    readOn?.();
+  }
+
+  close(endsSession: boolean): void {
+    if (this.#isClosed) return;
+    this.#writePubacks();
+    this.#closed.abort();
+    for (const { fingerprint } of this.#unconfirmed) this.#echoes.take(fingerprint);
+    this.resume();
+    const peer = this.#peer;
+    if (peer === null) return;
+    // The package would wait for the PUBACKs that are outstanding.
+    const disconnect = endsSession && peer.dialect === "5.0" ? [0xe0, 7, 0, 5, 0x11, 0, 0, 0, 0] : [0xe0, 0];
+    if (peer.connack === null || !peer.stream.writable) peer.stream.destroy();
+    else {
+      peer.stream.end(Buffer.from(disconnect));
+      this.#parts.clock.after(CLOSE_MS, () => peer.stream.destroy());
+    }
+  }
+
+  get #isClosed(): boolean {
+    return this.#closed.signal.aborted;
+  }
+
+  get #place(): string {
+    return `${this.#url.hostname}:${portOf(this.#url)}`;
+  }
+
+  #end(reason: string, mayBeRefusal: boolean): void {
+    if (this.#isClosed) return;
+    this.close(false);
+    this.#listener.ended({ reason, mayBeRefusal });
+  }
+
+  #failToConnect(cause: string): void {
+    this.#end(`cannot connect to ${this.#place}: ${cause}`, false);
+  }
+
+  /**
+   * Some brokers answer a version that they lack by hanging up. So does one that is starting, and the bridge would then go on
+   * without properties. An older version is therefore used only if it has been found twice.
+   */
+  async #negotiate(): Promise<void> {
+    const { MqttClient } = await import("mqtt");
+    const dialects = DIALECTS[this.#settings.protocol];
+    let found: Dialect | null = null;
+    let isInDoubt = false;
+    for (let at = 0, dialect = dialects[0]; dialect !== undefined; dialect = dialects[at]) {
+      const stream = await openStream(this.#url, this.#settings, this.#parts, this.#closed.signal);
+      const client = new MqttClient(() => stream as never, optionsOf(this.#settings, dialect));
+      const peer: Peer = { client, stream, dialect, connack: null, code: 0, error: null };
+      const outcome = await this.#shakeHands(peer, !isInDoubt || found === dialect);
+      if (outcome === "used" || this.#isClosed) return;
+      if (outcome === "accepted") [found, isInDoubt, at] = [dialect, false, 0];
+      else if (UNSUPPORTED_VERSION.includes(peer.code) && at + 1 < dialects.length) at += 1;
+      else if (peer.code !== 0)
+        return this.#end(`${this.#place} refused the connection: ${wordsOfCode(peer.code)}`, false);
+      else if (at + 1 < dialects.length && !isTlsError(peer.error)) [isInDoubt, at] = [true, at + 1];
+      else return this.#failToConnect(causeOfError(peer.error, this.#url, this.#settings));
+    }
+  }
+
+  /** A connection that is not to be used is closed after its CONNACK, and acknowledges nothing. */
+  #shakeHands(peer: Peer, isToBeUsed: boolean): Promise<"used" | "accepted" | "failed"> {
+    const { client, stream, dialect } = peer;
+    this.#peer = peer;
+    const fail = (error: Error): void => {
+      peer.error ??= error;
+      stream.destroy();
+    };
+    stream.on("error", fail).on("end", () => stream.end());
+    client.on("error", fail);
+    client.handleMessage = (packet, readOn) => this.#receive(peer, packet, readOn);
+    // The package has no option for the flag, which its codec knows.
+    client.once("packetsend", (connect) => Object.assign(connect, { bridgeMode: dialect === "bridge" }));
+    return new Promise((resolve) => {
+      client.on("packetreceive", (packet) => {
+        if (packet.cmd === "disconnect") peer.code = packet.reasonCode ?? 0;
+        if (packet.cmd !== "connack" || peer.connack !== null) return;
+        peer.code = packet.reasonCode ?? packet.returnCode ?? 0;
+        if (peer.code !== 0 || this.#isClosed) return;
+        resolve(isToBeUsed ? "used" : "accepted");
+        if (isToBeUsed) this.#connected(peer, packet);
+        else stream.destroy();
+      });
+      client.on("disconnect", () => stream.destroy());
+      client.once("connect", () => void this.#subscribe(peer));
+      client.once("close", () => {
+        resolve("failed");
+        // The package may have armed its keep-alive since.
+        this.#parts.clock.soon(() => client.end(true));
+        if (peer.connack !== null) this.#lost(peer);
+      });
+      client.connect();
+      if (this.#isClosed) stream.destroy();
+    });
+  }
+
+  #connected(peer: Peer, connack: IConnackPacket): void {
+    const { dialect } = peer;
+    peer.connack = connack;
+    const sendMax = Math.min(connack.properties?.receiveMaximum || SEND_MAX, limits.consumerOpenMax);
+    const resumed = ({ "5.0": "none", bridge: "mixed", "3.1.1": "flagged" } as const)[dialect];
+    const replay = connack.sessionPresent ? resumed : "flagged";
+    this.#listener.connected({ protocol: dialect === "5.0" ? "5.0" : "3.1.1", sendMax, replay });
+  }
+
+  /** Also for a session that is present: the connection that began it may have ended before its SUBSCRIBE. */
+  async #subscribe({ client, connack, dialect }: Peer): Promise<void> {
+    if (connack === null || this.#isClosed) return;
+    const former = connack.sessionPresent
+      ? this.#settings.formerIn.filter((it) => !this.#filters.includes(it))
+      : [];
+    const options =
+      dialect === "5.0" ? ({ qos: 1, nl: true, rap: true, rh: 1 } as const) : ({ qos: 1 } as const);
+    const cancelWait = this.#parts.clock.after(3 * limits.bridgeConnectMs, () =>
+      this.#end(`${this.#place} did not answer the subscription; check the bridge's rights there`, false),
+    );
+    const refused: string[] = [];
+    // One filter in each packet, since some brokers take no more than eight.
+    for (const filter of former) client.unsubscribe(filter, () => undefined);
+    await Promise.all(
+      this.#filters.map((filter) => client.subscribeAsync(filter, options).catch(() => refused.push(filter))),
+    );
+    cancelWait();
+    if (this.#isClosed || !client.connected) return;
+    const remedy = "check the bridge's prefix, and let its user read them there";
+    this.#listener.subscribed(
+      refused.length === 0 ? "" : `${this.#place} refused the filters ${JSON.stringify(refused)}; ${remedy}`,
+    );
+  }
+
+  #lost({ code, error }: Peer): void {
+    if (code !== 0)
+      this.#end(`${this.#place} ended the connection: ${wordsOfCode(code)}`, ABOUT_A_MESSAGE.includes(code));
+    else if (error?.message === "Keepalive timeout")
+      this.#end(`${this.#place} has stopped answering; check the network`, false);
+    else {
+      const causes =
+        "it may have stopped or refused a topic, or another client has the bridge's id; its log may say which";
+      this.#end(`the connection to ${this.#place} was closed: ${causes}`, true);
+    }
+  }
+
+  #receive(peer: Peer, packet: IPublishPacket, readOn: (error?: Error) => void): void {
+    const { qos, messageId = 0 } = packet;
+    const later = (): void => readOn(ACKNOWLEDGED_LATER);
+    if (peer.connack === null || this.#isClosed) {
+      later();
+      return;
+    }
+    const message = messageOf(packet);
+    const isEcho =
+      peer.dialect === "3.1.1" &&
+      !packet.retain &&
+      !("problem" in message) &&
+      this.#echoes.take(Echoes.fingerprintOf(message));
+    // QoS 2 comes only from a session that another client began.
+    this.#listener.received(isEcho ? null : message, () => {
+      if (qos === 1) this.#acknowledge(messageId);
+      else if (qos === 2) readOn();
+    });
+    if (qos === 2) return;
+    if (this.#isPaused) this.#readOn = later;
+    else later();
+  }
+
+  #acknowledge(packetId: number): void {
+    if (this.#pubacks.push(pubackOf(packetId)) === 1) queueMicrotask(() => this.#writePubacks());
+  }
+
+  #writePubacks(): void {
+    const stream = this.#peer?.stream;
+    if (this.#pubacks.length > 0 && !this.#isClosed && stream?.writable)
+      stream.write(Buffer.concat(this.#pubacks));
+    this.#pubacks = [];
+  }
+}
+
+/** With TLS 1.3 a client certificate is refused after the handshake. */
+function isTlsError(error: NodeJS.ErrnoException | null): boolean {
+  return String(error?.code).startsWith("ERR_SSL_");
+}
