@@ -1,10 +1,9 @@
 /** A node's part in consumers: pulls on every node, and upkeep and pushes on the leader. It sets no timer for an idle consumer. */
 import { type Effect, isSameOwner } from "../state-machine/effects.js";
-import type { Dialer } from "./bridge/link.js";
 import { Keeper } from "./keeper.js";
 import type { ConsumerParts } from "./parts.js";
 import { Pulls } from "./pulls.js";
-import { Pusher } from "./pusher.js";
+import { type Bridges, Pusher } from "./pusher.js";
 import type { Sender } from "./sender.js";
 
 export class ConsumerService {
@@ -15,12 +14,12 @@ export class ConsumerService {
   readonly #pusher: Pusher;
   #isRunning = false;
 
-  constructor(parts: ConsumerParts, sender: Sender, dialer: Dialer) {
+  constructor(parts: ConsumerParts, sender: Sender, bridges: Bridges) {
     this.#parts = { ...parts, leads: () => this.#isRunning && parts.leads() };
     this.#sender = sender;
     this.pulls = new Pulls(this.#parts);
     this.#keeper = new Keeper(this.#parts);
-    this.#pusher = new Pusher(this.#parts, sender, dialer);
+    this.#pusher = new Pusher(this.#parts, sender, bridges);
   }
 
   /** Only once the node has caught up and found out whether its data is a copy: nothing may be pushed before. */

@@ -7,9 +7,6 @@ import { limits } from "../limits/limits.js";
 import type { Cancel } from "../runtime/clock.js";
 import type { Consumer, Job } from "../state-machine/consumers/consumer-view.js";
 import { isSameOwner, type Lease, leaseOf } from "../state-machine/effects.js";
-import { Bridge } from "./bridge/bridge.js";
-import { isBridge } from "./bridge/bridge-settings.js";
-import type { Dialer } from "./bridge/link.js";
 import { judge, readJobs } from "./job-reader.js";
 import { ackOf, type ConsumerParts, printable, RETRY_MS, submit } from "./parts.js";
 import type { PushOutcome, Sender } from "./sender.js";
@@ -43,14 +40,27 @@ interface Shared {
   readonly blocked: Set<Run>;
 }
 
+/** The pushing of one consumer, from a claim until another process or a change ends it. */
+export interface Running {
+  /** Called after every change of the consumer. */
+  look(): void;
+  stop(): void;
+}
+
+/** Consumers whose destination is a broker. */
+export interface Bridges {
+  isBridge(destination: string): boolean;
+  run(parts: ConsumerParts, number: number): Running;
+}
+
 export class Pusher {
   readonly #shared: Shared;
-  readonly #dialer: Dialer;
-  readonly #runs = new Map<number, Run | Bridge>();
+  readonly #bridges: Bridges;
+  readonly #runs = new Map<number, Running>();
   readonly #claiming = new Set<number>();
 
-  constructor(parts: ConsumerParts, sender: Sender, dialer: Dialer) {
-    this.#dialer = dialer;
+  constructor(parts: ConsumerParts, sender: Sender, bridges: Bridges) {
+    this.#bridges = bridges;
     this.#shared = { parts, sender, load: new Load(), blocked: new Set() };
   }
 
@@ -60,7 +70,11 @@ export class Pusher {
     const consumer = this.#toPush(number);
     const run = this.#runs.get(number);
     const isOwn = consumer !== undefined && isSameOwner(consumer.owner, self());
-    if (isOwn && run !== undefined && run instanceof Bridge === isBridge(consumer.settings.destination)) {
+    if (
+      isOwn &&
+      run !== undefined &&
+      run instanceof Run !== this.#bridges.isBridge(consumer.settings.destination)
+    ) {
       run.look();
       return;
     }
@@ -85,16 +99,16 @@ export class Pusher {
     this.#claiming.add(number);
     const result = await submit(parts, { kind: "claim-push", consumer: number });
     if (result.kind === "failed") await new Promise<void>((resolve) => parts.clock.after(RETRY_MS, resolve));
-    else if (isBridge(this.#toPush(number)?.settings.destination ?? ""))
-      this.#runs.set(number, new Bridge(parts, this.#dialer, number));
+    else if (this.#bridges.isBridge(this.#toPush(number)?.settings.destination ?? ""))
+      this.#runs.set(number, this.#bridges.run(parts, number));
     else this.#runs.set(number, new Run(this.#shared, number));
     this.#claiming.delete(number);
     this.look(number);
   }
 }
 
-/** The pushing of one consumer, from a claim until another process or a change ends it. */
-class Run {
+/** Pushes each message in a request of its own. */
+class Run implements Running {
   readonly #shared: Shared;
   readonly #number: number;
   readonly #load = new Load();

@@ -4,6 +4,7 @@
  */
 import type { Command } from "../commands/command.js";
 import { LogClock } from "../commands/log-clock.js";
+import { bridgesBy } from "../consumers/bridge/bridge.js";
 import { ConsumerService } from "../consumers/consumer-service.js";
 import type { ErrorCode } from "../errors.js";
 import { memoryLimitOf } from "../limits/limits.js";
@@ -166,7 +167,7 @@ function createConsumers(
       logger,
     },
     sender,
-    dialer,
+    bridgesBy(dialer),
   );
 }
 

@@ -155,6 +155,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/broker.ts",
       "src/state-machine/machine.ts",
       "src/store/message-store.ts",
+      "src/topic-names/topic-name.ts",
       "src/topics/filter-set.ts",
     ],
   },

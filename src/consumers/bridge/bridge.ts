@@ -5,8 +5,9 @@ import type { Cancel } from "../../runtime/clock.js";
 import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
 import type { Lease } from "../../state-machine/effects.js";
 import { ackOf, type ConsumerParts, printable, RETRY_MS, submit } from "../parts.js";
+import type { Bridges, Running } from "../pusher.js";
 import { Answers } from "./answers.js";
-import { type BridgeSettings, readBridge } from "./bridge-settings.js";
+import { type BridgeSettings, isBridge, readBridge } from "./bridge-settings.js";
 import { Inbound } from "./inbound.js";
 import type { Dialer, Link, LinkEnd, LinkTerms } from "./link.js";
 import { TopicMap } from "./mapping.js";
@@ -25,7 +26,11 @@ interface Connection {
   problem: string;
 }
 
-export class Bridge {
+export function bridgesBy(dialer: Dialer): Bridges {
+  return { isBridge, run: (parts, number) => new Bridge(parts, dialer, number) };
+}
+
+export class Bridge implements Running {
   readonly #parts: ConsumerParts;
   readonly #dialer: Dialer;
   readonly #number: number;

@@ -35,12 +35,16 @@ class Node {
     const broker = {
       submit: (command: Command, done: (result: CommandResult) => void) =>
         void this.#queue.push([command, done]),
+      head: 0,
+      saturated: false,
+      onceDrained: () => undefined,
       eventId: (position: number) => `id-${position}`,
       trimmedThrough: (_: unknown, after: number) => store.trimmedThrough({ accepts: () => true }, after),
     };
     this.service = new ConsumerService(
       {
         broker,
+        config: { autoCreate: true, payloadBytesMax: 1_024 },
         store,
         machine: () => driver.machine,
         selection: (filters) => ({ accepts: (id) => filters.matches(driver.machine.topicById(id)!.name) }),
@@ -51,6 +55,7 @@ class Node {
         logger: silentLogger,
       },
       { send: (push, done) => this.#call(push, done), close: () => undefined },
+      { isBridge: () => false, run: () => expect.unreachable() },
     );
     this.service.start();
   }
