@@ -100,8 +100,8 @@ const consumerLimits = {
   acksMax: 10_000,
   /** The body of that request: all receipts, each with a reason of the full length. */
   ackBodyBytesMax: 6 * MIB,
-  /** The body that sets a consumer: all filters at their full length, and an address. */
-  consumerBodyBytesMax: 256 * KIB,
+  /** The body that sets a consumer: all filters at their full length, an address, and a bridge's CA bundle. All public authorities have 250 KiB. */
+  consumerBodyBytesMax: MIB,
   /** The reason for a failed attempt, in characters. A longer one is cut. */
   reasonLengthMax: 500,
   /** The pushes that one node has under way, and their bodies. More wait their turn. */

@@ -198,7 +198,8 @@ function edgeOptions(
     broker: serving.broker,
     consumers: serving.consumers.pulls,
     presences: serving.presences,
-    checkDestination: (url: string) => checkDestination(url, systemAddresses(parts.config.pushNetworks)),
+    checkDestination: (url: string, field: string) =>
+      checkDestination(url, systemAddresses(parts.config.pushNetworks), field),
     gate: createGate(parts, serving.broker, authenticator),
     cluster: member.cluster,
     diskNotice: () => diskNotice(storage, member.raft.diskPressure, member.upkeep.housekeeping.report()),

@@ -1,4 +1,5 @@
 /** The metrics of consumers. They follow from the replicated state, so all nodes report nearly the same. */
+import { isBridge } from "../consumers/bridge/bridge-settings.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Metrics } from "../runtime/metrics.js";
 import type { Consumer } from "../state-machine/consumers/consumer-view.js";
@@ -14,7 +15,7 @@ type Figure = readonly [name: string, help: string, read: (consumer: Consumer) =
 const GAUGES: readonly Figure[] = [
   ["open_messages", "Messages that are leased to a worker, or being pushed", ({ open }) => open.size],
   ["dead_messages", "Dead letters that have not been redriven", ({ counts }) => counts.dead],
-  ["down", "1 while the consumer's endpoint is down", (it) => Number(stateOf(it) === "down")],
+  ["down", "1 while the consumer's endpoint or link is down", (it) => Number(stateOf(it) === "down")],
   ["paused", "1 while the consumer is paused", ({ isPaused }) => Number(isPaused)],
   [
     "unauthorized",
@@ -28,6 +29,12 @@ const TOTALS: readonly Figure[] = [
   ["retried", "Failed attempts that were followed by another", ({ counts }) => counts.retried],
   ["dead_lettered", "Messages that became dead letters", ({ counts }) => counts.buried],
   ["lost", "Messages that retention removed while they waited for an attempt", ({ counts }) => counts.lost],
+];
+
+const BRIDGE_TOTALS: readonly Figure[] = [
+  ["sent", "Messages that went out by a bridge and were acknowledged", ({ counts }) => counts.done],
+  ["received", "Messages that came in by a bridge and were stored", ({ counts }) => counts.received],
+  ["refused", "Messages that came in by a bridge and could not be stored", ({ counts }) => counts.refused],
 ];
 
 export function registerConsumerMetrics(
@@ -49,6 +56,18 @@ export function registerConsumerMetrics(
   const rows = (read: Figure[2]) => () => named().map((consumer) => [consumer.name, read(consumer)] as const);
   for (const [name, help, read] of GAUGES) metrics.gauges(`consumer_${name}`, help, "consumer", rows(read));
   for (const [name, help, read] of TOTALS) metrics.totals(`consumer_${name}`, help, "consumer", rows(read));
+  const bridgeRows = (read: Figure[2]) => () =>
+    named()
+      .filter(({ settings }) => isBridge(settings.destination))
+      .map((bridge) => [bridge.name, read(bridge)] as const);
+  metrics.gauges(
+    "bridge_connected",
+    "1 while a bridge has its link",
+    "consumer",
+    bridgeRows(({ link }) => Number(link !== null)),
+  );
+  for (const [name, help, read] of BRIDGE_TOTALS)
+    metrics.totals(`bridge_${name}`, help, "consumer", bridgeRows(read));
 
   const counted = forScrapes<LagTable>(clock, new Map(), () => lags.ofConsumers(named()));
   metrics.gauges(

@@ -1,5 +1,6 @@
 /** How consumers are doing: their states, their rows in the overview, and their problems. All of it follows from the replicated state. Pure. */
 import { formatSpan } from "../../clients/format.js";
+import { isBridge } from "../consumers/bridge/bridge-settings.js";
 import { type Consumer, deadTopicOf } from "../state-machine/consumers/consumer-view.js";
 import { type LagTable, NO_LAG } from "./lags.js";
 import { Leaders } from "./pacing.js";
@@ -92,9 +93,35 @@ interface Rule {
   describe(consumer: Consumer, lag: Lag, asked: Asked): Problem;
 }
 
+type Way = "pulled" | "webhook" | "bridge";
+
+function wayOf({ settings: { destination } }: Consumer): Way {
+  if (destination === "") return "pulled";
+  return isBridge(destination) ? "bridge" : "webhook";
+}
+
+const FOR_SLOWNESS: Readonly<Record<Way, string>> = {
+  pulled:
+    "Start more workers, or let them pull more messages at a time. Remove a consumer that is not used any more, since it holds its backlog on disk.",
+  webhook:
+    "Make the endpoint answer sooner, or raise the consumer's `maxOpen`. With `order` by topic, each topic has one request at a time.",
+  bridge:
+    "The line or the other broker takes less than is published. Narrow the bridge's filters, or raise that broker's Receive Maximum (`max_inflight_messages` in mosquitto).",
+};
+
 const RULES: readonly Rule[] = [
   {
-    applies: (consumer) => stateOf(consumer) === "down",
+    applies: (consumer) => stateOf(consumer) === "down" && wayOf(consumer) === "bridge",
+    describe(consumer, lag, asked) {
+      const downMs = asked.nowMs - consumer.downSinceMs;
+      return problem("bridge_down", downMs > DOWN_CRITICAL_MS, {
+        cause: `Bridge ${consumer.name} has had no link for ${formatSpan(Math.max(1_000, downMs))}, and is ${behind(lag)}.${lastErrorOf(consumer, asked)}`,
+        remedy: `Repair the other broker or the line, or correct the settings (\`jangada consumer set ${consumer.name}\`). The bridge connects by itself, and its messages wait.`,
+      });
+    },
+  },
+  {
+    applies: (consumer) => stateOf(consumer) === "down" && wayOf(consumer) !== "bridge",
     describe(consumer, lag, asked) {
       const downMs = asked.nowMs - consumer.downSinceMs;
       return problem("endpoint_down", downMs > DOWN_CRITICAL_MS, {
@@ -109,20 +136,24 @@ const RULES: readonly Rule[] = [
       const resume = `\`jangada consumer resume ${consumer.name}\``;
       return problem("consumer_paused", false, {
         cause: `Consumer ${consumer.name} is paused, and ${behind(lag)}.${lastErrorOf(consumer, asked)}`,
-        remedy:
-          consumer.settings.destination === ""
-            ? `Run ${resume}, or remove the consumer, since it holds its backlog on disk.`
-            : `An answer of 410 pauses a consumer, and so does a restore. If this cluster should call the address, run ${resume}; otherwise remove the consumer.`,
+        remedy: {
+          pulled: `Run ${resume}, or remove the consumer, since it holds its backlog on disk.`,
+          webhook: `An answer of 410 pauses a consumer, and so does a restore. If this cluster should call the address, run ${resume}; otherwise remove the consumer.`,
+          bridge: `A restore pauses a bridge too. If this cluster should connect to the other broker, run ${resume}; otherwise remove the bridge.`,
+        }[wayOf(consumer)],
       });
     },
   },
   {
     applies: ({ isUnauthorized }) => isUnauthorized,
-    describe: ({ name, settings }, lag) =>
-      problem("consumer_unauthorized", false, {
-        cause: `Consumer ${name} reads as user ${settings.user}, who may read none of its filters. It is ${behind(lag)}.`,
-        remedy: `Let the user read the filters (\`jangada consumer show ${name}\`, \`jangada grant\`), or give the consumer another user. The backlog waits.`,
-      }),
+    describe({ name, settings }, lag) {
+      // Only a bridge can be without filters, and then it needs no other right than to write.
+      const [does, right] = settings.filters.length === 0 ? ["writes", "write"] : ["reads", "read"];
+      return problem("consumer_unauthorized", false, {
+        cause: `Consumer ${name} ${does} as user ${settings.user}, who may ${right} none of its filters. It is ${behind(lag)}.`,
+        remedy: `Let the user ${right} the filters (\`jangada consumer show ${name}\`, \`jangada grant\`), or give the consumer another user. The backlog waits.`,
+      });
+    },
   },
   {
     applies: ({ counts }) => counts.dead > 0,
@@ -145,13 +176,10 @@ const RULES: readonly Rule[] = [
     // A backlog that shrinks needs no operator.
     applies: (consumer, { lag, lagTrend }) =>
       stateOf(consumer) === "active" && lag >= SLOW.messages && (lagTrend ?? 0) >= 0,
-    describe: ({ name, settings }, lag) =>
+    describe: (consumer, lag) =>
       problem("slow_consumer", false, {
-        cause: `Consumer ${name} is ${behind(lag)}.`,
-        remedy:
-          settings.destination === ""
-            ? "Start more workers, or let them pull more messages at a time. Remove a consumer that is not used any more, since it holds its backlog on disk."
-            : "Make the endpoint answer sooner, or raise the consumer's `maxOpen`. With `order` by topic, each topic has one request at a time.",
+        cause: `Consumer ${consumer.name} is ${behind(lag)}.`,
+        remedy: FOR_SLOWNESS[wayOf(consumer)],
       }),
   },
 ];

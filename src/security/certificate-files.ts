@@ -12,6 +12,8 @@ export interface TlsFile {
   /** The flag and the path, for messages. */
   readonly place: string;
   readonly bytes: Buffer;
+  /** The setting that takes the key, for messages; `--tls-key` unless it is set. */
+  readonly keySetting?: string;
 }
 
 export interface CertificatePair {
@@ -138,14 +140,17 @@ function blocksIn(file: TlsFile, label: string): string[] {
   return blocks.flatMap(([block, name]) => (name?.endsWith(label) ? block.replace(/\s*\n\s*/g, "\n") : []));
 }
 
-function certificatesIn(file: TlsFile): X509Certificate[] {
+export function certificatesIn(file: TlsFile): X509Certificate[] {
   const blocks = [...new Set(blocksIn(file, "CERTIFICATE"))];
   try {
     return (blocks.length > 0 ? blocks : [file.bytes]).map((encoded) => new X509Certificate(encoded));
   } catch {
     if (blocks.length > 0) refuse(file, "a certificate in the file is damaged; copy the file again");
     if (blocksIn(file, "PRIVATE KEY").length > 0)
-      refuse(file, "the file has a key and no certificate; the key goes to --tls-key");
+      refuse(
+        file,
+        `the file has a key and no certificate; the key goes to ${file.keySetting ?? "--tls-key"}`,
+      );
     if (blocksIn(file, "REQUEST").length > 0)
       refuse(file, "this is a signing request; give the certificate that the authority issued for it");
     if (blocksIn(file, "PKCS7").length > 0)
@@ -154,7 +159,7 @@ function certificatesIn(file: TlsFile): X509Certificate[] {
   }
 }
 
-function keyIn(file: TlsFile): KeyObject {
+export function keyIn(file: TlsFile): KeyObject {
   const [block] = blocksIn(file, "PRIVATE KEY");
   if (block?.includes("ENCRYPTED")) refuse(file, ENCRYPTED_KEY);
   for (const type of ["pkcs8", "pkcs1", "sec1"] as const) {
@@ -164,5 +169,8 @@ function keyIn(file: TlsFile): KeyObject {
       if ((error as NodeJS.ErrnoException).code === "ERR_MISSING_PASSPHRASE") refuse(file, ENCRYPTED_KEY);
     }
   }
-  return refuse(file, "the file has no readable private key; name one in PEM or DER with --tls-key");
+  return refuse(
+    file,
+    `the file has no readable private key; name one in PEM or DER with ${file.keySetting ?? "--tls-key"}`,
+  );
 }

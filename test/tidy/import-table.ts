@@ -214,6 +214,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/access/",
       "src/topic-names/topic-name.ts",
       "src/broker.ts",
+      "src/consumers/bridge/bridge-settings.ts",
       "src/replica/housekeeping.ts",
       "src/state-machine/",
       "src/store/message-store.ts",
@@ -248,6 +249,9 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/config/hosts.ts",
       // The routes of consumers make and show destinations.
       "src/edges/webhook/destination.ts",
+      "src/edges/bridge/address.ts",
+      "src/edges/bridge/destination.ts",
+      "src/edges/bridge/topic-checks.ts",
       "node:",
       "npm:fastify",
       "npm:ws",

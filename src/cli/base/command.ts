@@ -26,6 +26,15 @@ export interface CliCommand {
 export interface Option<Value> {
   readonly kind: Kind<Value>;
   readonly help: string;
+  /** The value is a list, to which each use of the flag adds. Otherwise the last use counts. */
+  readonly isRepeatable?: true;
+}
+
+/** A flag that may be given several times. */
+export function repeatable<Value>(kind: Kind<Value>, help: string): Option<readonly Value[]> {
+  const { placeholder, expected } = kind;
+  const schema = kind.schema.transform((value) => [value]);
+  return { kind: { placeholder, expected, schema, format: String }, help, isRepeatable: true };
 }
 
 /** The flags of a client command by name. */
@@ -73,7 +82,8 @@ export function readArguments<const Table extends Options>(
   for (const { name, value } of flags) {
     const option = table[name];
     if (option === undefined) continue;
-    options[name] = checkValue(option.kind, value, `flag --${name}`);
+    const checked = checkValue(option.kind, value, `flag --${name}`);
+    options[name] = option.isRepeatable ? [options[name] ?? [], checked].flat() : checked;
     const warning = warningOf(option.kind, value, `flag --${name}`);
     if (warning !== undefined) note(`warning: ${oneLine(warning)}`);
   }

@@ -5,7 +5,7 @@ import { oneOf, text } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
 import { textOf } from "../../runtime/http-request.js";
 import { jsonOption, report } from "../access/api.js";
-import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
+import { type CliCommand, type Given, optionsHelp, readArguments, repeatable } from "../base/command.js";
 import { note, print } from "../base/output.js";
 import { askedVerb, type Verb, type Verbs } from "../base/verbs.js";
 import { described, rowsOf } from "../remote/answers.js";
@@ -21,7 +21,13 @@ import {
 } from "../remote/http.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { explained, withJson } from "./api.js";
+import { BRIDGE_FIELDS, isBrokerAddress } from "./bridge-flags.js";
+import { awaitLink, bridgeColumns, isBridge, noteLink, shownBridge } from "./bridge-state.js";
 import { bodyOf, settings, time } from "./settings.js";
+
+/** What `--unset` takes, and the field of each. */
+const REMOVABLE = { to: "to", as: "as", filters: "filters", ...BRIDGE_FIELDS } as const;
+type Removable = keyof typeof REMOVABLE;
 
 const options = {
   from: {
@@ -29,7 +35,10 @@ const options = {
     help: "add: begin with all that is kept, now, or after this event id (latest)",
   },
   ...settings,
-  unset: { kind: oneOf(["to", "as"]), help: "set: remove the address, so that workers pull, or the user" },
+  unset: repeatable(
+    { ...oneOf(Object.keys(REMOVABLE) as Removable[]), placeholder: "FLAG" },
+    "set: remove to (so that workers pull), as, a bridge's filters, or one of its flags",
+  ),
   grace: { kind: time(), help: "rotate: the old secret signs too for so long (1d); 0 ends it now" },
   json: jsonOption,
   ...nodeOptions,
@@ -42,13 +51,23 @@ const ADVICE: Advice = [
   [["t", "topic", "filter", "filters"], "the filters are arguments: jangada consumer add jobs 'jobs/#'"],
   [["webhook", "endpoint", "push"], "did you mean --to?"],
   [["max-deliver", "retries"], "did you mean --max-attempts?"],
+  [["remote-password"], "other accounts can see a command line: use --remote-password-file FILE"],
+  [["remote-username"], "did you mean --remote-user?"],
+  [
+    ["out"],
+    "the filters that go out are arguments: jangada consumer add cloud 'sensors/#' --to mqtts://HOST",
+  ],
+  [
+    ["insecure"],
+    "--remote-ca FILE trusts a broker's private CA, and --no-verify-hostname accepts another name",
+  ],
   [["exec"], "a worker is started with jangada sub --consumer NAME --exec COMMAND"],
 ];
 
 const verbs: Verbs<ConsumerOptions> = {
   command: "consumer",
   words: new Map([
-    ["add", { takes: ["CONSUMER", "FILTER..."], run: add }],
+    ["add", { takes: ["CONSUMER", "[FILTER...]"], run: add }],
     ["set", { takes: ["CONSUMER", "[FILTER...]"], run: set }],
     ["ls", { takes: [], run: list }],
     ["show", { takes: ["CONSUMER"], run: show }],
@@ -77,18 +96,21 @@ consumer redrive CONSUMER                   offer its dead letters again
 consumer rotate CONSUMER [--grace TIME]     make a new secret for its pushes
 consumer rm CONSUMER
 
-A worker is jangada sub --consumer CONSUMER --exec COMMAND. The secret that signs pushes is printed once, when it is made.`;
+A worker is jangada sub --consumer CONSUMER --exec COMMAND. The secret that signs pushes is printed once, when it is made.
+With a broker's address in --to, the consumer is a bridge: the filters go out, and those of --in come in.`;
 
 export const consumer: CliCommand = {
   name: "consumer",
   usage: "consumer add|ls|show|rm|... [CONSUMER]",
-  summary: "share messages between workers, or push them to an address",
+  summary: "share messages between workers, or push them to a webhook or a broker",
   options,
   verbs,
   details: () => `${USAGE}\n\n${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options, ADVICE);
     const { verb, args } = askedVerb(verbs, positionals, given);
+    if (positionals[0] === "add" && args.length === 1 && !isBrokerAddress(given.to?.[0]))
+      throw new ConfigError("consumer add needs CONSUMER FILTER...");
     const base = await logIn(given);
     await verb.run(base, args, given).catch((failure: unknown) => {
       throw explained(failure, base, "consumers");
@@ -109,19 +131,33 @@ async function reportChange(given: ConsumerOptions, answer: Fields, line: string
   await report(given, answer, [typeof secret === "string" ? secret : line]);
 }
 
+/** A wrong address or password should show now, and not in tomorrow's overview. */
+async function reportSettings(
+  base: URL,
+  given: ConsumerOptions,
+  answer: Fields,
+  line: string,
+): Promise<void> {
+  if (!isBridge(answer)) return reportChange(given, answer, line);
+  if (given.json !== true) await print(`${line}\n`);
+  const bridge = await awaitLink(base, answer);
+  if (given.json === true) await report(given, bridge, []);
+  await noteLink(bridge, given.json === true);
+}
+
 async function add(
   base: URL,
   [name = "", ...filters]: readonly string[],
   given: ConsumerOptions,
 ): Promise<void> {
-  const parts = withJson("PUT", { filters, from: given.from, ...bodyOf(given) });
+  const parts = withJson("PUT", { filters, from: given.from, ...(await bodyOf(given)) });
   const url = address(base, consumerPath(name));
   const { head, body } = await withRetryAfter(() => open(url, parts, SILENCE_MS_MAX));
   const answer = fieldsOf(jsonOf(await textOf(body)));
   const isNew = head.statusCode === 201;
   if (!isNew && given.from !== undefined)
     note(`${name} exists and keeps its place, whatever --from says; jangada consumer seek moves it`);
-  await reportChange(given, answer, isNew ? `added ${name}` : `replaced the settings of ${name}`);
+  await reportSettings(base, given, answer, isNew ? `added ${name}` : `replaced the settings of ${name}`);
 }
 
 async function set(
@@ -129,31 +165,34 @@ async function set(
   [name = "", ...filters]: readonly string[],
   given: ConsumerOptions,
 ): Promise<void> {
-  const { unset } = given;
-  if (unset !== undefined && given[unset] !== undefined)
-    throw new ConfigError(`flag --unset: not together with --${unset}`);
-  const change = {
-    ...bodyOf(given),
+  const change: Record<string, unknown> = {
+    ...(await bodyOf(given)),
     ...(filters.length > 0 && { filters }),
-    ...(unset && { [unset]: null }),
   };
+  for (const flag of new Set(given.unset)) {
+    const field = REMOVABLE[flag];
+    if (change[field] !== undefined)
+      throw new ConfigError(`flag --unset: not together with ${flag === "filters" ? flag : `--${flag}`}`);
+    change[field] = flag === "filters" ? [] : null;
+  }
   if (Object.values(change).every((value) => value === undefined))
     throw new ConfigError("consumer set needs filters or a flag to change, such as --max-attempts 10");
-  await reportChange(given, await send(base, "PATCH", consumerPath(name), change), `changed ${name}`);
+  await reportSettings(base, given, await send(base, "PATCH", consumerPath(name), change), `changed ${name}`);
 }
 
 async function list(base: URL, _args: readonly string[], given: ConsumerOptions): Promise<void> {
   for await (const row of rowsOf(base, "consumers")) {
     const { name, state, filters, to, lag, open: opened, dead } = row;
     const counts = [`lag ${lag}`, `open ${opened}`, `dead ${dead}`];
-    const way = typeof to === "string" ? `pushed to ${to}` : "pulled";
-    await report(given, row, [[String(name), String(state), ...counts, [filters].flat().join(" "), way]]);
+    const way = isBridge(row) ? bridgeColumns(row) : [typeof to === "string" ? `pushed to ${to}` : "pulled"];
+    await report(given, row, [[String(name), String(state), ...counts, [filters].flat().join(" "), ...way]]);
   }
 }
 
 async function show(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
   const answer = fieldsOf(jsonOf(await request(address(base, consumerPath(name)))));
-  await print(given.json === true ? `${JSON.stringify(answer)}\n` : described(answer, ""));
+  if (given.json === true) await print(`${JSON.stringify(answer)}\n`);
+  else await print(described(isBridge(answer) ? shownBridge(answer) : answer, ""));
 }
 
 function pausing(paused: boolean): Run {

@@ -1,9 +1,10 @@
 /** A consumer's settings as flags, and as the body of a request. */
 import * as z from "zod";
-import { count, httpUrl, type Kind, oneOf, printable, seconds } from "../../config/kinds.js";
+import { count, type Kind, oneOf, printable, seconds } from "../../config/kinds.js";
 import { parseDurationMs } from "../../config/units.js";
 import { limits } from "../../limits/limits.js";
-import type { Given } from "../base/command.js";
+import { type Given, repeatable } from "../base/command.js";
+import { bridgeBodyOf, bridgeSettings, isBrokerAddress } from "./bridge-flags.js";
 
 const WAIT_SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
 
@@ -21,8 +22,19 @@ function times(): Kind<readonly number[]> {
   return { placeholder: "TIMES", expected, schema, format: String };
 }
 
+/** The node checks the rest, and its refusal does not repeat a password. */
+function destination(): Kind<string> {
+  const expected =
+    "a URL that begins with http:// or https:// for a webhook, or with mqtt://, mqtts://, ws:// or wss:// for a bridge";
+  const schema = z.string().regex(/^\s*[a-z][a-z\d+.-]*:\/\//i, { error: `must be ${expected}` });
+  return { placeholder: "URL", expected, schema, format: String };
+}
+
 export const settings = {
-  to: { kind: httpUrl(), help: "push each message to this address; without it, workers pull" },
+  to: repeatable(
+    destination(),
+    "push to this webhook or broker (repeat for fallbacks); without it, workers pull",
+  ),
   body: {
     kind: oneOf(["record", "payload"]),
     help: "a push has the JSON record, or the bare payload (record)",
@@ -30,11 +42,11 @@ export const settings = {
   as: { kind: printable("USER"), help: "read with this user's grants; the user may pull (reads everything)" },
   order: {
     kind: oneOf(["none", "topic"]),
-    help: "topic: one open message for each topic (none; topic with --to)",
+    help: "topic: one open message for each topic (none; topic for a webhook)",
   },
   "max-open": {
     kind: count(1, limits.consumerOpenMax),
-    help: "messages that are being worked on at a time (1000; 16 with --to)",
+    help: "messages that are being worked on at a time (1000; webhook 16, bridge 2000)",
   },
   "ack-wait": {
     kind: seconds(WAIT_SECONDS_MAX),
@@ -45,12 +57,16 @@ export const settings = {
     help: "attempts before a message becomes a dead letter (5)",
   },
   backoff: { kind: times(), help: "the waits before retries; the last one repeats (1s,5s,30s,2m)" },
+  ...bridgeSettings,
 };
 
 /** JSON leaves out the settings that were not given. */
-export function bodyOf(given: Given<typeof settings>): Readonly<Record<string, unknown>> {
+export async function bodyOf(given: Given<typeof settings>): Promise<Readonly<Record<string, unknown>>> {
+  const [to, ...fallbacks] = given.to ?? [];
   return {
-    to: given.to,
+    to,
+    ...((isBrokerAddress(to) || fallbacks.length > 0) && { fallbacks }),
+    ...(await bridgeBodyOf(given)),
     body: given.body,
     as: given.as,
     order: given.order,

@@ -48,7 +48,7 @@ export interface NodeServices {
   readonly consumers: Consumers;
   readonly presences: Pick<Presences, "hold">;
   /** Rejects with `invalid_request` for an address that is malformed or may not be pushed to. A name that has no address now passes. */
-  readonly checkDestination: (url: string) => Promise<void>;
+  readonly checkDestination: (url: string, field: string) => Promise<void>;
   readonly gate: Gate;
   readonly cluster: ClusterControl;
   readonly metrics: EdgeMetrics;

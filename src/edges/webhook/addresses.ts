@@ -2,7 +2,6 @@
 import { isIP } from "node:net";
 import { JangadaError } from "../../errors.js";
 import { type Clock, systemClock } from "../../runtime/clock.js";
-import { parseAddress } from "./destination.js";
 import { createGuard, type Guard } from "./guard.js";
 import { type Resolve, systemResolve } from "./resolver.js";
 
@@ -46,11 +45,12 @@ export async function allowedAddresses(
  * Tells an administrator at once that a destination would be refused; each connection is checked again. A name that has no address
  * now is accepted, since its service may not be deployed yet.
  */
-export async function checkDestination(url: string, parts: AddressParts): Promise<void> {
-  const host = hostOf(parseAddress(url));
+export async function checkDestination(url: string, parts: AddressParts, field = "to"): Promise<void> {
+  const host = hostOf(new URL(url));
   const error = await new Promise<unknown>((settle) => {
     const cancel = parts.clock.after(CHECK_MS_MAX, () => settle(null));
     allowedAddresses(host, parts).then(settle, settle).finally(cancel);
   });
-  if (error instanceof RefusedAddress) throw new JangadaError("invalid_request", `to: ${error.message}`);
+  if (error instanceof RefusedAddress)
+    throw new JangadaError("invalid_request", `${field}: ${error.message}`);
 }

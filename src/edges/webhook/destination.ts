@@ -34,7 +34,7 @@ export function parseAddress(text: string): URL {
   if (text.length > URL_LENGTH_MAX) throw invalid(`the address is longer than ${URL_LENGTH_MAX} characters`);
   if (!/^\s*https?:\/\/[^/\\]/i.test(text))
     throw invalid(
-      "the address must begin with http:// or https:// and a host, as in https://crm.example/hook",
+      "the address must begin with http:// or https:// and a host, as in https://crm.example/hook, or for a bridge with mqtt://, mqtts://, ws:// or wss://",
     );
   // `URL` would drop these silently, and so call another address than the one that was written.
   if (/\p{Cc}/u.test(text.trim())) throw invalid("the address has a line break or another control character");

@@ -89,7 +89,7 @@ const CASES: readonly Case[] = [
     put({ backoffSeconds }, "backoffSeconds: must be a list of up to 64"),
   ),
   put({ backoffSeconds: [1, -1] }, "backoffSeconds.1"),
-  put({ to: "x".repeat(300_000) }, "at most 262144 bytes", "payload_too_large"),
+  put({ to: "x".repeat(1_100_000) }, "at most 1048576 bytes", "payload_too_large"),
   ["PATCH /consumers/jobs", { seek: "9-0-zzzz" }, "invalid_cursor", "seek is"],
   ["PATCH /consumers/jobs", { from: "earliest" }, "invalid_request", '"from"'],
   ["PATCH /consumers/jobs", { paused: "yes" }, "invalid_request", "paused"],

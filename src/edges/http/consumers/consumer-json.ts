@@ -1,14 +1,17 @@
 /** A consumer as the routes show it. */
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
+import { isBridge, readBridge } from "../../../consumers/bridge/bridge-settings.js";
 import { stateOf } from "../../../overview/consumers.js";
 import { type LagTable, NO_LAG } from "../../../overview/lags.js";
 import { CONSUMER_STATES } from "../../../overview/report.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
-import { describeDestination } from "../../webhook/destination.js";
+import { describeBridge } from "../../bridge/destination.js";
+import { type BodyForm, describeDestination } from "../../webhook/destination.js";
 import { mayName } from "../access/readable-topics.js";
 import type { HttpContext } from "../context.js";
 import { timestamp } from "../message/envelope.js";
+import { bridgeFields, bridgeState } from "./bridge-fields.js";
 import { isWorker } from "./consumer-access.js";
 
 /** Stands for a text that the client may not see. */
@@ -39,7 +42,7 @@ export const consumerSchema = z
     state: z
       .enum(CONSUMER_STATES)
       .describe(
-        "`down`: its endpoint does not answer. `unauthorized`: its user may read none of its filters.",
+        "`down`: its endpoint does not answer, or its link cannot be made. `unauthorized`: its user may read none of its filters.",
       ),
     node: z.string().nullable().describe("The node that pushes it."),
     lag: count.describe("Messages that are not finished, the open ones among them."),
@@ -57,6 +60,8 @@ export const consumerSchema = z
         `The message is \`${HIDDEN}\` but for administrators, and for the workers that pull the consumer.`,
       ),
     createdAt: timestamp,
+    ...bridgeState,
+    ...bridgeFields,
     secret: z.string().optional().describe("The key of the signatures; only in the answer that made it."),
   })
   .meta({ id: "Consumer" });
@@ -71,7 +76,7 @@ export function consumerJson(
 ): ConsumerJson {
   const { name, settings, counts, lastError } = consumer;
   const rights = context.gate.rightsOf(login);
-  const pushed = settings.destination === "" ? null : describeDestination(settings.destination);
+  const pushed = pushOf(settings.destination);
   const isOwn = isWorker(context, login, consumer);
   const { lag, lagExact } = lags.get(name) ?? NO_LAG;
   // The path of an address may be a secret too, and an error may quote the address or a message.
@@ -100,5 +105,21 @@ export function consumerJson(
     dead: counts.dead,
     lastError: lastError && { message: maySeeError ? lastError.message : HIDDEN, at: lastError.atMs },
     createdAt: consumer.createdAtMs,
+    ...(isBridge(settings.destination) && { ...linkOf(consumer), ...(rights.isAdmin && pushed) }),
+  };
+}
+
+/** What administrators see of a destination. */
+function pushOf(destination: string): { to: string; body: BodyForm } | null {
+  if (isBridge(destination)) return { ...describeBridge(readBridge(destination)), body: "payload" };
+  return destination === "" ? null : describeDestination(destination);
+}
+
+function linkOf({ link, downSinceMs, counts }: Consumer): Pick<ConsumerJson, keyof typeof bridgeState> {
+  const since = link?.sinceMs ?? (downSinceMs || null);
+  return {
+    link: { connected: link !== null, since, protocol: link?.protocol ?? null },
+    received: counts.received,
+    refused: counts.refused,
   };
 }

@@ -1,20 +1,28 @@
 /** The settings of a consumer as clients send them: their schemas, defaults and checks. */
 import * as z from "zod";
 import { isUserName } from "../../../access/check.js";
+import { overlap } from "../../../access/filters.js";
 import type { AccessRules } from "../../../access/rules.js";
 import type { Broker } from "../../../broker.js";
 import { type ConsumerSettings, SEEK_LATEST } from "../../../commands/command.js";
+import { isBridge, readBridge, writeBridge } from "../../../consumers/bridge/bridge-settings.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { problemOfFilter, rightsOfUser } from "../../../state-machine/consumers/consumer-view.js";
+import { isBrokerAddress } from "../../bridge/address.js";
+import { BRIDGE_FIELDS, makeBridge } from "../../bridge/destination.js";
+import { checkTopics, incomingFilters, mappedFilters } from "../../bridge/topic-checks.js";
 import { describeDestination, makeDestination, urlOf } from "../../webhook/destination.js";
 import { readCursor } from "../stream/cursor.js";
+import { bridgeFields } from "./bridge-fields.js";
 
 const SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
 const ATTEMPTS_MAX = 1_000_000;
 
 const PULLED = { order: "none", maxOpen: 1_000 } as const;
 const PUSHED = { order: "topic", maxOpen: 16 } as const;
+/** The one connection keeps the order. */
+const BRIDGED = { order: "none", maxOpen: 2_000 } as const;
 const DEFAULTS: ConsumerSettings = {
   ...PULLED,
   filters: [],
@@ -39,17 +47,21 @@ function upTo(max: number): z.ZodInt {
 
 const place = z.string('must be "earliest", "latest" or an event id');
 
+const FILTERS_EXPECTED = `must be a list of 1 to ${limits.consumerFiltersMax} topic filters, such as ["jobs/#"]`;
 const filters = z
-  .array(z.string(), `must be a list of 1 to ${limits.consumerFiltersMax} topic filters, such as ["jobs/#"]`)
-  .min(1)
-  .max(limits.consumerFiltersMax);
+  .array(z.string(), FILTERS_EXPECTED)
+  .max(limits.consumerFiltersMax)
+  .optional()
+  .describe("Only a bridge may have none; its filters are what goes out.");
 
 const optionalFields = {
   to: z
     .string()
     .nullable()
     .optional()
-    .describe("The cluster pushes to this address; without one, workers pull."),
+    .describe(
+      "A webhook (http, https), or the broker of a bridge (mqtt, mqtts, ws, wss); without one, workers pull.",
+    ),
   body: z
     .enum(["record", "payload"])
     .optional()
@@ -66,12 +78,12 @@ const optionalFields = {
     .enum(["none", "topic"])
     .optional()
     .describe(
-      "`topic`: one open message for each topic. The default is `none` for pulling and `topic` for pushing.",
+      "`topic`: one open message for each topic. The default is `topic` for a webhook, and else `none`.",
     ),
   maxOpen: upTo(limits.consumerOpenMax)
     .optional()
     .describe(
-      `Open messages at a time: ${PULLED.maxOpen} for pulling and ${PUSHED.maxOpen} for pushing, unless it is set.`,
+      `Open messages at a time: ${PULLED.maxOpen} for pulling, ${PUSHED.maxOpen} for a webhook and ${BRIDGED.maxOpen} for a bridge, unless it is set.`,
     ),
   ackWaitSeconds: seconds(0.001)
     .optional()
@@ -87,6 +99,7 @@ const optionalFields = {
     .max(limits.consumerBackoffsMax)
     .optional()
     .describe("The pause after each failed attempt; the last one repeats. [1, 5, 30, 120] unless it is set."),
+  ...bridgeFields,
 };
 
 export const putSchema = z
@@ -103,7 +116,7 @@ export const putSchema = z
 
 export const patchSchema = z
   .strictObject({
-    filters: filters.optional(),
+    filters,
     ...optionalFields,
     paused: z.boolean().optional(),
     seek: place
@@ -120,37 +133,80 @@ export interface Settled {
   readonly secret: string | null;
 }
 
-/** PUT: what is not given has its default. Only the secrets come from `before`. */
-export function replaced(before: ConsumerSettings | undefined, given: Given): Settled {
-  const { to = null, body = "record" } = given;
+function defaultsOf(destination: string): Pick<ConsumerSettings, "order" | "maxOpen"> {
+  if (destination === "") return PULLED;
+  return isBridge(destination) ? BRIDGED : PUSHED;
+}
+
+/** PUT: what is not given has its default. Only the secrets and a bridge's client id come from `before`. */
+export function replaced(name: string, before: ConsumerSettings | undefined, given: Given): Settled {
+  const { to = null, body = isBrokerAddress(to ?? "") ? "payload" : "record" } = given;
   const kept = before?.destination ?? "";
+  const unset = BRIDGE_FIELDS.filter((field) => field !== "clientId").map((field) => [field, null]);
   return patched(
-    { ...DEFAULTS, ...(kept === "" ? PULLED : PUSHED), destination: kept },
-    { ...given, to, body },
+    name,
+    { ...DEFAULTS, ...defaultsOf(kept), destination: kept },
+    { ...Object.fromEntries(unset), ...given, to, body },
   );
 }
 
 /** PATCH: what is not given stays. */
-export function patched(before: ConsumerSettings, given: Given): Settled {
-  const { destination, secret } = destinationOf(before.destination, given);
-  const was = before.destination === "" ? PULLED : PUSHED;
-  const is = destination === "" ? PULLED : PUSHED;
-  for (const filter of given.filters ?? []) {
-    const problem = problemOfFilter(filter);
-    if (problem !== null) throw new JangadaError("invalid_filter", `filters: ${problem}`);
-  }
+export function patched(name: string, before: ConsumerSettings, given: Given): Settled {
+  const isBridged = given.to === undefined ? isBridge(before.destination) : isBrokerAddress(given.to ?? "");
+  const { destination, secret, filters } = isBridged ? asBridge(name, before, given) : asOther(before, given);
+  const [was, is] = [defaultsOf(before.destination), defaultsOf(destination)];
+  const backoffMs =
+    given.backoffSeconds?.map(millisecondsOf) ?? (was === BRIDGED ? DEFAULTS : before).backoffMs;
   const settings: ConsumerSettings = {
-    filters: [...new Set(given.filters ?? before.filters)],
+    filters: [...new Set(filters)],
     user: given.as === undefined ? before.user : (given.as ?? ""),
     // Defaults follow a change between pulling and pushing: an endpoint would else get 1,000 requests at once.
-    order: given.order ?? (before.order === was.order ? is.order : before.order),
+    order: given.order ?? (before.order === was.order || isBridged ? is.order : before.order),
     maxOpen: given.maxOpen ?? (before.maxOpen === was.maxOpen ? is.maxOpen : before.maxOpen),
     ackWaitMs: given.ackWaitSeconds === undefined ? before.ackWaitMs : millisecondsOf(given.ackWaitSeconds),
     maxAttempts: given.maxAttempts ?? before.maxAttempts,
-    backoffMs: given.backoffSeconds?.map(millisecondsOf) ?? before.backoffMs,
+    backoffMs: isBridged ? [] : backoffMs,
     destination,
   };
   return { settings, secret };
+}
+
+type Course = Pick<ConsumerSettings, "destination" | "filters"> & Pick<Settled, "secret">;
+
+function invalid(detail: string): JangadaError {
+  return new JangadaError("invalid_request", detail);
+}
+
+function asBridge(name: string, before: ConsumerSettings, given: Given): Course {
+  if (given.order === "topic")
+    throw invalid("order: a bridge keeps the order of all its messages; leave it out");
+  if (given.body === "record") throw invalid("body: a bridge sends the messages as they are; leave it out");
+  if (given.backoffSeconds?.length)
+    throw invalid("backoffSeconds: a bridge chooses its own pauses; leave it out");
+  const earlier = isBridge(before.destination) ? readBridge(before.destination) : null;
+  const bridge = makeBridge(name, given, earlier);
+  const mapped = mappedFilters(bridge.mappings, "out");
+  // Stored filters, and those that a client has read and sends back, include the mappings' own.
+  const ofMappings = given.filters === undefined ? mappedFilters(earlier?.mappings ?? [], "out") : mapped;
+  const own = (given.filters ?? before.filters).filter((filter) => !ofMappings.includes(filter));
+  checkTopics(own, bridge);
+  return { destination: writeBridge(bridge), secret: null, filters: [...own, ...mapped] };
+}
+
+function asOther(before: ConsumerSettings, given: Given): Course {
+  const made = destinationOf(isBridge(before.destination) ? "" : before.destination, given);
+  const stray = BRIDGE_FIELDS.find((field) => given[field] !== undefined && given[field] !== null);
+  if (stray !== undefined)
+    throw invalid(
+      `${stray}: only a bridge has it, whose \`to\` begins with mqtt://, mqtts://, ws:// or wss://`,
+    );
+  const { filters = before.filters } = given;
+  if (filters.length === 0) throw invalid(`filters: ${FILTERS_EXPECTED}`);
+  for (const filter of filters) {
+    const problem = problemOfFilter(filter);
+    if (problem !== null) throw new JangadaError("invalid_filter", `filters: ${problem}`);
+  }
+  return { ...made, filters };
 }
 
 function destinationOf(before: string, { to, body }: Given): { destination: string; secret: string | null } {
@@ -169,19 +225,31 @@ function destinationOf(before: string, { to, body }: Given): { destination: stri
   return { destination: "", secret: null };
 }
 
-/** A consumer whose user can read nothing of a filter would wait for those messages for ever. */
-export function assertReadable(access: AccessRules, { user, filters: all }: ConsumerSettings): void {
+/** A consumer whose user can read nothing of a filter would wait for those messages for ever. A bridge would drop all that it may not write. */
+export function assertRights(
+  access: AccessRules,
+  { user, filters: all, destination }: ConsumerSettings,
+): void {
   if (user === "") return;
   const rights = rightsOfUser(access, user);
+  const incoming = isBridge(destination) ? incomingFilters(readBridge(destination)) : [];
   const unreadable = all.find((filter) => rights.within(filter)?.length === 0);
-  if (unreadable === undefined) return;
+  const barred =
+    unreadable ??
+    incoming.find((filter) => rights.write.every((granted) => overlap(granted, filter) === null));
+  if (barred === undefined) return;
+  const right = unreadable === undefined ? "write" : "read";
   const remedy = access.user(user)?.blocked
     ? "the user is blocked; unblock it, or name another"
-    : "grant the user the right to read it first (`jangada grant`), or leave `as` out";
-  throw new JangadaError(
-    "invalid_request",
-    `as: ${JSON.stringify(user)} may read nothing of ${JSON.stringify(unreadable)}: ${remedy}`,
-  );
+    : `grant the user the right to ${right} it first (\`jangada grant\`), or leave \`as\` out`;
+  throw invalid(`as: ${JSON.stringify(user)} may ${right} nothing of ${JSON.stringify(barred)}: ${remedy}`);
+}
+
+/** The whole addresses, which must not be shown: `to`, and then a bridge's fallbacks. */
+export function addressesOf(destination: string): readonly string[] {
+  if (!isBridge(destination)) return destination === "" ? [] : [urlOf(destination)];
+  const { url, fallbacks } = readBridge(destination);
+  return [url, ...fallbacks];
 }
 
 /** The position after which a consumer goes on. Throws `invalid_cursor`. */
@@ -199,14 +267,20 @@ export function positionOf(broker: Broker, field: "from" | "seek", given: string
   }
 }
 
+/** Secrets, and texts that are long and may have a key pasted into them. */
+const UNLOGGED: ReadonlySet<string> = new Set(["password", "key", "cert", "ca"]);
+
 /** For the audit log. Of an address it has only the origin, because many services put a token into the path. */
 export function wordsOfChange(
   given: z.output<typeof putSchema> | Given,
   { destination }: ConsumerSettings,
 ): string[] {
-  return Object.entries(given).map(([field, value]) =>
-    field === "to" && destination !== ""
-      ? `to ${new URL(urlOf(destination)).origin}`
-      : `${field} ${JSON.stringify(value)}`,
-  );
+  const [to, ...fallbacks] = addressesOf(destination)
+    .map((address) => new URL(address))
+    .map(({ protocol, host }) => `${protocol}//${host}`);
+  return Object.entries(given).map(([field, value]) => {
+    if (field === "to" && to !== undefined) return `to ${to}`;
+    if (UNLOGGED.has(field) && value !== null) return `${field} ***`;
+    return `${field} ${JSON.stringify(field === "fallbacks" ? fallbacks : value)}`;
+  });
 }

@@ -2,15 +2,17 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import type { PutConsumerCommand } from "../../../commands/command.js";
+import { isBridge } from "../../../consumers/bridge/bridge-settings.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
-import { rotateSecret, urlOf } from "../../webhook/destination.js";
+import { rotateSecret } from "../../webhook/destination.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { consumerOfWorker, consumerParams, mayMonitor, notFound } from "../consumers/consumer-access.js";
 import { type ConsumerJson, consumerJson, consumerSchema } from "../consumers/consumer-json.js";
 import {
-  assertReadable,
+  addressesOf,
+  assertRights,
   millisecondsOf,
   patched,
   patchSchema,
@@ -31,7 +33,7 @@ const GRACE_SECONDS_MAX = 365 * GRACE_SECONDS;
 /** How often a change is tried while other requests change the same consumer. */
 const TRIES_MAX = 8;
 const ONLY_LOCAL =
-  "this node asks for no login and listens beyond loopback, so only the local administrator may set a webhook: run `jangada consumer` on the node's machine, or add a user first";
+  "this node asks for no login and listens beyond loopback, so only the local administrator may set a webhook or a bridge: run `jangada consumer` on the node's machine, or add a user first";
 const CHANGE_ERRORS = ["consumer_not_found", "consumer_changed", ...WRITE_ERRORS] as const;
 
 type Change = Settled & Partial<Pick<PutConsumerCommand, "seek" | "isPaused" | "redrives">>;
@@ -51,7 +53,9 @@ async function assertMaySet(
   if (after === "" || after === before) return;
   if (context.gate.isOpen && context.listensBeyondLoopback && !(await context.guard.hasLocalSecret(request)))
     throw new JangadaError("not_authorized", ONLY_LOCAL);
-  if (before === "" || urlOf(before) !== urlOf(after)) await context.checkDestination(urlOf(after));
+  const known = addressesOf(before);
+  for (const [at, url] of addressesOf(after).entries())
+    if (!known.includes(url)) await context.checkDestination(url, at === 0 ? "to" : `fallbacks.${at - 1}`);
 }
 
 /** Submits the change that `make` derives from the consumer, and derives it anew if another change came first. The guard has passed a read barrier. */
@@ -165,9 +169,9 @@ export const consumerRoutes: readonly Route[] = [
     async handle({ params: { name }, body, request, reply }, context) {
       const { audit, broker } = context;
       const made = await change(context, request, name, (before) => {
-        const { settings, secret } = replaced(before?.settings, body);
+        const { settings, secret } = replaced(name, before?.settings, body);
         audit.note(request, wordsOfChange(body, settings));
-        assertReadable(broker.access, settings);
+        assertRights(broker.access, settings);
         const isNew = before === undefined;
         return {
           settings,
@@ -187,7 +191,7 @@ export const consumerRoutes: readonly Route[] = [
     path: "/consumers/:name",
     tag: "consumers",
     summary:
-      "Changes some settings of a consumer, pauses or resumes it, or moves its cursor; null removes `to` or `as`",
+      "Changes some settings of a consumer, pauses or resumes it, or moves its cursor; null removes `to`, `as` or a field of a bridge",
     requires: "admin",
     params: consumerParams,
     body: patchSchema,
@@ -197,10 +201,11 @@ export const consumerRoutes: readonly Route[] = [
     async handle({ params: { name }, body, request }, context) {
       const { audit, broker } = context;
       const made = await change(context, request, name, (before) => {
-        const { settings, secret } = patched(existing(before, name).settings, body);
+        const { settings, secret } = patched(name, existing(before, name).settings, body);
         audit.note(request, wordsOfChange(body, settings));
         // A consumer whose user has lost a grant can still be paused or moved.
-        if (body.as !== undefined || body.filters !== undefined) assertReadable(broker.access, settings);
+        if ([body.as, body.filters, body.in, body.mappings].some((field) => field !== undefined))
+          assertRights(broker.access, settings);
         const seek = body.seek === undefined ? null : positionOf(broker, "seek", body.seek);
         return { settings, secret, seek, isPaused: body.paused ?? null };
       });
@@ -275,6 +280,11 @@ export const consumerRoutes: readonly Route[] = [
           throw new JangadaError(
             "invalid_request",
             "workers pull this consumer, so it has no secret: only one with `to` has",
+          );
+        if (isBridge(settings.destination))
+          throw new JangadaError(
+            "invalid_request",
+            "a bridge signs nothing; to change its login, set `password`, or `cert` and `key`",
           );
         const { destination, secret } = rotateSecret(
           settings.destination,

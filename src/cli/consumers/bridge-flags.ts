@@ -1,0 +1,131 @@
+/** The flags of a bridge, and the fields that they become. The files that they name are read here, and their text goes to the node. */
+import { readFile } from "node:fs/promises";
+import * as z from "zod";
+import { yamlText } from "../../config/encoding.js";
+import { type Kind, oneOf, path, printable, seconds, text, toggle } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
+import { certificatesIn, keyIn, readTlsFile, type TlsFile } from "../../security/certificate-files.js";
+import { type Given, repeatable } from "../base/command.js";
+
+export function isBrokerAddress(address: string | undefined): boolean {
+  return address !== undefined && !/^\s*https?:/i.test(address);
+}
+
+const DIRECTIONS = ["out", "in", "both"] as const;
+
+/** The words of a mapping. Double quotes hold a word with spaces, or an empty one. */
+function mappingOf(written: unknown): unknown {
+  const found = [...String(written).matchAll(/"([^"]*)"|\S+/g)];
+  const [pattern, direction = "out", ...rest] = found.map(([word, quoted]) => quoted ?? word);
+  // A line that was copied from mosquitto.conf has a QoS before the prefixes.
+  const prefixes = rest.length % 2 === 1 && /^[012]$/.test(rest[0] ?? "") ? rest.slice(1) : rest;
+  if (prefixes.length !== 0 && prefixes.length !== 2) return undefined;
+  return { pattern, direction, localPrefix: prefixes[0], prefix: prefixes[1] };
+}
+
+function mapping(): Kind<object> {
+  const expected = `'PATTERN out|in|both LOCAL REMOTE', with both prefixes or none, and "" for an empty one`;
+  const error = { error: `must be ${expected}` };
+  const prefix = z.string().optional();
+  const fields = {
+    pattern: z.string(error),
+    direction: z.enum(DIRECTIONS, error),
+    localPrefix: prefix,
+    prefix,
+  };
+  return {
+    placeholder: "MAPPING",
+    expected,
+    schema: z.preprocess(mappingOf, z.object(fields, error)),
+    format: String,
+  };
+}
+
+export const bridgeSettings = {
+  prefix: { kind: printable("PREFIX"), help: "bridge: the topics at the other broker begin with this" },
+  "local-prefix": { kind: printable("PREFIX"), help: "bridge: the topics here begin with this instead" },
+  in: repeatable(text("FILTER"), "bridge: fetch these topics, named as they are here (repeatable)"),
+  map: repeatable(
+    mapping(),
+    "bridge: 'PATTERN out|in|both LOCAL REMOTE', with its own prefixes (repeatable)",
+  ),
+  "client-id": {
+    kind: printable("ID"),
+    help: "bridge: its client id (jangada-CONSUMER- and 8 random digits)",
+  },
+  "remote-user": { kind: printable("USER"), help: "bridge: log in to the other broker as this user" },
+  "remote-password-file": { kind: path("FILE"), help: "bridge: the file with that user's password" },
+  "remote-ca": { kind: path("FILE"), help: "bridge: trust this authority instead of the public ones" },
+  "remote-cert": { kind: path("FILE"), help: "bridge: the client certificate" },
+  "remote-key": { kind: path("FILE"), help: "bridge: its key, unless that is in the same file" },
+  "no-verify-hostname": { kind: toggle(), help: "bridge: accept a trusted certificate for another name" },
+  alpn: { kind: printable("NAME"), help: "bridge: the ALPN protocol that the other broker asks for" },
+  protocol: {
+    kind: oneOf(["auto", "5.0", "3.1.1"], { "5": "5.0", mqttv50: "5.0", mqttv311: "3.1.1" }),
+    help: "bridge: the version of MQTT; auto tries 5.0, then 3.1.1 (auto)",
+  },
+  "keep-alive": { kind: seconds(65_535), help: "bridge: the time between pings on a quiet link (30s)" },
+};
+
+/** The field of each flag. */
+export const BRIDGE_FIELDS = {
+  prefix: "prefix",
+  "local-prefix": "localPrefix",
+  in: "in",
+  map: "mappings",
+  "client-id": "clientId",
+  "remote-user": "username",
+  "remote-password-file": "password",
+  "remote-ca": "ca",
+  "remote-cert": "cert",
+  "remote-key": "key",
+  "no-verify-hostname": "verifyHostname",
+  alpn: "alpn",
+  protocol: "protocol",
+  "keep-alive": "keepAliveSeconds",
+} as const satisfies Record<keyof typeof bridgeSettings, string>;
+
+type Flags = Given<typeof bridgeSettings>;
+
+/** Throws `ConfigError` for a file that cannot be used. */
+export async function bridgeBodyOf(given: Flags): Promise<Record<string, unknown>> {
+  const fields = Object.entries(BRIDGE_FIELDS).map(([flag, field]) => [field, given[flag as keyof Flags]]);
+  const { "remote-password-file": passwordFile, "no-verify-hostname": skipsName } = given;
+  const [ca, cert, ownKey] = [
+    await fileOf(given, "remote-ca"),
+    await fileOf(given, "remote-cert"),
+    await fileOf(given, "remote-key"),
+  ];
+  const key = ownKey ?? (cert?.bytes.includes("PRIVATE KEY-----") ? cert : undefined);
+  return {
+    ...Object.fromEntries(fields),
+    password: passwordFile && (await passwordIn(passwordFile)),
+    // The node takes PEM alone, and these files may be DER.
+    ca: ca && certificatesIn(ca).join(""),
+    cert: cert && certificatesIn(cert).join(""),
+    key: key && keyIn(key).export({ type: "pkcs8", format: "pem" }),
+    verifyHostname: skipsName === undefined ? undefined : !skipsName,
+  };
+}
+
+async function fileOf(given: Flags, flag: `remote-${"ca" | "cert" | "key"}`): Promise<TlsFile | undefined> {
+  const named = given[flag];
+  if (named === undefined) return undefined;
+  return { ...(await readTlsFile(`--${flag}`, named)), keySetting: "--remote-key" };
+}
+
+/** The file may be a pipe, such as /dev/stdin. An editor or `echo` ends it with a line end, which is no part of the password. */
+async function passwordIn(file: string): Promise<string> {
+  const bytes = await readFile(file).catch(({ code }: NodeJS.ErrnoException) => {
+    // The value is not repeated, since it may be the password itself.
+    throw new ConfigError(
+      `flag --remote-password-file: the file cannot be read (${code}); name a file that holds the password`,
+    );
+  });
+  const password = yamlText(bytes).replace(/[\r\n]+$/, "");
+  if (password === "" || /[\r\n]/.test(password))
+    throw new ConfigError(
+      "flag --remote-password-file: the file must have one line, with the password alone",
+    );
+  return password;
+}

@@ -1,0 +1,90 @@
+/** The addresses of a bridge as users write them. No error here repeats an address, which may hold a password or a token. */
+import { JangadaError } from "../../errors.js";
+
+const URL_LENGTH_MAX = 8_000;
+export const MASK = "***";
+const BROKER_SCHEME = /^\s*(mqtts?|wss?):/i;
+/** What other MQTT libraries call these schemes. */
+const OTHER_SCHEMES: Readonly<Record<string, string>> = {
+  tcp: "mqtt",
+  ssl: "mqtts",
+  tls: "mqtts",
+  "mqtt+ssl": "mqtts",
+  "mqtt+tls": "mqtts",
+};
+
+export interface BrokerAddress {
+  /** Without the login. */
+  readonly url: string;
+  readonly username: string | undefined;
+  readonly password: string | undefined;
+}
+
+/** Also for the schemes of other libraries, so that their refusal names ours. */
+export function isBrokerAddress(text: string): boolean {
+  return BROKER_SCHEME.test(text) || ourSchemeFor(text) !== undefined;
+}
+
+function ourSchemeFor(text: string): string | undefined {
+  const scheme = /^\s*([a-z+]+):\/\//i.exec(text)?.[1]?.toLowerCase() ?? "";
+  return Object.hasOwn(OTHER_SCHEMES, scheme) ? OTHER_SCHEMES[scheme] : undefined;
+}
+
+export function isEncrypted(url: string): boolean {
+  return /^(mqtts|wss):/.test(url);
+}
+
+/** Some services sign the query of a WebSocket's address. */
+export function maskedAddress(url: string): string {
+  return url.replace(/\?.*/s, `?${MASK}`);
+}
+
+/** `present` are the bridge's addresses so far, for which a masked one may stand. Throws `invalid_request`. */
+export function parseBrokerAddress(
+  field: string,
+  written: string,
+  present: readonly string[] = [],
+): BrokerAddress {
+  const refuse = (detail: string): never => {
+    throw new JangadaError("invalid_request", `${field}: ${detail}`);
+  };
+  const text = written.trim();
+  const problem = problemOfAddress(text);
+  if (problem !== null) refuse(problem);
+  const url = new URL(text);
+  const [username, password] = [url.username, url.password].map((part) => {
+    try {
+      return part === "" ? undefined : decodeURIComponent(part);
+    } catch {
+      return refuse("the login has a % that begins no escape; write % as %25");
+    }
+  });
+  // `URL` leaves the host of an unknown scheme as it is, and the guard needs the usual spelling of an address such as 0x7f.1.
+  const host = new URL(`http://${url.hostname}`).hostname + (url.port === "" ? "" : `:${url.port}`);
+  const rest = url.protocol.startsWith("ws") ? url.pathname + url.search : "";
+  const plain = `${url.protocol}//${host}${rest}`;
+  if (url.search !== `?${MASK}`) return { url: plain, username, password };
+  const whole =
+    present.find((it) => maskedAddress(it) === plain) ??
+    refuse(`${MASK} stands for a part of the address that is not shown; give the whole address`);
+  return { url: whole, username, password };
+}
+
+function problemOfAddress(text: string): string | null {
+  if (text.length > URL_LENGTH_MAX) return `the address is longer than ${URL_LENGTH_MAX} characters`;
+  const ours = ourSchemeFor(text);
+  if (ours !== undefined) return `begin the address with ${ours}:// instead`;
+  if (!/^(mqtts?|wss?):\/\/[^/\\]/i.test(text))
+    return "a broker's address must begin with mqtt://, mqtts://, ws:// or wss:// and a host, as in mqtts://hub.example:8883";
+  // `URL` would drop these silently.
+  if (/\p{Cc}/u.test(text)) return "the address has a line break or another control character";
+  const url = URL.canParse(text) ? new URL(text) : null;
+  if (url === null || !URL.canParse(`http://${url.hostname}`))
+    return "the address has no valid host and port; write an IPv6 address in brackets, and / ? # in a password as %2F %3F %23";
+  if (url.port === "0") return "the port must be from 1 to 65535";
+  if (text.includes("#"))
+    return "an address has no part after #; topics go into `filters` and `in`, and # in a password is %23";
+  if (url.protocol.startsWith("mqtt") && (url.pathname.length > 1 || url.search !== ""))
+    return "an MQTT address ends with its port; topics go into `prefix`, and a path needs ws:// or wss://";
+  return null;
+}

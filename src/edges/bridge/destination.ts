@@ -1,0 +1,179 @@
+/** Makes a bridge's settings from the fields of a request, and shows them. No error here repeats an address or a secret. */
+import { randomBytes } from "node:crypto";
+import type { BridgeSettings, Mapping } from "../../consumers/bridge/bridge-settings.js";
+import { remoteFiltersOf } from "../../consumers/bridge/mapping.js";
+import { JangadaError } from "../../errors.js";
+import { type BrokerAddress, isEncrypted, MASK, maskedAddress, parseBrokerAddress } from "./address.js";
+import { checkedAuthorities, checkedPair } from "./pem.js";
+
+type Fields = Omit<BridgeSettings, "url" | "formerIn">;
+
+/** The fields beside `to`, as they are when they are not set. */
+const UNSET: Fields = {
+  fallbacks: [],
+  prefix: "",
+  localPrefix: "",
+  in: [],
+  mappings: [],
+  clientId: "",
+  username: "",
+  password: "",
+  ca: "",
+  cert: "",
+  key: "",
+  verifyHostname: true,
+  alpn: "",
+  protocol: "auto",
+  keepAliveSeconds: 30,
+};
+
+/** Every connection unsubscribes from each of them, so the oldest are forgotten. */
+const FORMER_MAX = 128;
+
+export const BRIDGE_FIELDS = Object.keys(UNSET) as readonly (keyof Fields)[];
+const TLS_FIELDS = ["ca", "cert", "key", "verifyHostname", "alpn"] as const;
+
+interface GivenMapping extends Pick<Mapping, "pattern" | "direction"> {
+  readonly localPrefix?: string | undefined;
+  readonly prefix?: string | undefined;
+}
+
+/** `null` removes a field, and a missing one stays. */
+export type GivenBridge = {
+  readonly [Name in keyof Fields]?:
+    | (Name extends "mappings" ? readonly GivenMapping[] : Fields[Name])
+    | null
+    | undefined;
+} & { readonly to?: string | null | undefined };
+
+function refuse(field: string, detail: string): never {
+  throw new JangadaError("invalid_request", `${field}: ${detail}`);
+}
+
+/** Throws `invalid_request`. The topics are checked by `checkTopics`. */
+export function makeBridge(name: string, given: GivenBridge, before: BridgeSettings | null): BridgeSettings {
+  const present = before ?? { ...UNSET, url: "" };
+  const merged = Object.fromEntries(
+    BRIDGE_FIELDS.map((field) => [
+      field,
+      given[field] === undefined ? present[field] : (given[field] ?? UNSET[field]),
+    ]),
+  ) as Fields;
+  const known = [present.url, ...present.fallbacks];
+  const first = parseBrokerAddress("to", given.to ?? present.url, known);
+  const others = merged.fallbacks.map((url, at) => parseBrokerAddress(`fallbacks.${at}`, url, known));
+  const addresses = [first, ...others];
+  const username = loginPart("username", given, addresses) ?? merged.username;
+  const password = unmasked("password", loginPart("password", given, addresses) ?? merged.password, present);
+  const fields: Fields = {
+    ...merged,
+    in: [...new Set(merged.in)],
+    mappings: merged.mappings.map(({ pattern, direction, localPrefix = "", prefix = "" }) => ({
+      pattern,
+      direction,
+      localPrefix,
+      prefix,
+    })),
+    fallbacks: others.map(({ url }) => url),
+    clientId: merged.clientId || `jangada-${name}-${randomBytes(4).toString("hex")}`,
+    username,
+    password,
+    key: unmasked("key", merged.key, present),
+  };
+  return {
+    ...fields,
+    ...checkedTls(first.url, fields, present),
+    url: first.url,
+    formerIn: formerFilters(before, fields),
+  };
+}
+
+/** What the session at the other broker may still be subscribed to. Another client id has another session. */
+function formerFilters(before: BridgeSettings | null, now: Fields): string[] {
+  if (before?.clientId !== now.clientId) return [];
+  const wanted = new Set(remoteFiltersOf(now));
+  const earlier = new Set([...before.formerIn, ...remoteFiltersOf(before)]);
+  return [...earlier].filter((filter) => !wanted.has(filter)).slice(-FORMER_MAX);
+}
+
+/** The user or the password that stands in the addresses. */
+function loginPart(
+  part: "username" | "password",
+  given: GivenBridge,
+  addresses: readonly BrokerAddress[],
+): string | undefined {
+  const found = new Set(addresses.flatMap((address) => address[part] ?? []));
+  const [inAddress] = found;
+  if (inAddress === undefined) return undefined;
+  if (found.add(given[part] ?? inAddress).size > 1)
+    refuse(part, "an address has another one; a bridge has one login, so give it once");
+  return inAddress;
+}
+
+function unmasked(field: "password" | "key", value: string, present: Fields): string {
+  if (value !== MASK) return value;
+  return (
+    present[field] ||
+    refuse(field, `${MASK} keeps the present one, but the bridge has no ${field}; give the ${field} itself`)
+  );
+}
+
+function checkedTls(to: string, fields: Fields, present: Fields): Pick<Fields, "ca" | "cert" | "key"> {
+  const { ca, fallbacks, cert } = fields;
+  const plain = fallbacks.findIndex((url) => !isEncrypted(url));
+  if (isEncrypted(to) && plain !== -1)
+    refuse(
+      `fallbacks.${plain}`,
+      "`to` has TLS, and this address would send the login and the messages without it; use mqtts:// or wss://",
+    );
+  const idle = TLS_FIELDS.find((field) => fields[field] !== UNSET[field]);
+  if (idle !== undefined && ![to, ...fallbacks].some(isEncrypted))
+    refuse(
+      idle,
+      "it is a setting of TLS, which the address does not use; begin that with mqtts:// or wss://, or remove the setting",
+    );
+  // One text may have both, as a file of a web server does.
+  const key = cert.includes("PRIVATE KEY-----") && fields.key === present.key ? cert : fields.key;
+  if (cert !== "" && key === "") refuse("cert", "a client certificate needs its `key`");
+  if (cert === "" && key !== "")
+    refuse("key", "a key needs its certificate in `cert`; to do without, remove both");
+  const isPairKept = cert === "" || (cert === present.cert && key === present.key);
+  return {
+    // A bundle takes a tenth of a second to parse.
+    ca: ca === "" || ca === present.ca ? ca : checkedAuthorities(ca),
+    ...(isPairKept ? { cert, key } : checkedPair(cert, key)),
+  };
+}
+
+/** As administrators see it. */
+export function describeBridge(bridge: BridgeSettings) {
+  const {
+    url,
+    fallbacks,
+    prefix,
+    localPrefix,
+    mappings,
+    clientId,
+    verifyHostname,
+    protocol,
+    keepAliveSeconds,
+  } = bridge;
+  return {
+    to: maskedAddress(url),
+    fallbacks: fallbacks.map(maskedAddress),
+    prefix,
+    localPrefix,
+    in: [...bridge.in],
+    mappings: [...mappings],
+    clientId,
+    username: bridge.username || null,
+    password: bridge.password === "" ? null : MASK,
+    ca: bridge.ca || null,
+    cert: bridge.cert || null,
+    key: bridge.key === "" ? null : MASK,
+    verifyHostname,
+    alpn: bridge.alpn || null,
+    protocol,
+    keepAliveSeconds,
+  };
+}

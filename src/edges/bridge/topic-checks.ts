@@ -1,0 +1,83 @@
+/** Checks that the filters, prefixes and mappings of a bridge give valid filters on both sides. */
+import type { BridgeSettings, Mapping } from "../../consumers/bridge/bridge-settings.js";
+import { JangadaError } from "../../errors.js";
+import { limits } from "../../limits/limits.js";
+import { problemOfFilter } from "../../state-machine/consumers/consumer-view.js";
+import { isTopicFilter } from "../../topic-names/topic-name.js";
+
+const quoted = (text: string): string => JSON.stringify(text.slice(0, 200));
+
+function refuse(field: string, detail: string): never {
+  throw new JangadaError("invalid_filter", `${field}: ${detail}`);
+}
+
+/** The local filters of the mappings that go this way. */
+export function mappedFilters(mappings: readonly Mapping[], way: "out" | "in"): string[] {
+  return mappings
+    .filter(({ direction }) => direction === way || direction === "both")
+    .map(({ localPrefix, pattern }) => localPrefix + pattern);
+}
+
+/** The local filters of all that comes in. */
+export function incomingFilters(bridge: BridgeSettings): string[] {
+  return [...mappedFilters(bridge.mappings, "in"), ...bridge.in];
+}
+
+/** `filters` are those that go out besides the mappings. Throws `invalid_filter` and `invalid_request`. */
+export function checkTopics(filters: readonly string[], topics: BridgeSettings): void {
+  const { localPrefix, prefix, mappings } = topics;
+  for (const [field, direction, list] of [
+    ["filters", "out", filters],
+    ["in", "in", topics.in],
+  ] as const)
+    for (const filter of list) {
+      if (!filter.startsWith(localPrefix))
+        refuse(
+          field,
+          `${quoted(filter)} must begin with the local prefix ${quoted(localPrefix)}, since it names the topics as they are here`,
+        );
+      checkMapping(field, { pattern: filter.slice(localPrefix.length), direction, localPrefix, prefix });
+    }
+  for (const [at, mapping] of mappings.entries()) checkMapping(`mappings.${at}`, mapping);
+  const counts = [
+    new Set([...filters, ...mappedFilters(mappings, "out")]).size,
+    incomingFilters(topics).length,
+  ];
+  if (Math.max(...counts) === 0)
+    throw new JangadaError(
+      "invalid_request",
+      "filters: a bridge needs filters that go out, `in` for those that come in, or `mappings`",
+    );
+  if (Math.max(...counts) > limits.consumerFiltersMax)
+    throw new JangadaError(
+      "invalid_request",
+      `mappings: a bridge has up to ${limits.consumerFiltersMax} filters each way; use wildcards, or a second bridge`,
+    );
+}
+
+function checkMapping(field: string, { pattern, direction, localPrefix, prefix }: Mapping): void {
+  const [local, remote] = [localPrefix + pattern, prefix + pattern];
+  if (local === "" || remote === "")
+    refuse(field, "an empty pattern needs both prefixes, which are then the whole topics here and there");
+  for (const [filter, start] of [
+    [local, localPrefix],
+    [remote, prefix],
+  ] as const)
+    if (!isTopicFilter(filter) && isTopicFilter(pattern) && /^[+#]/.test(pattern) && !start.endsWith("/"))
+      refuse(
+        field,
+        `with its prefix the filter is ${quoted(filter)}, whose wildcard is not a whole level; end the prefix with /`,
+      );
+  if (direction !== "out" && local.startsWith("$"))
+    refuse(
+      field,
+      `the topics of ${quoted(local)} cannot be stored here, since names under $ are this broker's own; give them a local prefix`,
+    );
+  const problem = problemOfFilter(local);
+  if (problem !== null) refuse(field, problem);
+  if (!isTopicFilter(remote))
+    refuse(
+      field,
+      `at the other broker the filter is ${quoted(remote)}, which is too long or no topic filter; change the prefix`,
+    );
+}

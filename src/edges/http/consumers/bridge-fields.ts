@@ -1,0 +1,92 @@
+/** The fields of a bridge in requests and answers. What they must satisfy together is checked in edges/bridge/destination.ts. */
+import * as z from "zod";
+import { PROTOCOLS } from "../../../consumers/bridge/bridge-settings.js";
+import { limits } from "../../../limits/limits.js";
+import { isPrintable, utf8Bytes } from "../../../topic-names/topic-name.js";
+import { timestamp } from "../message/envelope.js";
+
+/** The longest string or binary value of MQTT (1.5.4, 1.5.6), and its longest keep-alive. */
+const MQTT_MAX = 65_535;
+const FALLBACKS_MAX = 16;
+const FILTERS_MAX = limits.consumerFiltersMax;
+
+function upToBytes(max: number): z.ZodString {
+  return z
+    .string()
+    .refine((text) => text.isWellFormed() && utf8Bytes(text) <= max, `must be text of up to ${max} bytes`);
+}
+
+function printable(max: number): z.ZodString {
+  return upToBytes(max).refine(isPrintable, "must not have a line break or another control character");
+}
+
+const prefix = printable(limits.topicBytesMax).refine(
+  (text) => !/[+#]/.test(text),
+  'must be the beginning of a topic, without + and #, such as "site-7/"',
+);
+
+const mapping = z
+  .strictObject({
+    pattern: z
+      .string()
+      .describe("A filter, to which the prefixes are put; if it is empty, they are whole topics."),
+    direction: z.enum(["out", "in", "both"]),
+    localPrefix: prefix.optional(),
+    prefix: prefix.optional(),
+  })
+  .meta({ id: "BridgeMapping" });
+
+const fields = {
+  prefix: prefix.describe("How a bridge's topics begin at the other broker."),
+  localPrefix: prefix.describe("How they begin here instead; `filters` and `in` must begin with it."),
+  in: z
+    .array(z.string(), `must be a list of up to ${FILTERS_MAX} topic filters, such as ["commands/#"]`)
+    .max(FILTERS_MAX)
+    .describe("The topics that a bridge fetches, named as they are here."),
+  mappings: z
+    .array(mapping)
+    .max(2 * FILTERS_MAX)
+    .describe(
+      "Topics with prefixes of their own. The first that matches decides, before `filters` and `in`.",
+    ),
+  fallbacks: z
+    .array(z.string())
+    .max(FALLBACKS_MAX)
+    .describe("More addresses of the same broker, which are tried in turn."),
+  clientId: printable(MQTT_MAX)
+    .min(1, "must not be empty; leave it out to get one")
+    .describe("`jangada-NAME-` and 8 random hex digits unless it is set; a later PUT keeps it."),
+  username: printable(MQTT_MAX).describe("For the other broker."),
+  password: upToBytes(MQTT_MAX).describe("Shown as `***`, which on input keeps the present one."),
+  ca: z.string().describe("PEM: the authorities to trust instead of the public ones."),
+  cert: z.string().describe("PEM: the client certificate, with its intermediates."),
+  key: z.string().describe("PEM: its key. Shown as `***`, which on input keeps the present one."),
+  verifyHostname: z.boolean().describe("False accepts a trusted certificate for another name."),
+  alpn: printable(255).describe("The ALPN protocol name that the other broker asks for."),
+  protocol: z.enum(PROTOCOLS).describe("`auto`, the default, tries 5.0 and then 3.1.1."),
+  keepAliveSeconds: z
+    .int(`must be a whole number of seconds from 1 to ${MQTT_MAX}`)
+    .min(1)
+    .max(MQTT_MAX)
+    .describe("30 unless it is set."),
+};
+
+type Nullish = { [Name in keyof typeof fields]: z.ZodOptional<z.ZodNullable<(typeof fields)[Name]>> };
+
+/** In a request `null` removes a field. In an answer it stands for one that is not set. */
+export const bridgeFields = Object.fromEntries(
+  Object.entries(fields).map(([name, schema]) => [name, schema.nullish()]),
+) as Nullish;
+
+export const bridgeState = {
+  link: z
+    .object({
+      connected: z.boolean(),
+      since: timestamp.nullable().describe("When the link came up or went down; null before the first try."),
+      protocol: z.string().nullable().describe("`5.0` or `3.1.1`; null without a connection."),
+    })
+    .optional()
+    .describe("Only a bridge has it. Its settings are shown to administrators alone."),
+  received: z.int().min(0).optional().describe("Messages that came in by a bridge."),
+  refused: z.int().min(0).optional().describe("Messages that came in and could not be stored."),
+};
