@@ -23,6 +23,7 @@ await launch("campaign", {
     "webhooks",
     "pushes to a receiver that is down for a minute, while the pushing node is killed",
   ),
+  bridge: here("bridge", "a bridge to mosquitto and to another cluster, while its link and its ends fail"),
   jobs: here("jobs", "workers that pull from a consumer while they and the leader are killed"),
   crowd: here("crowd", "thousands of clients that arrive and return at once"),
   memory: here("memory", "nodes whose memory fills"),

@@ -1,0 +1,96 @@
+/** The verdict on a bridge, from what the brokers at its two ends took. Pure, and it knows nothing of how a bridge works. */
+import type { Violation } from "../harness/campaign.js";
+
+export type SideName = "near" | "far";
+
+/** A message as one broker took it. A publisher never sends a serial twice, so only the bridge can make a second copy. */
+export interface Taken {
+  /** Without the bridge's prefix. */
+  readonly topic: string;
+  readonly origin: SideName;
+  readonly serial: number;
+}
+
+export interface Direction {
+  readonly origin: SideName;
+  /** The serials that the origin's broker acknowledged to its publisher. */
+  readonly acknowledged: Iterable<number>;
+  /** All that each broker took, from both origins, in its order. */
+  readonly atOrigin: readonly Taken[];
+  readonly atDestination: readonly Taken[];
+}
+
+export type Fault = "lost" | "out of order" | "echoed" | "invented" | "lost by the origin";
+
+export interface Verdict {
+  /** Different messages that crossed. */
+  readonly crossed: number;
+  /** Further copies at the destination, which "at least once" allows. */
+  readonly repeats: number;
+  readonly faults: Readonly<Record<Fault, readonly string[]>>;
+}
+
+const KINDS: Readonly<Record<Fault, Violation["kind"]>> = {
+  lost: "missing",
+  "out of order": "reordered",
+  echoed: "doubled",
+  invented: "phantom",
+  "lost by the origin": "missing",
+};
+
+/**
+ * A topic is in order if each message at the destination is the one after the previous, or the start of a replay from further back,
+ * and if the last one is the newest. So a late single repeat, which would leave a reader with an old value, is a fault.
+ */
+export function judge({ origin, acknowledged, atOrigin, atDestination }: Direction): Verdict {
+  const faults: Record<Fault, string[]> = {
+    lost: [],
+    "out of order": [],
+    echoed: [],
+    invented: [],
+    "lost by the origin": [],
+  };
+  const isOurs = (taken: Taken): boolean => taken.origin === origin;
+  const sent = new Map<number, string>();
+  for (const { topic, serial } of atOrigin.filter(isOurs)) {
+    if (sent.has(serial)) faults.echoed.push(`${serial} came back in ${topic}`);
+    else sent.set(serial, topic);
+  }
+  for (const serial of acknowledged) if (!sent.has(serial)) faults["lost by the origin"].push(String(serial));
+
+  const arrivals = atDestination.filter(isOurs).filter(({ topic, serial }) => {
+    if (sent.get(serial) !== topic) faults.invented.push(`${serial} was never published in ${topic}`);
+    return sent.get(serial) === topic;
+  });
+  const crossed = new Set(arrivals.map(({ serial }) => serial));
+  // A lost message gets no place, so that it does not count as a disorder too.
+  const places = new Map<number, number>();
+  const counts = new Map<string, number>();
+  for (const [serial, topic] of sent) {
+    if (!crossed.has(serial)) faults.lost.push(`${serial} of ${topic}`);
+    else {
+      counts.set(topic, (counts.get(topic) ?? 0) + 1);
+      places.set(serial, counts.get(topic) ?? 0);
+    }
+  }
+  const latest = new Map<string, number>();
+  for (const { topic, serial } of arrivals) {
+    const [place = 0, previous = 0] = [places.get(serial), latest.get(topic)];
+    if (place > previous + 1)
+      faults["out of order"].push(
+        `${serial} is number ${place} of ${topic}, and came after number ${previous}`,
+      );
+    latest.set(topic, place);
+  }
+  for (const [topic, place] of latest) {
+    if (place !== counts.get(topic))
+      faults["out of order"].push(`${topic} ends with number ${place} of ${counts.get(topic)}`);
+  }
+  return { crossed: crossed.size, repeats: arrivals.length - crossed.size, faults };
+}
+
+export function violationsOf({ faults }: Verdict): Violation[] {
+  return (Object.keys(KINDS) as Fault[]).flatMap((fault) =>
+    faults[fault].map((detail) => ({ kind: KINDS[fault], detail: `${fault}: ${detail}` })),
+  );
+}
