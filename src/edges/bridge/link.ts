@@ -199,7 +199,8 @@ class MqttLink implements Link {
    * without properties. An older version is therefore used only if it has been found twice.
    */
   async #negotiate(): Promise<void> {
-    const { MqttClient } = await import("mqtt");
+    // In the bundled program, a CommonJS package that is loaded late has only its default export.
+    const { MqttClient } = (await import("mqtt")).default;
     const dialects = DIALECTS[this.#settings.protocol];
     let found: Dialect | null = null;
     let isInDoubt = false;
