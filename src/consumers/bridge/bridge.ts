@@ -11,7 +11,7 @@ import { type BridgeSettings, isBridge, readBridge } from "./bridge-settings.js"
 import { Inbound } from "./inbound.js";
 import type { Dialer, Link, LinkEnd, LinkTerms } from "./link.js";
 import { TopicMap } from "./mapping.js";
-import { Outbound } from "./outbound.js";
+import { Outbound, type OutboundParts } from "./outbound.js";
 
 /** A connection that has lasted so long was no failed try. */
 const STEADY_MS = 10_000;
@@ -24,6 +24,11 @@ interface Connection {
   outbound?: Outbound;
   /** Of its subscriptions. */
   problem: string;
+}
+
+/** One lost connection says nothing about a message. */
+function attemptsOf({ settings }: Consumer): number {
+  return Math.max(2, settings.maxAttempts);
 }
 
 export function bridgesBy(dialer: Dialer): Bridges {
@@ -42,8 +47,10 @@ export class Bridge implements Running {
   /** The tries that have failed in a row. They choose the address and the pause. */
   #failures = 0;
   #cancelPause: Cancel | null = null;
-  /** The job on which the last connections ended while it was sent alone, and how many did. */
-  #suspect = { job: 0, ends: 0 };
+  /** The job on which the last connections ended while it was sent alone, how many did, and how many began with a probe. */
+  #suspect = { job: 0, ends: 0, probes: 0 };
+  /** The settings have changed since the last subscription, so a new filter may bring retained messages. */
+  #hasNewFilters = false;
   #isAnnouncing = false;
   #isStopped = false;
 
@@ -71,6 +78,7 @@ export class Bridge implements Running {
     this.#revision = revision;
     if (this.#settings === null || settings.destination !== this.#destination) {
       this.#disconnect();
+      this.#hasNewFilters = this.#settings !== null;
       this.#destination = settings.destination;
       this.#settings = readBridge(settings.destination);
     }
@@ -95,15 +103,17 @@ export class Bridge implements Running {
       connected: (terms) => {
         const consumer = this.#consumer();
         connection.terms = terms;
-        if (consumer !== undefined)
-          connection.inbound = new Inbound({ ...both, replay: terms.replay }, consumer);
+        const replay = terms.replay === "none" && this.#hasNewFilters ? "mixed" : terms.replay;
+        if (consumer !== undefined) connection.inbound = new Inbound({ ...both, replay }, consumer);
       },
       subscribed: (problem) => {
         connection.problem = problem;
+        this.#hasNewFilters = false;
         connection.outbound = new Outbound({
           ...both,
           answers: this.#answers,
           sendMax: connection.terms?.sendMax ?? 1,
+          suspect: this.#toProbe(),
         });
         this.look();
       },
@@ -136,10 +146,12 @@ export class Bridge implements Running {
     this.#disconnect();
     const { outbound, beganMs } = connection;
     const alone = outbound?.alone;
-    if (mayBeRefusal && alone !== undefined) this.#blame(consumer, alone, reason);
+    const delivered = outbound?.delivered ?? 0;
+    const isNewSuspect =
+      mayBeRefusal && alone !== undefined && this.#blame(consumer, alone, delivered > 0, reason);
     const wasSteady = alone === undefined && clock.monotonicMs() - beganMs >= STEADY_MS;
-    const hasWorked = outbound !== undefined && (outbound.delivered > 0 || wasSteady);
-    this.#failures = hasWorked ? 0 : this.#failures + 1;
+    const hasWorked = outbound !== undefined && (delivered > 0 || wasSteady);
+    this.#failures = hasWorked || (isNewSuspect && addresses === 1) ? 0 : this.#failures + 1;
     const rounds = Math.floor(this.#failures / addresses);
     this.#cancelPause = clock.after(
       Math.min(limits.bridgePauseFirstMs * 2 ** rounds, limits.bridgePauseMsMax),
@@ -156,13 +168,28 @@ export class Bridge implements Running {
     void this.#report("down", reason);
   }
 
-  /** In MQTT 3.1.1 a broker refuses a message by hanging up. That message would otherwise hold up the bridge for ever. */
-  #blame({ settings }: Consumer, lease: Lease, reason: string): void {
-    const ends = this.#suspect.job === lease.number ? this.#suspect.ends + 1 : 1;
-    this.#suspect = { job: lease.number, ends };
-    // One lost connection says nothing about a message.
-    if (ends < Math.max(2, settings.maxAttempts)) return;
-    this.#answers.add(ackOf(lease, "dead", `${ends} connections ended on this message: ${reason}`));
+  /**
+   * In MQTT 3.1.1 a broker refuses a message by hanging up, and that message would hold up the bridge for ever. But a broker with a
+   * full disk hangs up on all messages. So one is a dead letter only if its last connection has delivered another. Returns whether
+   * the message has attempts left.
+   */
+  #blame(consumer: Consumer, lease: Lease, hasDelivered: boolean, reason: string): boolean {
+    if (this.#suspect.job !== lease.number) this.#suspect = { job: lease.number, ends: 0, probes: 0 };
+    this.#suspect.ends += 1;
+    const { ends } = this.#suspect;
+    if (ends < attemptsOf(consumer)) return true;
+    if (hasDelivered)
+      this.#answers.add(ackOf(lease, "dead", `${ends} connections ended on this message: ${reason}`));
+    return false;
+  }
+
+  /** For a suspect's last attempt. After a probe that failed, the suspect has a connection to itself, in case the outage is over. */
+  #toProbe(): OutboundParts["suspect"] {
+    const consumer = this.#consumer();
+    const { job, ends, probes } = this.#suspect;
+    if (consumer === undefined || ends < attemptsOf(consumer) - 1 + probes) return null;
+    this.#suspect.probes += 1;
+    return { job, probes };
   }
 
   #endPause(): void {

@@ -1,13 +1,15 @@
 /** Stores what comes over one connection of a bridge, and acknowledges each message after its commit. */
 import type { Command, OutgoingMessage } from "../../commands/command.js";
-import { ERROR_CODES } from "../../errors.js";
+import { ERROR_CODES, type ErrorCode } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
-import { type Consumer, publisherOf, refusalOf } from "../../state-machine/consumers/consumer-view.js";
+import type { Cancel } from "../../runtime/clock.js";
+import { type Consumer, refusalOf } from "../../state-machine/consumers/consumer-view.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
-import { type ConsumerParts, printable } from "../parts.js";
+import { type ConsumerParts, printable, submit } from "../parts.js";
 import type { Link, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
+import { Replay } from "./replay.js";
 
 export interface InboundParts {
   readonly parts: ConsumerParts;
@@ -24,36 +26,34 @@ interface Waiting {
   isDone: boolean;
 }
 
-/** The retained messages that a subscription brings are looked for during so long. */
-const REPLAY_MS = 60_000;
+/** A lack of room lasts. The connection stays for so long, so that messages still go out, and the next one tries again. */
+const NO_ROOM: ReadonlySet<ErrorCode> = new Set(["disk_full", "memory_full", "too_many_topics"]);
+const NO_ROOM_MS = 10_000;
 
 export class Inbound {
   readonly #parts: InboundParts;
   /** Oldest first, since PUBACKs go in the order of the messages (MQTT-4.6.0-2). */
   readonly #waiting = new Set<Waiting>();
-  /** When the connection began, the messages from this position on had not gone out. */
-  readonly #unsentFrom: number;
-  readonly #replayEndsMs: number;
-  /** The local topics whose first retained message has come. */
-  readonly #replayed = new Set<string>();
+  readonly #replay: Replay;
+  /** Set once a message has found no room. Later ones are left to the next connection. */
+  #cancelHold: Cancel | null = null;
   #isPaused = false;
   #isStopped = false;
 
-  constructor(parts: InboundParts, { open, backlog }: Consumer) {
+  constructor(parts: InboundParts, consumer: Consumer) {
     this.#parts = parts;
-    this.#unsentFrom = (backlog?.after ?? parts.parts.broker.head) + 1;
-    for (const { position } of open) this.#unsentFrom = Math.min(this.#unsentFrom, position);
-    this.#replayEndsMs = parts.parts.clock.monotonicMs() + REPLAY_MS;
+    this.#replay = new Replay(parts.parts, parts.replay, consumer);
   }
 
   stop(): void {
     this.#isStopped = true;
+    this.#cancelHold?.();
   }
 
   take(message: LinkMessage | UnfitMessage | null, acknowledge: () => void): void {
     const { parts, link } = this.#parts;
     const consumer = this.#parts.consumer();
-    if (consumer === undefined) return;
+    if (consumer === undefined || this.#cancelHold !== null) return;
     const waiting: Waiting = { acknowledge, isDone: false };
     this.#waiting.add(waiting);
     const command = message && this.#commandFor(consumer, message);
@@ -80,7 +80,7 @@ export class Inbound {
       return { kind: "report-push", consumer: number, revision, endpoint: "refused", reason };
     }
     const { payload, contentType, qos, properties, expirySeconds } = incoming;
-    const kept = incoming.retain ? this.#judgeRetained(consumer, topic, payload) : "plain";
+    const kept = this.#replay.judge(consumer, topic, payload, incoming.retain);
     if (kept === "known") return null;
     const expiresAtMs = expirySeconds === 0 ? 0 : parts.clock.nowMs() + expirySeconds * 1_000;
     const message: OutgoingMessage = {
@@ -105,27 +105,6 @@ export class Inbound {
     return "";
   }
 
-  /**
-   * A subscription brings the retained messages that this bridge has sent earlier. Such a copy would be an echo, and would replace
-   * a newer value that has yet to go out.
-   */
-  #judgeRetained(consumer: Consumer, topic: string, payload: Uint8Array): "known" | "plain" | "retained" {
-    const { parts, replay } = this.#parts;
-    if (replay === "none") return "retained";
-    if (parts.clock.monotonicMs() > this.#replayEndsMs) {
-      this.#replayed.clear();
-      return "retained";
-    }
-    if (this.#replayed.has(topic) || !consumer.reads(topic)) return "retained";
-    this.#replayed.add(topic);
-    const ours = parts.machine().retained(topic, parts.clock.nowMs());
-    if (ours === undefined) return "retained";
-    if (ours.payload.length === payload.length && ours.payload.every((byte, at) => byte === payload[at]))
-      return "known";
-    if (ours.position < this.#unsentFrom || ours.publisher === publisherOf(consumer)) return "retained";
-    return replay === "flagged" ? "known" : "plain";
-  }
-
   /** The other broker sends again what was not acknowledged, in its order. */
   #answered(waiting: Waiting, result: CommandResult): void {
     if (this.#isStopped) return;
@@ -134,7 +113,21 @@ export class Inbound {
       return;
     }
     const reason = `a message that came in cannot be stored now, and waits at the other broker: ${result.detail ?? ERROR_CODES[result.code]}`;
-    this.#parts.fail({ reason, mayBeRefusal: false });
+    const { parts, fail } = this.#parts;
+    const end = (): void => fail({ reason, mayBeRefusal: false });
+    const consumer = this.#parts.consumer();
+    if (!NO_ROOM.has(result.code)) end();
+    else if (this.#cancelHold === null && consumer !== undefined) {
+      this.#cancelHold = parts.clock.after(NO_ROOM_MS, end);
+      const { number, revision } = consumer;
+      void submit(parts, {
+        kind: "report-push",
+        consumer: number,
+        revision,
+        endpoint: "note",
+        reason: printable(reason),
+      });
+    }
   }
 
   #done(waiting: Waiting): void {

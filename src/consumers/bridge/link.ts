@@ -20,16 +20,16 @@ export interface LinkTerms {
   /** How many messages may wait for their PUBACK. */
   readonly sendMax: number;
   /**
-   * Whether the subscription brings the retained messages again: "flagged" if the first retained message of a topic is such a
-   * copy, "mixed" if it may also be one that the session has queued.
+   * How the subscription brings the retained messages again. "flagged": only these copies have the retain flag. "first": they
+   * come first. "mixed": they come among the messages that the session has queued.
    */
-  readonly replay: "none" | "flagged" | "mixed";
+  readonly replay: "none" | "flagged" | "first" | "mixed";
 }
 
 /** A reason is shown to operators and stored in dead letters, so it must hold no secret. */
 export interface LinkEnd {
   readonly reason: string;
-  /** A message that was sent may be the cause: the other broker has hung up, and has named no other. */
+  /** A message that was sent may be the cause: the other broker has hung up, stayed silent, or named a quota. */
   readonly mayBeRefusal: boolean;
 }
 

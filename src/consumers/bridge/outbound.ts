@@ -1,7 +1,7 @@
 /** Sends a bridge's open jobs over one connection, in their order and many at a time. */
 import { limits } from "../../limits/limits.js";
 import type { Cancel } from "../../runtime/clock.js";
-import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
+import type { Consumer, Job } from "../../state-machine/consumers/consumer-view.js";
 import { type Lease, leaseOf, type StoredMessage } from "../../state-machine/effects.js";
 import { judge, readJobs } from "../job-reader.js";
 import { ackOf, type ConsumerParts } from "../parts.js";
@@ -16,6 +16,8 @@ export interface OutboundParts {
   readonly link: Link;
   readonly topics: TopicMap;
   readonly sendMax: number;
+  /** A job before which another one is sent as a probe, and the number of earlier probes. */
+  readonly suspect: { readonly job: number; readonly probes: number } | null;
   /** Ends the connection. */
   readonly fail: (end: LinkEnd) => void;
 }
@@ -40,6 +42,8 @@ export class Outbound {
   readonly #sent = new Set<Taken>();
   /** Begins at 1 and grows with each PUBACK, so that a message on which the other broker hangs up is soon sent alone. */
   #window = 1;
+  /** Shows whether the other broker takes any message. It is not finished, and goes again in its turn. */
+  #probe: Taken | "wanted" | null;
   #cancelWatch: Cancel | null = null;
   #isReading = false;
   #isSending = false;
@@ -47,11 +51,12 @@ export class Outbound {
 
   constructor(parts: OutboundParts) {
     this.#parts = parts;
+    this.#probe = parts.suspect === null ? null : "wanted";
   }
 
   /** The job that waits for its PUBACK, if it is the only one. */
   get alone(): Lease | undefined {
-    return this.#sent.size === 1 ? this.#oldest()?.lease : undefined;
+    return this.#sent.size === 1 && this.#probe === null ? this.#oldest()?.lease : undefined;
   }
 
   stop(): void {
@@ -67,14 +72,33 @@ export class Outbound {
     const idle = [...consumer.open]
       .filter(({ number }) => !this.#taken.has(number) && !this.#parts.answers.has(number))
       .sort((one, other) => one.number - other.number);
+    if (typeof this.#probe === "object" && this.#probe !== null) return;
+    const probe = this.#probe === "wanted" ? this.#probeAmong(idle) : undefined;
     const batch: Taken[] = [];
-    for (const job of idle) {
+    for (const job of probe === undefined ? idle : [probe]) {
       if (this.#bytes >= limits.bridgeBytesMax) break;
       this.#taken.add(job.number);
       this.#bytes += job.bytes;
       batch.push({ lease: leaseOf(job), bytes: job.bytes, message: undefined });
     }
+    this.#probe = probe === undefined ? null : (batch[0] ?? null);
     if (batch.length > 0) void this.#read(batch);
+  }
+
+  /** One of another topic if there is one, because it overtakes the suspect. */
+  #probeAmong([first, ...later]: readonly Job[]): Job | undefined {
+    const { suspect } = this.#parts;
+    if (first === undefined || first.number !== suspect?.job) return undefined;
+    const byTopic = new Map(later.toReversed().map((job) => [job.lane, job]));
+    byTopic.delete(first.lane);
+    const choice = byTopic.size > 0 ? [...byTopic.values()].reverse() : later;
+    return choice[suspect.probes % choice.length];
+  }
+
+  #endProbe(taken: Taken): void {
+    this.#finish(taken, null);
+    this.#probe = null;
+    this.#parts.parts.clock.soon(() => this.look());
   }
 
   async #read(batch: readonly Taken[]): Promise<void> {
@@ -115,14 +139,19 @@ export class Outbound {
     const verdict = judge(parts, consumer, taken.lease, taken.message);
     taken.message = undefined;
     if (verdict === null || typeof verdict === "string") {
-      this.#finish(taken, verdict);
+      if (taken === this.#probe) this.#endProbe(taken);
+      else this.#finish(taken, verdict);
       return;
     }
     this.#sent.add(taken);
     link.send(this.#crossing(verdict.message), (refusal) => {
       this.#sent.delete(taken);
-      this.#finish(taken, refusal === "" ? "done" : "dead", refusal);
       if (refusal === "") this.delivered += 1;
+      if (taken === this.#probe) {
+        this.#endProbe(taken);
+        return;
+      }
+      this.#finish(taken, refusal === "" ? "done" : "dead", refusal);
       if (this.#window < sendMax) this.#window += 1;
       this.#sendQueued();
     });

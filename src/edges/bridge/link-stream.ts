@@ -46,7 +46,12 @@ export async function openStream(
     const { WebSocket, createWebSocketStream } = await import("ws");
     const options = { createConnection: () => socket, perMessageDeflate: false };
     const webSocket = new WebSocket(url, "mqtt", options as object).on("error", () => undefined);
-    const stream = createWebSocketStream(webSocket).on("error", () => undefined);
+    const stream = createWebSocketStream(webSocket, {
+      // The package writes a packet in many pieces, and each would be a frame.
+      writev: (pieces, done) => webSocket.send(Buffer.concat(pieces.map(({ chunk }) => chunk)), done),
+    }).on("error", () => undefined);
+    // After a reset, the stream would wait for ever to finish its writing.
+    stream.once("end", () => parts.clock.soon(() => stream.destroy()));
     await once(webSocket, "open", { signal });
     return stream;
   } catch (error) {

@@ -141,9 +141,9 @@ class MqttLink implements Link {
       if (!error) done("");
       else if (typeof code !== "number")
         this.#end(`the connection to ${this.#place} has failed: ${error.message}`, false);
-      // A full disk there is no fault of the message, and must not turn a whole backlog into dead letters.
+      // This code may stand for a full disk, which must not turn a whole backlog into dead letters.
       else if (code === QUOTA_EXCEEDED)
-        this.#end(`${this.#place} takes no messages now: ${wordsOfCode(code)}`, false);
+        this.#end(`${this.#place} did not take a message: ${wordsOfCode(code)}`, true);
       else done(reasonOfRefusedMessage(code));
     });
   }
@@ -237,6 +237,12 @@ class MqttLink implements Link {
         if (packet.cmd === "disconnect") peer.code = packet.reasonCode ?? 0;
         if (packet.cmd !== "connack" || peer.connack !== null) return;
         peer.code = packet.reasonCode ?? packet.returnCode ?? 0;
+        // The package makes a list of a property that came twice, and would throw on it where nothing can catch that.
+        if (Object.values(packet.properties ?? {}).some(Array.isArray)) {
+          delete packet.properties;
+          fail(new Error("the CONNACK is malformed"));
+          return;
+        }
         if (peer.code !== 0 || this.#isClosed) return;
         resolve(isToBeUsed ? "used" : "accepted");
         if (isToBeUsed) this.#connected(peer, packet);
@@ -259,34 +265,45 @@ class MqttLink implements Link {
     const { dialect } = peer;
     peer.connack = connack;
     const sendMax = Math.min(connack.properties?.receiveMaximum || SEND_MAX, limits.consumerOpenMax);
-    const resumed = ({ "5.0": "none", bridge: "mixed", "3.1.1": "flagged" } as const)[dialect];
-    const replay = connack.sessionPresent ? resumed : "flagged";
+    const resumed = dialect === "5.0" ? "none" : "mixed";
+    const replay = dialect === "3.1.1" ? "flagged" : connack.sessionPresent ? resumed : "first";
     this.#listener.connected({ protocol: dialect === "5.0" ? "5.0" : "3.1.1", sendMax, replay });
   }
 
   /** Also for a session that is present: the connection that began it may have ended before its SUBSCRIBE. */
-  async #subscribe({ client, connack, dialect }: Peer): Promise<void> {
+  async #subscribe(peer: Peer): Promise<void> {
+    const { client, connack } = peer;
     if (connack === null || this.#isClosed) return;
     const former = connack.sessionPresent
       ? this.#settings.formerIn.filter((it) => !this.#filters.includes(it))
       : [];
-    const options =
-      dialect === "5.0" ? ({ qos: 1, nl: true, rap: true, rh: 1 } as const) : ({ qos: 1 } as const);
     const cancelWait = this.#parts.clock.after(3 * limits.bridgeConnectMs, () =>
       this.#end(`${this.#place} did not answer the subscription; check the bridge's rights there`, false),
     );
-    const refused: string[] = [];
-    // One filter in each packet, since some brokers take no more than eight.
     for (const filter of former) client.unsubscribe(filter, () => undefined);
-    await Promise.all(
-      this.#filters.map((filter) => client.subscribeAsync(filter, options).catch(() => refused.push(filter))),
-    );
+    const refused = await this.#ask(peer, this.#filters);
     cancelWait();
     if (this.#isClosed || !client.connected) return;
     const remedy = "check the bridge's prefix, and let its user read them there";
     this.#listener.subscribed(
       refused.length === 0 ? "" : `${this.#place} refused the filters ${JSON.stringify(refused)}; ${remedy}`,
     );
+  }
+
+  /** Resolves with the filters that were refused. They are asked for again, since an operator there may grant the right. */
+  async #ask(peer: Peer, filters: readonly string[]): Promise<readonly string[]> {
+    const options =
+      peer.dialect === "5.0" ? ({ qos: 1, nl: true, rap: true, rh: 1 } as const) : ({ qos: 1 } as const);
+    const refused: string[] = [];
+    // One filter in each packet, since some brokers take no more than eight.
+    await Promise.all(
+      filters.map((filter) => peer.client.subscribeAsync(filter, options).catch(() => refused.push(filter))),
+    );
+    if (refused.length > 0)
+      this.#parts.clock.after(limits.bridgePauseMsMax, () => {
+        if (!this.#isClosed) void this.#ask(peer, refused);
+      });
+    return refused;
   }
 
   #lost({ code, error }: Peer): void {

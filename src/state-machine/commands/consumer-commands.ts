@@ -23,6 +23,8 @@ import { createTopic } from "./topic-commands.js";
 const NOT_FOUND: CommandResult = Object.freeze({ kind: "failed", code: "consumer_not_found" });
 const CHANGED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_changed" });
 const PUSHED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_pushed" });
+const NOT_RETAINED =
+  "a message that came in was stored without its retain flag, because retained messages are at their limit: clear some";
 
 /** `origin` is the process that submitted the command. */
 export function applyConsumerCommand(
@@ -200,7 +202,15 @@ function applyReceive(
   };
   if (consumer.isPaused || consumer.isUnauthorized) return CHANGED;
   if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
-  const result = applyPublish(state, publishOf(command), effects);
+  let result = applyPublish(state, publishOf(command), effects);
+  if (result.kind === "failed" && result.code === "retained_full") {
+    consumer.note(NOT_RETAINED, state.timeMs);
+    result = applyPublish(
+      state,
+      publishOf({ ...command, message: { ...command.message, retain: false } }),
+      effects,
+    );
+  }
   if (result.kind !== "failed") consumer.counts.received += 1;
   else if (result.code === "invalid_topic") return refuse("that is no topic's name");
   else if (result.code === "topic_not_found")
@@ -228,7 +238,8 @@ function applyReport({ timeMs }: State, consumer: ConsumerState, command: Report
   else if (revision !== consumer.revision) return CHANGED;
   if (endpoint !== "up" && endpoint !== "linked") consumer.note(reason, timeMs);
   if (endpoint === "refused" || endpoint === "note") return DONE;
-  consumer.link = endpoint === "linked" && reason !== "" ? { sinceMs: timeMs, protocol: reason } : null;
+  const isLinked = endpoint === "linked" && reason !== "" && !consumer.isUnauthorized;
+  consumer.link = isLinked ? { sinceMs: timeMs, protocol: reason } : null;
   if (endpoint === "gone") consumer.isPaused = true;
   consumer.downSinceMs = endpoint === "down" ? consumer.downSinceMs || timeMs : 0;
   return DONE;
