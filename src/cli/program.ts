@@ -19,6 +19,7 @@ import { completionOf } from "./completion/completion.js";
 import { consumer } from "./consumers/consumer.js";
 import { delayed } from "./consumers/delayed.js";
 import { doctor } from "./doctor/doctor.js";
+import { importCommand } from "./import/import.js";
 import { presence } from "./presence.js";
 import { pub } from "./pub/pub.js";
 import { serve } from "./serve/serve.js";
@@ -86,6 +87,7 @@ const COMMANDS: readonly CliCommand[] = [
   issuer,
   ticket,
   access,
+  importCommand,
   certs,
   top,
   chat,

@@ -30,7 +30,7 @@ export async function clientContext(ca?: string, cert?: string, key?: string): P
   }
 }
 
-async function clientPair(path: string, named?: string): Promise<{ cert: string; key: string }> {
+export async function clientPair(path: string, named?: string): Promise<{ cert: string; key: string }> {
   const file = await readTlsFile("--cert", path);
   const beside = format({ ...parse(path), base: "", ext: ".key" });
   const isBeside = !yamlText(file.bytes).includes("PRIVATE KEY") && existsSync(beside);

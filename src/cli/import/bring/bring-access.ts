@@ -1,0 +1,81 @@
+/** Gives a node the users and grants that it lacks. */
+import * as z from "zod";
+import { ADMINS } from "../../../access/model.js";
+import { ANSWERS, call, noteClosed } from "../../access/api.js";
+import { isOpen } from "../../remote/node-facts.js";
+import type { Logins } from "../plan/logins.js";
+import { ADMINISTRATOR, filesOf, passwordLines, translated } from "../plan/rules.js";
+import { counted } from "../report.js";
+import { type Run, some } from "./run.js";
+
+const RULES = z.object({
+  users: z
+    .array(
+      z.object({
+        name: z.string(),
+        passwordHash: z.string().optional(),
+        groups: z.array(z.string()).default([]),
+      }),
+    )
+    .default([]),
+  grants: z.array(z.object({ to: z.string(), right: z.string(), filter: z.string() })).default([]),
+  issuers: z.array(z.unknown()).default([]),
+});
+
+export async function bringAccess(run: Run, logins: Logins): Promise<void> {
+  const { base, isDry } = run;
+  const present = await call(base, "GET access", RULES);
+  if (logins.isOpen) {
+    if (present.users.length > 0 && !(await isOpen(base)))
+      run.warn(
+        "mosquitto let every client in, but this cluster has users; jangada grant @everyone read,write '#' opens its topics to clients without a name",
+      );
+    return;
+  }
+  const hashes = new Map(present.users.map(({ name, passwordHash }) => [name, passwordHash]));
+  const others = [...passwordLines(logins)].filter(
+    ([name, line]) => hashes.get(name) !== line.split(":")[1]?.trim(),
+  );
+  const kept = run.replaces ? [] : others.filter(([name]) => hashes.has(name));
+  const fresh = run.replaces ? others : others.filter(([name]) => !hashes.has(name));
+  const hasGrants = present.grants.length + present.issuers.length > 0;
+  const body = filesOf(
+    logins,
+    fresh.map(([, line]) => line),
+    hasGrants,
+  );
+  const key = ({ to, right, filter }: Record<"to" | "right" | "filter", string>): string =>
+    `${to}\0${right}\0${filter}`;
+  const granted = new Set(present.grants.map(key));
+  const grants = translated(body, hashes.keys()).changes.filter(
+    (one) => one.op === "grant" && !granted.has(key(one)),
+  );
+  if (kept.length > 0)
+    run.warn(
+      `the node has another password for ${some(kept.map(([name]) => name))}, which stays; --replace takes mosquitto's`,
+    );
+  if (logins.acl === undefined && hasGrants && fresh.length > 0)
+    run.warn(
+      "mosquitto has no ACL file and this cluster has grants, so the new users get only those; jangada grant gives more",
+    );
+  if (fresh.length + grants.length > 0) {
+    if (!isDry) noteClosed(await call(base, "POST access/import", ANSWERS.imported, { body }));
+    await run.did(
+      `${isDry ? "would import" : "imported"} ${counted(fresh.length, "user")} and ${counted(grants.length, "grant")}`,
+    );
+  }
+  if (present.users.length + fresh.length === 0) await close(run);
+  else if (fresh.length > 0 && !present.users.some(({ groups }) => groups.includes(ADMINS)))
+    await run.say(
+      `commands that can read the node's data directory administer it; for the dashboard or another machine: jangada user add NAME --groups ${ADMINS}`,
+    );
+}
+
+/** Until it has a user, a node on loopback lets every client do everything, and certificates are no logins. */
+async function close(run: Run): Promise<void> {
+  const body = { name: ADMINISTRATOR, password: null };
+  if (!run.isDry) noteClosed(await call(run.base, "POST access/users", ANSWERS.changedUser, { body }));
+  await run.did(
+    `${run.isDry ? "would add" : "added"} the administrator ${ADMINISTRATOR}, because rights count only once there is a user; jangada user passwd ${ADMINISTRATOR} gives it a password`,
+  );
+}

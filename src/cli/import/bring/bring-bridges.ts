@@ -1,0 +1,144 @@
+/**
+ * Makes the bridges. While mosquitto runs they stay paused: two brokers with one client id would throw each other out at
+ * the other side, and each would get a part of the messages.
+ */
+import { setTimeout as delay } from "node:timers/promises";
+import { isDeepStrictEqual } from "node:util";
+import * as z from "zod";
+import { ANSWERS, call } from "../../access/api.js";
+import { ClientFailure } from "../../base/failure.js";
+import type { Mapping, PlannedBridge } from "../plan/bridges.js";
+import type { Run } from "./run.js";
+
+const CONSUMER = z.looseObject({
+  paused: z.boolean(),
+  filters: z.array(z.string()),
+  lag: z.number(),
+  done: z.number(),
+  received: z.number().optional(),
+  to: z.string().nullish(),
+  lastError: z.object({ message: z.string() }).nullish(),
+  link: z.looseObject({ connected: z.boolean() }).nullish(),
+});
+
+export type Consumer = z.output<typeof CONSUMER>;
+
+const LINK_WAIT = { looks: 50, everyMs: 100 } as const;
+/** A node shows these as `***`. */
+const SECRETS = ["password", "key"];
+
+export function findConsumer({ base }: Run, name: string): Promise<Consumer | undefined> {
+  return call(base, `GET consumers/${name}`, CONSUMER).catch((failure: unknown) => {
+    if (failure instanceof ClientFailure && failure.code === "consumer_not_found") return undefined;
+    throw failure;
+  });
+}
+
+export async function change({ base }: Run, method: string, name: string, body?: object): Promise<void> {
+  await call(base, `${method} consumers/${name}`, ANSWERS.nothing, body && { body });
+}
+
+/** A paused bridge that has never carried a message. One that has was paused by the user. */
+export function isWaiting({ paused, done, received = 0, to }: Consumer): boolean {
+  return paused && Boolean(to) && done + received === 0;
+}
+
+function differingFields({ body }: PlannedBridge, present: Consumer): readonly string[] {
+  const plain = (field: string, value: unknown): unknown => {
+    if (SECRETS.includes(field)) return Boolean(value);
+    if (field !== "mappings" || !Array.isArray(value))
+      return typeof value === "string" ? value.trim() : value;
+    return value.map((one: Mapping) => [one.pattern, one.direction, one.localPrefix || "", one.prefix || ""]);
+  };
+  return Object.keys(body).filter(
+    (field) => !isDeepStrictEqual(plain(field, body[field]), plain(field, present[field])),
+  );
+}
+
+/** `waits`: the bridges must not connect yet. Gives whether one is left waiting. */
+export async function bringBridges(
+  run: Run,
+  bridges: readonly PlannedBridge[],
+  waits: boolean,
+): Promise<boolean> {
+  const started: string[] = [];
+  let isAnyWaiting = false;
+  for (const bridge of bridges) {
+    try {
+      const outcome = await bringBridge(run, bridge, waits);
+      if (outcome === "started" && !run.isDry) started.push(bridge.name);
+      isAnyWaiting ||= outcome === "waiting";
+    } catch (failure) {
+      if (!(failure instanceof ClientFailure) || failure.mayBeDone || failure.code === "unreachable")
+        throw failure;
+      run.fail(`${failure.code}: the node refuses the bridge of ${bridge.line.place}: ${failure.message}`);
+    }
+  }
+  await Promise.all(started.map((name) => sayOfLink(run, name)));
+  return isAnyWaiting;
+}
+
+async function bringBridge(
+  run: Run,
+  bridge: PlannedBridge,
+  waits: boolean,
+): Promise<"started" | "waiting" | "left"> {
+  const { name, body } = bridge;
+  const present = await findConsumer(run, name);
+  if (present === undefined) {
+    if (!run.isDry) await (waits ? makePaused(run, bridge) : change(run, "PUT", name, body));
+    await run.did(
+      `${run.isDry ? "would make" : "made"} the bridge ${name} to ${body["to"]}${waits ? ", paused" : ""}`,
+    );
+    return waits ? "waiting" : "started";
+  }
+  const isReplaced = await update(run, bridge, present);
+  if (!isWaiting(present)) return isReplaced && !present.paused ? "started" : "left";
+  if (waits) return "waiting";
+  if (!run.isDry) await change(run, "PATCH", name, { paused: false });
+  await run.did(`${run.isDry ? "would start" : "started"} the bridge ${name}`);
+  return "started";
+}
+
+async function update(run: Run, bridge: PlannedBridge, present: Consumer): Promise<boolean> {
+  const { name, body } = bridge;
+  const fields = differingFields(bridge, present);
+  if (!run.replaces) {
+    if (fields.length > 0)
+      run.warn(
+        `the node's consumer ${name} stays, though it differs from ${bridge.line.place} in ${fields.join(", ")}; --replace takes mosquitto's`,
+      );
+    return false;
+  }
+  // Secrets cannot be compared.
+  if (fields.length === 0 && !SECRETS.some((field) => field in body)) return false;
+  if (!run.isDry) await change(run, "PUT", name, body);
+  await run.did(`${run.isDry ? "would give" : "gave"} the bridge ${name} mosquitto's settings`);
+  return true;
+}
+
+/** A new bridge would connect at once. So the consumer is paused before it gets its destination. */
+async function makePaused(run: Run, { name, body }: PlannedBridge): Promise<void> {
+  await change(run, "PUT", name, { filters: [`jangada-import/${name}`] });
+  try {
+    await change(run, "PATCH", name, { paused: true });
+    await change(run, "PUT", name, body);
+  } catch (failure) {
+    await change(run, "DELETE", name).catch(() => undefined);
+    throw failure;
+  }
+}
+
+/** A wrong address, password or certificate shows only when the bridge connects. */
+async function sayOfLink(run: Run, name: string): Promise<void> {
+  for (let look = 0; look < LINK_WAIT.looks; look += 1) {
+    const { link, lastError } = (await findConsumer(run, name)) ?? {};
+    if (link?.connected) return await run.say(`the bridge ${name} is connected`);
+    if (lastError)
+      return run.warn(
+        `the bridge ${name} is down, and keeps trying: ${lastError.message}. Correct mosquitto.conf and import with --replace, or use jangada consumer set ${name}`,
+      );
+    await delay(LINK_WAIT.everyMs);
+  }
+  run.warn(`the bridge ${name} is not connected yet; jangada consumer show ${name} tells how it goes on`);
+}

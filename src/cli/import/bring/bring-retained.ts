@@ -1,0 +1,82 @@
+/** Gives a node the retained messages that it lacks, and keeps them from going out over the bridges a second time. */
+import { ANONYMOUS, EVERYONE, USERS } from "../../../access/model.js";
+import { filterMatches } from "../../../topic-names/topic-name.js";
+import type { Plan } from "../plan/plan.js";
+import { counted } from "../report.js";
+import { change, findConsumer, isWaiting } from "./bring-bridges.js";
+import type { Retained } from "./read-retained.js";
+import { type Run, some } from "./run.js";
+import type { Message } from "./wire.js";
+import { sortRetained, writeRetained } from "./write-retained.js";
+
+/** Why the messages that `user` has read may not be all. */
+export function doubtsOf(
+  { logins, rules }: Plan,
+  user: string | undefined,
+  { isComplete }: Retained,
+): readonly string[] {
+  const subjects = user === undefined ? [ANONYMOUS, EVERYONE] : [user, USERS, EVERYONE];
+  const readsAll = rules?.changes.some(
+    (one) => one.op === "grant" && one.right === "read" && one.filter === "#" && subjects.includes(one.to),
+  );
+  const doubts: string[] = [];
+  if (logins.hasUnknownRules || (logins.acl !== undefined && !readsAll))
+    doubts.push(
+      `mosquitto's ACL may hide retained messages from ${user === undefined ? "a client without a name" : JSON.stringify(user)}; to bring all, name a user with "topic read #" and no deny line in --from`,
+    );
+  if (!isComplete)
+    doubts.push(
+      "mosquitto's lists of retained messages did not agree, so some may be missing: clients keep adding topics, or it drops what the link cannot take; set max_queued_messages 0 there, reload it, and run the import again",
+    );
+  return doubts;
+}
+
+export async function bringRetained(
+  run: Run,
+  { bridges }: Plan,
+  messages: readonly Message[],
+): Promise<void> {
+  const { fresh, kept } = await sortRetained(run.base, messages, run.replaces);
+  if (kept.length > 0)
+    run.warn(
+      `the node has another retained message in ${some(kept)}, which stays; --replace takes mosquitto's`,
+    );
+  if (fresh.length === 0) return;
+  const idle = await idleBridges(
+    run,
+    bridges.map(({ name }) => name),
+    fresh,
+  );
+  if (run.isDry) return await run.did(`would bring ${counted(fresh.length, "retained message")}`);
+  const refused = await writeRetained(run.base, fresh).finally(async () => {
+    for (const name of idle) await change(run, "PATCH", name, { seek: "latest" });
+  });
+  if (fresh.length > refused.size)
+    await run.did(`brought ${counted(fresh.length - refused.size, "retained message")}`);
+  for (const cause of new Set(refused.values())) {
+    const topics = [...refused].flatMap(([topic, own]) => (own === cause ? [topic] : []));
+    run.fail(`input_failed: the retained message of ${some(topics)} was not stored: ${cause}`);
+  }
+}
+
+/** The bridges of an earlier import that would send these messages, and can skip them without skipping any other. */
+async function idleBridges(
+  run: Run,
+  names: readonly string[],
+  messages: readonly Message[],
+): Promise<readonly string[]> {
+  const idle: string[] = [];
+  for (const name of names) {
+    const present = await findConsumer(run, name);
+    const sent = messages.filter(({ topic }) =>
+      present?.filters.some((filter) => filterMatches(filter, topic)),
+    );
+    if (present === undefined || sent.length === 0) continue;
+    if (isWaiting(present) && present.lag === 0) idle.push(name);
+    else
+      run.warn(
+        `the bridge ${name} is in use already, so it sends ${sent.length} of the retained messages to the other side again`,
+      );
+  }
+  return idle;
+}

@@ -1,0 +1,153 @@
+/** Stores retained messages in a node. They go by MQTT over WebSocket, because HTTP cannot set every QoS and property. */
+import { randomBytes } from "node:crypto";
+import { setTimeout as delay } from "node:timers/promises";
+import * as z from "zod";
+import { asError } from "../../../../common/errors.js";
+import { limits } from "../../../limits/limits.js";
+import { isTopicName } from "../../../topic-names/topic-name.js";
+import { call } from "../../access/api.js";
+import { ClientFailure } from "../../base/failure.js";
+import { address } from "../../remote/http.js";
+import { mqttRefusal, proofFor } from "../../remote/identity.js";
+import { clientTls } from "../../tls/client-tls.js";
+import { type Message, Wire } from "./wire.js";
+
+export interface Sorted {
+  readonly fresh: readonly Message[];
+  /** The node has another message in these topics, which stays. */
+  readonly kept: readonly string[];
+}
+
+const PAGE = z.object({
+  messages: z.array(
+    z.object({ topic: z.string(), payload: z.string().optional(), payloadBase64: z.string().optional() }),
+  ),
+  next: z.string().nullish(),
+});
+const BATCH = { messages: 1_000, bytes: 2 * 1024 * 1024 } as const;
+const FIRST_FAILURE_CODE = 0x80;
+/** QoS 0 has no acknowledgement, so the last of such messages may be committed after the connection has ended. */
+const COMMIT_WAIT_MS = 500;
+
+/** The topics in which the node has a retained message, and whether its payload is the same. */
+async function presentOf(base: URL, messages: readonly Message[]): Promise<ReadonlyMap<string, boolean>> {
+  const wanted = new Map(messages.map(({ topic, payload }) => [topic, payload]));
+  const present = new Map<string, boolean>();
+  let cursor: string | undefined;
+  do {
+    const page = await call(base, "GET retained", PAGE, {
+      query: { topic: "#", limit: limits.listLimitMax, cursor },
+    });
+    for (const { topic, payload, payloadBase64 = "" } of page.messages) {
+      const bytes = payload === undefined ? Buffer.from(payloadBase64, "base64") : Buffer.from(payload);
+      present.set(topic, wanted.get(topic)?.equals(bytes) === true);
+    }
+    cursor = page.next ?? undefined;
+  } while (cursor !== undefined);
+  return present;
+}
+
+export async function sortRetained(
+  base: URL,
+  messages: readonly Message[],
+  replaces: boolean,
+): Promise<Sorted> {
+  const present = await presentOf(base, messages);
+  const differs = ({ topic }: Message): boolean => present.get(topic) === false;
+  return {
+    fresh: messages.filter((message) => !present.has(message.topic) || (replaces && differs(message))),
+    kept: replaces ? [] : messages.filter(differs).map(({ topic }) => topic),
+  };
+}
+
+/** Gives the topics that were not stored, each with the cause. Throws `ClientFailure`. */
+export async function writeRetained(
+  base: URL,
+  messages: readonly Message[],
+): Promise<ReadonlyMap<string, string>> {
+  const refused = new Map<string, string>();
+  for (const { topic } of messages)
+    if (!isTopicName(topic)) refused.set(topic, "a topic's name has at most 1,024 bytes and 128 levels here");
+  const valid = messages.filter(({ topic }) => !refused.has(topic));
+  await publishAll(base, valid, refused);
+  let unsure = valid.filter(({ qos }) => qos === 0);
+  for (let before = Number.POSITIVE_INFINITY; unsure.length > 0 && unsure.length < before; ) {
+    if (Number.isFinite(before)) await delay(COMMIT_WAIT_MS);
+    const present = await presentOf(base, unsure);
+    // The first look may come too early for all of them, so it does not count as a lack of progress.
+    before = Number.isFinite(before) ? unsure.length : unsure.length + 1;
+    unsure = unsure.filter(({ topic }) => present.get(topic) !== true);
+  }
+  for (const { topic } of unsure)
+    refused.set(
+      topic,
+      "it has expired, or the node dropped it; see max-payload-bytes, max-topics and the node's log",
+    );
+  return refused;
+}
+
+async function publishAll(
+  base: URL,
+  messages: readonly Message[],
+  refused: Map<string, string>,
+): Promise<void> {
+  const { url, headers, mqtt, isLocal } = proofFor(address(base, "mqtt"));
+  url.protocol = url.protocol === "https:" ? "wss:" : "ws:";
+  let wire: Wire | undefined;
+  try {
+    const dialling = { url, headers: isLocal ? {} : headers, tls: clientTls().options, ...mqtt };
+    const opened = await Wire.open(dialling, `jangada-import-${randomBytes(4).toString("hex")}`);
+    wire = opened.wire;
+    const { connack } = opened;
+    if (connack.reasonCode)
+      throw (
+        mqttRefusal(connack, "the connection", mqtt as object) ??
+        new Error(connack.properties?.reasonString ?? "it was refused")
+      );
+    await publishOver(wire, messages, refused);
+  } catch (error) {
+    if (error instanceof ClientFailure) throw error;
+    throw new ClientFailure(
+      "connection_lost",
+      `the retained messages did not all reach ${url.href}: ${asError(error).message}; see the node's log, let a proxy pass WebSockets on, and run the import again for the rest`,
+    );
+  } finally {
+    wire?.close();
+  }
+}
+
+async function publishOver(
+  wire: Wire,
+  messages: readonly Message[],
+  refused: Map<string, string>,
+): Promise<void> {
+  const open = new Map<number, Message>();
+  let pings = 0;
+  wire.onPacket = (packet) => {
+    if (packet.cmd === "pingresp") pings -= 1;
+    if (packet.cmd !== "puback" && packet.cmd !== "pubrec" && packet.cmd !== "pubcomp") return;
+    const { messageId = 0, reasonCode = 0 } = packet;
+    const isRefused = reasonCode >= FIRST_FAILURE_CODE;
+    if (isRefused)
+      refused.set(
+        open.get(messageId)?.topic ?? "",
+        packet.properties?.reasonString ?? `the code 0x${reasonCode.toString(16)}`,
+      );
+    if (packet.cmd === "pubrec" && !isRefused) wire.send({ cmd: "pubrel", messageId, reasonCode: 0 });
+    else open.delete(messageId);
+  };
+  for (let at = 0; at < messages.length; ) {
+    let bytes = 0;
+    const next = messages.slice(at, at + BATCH.messages);
+    const end = next.findIndex(({ payload }) => {
+      bytes += payload.length;
+      return bytes > BATCH.bytes;
+    });
+    const batch = end === -1 ? next : next.slice(0, end + 1);
+    for (const [nth, id] of wire.retain(batch).entries()) if (id !== 0) open.set(id, batch[nth] as Message);
+    at += batch.length;
+    pings += 1;
+    wire.send({ cmd: "pingreq" });
+    await wire.until(() => open.size === 0 && pings === 0);
+  }
+}

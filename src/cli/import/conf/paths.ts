@@ -1,0 +1,67 @@
+/** Finds and reads the files that mosquitto.conf names, also when it is read outside its container or from a copy. */
+import { statSync } from "node:fs";
+import { dirname, isAbsolute, join, resolve } from "node:path";
+import { systemCode } from "../../../../common/errors.js";
+import { yamlText } from "../../../config/encoding.js";
+import { readUpTo } from "../../../config/paths.js";
+import { formatBytes } from "../../../config/units.js";
+import { limits } from "../../../limits/limits.js";
+
+/** Its message has the cause and the remedy. */
+export class UnusableFile extends Error {}
+
+/** A file in a folder that this account may not enter counts as present, so that the message is about permissions. */
+function isMissing(path: string): boolean {
+  try {
+    statSync(path);
+    return false;
+  } catch (error) {
+    return systemCode(error) !== "EACCES";
+  }
+}
+
+/** The absolute path, as it is written if that exists. `main` is the path of mosquitto.conf. */
+export function locate(written: string, main: string): string {
+  const folder = dirname(resolve(main));
+  const parts = written.split(/[\\/]/);
+  const root = parts.findIndex((part) => part.toLowerCase() === "mosquitto");
+  const below = parts.slice(root + 1);
+  const guesses = isAbsolute(written) ? [] : [join(folder, written)];
+  // The image has /mosquitto/config beside /mosquitto/data, and Debian has everything below /etc/mosquitto.
+  if (root !== -1 && below[0] === "config") guesses.push(join(folder, ...below.slice(1)));
+  if (root !== -1) guesses.push(join(folder, ...below));
+  if (root === 1) guesses.push(join(folder, "..", ...below));
+  return [resolve(written), ...guesses].find((path) => !isMissing(path)) ?? resolve(written);
+}
+
+const CAUSES: Readonly<Record<string, string>> = {
+  ENOENT: "does not exist; correct the path, or copy it there from mosquitto's machine or container",
+  EACCES: "may not be read by this account; run the import and the node with an account that may, as by sudo",
+  EISDIR: "is a folder; name the file in it",
+  ENOTDIR: "is not a folder; correct the path",
+};
+
+export function unusable(path: string, error: unknown): UnusableFile {
+  const code = systemCode(error);
+  return new UnusableFile(`${path} ${CAUSES[code] ?? `cannot be read (${code}); check the path`}`);
+}
+
+/** Throws `UnusableFile`. */
+export function readBytes(path: string, bytesMax: number = limits.accessDocumentBytesMax): Buffer {
+  let bytes: Buffer;
+  try {
+    const stats = statSync(path);
+    bytes = readUpTo(path, stats.isFile() ? Math.min(stats.size, bytesMax) : bytesMax);
+  } catch (error) {
+    throw unusable(path, error);
+  }
+  if (bytes.length <= bytesMax) return bytes;
+  throw new UnusableFile(`${path} is larger than ${formatBytes(bytesMax)}; check that it is the right file`);
+}
+
+/** From UTF-8 or UTF-16, with LF line ends. Throws `UnusableFile`. */
+export function readText(path: string, bytesMax?: number): string {
+  const text = yamlText(readBytes(path, bytesMax));
+  if (text.includes("\0")) throw new UnusableFile(`${path} is not text; check that it is the right file`);
+  return text;
+}

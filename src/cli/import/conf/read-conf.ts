@@ -1,0 +1,140 @@
+/** Reads mosquitto.conf and its `include_dir` into listeners, bridges and plugins, in the way that mosquitto does. */
+import { readdirSync } from "node:fs";
+import { join } from "node:path";
+import { nearestWord } from "../../../config/nearest.js";
+import { Line, Section } from "./line.js";
+import { NUMBERS, SCOPES, type Scope, SWITCHES, scopeOf } from "./options.js";
+import { locate, readText, UnusableFile, unusable } from "./paths.js";
+
+export type Version = "1.6" | "2.0" | "2.1";
+
+/** The example that comes with mosquitto has 40 KiB. */
+const FILE_BYTES_MAX = 4 * 1024 * 1024;
+const LOADS_PLUGIN = /^(auth_plugin|plugin|global_plugin|plugin_load)$/;
+
+export class Conf {
+  /** Without comments and blank lines, in the order in which mosquitto reads them. */
+  readonly lines: Line[] = [];
+  readonly broker = new Section();
+  /** For `port`, `bind_address` and the listener options before a file's first `listener`. */
+  readonly defaultListener = new Section();
+  readonly listeners: Section[] = [];
+  readonly bridges: Section[] = [];
+  /** The options of each plugin, by the line that loads it. */
+  readonly plugins = new Map<Line, Section>();
+  readonly path: string;
+  readonly version: Version;
+  isPerListener = false;
+  commentCount = 0;
+
+  constructor(path: string, version: Version) {
+    this.path = path;
+    this.version = version;
+  }
+
+  locate(written: string): string {
+    return locate(written, this.path);
+  }
+}
+
+/** The sections that the next lines belong to. Each file begins with none. */
+interface Open {
+  listener: Section;
+  bridge?: Section;
+  plugin?: Section;
+}
+
+/** Throws `UnusableFile` for the file itself. Any other problem is a verdict on its line. */
+export function readConf(path: string, version: Version): Conf {
+  const conf = new Conf(path, version);
+  readFile(conf, path, true);
+  return conf;
+}
+
+function readFile(conf: Conf, path: string, isMain: boolean): void {
+  const open: Open = { listener: conf.defaultListener };
+  for (const [at, raw] of readText(path, FILE_BYTES_MAX).split("\n").entries()) {
+    const text = raw.trim();
+    if (text.startsWith("#")) conf.commentCount += 1;
+    if (text === "" || text.startsWith("#")) continue;
+    const line = new Line(path, at + 1, text);
+    conf.lines.push(line);
+    const scope = scopeOf(line.option);
+    const problem = problemOf(line);
+    if (scope === undefined) sayUnknown(line);
+    else if (problem !== undefined) line.say("failed", problem);
+    else if (line.option !== "include_dir") place(conf, open, line, scope);
+    else if (isMain) include(conf, line);
+    else line.say("unneeded", "mosquitto too ignores include_dir in an included file");
+  }
+}
+
+function problemOf({ option, value, word }: Line): string | undefined {
+  if (value === "") return "the value is missing; add it, or remove the line";
+  if (value.includes("\ufffd")) return "the line is not UTF-8; convert the file";
+  if (SWITCHES.has(option) && !/^(true|false|1|0)$/.test(word)) return "the value must be true or false";
+  return NUMBERS.has(option) && !/^[+-]?\d/.test(word) ? "the value must be a whole number" : undefined;
+}
+
+/** mosquitto does not start with such a line. It may be a misspelt `acl_file`, so the import stops for a near miss. */
+function sayUnknown(line: Line): void {
+  const nearest = nearestWord(line.option, [...SCOPES.keys()]);
+  const cause = "mosquitto 1.6, 2.0 and 2.1 have no such option";
+  const guards = /^(acl_file|password_file|require_certificate|certfile|(auth_)?plugin)$/.test(nearest ?? "");
+  const remedy =
+    nearest === undefined
+      ? "look for a setting with its effect in jangada help serve"
+      : `correct it if it means ${nearest}, or remove it`;
+  line.say(guards ? "failed" : "dropped", `${cause}; ${remedy}`);
+}
+
+function added(sections: Section[]): Section {
+  const section = new Section();
+  sections.push(section);
+  return section;
+}
+
+function place(conf: Conf, open: Open, line: Line, scope: Scope): void {
+  const { option } = line;
+  if (option === "per_listener_settings") conf.isPerListener = line.isTrue;
+  if (option === "listener") open.listener = added(conf.listeners);
+  if (option === "connection") open.bridge = added(conf.bridges);
+  if (LOADS_PLUGIN.test(option)) {
+    open.plugin = new Section();
+    conf.plugins.set(line, open.plugin);
+  }
+  const isOfDefault = option === "port" || option === "bind_address";
+  if (isOfDefault && conf.version === "2.1") open.listener = conf.defaultListener;
+  const section = {
+    broker: conf.broker,
+    listener: isOfDefault ? conf.defaultListener : open.listener,
+    security: conf.isPerListener ? open.listener : conf.broker,
+    bridge: open.bridge,
+    plugin: open.plugin,
+  }[scope];
+  const opener = scope === "bridge" ? "connection" : "plugin";
+  if (section !== undefined) section.lines.push(line);
+  else line.say("failed", `no ${opener} line comes before it in this file; move it below one, or remove it`);
+}
+
+/** Letter by letter without regard to case, and at once with the capital first: A.conf, a.conf, B.conf. */
+function inMosquittosOrder(one: string, other: string): number {
+  const [left, right] = [Buffer.from(one), Buffer.from(other)];
+  const upper = (byte: number): number => (byte >= 0x61 && byte <= 0x7a ? byte - 0x20 : byte);
+  const at = left.findIndex((byte, place) => byte !== right[place]);
+  if (at === -1) return left.length - right.length;
+  const [a = 0, b = 0] = [left[at], right[at]];
+  return upper(a) - upper(b) || a - b;
+}
+
+function include(conf: Conf, line: Line): void {
+  const folder = conf.locate(line.value);
+  try {
+    const names = readdirSync(folder).filter((name) => /.\.conf$/.test(name));
+    for (const name of names.sort(inMosquittosOrder)) readFile(conf, join(folder, name), false);
+    if (names.length === 0) line.say("unneeded", `${folder} has no file whose name ends in .conf`);
+    else line.say("carried", `read from ${folder}: ${names.join(", ")}`);
+  } catch (error) {
+    line.say("failed", (error instanceof UnusableFile ? error : unusable(folder, error)).message);
+  }
+}

@@ -1,0 +1,206 @@
+/** The steps of `jangada import mosquitto`. Everything is read and checked before anything is changed. */
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { quoted } from "../../../clients/format.js";
+import { systemCode } from "../../../common/errors.js";
+import { defaultConfig } from "../../config/config.js";
+import { isLoopback } from "../../config/hosts.js";
+import { withHome } from "../../config/paths.js";
+import { ConfigError } from "../../errors.js";
+import { silentLogger } from "../../runtime/logger.js";
+import { ClientFailure } from "../base/failure.js";
+import { note, oneLine, print } from "../base/output.js";
+import { DEFAULT_DIRECTORY, namedDirectory, runningNode } from "../remote/local-nodes.js";
+import { logIn } from "../remote/log-in.js";
+import { bringAccess } from "./bring/bring-access.js";
+import { bringBridges } from "./bring/bring-bridges.js";
+import { bringRetained, doubtsOf } from "./bring/bring-retained.js";
+import { diallingOf, oldAddress } from "./bring/old-broker.js";
+import { type Retained, readRetained } from "./bring/read-retained.js";
+import { Run } from "./bring/run.js";
+import { UnusableFile } from "./conf/paths.js";
+import { type Conf, readConf } from "./conf/read-conf.js";
+import type { ImportOptions } from "./options.js";
+import { configOf, errorCount, type Plan, planOf } from "./plan/plan.js";
+import { counted, reportOf, summaryOf } from "./report.js";
+import { dataDirIn, type SettingsFile, settingsFileOf, writeSettings } from "./settings-file.js";
+
+interface Move {
+  readonly given: ImportOptions;
+  readonly isDry: boolean;
+  readonly plan: Plan;
+  readonly directory: string;
+  readonly file: SettingsFile;
+  readonly retained: Retained | undefined;
+}
+
+const say = (...lines: readonly string[]): Promise<void> =>
+  print(lines.map((line) => `${oneLine(line)}\n`).join(""));
+
+/** Resolves with the exit code. */
+export async function moveIn(path: string, given: ImportOptions): Promise<number> {
+  const isDry = given["dry-run"] === true;
+  const from = given.from === undefined ? undefined : oldAddress(given.from, given);
+  const conf = confAt(path, given);
+  const out = given.out ?? given.config ?? "jangada.yaml";
+  const named = await namedDirectory(given["data-dir"], given.config);
+  const directory = resolve(named ?? withHome(dataDirIn(out) ?? DEFAULT_DIRECTORY));
+  const plan = planOf(conf, directory);
+  if (isDry) await say(...reportOf(plan, true));
+  else for (const line of reportOf(plan, false)) process.stderr.write(`${line}\n`);
+  await say(summaryOf(plan));
+  if (errorCount(plan) > 0)
+    throw new ClientFailure(
+      "input_failed",
+      `nothing was imported: mend the ${counted(errorCount(plan), "error")} above, and run this again`,
+    );
+  const file = settingsFileOf(out, plan.settings);
+  const move = {
+    given,
+    isDry,
+    plan,
+    directory,
+    file,
+    retained: from && (await retainedAt(from, given, plan)),
+  };
+  if (!isDry) writeSettings(file);
+  await sayOfSettings(move);
+  const hasUrl = Boolean(given.url ?? process.env["JANGADA_URL"]);
+  // The default address is not tried: passwords go only to a node that the user has named.
+  const node = hasUrl ? undefined : await runningNode(directory, "");
+  if (hasUrl || node !== undefined) return await bring(move, node && `http://${node.http}`, false);
+  if (from !== undefined && !isDry) return await bringToDirectory(move);
+  await sayWithoutNode(move);
+  return 0;
+}
+
+function confAt(path: string, given: ImportOptions): Conf {
+  try {
+    const conf = readConf(path, given["mosquitto-version"] ?? "2.0");
+    if (
+      conf.lines.length > 0 &&
+      conf.lines.every(({ verdicts }) => verdicts[0]?.detail.includes("no such option"))
+    )
+      throw new UnusableFile(
+        `${path} has no option of mosquitto; name mosquitto.conf, and the import finds the other files`,
+      );
+    return conf;
+  } catch (error) {
+    throw error instanceof UnusableFile ? new ClientFailure("input_failed", oneLine(error.message)) : error;
+  }
+}
+
+async function retainedAt(from: URL, given: ImportOptions, plan: Plan): Promise<Retained> {
+  const dialling = await diallingOf(from, given, plan);
+  const retained = await readRetained(dialling);
+  await say(`read ${counted(retained.messages.length, "retained message")} from ${from.host}`);
+  for (const doubt of doubtsOf(plan, dialling.username, retained)) note(`warning: ${oneLine(doubt)}`);
+  return retained;
+}
+
+async function sayOfSettings({ file: { path, state, text, lacks }, isDry }: Move): Promise<void> {
+  if (state === "new" || state === "outdated")
+    await (isDry
+      ? say(
+          `would write ${path}:`,
+          ...text
+            .split("\n")
+            .slice(1, -1)
+            .map((line) => `    ${line}`),
+        )
+      : say(`wrote ${path}`));
+  else if (lacks.length > 0)
+    note(
+      oneLine(
+        `warning: ${path} has your changes, and stays as it is. The import would have set: ${lacks.join(", ")}. --out FILE writes its settings elsewhere`,
+      ),
+    );
+}
+
+/** The command that finishes the move, once mosquitto has stopped. */
+function lastCommand({ plan, given }: Move): string {
+  const flags = (["mosquitto-version", "out", "config", "data-dir"] as const).flatMap((name) =>
+    given[name] === undefined ? [] : [`--${name}`, quoted(given[name])],
+  );
+  return ["jangada import mosquitto", quoted(plan.conf.path), ...flags].join(" ");
+}
+
+async function sayWithoutNode(move: Move): Promise<void> {
+  const { plan, directory, file, isDry } = move;
+  const count = (op: string): number => plan.rules?.changes.filter((one) => one.op === op).length ?? 0;
+  const start = `jangada serve --config ${quoted(file.path)}`;
+  if (plan.logins.isOpen && plan.bridges.length === 0)
+    return isDry ? undefined : await say(`next: stop mosquitto, and run ${start}`);
+  const parts = `${counted(count("set-user"), "user")}, ${counted(count("grant"), "grant")} and ${counted(plan.bridges.length, "bridge")}`;
+  if (isDry) return await say(`would bring ${parts} to a node`);
+  await say(
+    `${parts} are not imported yet: no node runs with ${directory}, and --url names none`,
+    `next: stop mosquitto, run ${start}, and then ${lastCommand(move)}`,
+  );
+  if (!plan.logins.isOpen && isLoopback(String(plan.settings.get("host"))))
+    note(
+      "warning: until that second import, the node lets every client on this machine do everything; with --from the users are there before it starts",
+    );
+}
+
+/** mosquitto still has the ports, so a node of this process fills the data directory, on free ports of loopback. */
+async function bringToDirectory(move: Move): Promise<number> {
+  const { file, directory } = move;
+  const config = configOf(file.text, file.path);
+  if (!config.singleNode)
+    throw new ConfigError(
+      `${file.path} is for a node of a cluster; start the cluster, and name a node with --url`,
+    );
+  const { host, tlsCert, tlsKey, tlsClientCa, connectionsMax } = defaultConfig();
+  const local = {
+    host,
+    tlsCert,
+    tlsKey,
+    tlsClientCa,
+    connectionsMax,
+    mqttPort: 0,
+    httpPort: 0,
+    dataDir: directory,
+  };
+  const { startNode } = await import("../../node/node.js");
+  const node = await startNode({ ...config, ...local }, { logger: silentLogger });
+  const code = await bring(move, `http://${node.http}`, true).finally(() => node.stop());
+  const last = move.plan.bridges.length > 0 ? `, and start the bridges with ${lastCommand(move)}` : "";
+  await say(`next: stop mosquitto, run jangada serve --config ${quoted(file.path)}${last}`);
+  return code;
+}
+
+async function bring(move: Move, url: string | undefined, isOwnNode: boolean): Promise<number> {
+  const { given, plan, retained, file } = move;
+  const base = await logIn({ ...given, "data-dir": move.directory, ...(url !== undefined && { url }) });
+  const run = new Run(base, move.isDry, given.replace === true);
+  // The bridges begin after the retained messages, which the other side has already.
+  if (retained !== undefined) await bringRetained(run, plan, retained.messages);
+  const isWaiting = await bringBridges(run, plan.bridges, retained !== undefined || isRunning(plan.conf));
+  // Last, because the first user closes an open node, to this command too unless it can read the data directory.
+  await bringAccess(run, plan.logins);
+  if (!run.hasChanged && !run.hasFailed && (file.state === "current" || file.state === "edited"))
+    await say("nothing to change");
+  if (isWaiting && !isOwnNode)
+    await say(
+      `bridges stay paused while mosquitto has their client ids; stop it, and start them with ${lastCommand(move)}, or with jangada consumer resume NAME`,
+    );
+  return run.hasFailed ? 1 : 0;
+}
+
+/** Whether the `pid_file` names a process. */
+function isRunning(conf: Conf): boolean {
+  const line = conf.broker.all("pid_file").at(-1);
+  let pid: number;
+  try {
+    pid = Number(readFileSync(line?.value ?? "", "latin1"));
+  } catch {
+    return false;
+  }
+  try {
+    // In a container mosquitto is process 1, which here is another program.
+    return pid > 1 && process.kill(pid, 0);
+  } catch (error) {
+    return systemCode(error) === "EPERM";
+  }
+}

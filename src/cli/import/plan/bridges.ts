@@ -1,0 +1,205 @@
+/** The `connection` blocks as the bodies of `PUT /consumers/NAME`. */
+import { hostname } from "node:os";
+import { isConsumerName, isTopicFilter } from "../../../topic-names/topic-name.js";
+import type { Line, Section } from "../conf/line.js";
+import type { Conf } from "../conf/read-conf.js";
+import { authoritiesOfLine, pairOfLines } from "./tls-files.js";
+
+export interface Mapping {
+  readonly pattern: string;
+  readonly direction: "out" | "in" | "both";
+  readonly localPrefix?: string;
+  readonly prefix?: string;
+}
+
+export interface PlannedBridge {
+  readonly name: string;
+  readonly line: Line;
+  readonly body: Readonly<Record<string, unknown>> & { readonly mappings: readonly Mapping[] };
+}
+
+type Fields = Record<string, unknown>;
+
+const KEEP_ALIVE_SECONDS = { usual: 60, least: 5, most: 65_535 } as const;
+const NAME_LENGTH_MAX = 120;
+/** Folders with the public authorities, which Node.js has too. */
+const SYSTEM_AUTHORITIES =
+  /^\/etc\/(ssl\/certs\/?|ssl\/certs\/ca-certificates\.crt|ssl\/cert\.pem|pki\/tls\/certs(\/|\/ca-bundle\.crt)?)$/;
+
+export function planBridges(conf: Conf): readonly PlannedBridge[] {
+  const bridges: PlannedBridge[] = [];
+  for (const section of conf.bridges) {
+    const [line] = section.lines;
+    if (line === undefined) continue;
+    const body = bodyOf(conf, section, line);
+    if (typeof body === "string") {
+      line.say("dropped", body);
+      section.sayOfRest("dropped", `its bridge is not carried over; see ${line.place}`);
+      continue;
+    }
+    const name = nameOf(line.word, bridges);
+    line.say("carried", `the consumer ${name}, with the client id ${body["clientId"]}`);
+    bridges.push({ name, line, body });
+  }
+  return bridges;
+}
+
+function nameOf(written: string, others: readonly PlannedBridge[]): string {
+  const plain = written.replace(/[^A-Za-z0-9._-]+/g, "-").slice(0, NAME_LENGTH_MAX);
+  const stem = isConsumerName(plain) ? plain : `bridge${plain}`;
+  let name = stem;
+  for (let nth = 2; others.some((other) => other.name === name); nth += 1) name = `${stem}-${nth}`;
+  return name;
+}
+
+/** The body, or why there is none. */
+function bodyOf(conf: Conf, section: Section, connection: Line): PlannedBridge["body"] | string {
+  if (section.all("bridge_psk", "bridge_identity").length > 0)
+    return "a bridge has no TLS with pre-shared keys; give it bridge_cafile and a password or a certificate";
+  const address = section.get("address", "addresses");
+  if (address === undefined) return "the bridge has no address line; add one";
+  const mappings = section.all("topic").flatMap((line) => mappingOf(line) ?? []);
+  if (mappings.length === 0)
+    return "the bridge has no topic line that can be carried over; add or correct one";
+  const tls = tlsOf(conf, section);
+  const [to, ...fallbacks] = addressesOf(address, tls === undefined ? "mqtt" : "mqtts");
+  return {
+    to,
+    ...(fallbacks.length > 0 && { fallbacks }),
+    mappings,
+    ...loginOf(section, connection),
+    ...protocolOf(section),
+    ...tls,
+  };
+}
+
+function addressesOf(line: Line, scheme: string): readonly string[] {
+  const { words } = line;
+  const comment = words.findIndex((word) => word.startsWith("#"));
+  const urls = words.slice(0, comment === -1 ? undefined : comment).map((word) => {
+    // The port follows the last colon, also in an address of IPv6.
+    const [, written = word, port = "1883"] = /^(.*):(\d+)$/.exec(word) ?? [];
+    const host = written.replace(/^\[(.*)\]$/, "$1");
+    const url = `${scheme}://${host.includes(":") ? `[${host}]` : host}:${port}`;
+    return /[/@?#]/.test(host) || Number(port) === 0 || !URL.canParse(url) ? "" : url;
+  });
+  if (urls.length === 0 || urls.includes(""))
+    line.say("failed", "an address is HOST or HOST:PORT, without a scheme or a login; correct it");
+  else line.say("carried", `to ${urls.join(", then ")}`);
+  return urls;
+}
+
+/** `topic PATTERN [DIRECTION [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]`. Since 2.1 a pattern with spaces stands in quotes. */
+function mappingOf(line: Line): Mapping | undefined {
+  const [, quoted, bare = "", tail = ""] = /^(?:"([^"]*)"|(\S+))\s*(.*)$/s.exec(line.value) ?? [];
+  const pattern = quoted ?? bare;
+  const words = tail.replace(/(^|\s)#.*/s, "").split(/\s+/);
+  const [written, qos = "0", localPrefix = "", prefix = ""] = words.map((word) =>
+    word === '""' ? "" : word,
+  );
+  const direction = (["out", "in", "both"] as const).find((one) => one === (written || "out").toLowerCase());
+  const [local, remote] = [localPrefix + pattern, prefix + pattern];
+  if (direction === undefined || !/^[012]$/.test(qos))
+    line.say("failed", "write it as: topic PATTERN out|in|both 0|1|2 LOCAL-PREFIX REMOTE-PREFIX");
+  else if (/[+#]/.test(localPrefix + prefix) || !isTopicFilter(local) || !isTopicFilter(remote))
+    line.say(
+      "failed",
+      "each prefix with the pattern must be a topic filter, and a prefix has no + or #; correct it",
+    );
+  else if (local.startsWith("$"))
+    line.say(
+      "dropped",
+      direction === "out"
+        ? "topics under $ are not stored here, so a bridge cannot send them; read the node's figures from /metrics, and give other topics a local prefix without $"
+        : "topics under $ cannot be stored here; put the part with $ in the remote prefix, as in: topic things/# in 1 aws/ $aws/",
+    );
+  else {
+    const arrow = { out: "goes out as", in: "comes in from", both: "goes both ways as" }[direction];
+    line.say("carried", `${local} ${arrow} ${remote}, at QoS 1`);
+    if (qos === "2")
+      line.say(
+        "differs",
+        "a bridge uses QoS 1, so a message may arrive twice after a broken link; let its readers bear that",
+      );
+    return { pattern, direction, ...(localPrefix && { localPrefix }), ...(prefix && { prefix }) };
+  }
+  return undefined;
+}
+
+function loginOf(section: Section, connection: Line): Fields {
+  const id = section.get("remote_clientid", "clientid");
+  const user = section.get("remote_username", "username");
+  const password = section.get("remote_password", "password");
+  id?.say("carried", "the bridge's client id, so its session at the other side goes on");
+  user?.say("carried", "the bridge's user");
+  if (user === undefined) password?.say("unneeded", "mosquitto sends no password without remote_username");
+  else password?.say("carried", "the bridge's password, kept as a secret");
+  if (id === undefined)
+    connection.say(
+      "differs",
+      "without remote_clientid the client id begins with this machine's name, as mosquitto's does; if mosquitto runs in a container or elsewhere, add that line with the id that the other side knows",
+    );
+  return {
+    clientId: id?.value ?? `${hostname()}.${connection.word}`,
+    ...(user && { username: user.value }),
+    ...(user && password && { password: password.value }),
+  };
+}
+
+function protocolOf(section: Section): Fields {
+  const [version, keepAlive] = [section.get("bridge_protocol_version"), section.get("keepalive_interval")];
+  // mosquitto's default is kept: some brokers do not resume a session under another version.
+  const protocol = version?.word === "mqttv50" ? "5.0" : "3.1.1";
+  if (version?.word === "mqttv31")
+    version.say("differs", "a bridge speaks MQTT 3.1.1 at least; update the other side if it has only 3.1");
+  else if (/^mqttv(311|50)$/.test(version?.word ?? "")) version?.say("carried", `MQTT ${protocol}`);
+  else version?.say("failed", "the value must be mqttv31, mqttv311 or mqttv50");
+  const { usual, least, most } = KEEP_ALIVE_SECONDS;
+  const keepAliveSeconds = Math.min(Math.max(keepAlive?.integer ?? usual, least), most);
+  keepAlive?.say("carried", `a keep-alive of ${keepAliveSeconds} s`);
+  return { protocol, keepAliveSeconds };
+}
+
+/** `undefined` for a bridge without TLS. */
+function tlsOf(conf: Conf, section: Section): Fields | undefined {
+  const system = section.get("bridge_tls_use_os_certs");
+  const lines = ["bridge_cafile", "bridge_capath"].flatMap((option) => section.get(option) ?? []);
+  if (lines.length === 0 && !system?.isTrue) return undefined;
+  const own = lines.filter(({ value }) => !SYSTEM_AUTHORITIES.test(value));
+  const ca = own.flatMap((line) => authoritiesOfLine(conf, line) ?? []).join("");
+  for (const line of system?.isTrue ? [...lines, system] : lines) {
+    if (line.isJudged) continue;
+    if (own.includes(line)) line.say("carried", "TLS, with a copy of these authorities");
+    else if (own.length === 0)
+      line.say(
+        "carried",
+        "TLS, with the public authorities of Node.js; NODE_EXTRA_CA_CERTS adds private ones",
+      );
+    else
+      line.say(
+        "dropped",
+        "a bridge trusts its own authorities or the public ones, and takes its own; remove their line for the public ones",
+      );
+  }
+  const [cert, key, insecure, alpn] = ["certfile", "keyfile", "insecure", "alpn"].map((one) =>
+    section.get(`bridge_${one}`),
+  );
+  const pair = cert && pairOfLines(conf, cert, key);
+  if (pair !== undefined)
+    for (const line of [cert, key])
+      line?.say(
+        "carried",
+        "the bridge keeps a copy; after a renewal, give it the new one with jangada consumer set",
+      );
+  insecure?.say(
+    "carried",
+    `the name in the other side's certificate is ${insecure.isTrue ? "not " : ""}checked`,
+  );
+  alpn?.say("carried", "the bridge's ALPN protocol");
+  return {
+    ...(ca && { ca }),
+    ...(pair && { cert: pair.cert, key: pair.key }),
+    ...(insecure?.isTrue && { verifyHostname: false }),
+    ...(alpn && { alpn: alpn.value }),
+  };
+}

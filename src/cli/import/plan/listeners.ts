@@ -1,0 +1,261 @@
+/** mosquitto's listeners as the four ports of a node, which share one address and one certificate. */
+import { networkInterfaces } from "node:os";
+import { isLoopback } from "../../../config/hosts.js";
+import { SETTINGS } from "../../../config/settings.js";
+import type { Line, Section } from "../conf/line.js";
+import type { Conf } from "../conf/read-conf.js";
+import type { Draft } from "./draft.js";
+import { pairOfLines } from "./tls-files.js";
+
+type PortName = "mqtt-port" | "mqtts-port" | "http-port" | "https-port";
+
+export interface Listener {
+  readonly section: Section;
+  /** `listener` or `port`. The default listener may have neither. */
+  readonly line: Line | undefined;
+  readonly port: number;
+  readonly host: string;
+  readonly setting: PortName;
+  readonly isTls: boolean;
+}
+
+const LOOPBACK = "127.0.0.1";
+const PORT_MAX = 65_535;
+const DEFAULT_PORT = 1883;
+const isWildcard = (host: string): boolean => host === "0.0.0.0" || host === "::";
+/** How much of the network reaches a listener. */
+const reachOf = ({ host }: Listener): number => (isWildcard(host) ? 2 : Number(!isLoopback(host)));
+
+/** The listeners that the node takes over. The first gives the address, and the certificate if there is one. */
+export function planListeners(conf: Conf, draft: Draft): readonly Listener[] {
+  const candidates = sectionsOf(conf, draft)
+    .flatMap((section) => listenerOf(conf, section, draft) ?? [])
+    .sort((a, b) => Number(b.isTls) - Number(a.isTls) || reachOf(b) - reachOf(a));
+  const [first] = candidates;
+  draft.set("host", first?.host ?? LOOPBACK);
+  const taken: Listener[] = [];
+  for (const listener of candidates) {
+    const rival = taken.find(({ setting, port }) => setting === listener.setting || port === listener.port);
+    if (rival === undefined) {
+      taken.push(listener);
+      takePort(listener, first ?? listener, draft);
+    } else leaveToRival(listener, rival, draft);
+  }
+  fillPorts(taken, draft);
+  takeCertificate(conf, taken, draft);
+  takeOrigins(taken, draft);
+  return taken;
+}
+
+/** Lines that make mosquitto open the default listener beside the others. */
+function opensDefault({ option, word, isTrue }: Line): boolean {
+  if (/^(require_certificate|use_\w+)$/.test(option)) return isTrue;
+  if (/^max(imum)?_qos$/.test(option)) return word !== "2";
+  if (option === "max_connections") return word !== "-1";
+  if (option === "protocol") return word !== "mqtt";
+  return /^(port|bind_\w+|ca(file|path)|(cert|key|crl|psk_|password_)file|psk_hint|mount_point|socket_domain)$/.test(
+    option,
+  );
+}
+
+function isLocalOnly({ version, listeners, defaultListener }: Conf): boolean {
+  return version !== "1.6" && listeners.length + defaultListener.all("port", "bind_address").length === 0;
+}
+
+function sectionsOf(conf: Conf, draft: Draft): readonly Section[] {
+  const { defaultListener, listeners } = conf;
+  if (isLocalOnly(conf))
+    draft.say(
+      undefined,
+      "carried",
+      "without a listener, mosquitto 2 serves this machine alone, and so does the node; if the file is of mosquitto 1.6, which served the network, add --mosquitto-version 1.6",
+    );
+  if (listeners.length === 0 || defaultListener.lines.some(opensDefault))
+    return [defaultListener, ...listeners];
+  defaultListener.sayOfRest(
+    "unneeded",
+    "no listener line comes before it in its file, so it is for the default listener, which mosquitto did not open",
+  );
+  return listeners;
+}
+
+/** Whether mosquitto's default for `allow_anonymous` is true, before any password file or plugin is looked at. */
+export function isAnonymousByDefault(conf: Conf): boolean {
+  return conf.version === "1.6" || isLocalOnly(conf);
+}
+
+function listenerOf(conf: Conf, section: Section, draft: Draft): Listener | undefined {
+  const line = section.get("listener", "port");
+  const port = line?.integer ?? DEFAULT_PORT;
+  const protocol = section.get("protocol");
+  const isWeb = protocol?.word === "websockets";
+  const isTls = section.get("certfile") !== undefined;
+  const obstacle = obstacleOf(section, port, protocol?.word ?? "mqtt");
+  if (port < 0 || port > PORT_MAX) line?.say("failed", `a port is a number from 1 to ${PORT_MAX}`);
+  else if (protocol?.word === "http_api")
+    section.sayOfRest("unneeded", "the node's HTTP port has a dashboard and an API of its own");
+  else if (obstacle !== undefined) draft.say(line, "dropped", obstacle);
+  else {
+    protocol?.say("carried", isWeb ? "the HTTP ports take MQTT over WebSocket at any path" : "MQTT over TCP");
+    const setting = `${isWeb ? "http" : "mqtt"}${isTls ? "s" : ""}-port` as const;
+    return { section, line, port, host: hostOf(conf, section, line), setting, isTls };
+  }
+  section.sayOfRest("dropped", `its listener is not carried over; see ${line?.place ?? "the remark below"}`);
+  return undefined;
+}
+
+/** A listener that would lose its protection is not opened at all. */
+function obstacleOf(section: Section, port: number, protocol: string): string | undefined {
+  const has = (option: string): boolean => section.all(option).length > 0;
+  if (port === 0) return "a node has no Unix socket; let these clients connect to 127.0.0.1";
+  if (!/^(mqtt|websockets)$/.test(protocol))
+    return "a node speaks MQTT over TCP and over WebSocket; set protocol to mqtt or websockets";
+  if (has("psk_hint") && !has("certfile"))
+    return "a node has no TLS with pre-shared keys (psk_hint); give the listener a certfile and its clients passwords, or keep a mosquitto for them and bridge to it";
+  if (has("mount_point"))
+    return "a node has no mount_point, and these clients would see the topics of all others; give them the prefix in their topics and a grant on it, or a node of their own with a bridge";
+  if (has("tls_engine") || section.all("tls_keyform").some(({ word }) => word === "engine"))
+    return "a node cannot use a key in an OpenSSL engine; give keyfile a PEM file, or end TLS at a proxy";
+  if (has("keyfile") && !has("certfile")) return "the listener has a keyfile but no certfile; add that line";
+  return undefined;
+}
+
+function hostOf(conf: Conf, section: Section, line: Line | undefined): string {
+  const [bound, device, domain] = ["bind_address", "bind_interface", "socket_domain"].map((one) =>
+    section.get(one),
+  );
+  const family = domain?.word === "ipv6" ? "IPv6" : "IPv4";
+  const written = bound?.word ?? (line?.option === "listener" ? line.words[1] : undefined);
+  let host =
+    written === undefined || written.startsWith("#") ? { IPv4: "0.0.0.0", IPv6: "::" }[family] : written;
+  if (isLocalOnly(conf)) host = LOOPBACK;
+  if (device !== undefined) {
+    const found = networkInterfaces()[device.word]?.find((one) => one.family === family)?.address;
+    host = found ?? LOOPBACK;
+    if (found !== undefined)
+      device.say("differs", `a node listens on an address, so it takes the present one, ${found}`);
+    else
+      device.say(
+        "dropped",
+        `this machine has no such interface with an address, so ${LOOPBACK} stands for it; set host in the settings file`,
+      );
+  }
+  for (const one of [bound, domain]) one?.say("carried", `the listener's address is ${host}`);
+  return host;
+}
+
+function takePort(listener: Listener, first: Listener, draft: Draft): void {
+  const { line, port, host, setting, isTls } = listener;
+  draft.set(setting, port);
+  if (first.isTls && !isTls && !isLoopback(host)) {
+    draft.say(
+      line,
+      "dropped",
+      `a node with a certificate serves its plain port ${port} to this machine alone; move the clients on other machines to TLS, or forward ${port} from the machine's address to 127.0.0.1 with a TCP proxy`,
+    );
+    return;
+  }
+  const served = first.isTls && !isTls && !isLoopback(first.host) ? LOOPBACK : first.host;
+  const ipv6 = served === "0.0.0.0" ? ' (IPv4; host: "::" adds IPv6)' : "";
+  draft.say(line, "carried", `${setting}: ${port}, on ${served}${ipv6}`);
+  if (served === host || (isLoopback(served) && isLoopback(host))) return;
+  if (!isLoopback(served))
+    draft.say(
+      line,
+      "opener",
+      `all ports of a node have one address, so port ${port} is on ${served} in place of ${host}; keep it closed with a firewall`,
+    );
+  if (!isWildcard(served))
+    draft.say(
+      line,
+      "dropped",
+      `all ports of a node have one address, so ${host} is not served; set host: 0.0.0.0 for every address`,
+    );
+}
+
+function leaveToRival({ section, line, port, host }: Listener, rival: Listener, draft: Draft): void {
+  const isServed =
+    port === rival.port &&
+    (isWildcard(rival.host) ? !host.includes(":") : isLoopback(host) && isLoopback(rival.host));
+  const other = `port ${rival.port} on ${rival.host}`;
+  if (isServed) draft.say(line, "differs", `${other} serves these clients, by the rules of that listener`);
+  else
+    draft.say(
+      line,
+      "dropped",
+      port === rival.port
+        ? `a node has one address, and takes ${other}; set host: "::" for every address`
+        : `a node has one ${rival.setting}, and takes ${other}; move the clients there, or forward ${port} to it with a TCP proxy`,
+    );
+  section.sayOfRest(
+    "dropped",
+    `its listener has no port of its own here; see ${line?.place ?? "the remark below"}`,
+  );
+}
+
+/** A node opens its ports whether mosquitto had them or not. */
+function fillPorts(taken: readonly Listener[], draft: Draft): void {
+  const [first] = taken;
+  const isFree = (port: number): boolean => ![...draft.settings.values()].includes(port);
+  const fill = (name: PortName, usual: number): void => {
+    let port = usual;
+    while (port !== 0 && !isFree(port)) port += 1;
+    if (!draft.settings.has(name)) draft.set(name, port);
+  };
+  // Port 0 is any free one: no client of mosquitto's expects a port that it did not have.
+  fill("mqtt-port", 0);
+  fill("http-port", SETTINGS.httpPort.defaultValue);
+  if (first?.isTls) {
+    fill("mqtts-port", 0);
+    fill("https-port", SETTINGS.httpsPort.defaultValue);
+  }
+  if (first === undefined)
+    draft.say(
+      undefined,
+      "dropped",
+      "no listener is left, so the node serves this machine alone; set host and mqtt-port in the settings file",
+    );
+  const web = first?.isTls ? "https-port" : "http-port";
+  if (first !== undefined && !isLoopback(first.host))
+    draft.say(
+      undefined,
+      "opener",
+      `${web} ${draft.settings.get(web)} on ${first.host} serves the dashboard, HTTP and WebSocket, with the same logins and rights as MQTT; use a firewall if the network should not reach it`,
+    );
+}
+
+function takeCertificate(conf: Conf, taken: readonly Listener[], draft: Draft): void {
+  let served: string | undefined;
+  for (const { section } of taken) {
+    const [cert, key] = [section.get("certfile"), section.get("keyfile")];
+    if (cert === undefined) continue;
+    const path = conf.locate(cert.value);
+    if (served !== undefined && served !== path) {
+      for (const line of [cert, key])
+        line?.say(
+          "dropped",
+          `a node has one certificate, and takes ${served}; issue that one for the names of both listeners`,
+        );
+    } else if (pairOfLines(conf, cert, key) !== undefined) {
+      draft.set("tls-cert", path, cert);
+      if (key !== undefined) draft.set("tls-key", conf.locate(key.value), key);
+    } else
+      for (const line of [cert, key])
+        if (!line?.isJudged) line?.say("carried", "once its other file is mended");
+    served ??= path;
+  }
+}
+
+function takeOrigins(taken: readonly Listener[], draft: Draft): void {
+  const web = taken.filter(({ setting }) => setting.startsWith("http"));
+  const lines = web.flatMap(({ section }) => section.all("websockets_origin"));
+  for (const line of lines)
+    draft.set("cors-origins", [...new Set(lines.map(({ word }) => word))].join(","), line);
+  if (lines.length > 0 || web.length === 0) return;
+  draft.set("cors-origins", "*");
+  draft.say(
+    web[0]?.line,
+    "opener",
+    'cors-origins: "*" lets the pages of any site connect, as mosquitto did, and lets them call the HTTP routes too; name your sites there instead',
+  );
+}

@@ -1,0 +1,60 @@
+/** Decides what becomes of each line of mosquitto.conf. It reads files, and changes nothing. */
+import { loadConfig } from "../../../config/config.js";
+import type { ServeConfig } from "../../../config/serve-config.js";
+import { ConfigError } from "../../../errors.js";
+import type { Imported } from "../../../security/mosquitto-files.js";
+import type { Verdict } from "../conf/line.js";
+import type { Conf } from "../conf/read-conf.js";
+import { type PlannedBridge, planBridges } from "./bridges.js";
+import { Draft, type SettingValue } from "./draft.js";
+import { planLimits } from "./limits.js";
+import { type Listener, planListeners } from "./listeners.js";
+import { type Logins, planLogins } from "./logins.js";
+import { sayOfOther } from "./other-options.js";
+import { checkRules } from "./rules.js";
+
+export interface Plan {
+  readonly conf: Conf;
+  readonly settings: ReadonlyMap<string, SettingValue>;
+  readonly remarks: readonly Verdict[];
+  readonly listeners: readonly Listener[];
+  readonly logins: Logins;
+  /** `undefined` where mosquitto had no rules, or a file of them is malformed. */
+  readonly rules: Imported | undefined;
+  readonly bridges: readonly PlannedBridge[];
+}
+
+export function planOf(conf: Conf, dataDir: string): Plan {
+  const draft = new Draft();
+  draft.set("data-dir", dataDir);
+  const listeners = planListeners(conf, draft);
+  const logins = planLogins(conf, listeners, draft);
+  planLimits(conf, listeners, draft);
+  const bridges = planBridges(conf);
+  const rules = checkRules(logins);
+  for (const line of conf.lines) if (!line.isJudged) sayOfOther(line);
+  const plan = { conf, settings: draft.settings, remarks: draft.remarks, listeners, logins, rules, bridges };
+  try {
+    if (errorCount(plan) === 0)
+      configOf(JSON.stringify(Object.fromEntries(draft.settings)), "the new settings");
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    draft.say(
+      undefined,
+      "failed",
+      `${error.message.replace(/^file "[^"]*",? ?/, "")}; correct the line that it comes from`,
+    );
+  }
+  return plan;
+}
+
+/** As `serve` reads a settings file. Throws `ConfigError`. */
+export function configOf(text: string, path: string): ServeConfig {
+  return loadConfig({ argv: ["--config", path], environment: {}, readFile: () => text }) as ServeConfig;
+}
+
+export function errorCount({ conf, remarks }: Plan): number {
+  return [...conf.lines.flatMap(({ verdicts }) => verdicts), ...remarks].filter(
+    ({ kind }) => kind === "failed",
+  ).length;
+}
