@@ -40,7 +40,7 @@ function otherFormat(text: string): string | undefined {
   const known = options.filter((option) => Object.hasOwn(OF_MOSQUITTO, option));
   if (known.length > 0 || options.some((option) => MOSQUITTO_ONLY.test(option))) {
     const instead = known.map((option) => `; for ${option} use ${OF_MOSQUITTO[option]}`).join("");
-    return `is a mosquitto configuration, from which `jangada import mosquitto FILE` makes a settings file. Or write a YAML file with lines such as "mqtt-port: 1883" (jangada help serve lists the settings)${instead}`;
+    return `is a mosquitto configuration, from which "jangada import mosquitto FILE" makes a settings file. Or write a YAML file with lines such as "mqtt-port: 1883" (jangada help serve lists the settings)${instead}`;
   }
   const at = (form: RegExp): number => lines.findIndex((line) => form.test(line)) + 1;
   if (at(/^(export )?JANGADA_\w+=/) > 0)

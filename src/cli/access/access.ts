@@ -5,7 +5,7 @@ import { path, text, toggle } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
-import { note, oneLine, print } from "../base/output.js";
+import { counted, note, oneLine, print } from "../base/output.js";
 import { askedVerb, type Verbs } from "../base/verbs.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { ANSWERS, call, grantWords, jsonOption, noteClosed, report } from "./api.js";
@@ -70,10 +70,6 @@ ${optionsHelp(options)}`,
     return 0;
   },
 };
-
-function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
-}
 
 async function why(
   base: URL,

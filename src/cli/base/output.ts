@@ -73,6 +73,10 @@ export function oneLine(text: string): string {
   return text.replace(/\p{Cc}+/gu, " ");
 }
 
+export function counted(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
 /** One line for people, on standard error. */
 export function note(text: string): void {
   process.stderr.write(`jangada: ${escaped(text)}\n`);

@@ -9,7 +9,7 @@ import { withHome } from "../../config/paths.js";
 import { ConfigError } from "../../errors.js";
 import { silentLogger } from "../../runtime/logger.js";
 import { ClientFailure } from "../base/failure.js";
-import { note, oneLine, print } from "../base/output.js";
+import { counted, note, oneLine, print } from "../base/output.js";
 import { DEFAULT_DIRECTORY, namedDirectory, runningNode } from "../remote/local-nodes.js";
 import { logIn } from "../remote/log-in.js";
 import { bringAccess } from "./bring/bring-access.js";
@@ -22,7 +22,7 @@ import { UnusableFile } from "./conf/paths.js";
 import { type Conf, readConf } from "./conf/read-conf.js";
 import type { ImportOptions } from "./options.js";
 import { configOf, errorCount, type Plan, planOf } from "./plan/plan.js";
-import { counted, reportOf, summaryOf } from "./report.js";
+import { reportOf, summaryOf } from "./report.js";
 import { dataDirIn, type SettingsFile, settingsFileOf, writeSettings } from "./settings-file.js";
 
 interface Move {

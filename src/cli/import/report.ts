@@ -1,6 +1,6 @@
 /** The plan in words: each line of mosquitto.conf with what becomes of it. */
 import { grantWords } from "../access/api.js";
-import { oneLine } from "../base/output.js";
+import { counted, oneLine } from "../base/output.js";
 import { type Line, VERDICTS, type Verdict } from "./conf/line.js";
 import { isShown, scopeOf } from "./conf/options.js";
 import type { Plan } from "./plan/plan.js";
@@ -46,10 +46,6 @@ function ofAcl({ logins: { acl }, rules }: Plan): readonly string[] {
     ]),
     ...(more > 0 ? [`${acl.path}: and ${more} more lines that work differently`] : []),
   ];
-}
-
-export function counted(count: number, noun: string): string {
-  return `${count} ${noun}${count === 1 ? "" : "s"}`;
 }
 
 /** Each line counts under its gravest verdict. */

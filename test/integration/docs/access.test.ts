@@ -13,6 +13,9 @@ import { PROGRAM } from "../cli/support.js";
 import { commandsIn } from "./doc-commands.js";
 
 const PAGE = readText("docs/access.md") + readText("docs/access-files.md");
+const OF_MOSQUITTO = commandsIn(readText("docs/mosquitto.md")).filter(({ text }) =>
+  text.includes("access import"),
+);
 
 it("do what the page says", { timeout: 120_000 }, async (context) => {
   for (const program of ["mosquitto_pub", "mosquitto_passwd", "curl"])
@@ -23,7 +26,7 @@ it("do what the page says", { timeout: 120_000 }, async (context) => {
   mkdirSync(join(cwd, "mosquitto"));
   execFileSync("mosquitto_passwd", ["-c", "-b", "mosquitto/passwd", "old", "as before"], { cwd });
   writeFileSync(join(cwd, "mosquitto/acl"), "\ufeffuser old\r\ntopic read devices/#\r\n", "utf16le");
-  const lines = commandsIn(PAGE).map(({ text }) =>
+  const lines = [...commandsIn(PAGE), ...OF_MOSQUITTO].map(({ text }) =>
     text
       .replace("npx jangada", `${quoted(process.execPath)} ${quoted(PROGRAM)}`)
       .replace("mosquitto_pub", `mosquitto_pub -p ${mqttPort}`)

@@ -2,10 +2,10 @@
 import * as z from "zod";
 import { ADMINS } from "../../../access/model.js";
 import { ANSWERS, call, noteClosed } from "../../access/api.js";
+import { counted } from "../../base/output.js";
 import { isOpen } from "../../remote/node-facts.js";
 import type { Logins } from "../plan/logins.js";
 import { ADMINISTRATOR, filesOf, passwordLines, translated } from "../plan/rules.js";
-import { counted } from "../report.js";
 import { type Run, some } from "./run.js";
 
 const RULES = z.object({

@@ -17,7 +17,7 @@ const CONSUMER = z.looseObject({
   done: z.number(),
   received: z.number().optional(),
   to: z.string().nullish(),
-  lastError: z.object({ message: z.string() }).nullish(),
+  lastError: z.object({ message: z.string(), at: z.number() }).nullish(),
   link: z.looseObject({ connected: z.boolean() }).nullish(),
 });
 
@@ -61,12 +61,13 @@ export async function bringBridges(
   bridges: readonly PlannedBridge[],
   waits: boolean,
 ): Promise<boolean> {
-  const started: string[] = [];
+  const started = new Map<string, Consumer | undefined>();
   let isAnyWaiting = false;
   for (const bridge of bridges) {
     try {
-      const outcome = await bringBridge(run, bridge, waits);
-      if (outcome === "started" && !run.isDry) started.push(bridge.name);
+      const present = await findConsumer(run, bridge.name);
+      const outcome = await bringBridge(run, bridge, present, waits);
+      if (outcome === "started" && !run.isDry) started.set(bridge.name, present);
       isAnyWaiting ||= outcome === "waiting";
     } catch (failure) {
       if (!(failure instanceof ClientFailure) || failure.mayBeDone || failure.code === "unreachable")
@@ -74,17 +75,17 @@ export async function bringBridges(
       run.fail(`${failure.code}: the node refuses the bridge of ${bridge.line.place}: ${failure.message}`);
     }
   }
-  await Promise.all(started.map((name) => sayOfLink(run, name)));
+  await Promise.all([...started].map(([name, before]) => sayOfLink(run, name, before)));
   return isAnyWaiting;
 }
 
 async function bringBridge(
   run: Run,
   bridge: PlannedBridge,
+  present: Consumer | undefined,
   waits: boolean,
 ): Promise<"started" | "waiting" | "left"> {
   const { name, body } = bridge;
-  const present = await findConsumer(run, name);
   if (present === undefined) {
     if (!run.isDry) await (waits ? makePaused(run, bridge) : change(run, "PUT", name, body));
     await run.did(
@@ -130,11 +131,13 @@ async function makePaused(run: Run, { name, body }: PlannedBridge): Promise<void
 }
 
 /** A wrong address, password or certificate shows only when the bridge connects. */
-async function sayOfLink(run: Run, name: string): Promise<void> {
+async function sayOfLink(run: Run, name: string, before: Consumer | undefined): Promise<void> {
   for (let look = 0; look < LINK_WAIT.looks; look += 1) {
     const { link, lastError } = (await findConsumer(run, name)) ?? {};
     if (link?.connected) return await run.say(`the bridge ${name} is connected`);
-    if (lastError)
+    // An error of the earlier settings stays until the next attempt, and is not renewed if that fails alike.
+    const isNew = lastError?.at !== before?.lastError?.at || look === LINK_WAIT.looks - 1;
+    if (lastError && isNew)
       return run.warn(
         `the bridge ${name} is down, and keeps trying: ${lastError.message}. Correct mosquitto.conf and import with --replace, or use jangada consumer set ${name}`,
       );

@@ -1,8 +1,8 @@
 /** Gives a node the retained messages that it lacks, and keeps them from going out over the bridges a second time. */
 import { ANONYMOUS, EVERYONE, USERS } from "../../../access/model.js";
 import { filterMatches } from "../../../topic-names/topic-name.js";
+import { counted } from "../../base/output.js";
 import type { Plan } from "../plan/plan.js";
-import { counted } from "../report.js";
 import { change, findConsumer, isWaiting } from "./bring-bridges.js";
 import type { Retained } from "./read-retained.js";
 import { type Run, some } from "./run.js";

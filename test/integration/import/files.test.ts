@@ -1,0 +1,279 @@
+/** What the import makes of mosquitto's files. No node runs, and no address of these files is connected to. */
+import { appendFileSync, existsSync, readFileSync } from "node:fs";
+import { hostname } from "node:os";
+import { describe, expect, it } from "vitest";
+import { NUMBERS, SCOPES, SWITCHES } from "../../../src/cli/import/conf/options.js";
+import { readConf, type Version } from "../../../src/cli/import/conf/read-conf.js";
+import { errorCount, planOf } from "../../../src/cli/import/plan/plan.js";
+import { reportOf } from "../../../src/cli/import/report.js";
+import { Site } from "./support.js";
+
+const HASH = `$6$${Buffer.alloc(12).toString("base64")}$${Buffer.alloc(64).toString("base64")}`;
+const FILES = {
+  passwd: `ann:${HASH}\n`,
+  others: `bob:${HASH}\n`,
+  acl: "user ann\ntopic read a/#\n",
+  wide: "pattern #\n",
+};
+const TLS = "certfile @/certs/server.pem\nkeyfile @/certs/server.key";
+
+function planned(text: string, version: Version = "2.0", site = new Site(FILES)) {
+  site.write("mosquitto.conf", text);
+  const plan = planOf(readConf(site.path("mosquitto.conf"), version), "/data");
+  const grants = plan.rules?.changes.flatMap((one) =>
+    one.op === "grant" ? [`${one.to} ${one.right} ${one.filter}`] : [],
+  );
+  const said = reportOf(plan, true).join("\n").replaceAll(`${site.folder}/`, "");
+  return { plan, grants, said, settings: Object.fromEntries(plan.settings) };
+}
+
+async function certified(): Promise<Site> {
+  const site = new Site(FILES);
+  await site.certify("dev");
+  return site;
+}
+
+it("has a verdict for every option, on and off, alone and in a listener and a bridge", () => {
+  const site = new Site(FILES);
+  const around = [
+    "",
+    `per_listener_settings true\nlistener 1\n${TLS}\nplugin p.so\nconnection c\naddress h\ntopic #\n`,
+    "connection c\naddress h\ntopic #\nbridge_cafile @/certs/ca.pem\nlistener 1\nlistener 2\n",
+  ];
+  for (const option of SCOPES.keys()) {
+    const values = SWITCHES.has(option) ? ["true", "false"] : NUMBERS.has(option) ? ["0", "2"] : ["true"];
+    for (const text of around.flatMap((before) =>
+      values.map((value) => `${before}${option} ${value}\n`.repeat(2)),
+    )) {
+      const { lines } = planned(text, "2.1", site).plan.conf;
+      expect(
+        lines.filter(({ isJudged }) => !isJudged),
+        text,
+      ).toEqual([]);
+      for (const { kind, detail } of lines.flatMap(({ verdicts }) => verdicts))
+        if (kind === "dropped" || kind === "opener")
+          expect(detail, "a remedy follows the cause").toContain("; ");
+    }
+  }
+});
+
+describe("listeners", () => {
+  it.each([
+    ["", "2.0", { host: "127.0.0.1", "mqtt-port": 1883, "allow-anonymous": true }],
+    ["", "1.6", { host: "0.0.0.0", "mqtt-port": 1883, "allow-anonymous": true }],
+    ["listener 1884", "1.6", { host: "0.0.0.0", "mqtt-port": 1884, "allow-anonymous": true }],
+    ["listener 1884 # all", "2.0", { host: "0.0.0.0", "mqtt-port": 1884 }],
+    ["password_file @/passwd", "1.6", { host: "0.0.0.0", "mqtt-port": 1883 }],
+    ["port 1885\nbind_address 10.0.0.7", "2.0", { host: "10.0.0.7", "mqtt-port": 1885 }],
+    ["listener 8080\nlistener 9883\nprotocol http_api", "2.1", { "mqtt-port": 8080, "http-port": 8081 }],
+    [
+      "max_connections 9\nlistener 9001\nprotocol websockets",
+      "2.0",
+      { "mqtt-port": 1883, "http-port": 9001, "cors-origins": "*" },
+    ],
+    [
+      "listener 9001\nprotocol websockets\nwebsockets_origin https://a.example",
+      "2.1",
+      { "mqtt-port": 0, "cors-origins": "https://a.example" },
+    ],
+    ["listener 8883\npsk_hint h\nallow_anonymous true", "2.0", { host: "127.0.0.1", "mqtt-port": 0 }],
+    ["listener 1883\nmount_point a/\nallow_anonymous true", "2.0", { host: "127.0.0.1", "mqtt-port": 0 }],
+    ["listener 1883\nbind_interface none0", "2.0", { host: "127.0.0.1" }],
+  ] as const)("%j of %s", (text, version, wanted) => {
+    const { settings, plan } = planned(text, version);
+    expect(settings).toMatchObject(wanted);
+    expect(["allow-anonymous" in settings, errorCount(plan)]).toEqual(["allow-anonymous" in wanted, 0]);
+  });
+
+  it("says which clients lose their port, and which port more clients reach", async () => {
+    const both = planned(
+      `listener 1883\nlistener 8883\n${TLS}\nlistener 8884\n${TLS}`,
+      "2.0",
+      await certified(),
+    );
+    expect(both.settings).toMatchObject({ host: "0.0.0.0", "mqtt-port": 1883, "mqtts-port": 8883 });
+    expect(both.said).toMatch(
+      /listener 1883\n +cannot be carried over: .* this machine alone; move the clients/,
+    );
+    expect(both.said).toMatch(/listener 8884\n +cannot be carried over: a node has one mqtts-port/);
+    expect(planned("listener 1883\nlistener 9001 127.0.0.1\nprotocol websockets").said).toMatch(
+      /more open than mosquitto: .* port 9001 is on 0.0.0.0 in place of 127.0.0.1/,
+    );
+  });
+});
+
+describe("logins", () => {
+  it("lets no client in without a login where a certificate was the only guard", async () => {
+    const text = `allow_anonymous true\nlistener 8883\n${TLS}\ncafile @/certs/ca.pem\nrequire_certificate true`;
+    const { settings, grants } = planned(text, "2.0", await certified());
+    expect([settings["allow-anonymous"], "tls-client-ca" in settings]).toEqual([undefined, true]);
+    expect(grants).toEqual(["@users read #", "@users write #", "@users read $SYS/#"]);
+  });
+
+  it("does not make a certificate enough where a password was needed too", async () => {
+    const text = `password_file @/passwd\nlistener 8883\n${TLS}\ncafile @/certs/ca.pem\nrequire_certificate true`;
+    const { settings, said } = planned(text, "2.0", await certified());
+    expect(settings).not.toHaveProperty("tls-client-ca");
+    expect(said).toMatch(/more open than mosquitto: .*the password alone/);
+  });
+
+  it("takes the stricter rules of two listeners", () => {
+    const { grants, said, plan } = planned(`per_listener_settings true
+listener 1883\npassword_file @/passwd\nacl_file @/acl
+listener 9001 127.0.0.1\nprotocol websockets\nallow_anonymous true\npassword_file @/others\nacl_file @/wide`);
+    expect([grants, plan.logins.isAnonymous]).toEqual([["ann read a/#"], false]);
+    expect(said).toMatch(/allow_anonymous true\n +cannot be carried over/);
+    expect(said).toMatch(/more open than mosquitto: .*can also log in at port 1883/);
+  });
+
+  it("reads the files of 2.1's plugins", () => {
+    const { grants, plan } =
+      planned(`plugin_load pw /usr/lib/mosquitto_password_file.so\nplugin_opt_password_file @/passwd
+global_plugin /usr/lib/mosquitto_acl_file.so\nplugin_opt_acl_file @/acl\nlistener 1883\nplugin_use pw`);
+    expect([grants, plan.logins.passwords.length]).toEqual([["ann read a/#"], 1]);
+  });
+
+  it.each([
+    ["plugin /usr/lib/mosquitto_dynamic_security.so\nplugin_opt_config_file d.json", "mosquitto_ctrl dynsec"],
+    ["auth_plugin go-auth.so\npassword_file @/passwd", "loads no plugins"],
+    ["acl_file @/empty", "the rules of empty"],
+  ])("grants nothing for %j", (text, words) => {
+    const { grants, settings, said } = planned(
+      `listener 1883\nallow_anonymous true\n${text}`,
+      "2.0",
+      new Site({ ...FILES, empty: "# none\n" }),
+    );
+    expect([grants, settings["allow-anonymous"]]).toEqual([[], undefined]);
+    expect(said).toContain(words);
+  });
+});
+
+it("converts the limits", () => {
+  const text =
+    "listener 1\nmax_connections 50\nmessage_size_limit 9000\nmax_packet_size 8000\npersistent_client_expiration 2m\nmax_keepalive 120\nsys_interval 0\nlog_type error\nlog_type warning";
+  expect(planned(text).settings).toMatchObject({
+    "max-connections": 50,
+    "max-payload-bytes": 8000,
+    "max-session-expiry": "60d",
+    "max-keep-alive": "120s",
+    "sys-interval": "0s",
+    "log-level": "warn",
+  });
+});
+
+it("reads bridges as mosquitto does", async () => {
+  const { plan, said } = planned(
+    `connection my/cloud\naddresses a.example ::1:1884 # spare\ntopic a/#\ntopic "b c/#" BOTH 2 here/ there/
+topic "" in 1 local remote\ntopic d in 0 "" r/ # note\ntopic $aws/# in 1\nusername u\npassword p #1
+connection iot\naddress iot.example:443\ntopic # out 1\nremote_clientid thing 1\nbridge_protocol_version mqttv50\nbridge_cafile @/certs/ca.pem
+bridge_certfile @/certs/clients/dev.pem\nbridge_keyfile @/certs/clients/dev.key\nbridge_alpn x-amzn-mqtt-ca\nbridge_insecure true
+connection public\naddress b.example:8883\ntopic #\nbridge_capath /etc/ssl/certs/
+connection keys\naddress c.example\ntopic #\nbridge_identity i\nbridge_psk 00`,
+    "2.1",
+    await certified(),
+  );
+  const [first, second, third] = plan.bridges.map(({ body }) => body);
+  expect(plan.bridges.map(({ name }) => name)).toEqual(["my-cloud", "iot", "public"]);
+  expect(first).toEqual({
+    to: "mqtt://a.example:1883",
+    fallbacks: ["mqtt://[::1]:1884"],
+    mappings: [
+      { pattern: "a/#", direction: "out" },
+      { pattern: "b c/#", direction: "both", localPrefix: "here/", prefix: "there/" },
+      { pattern: "", direction: "in", localPrefix: "local", prefix: "remote" },
+      { pattern: "d", direction: "in", prefix: "r/" },
+    ],
+    clientId: `${hostname()}.my/cloud`,
+    username: "u",
+    password: "p #1",
+    protocol: "3.1.1",
+    keepAliveSeconds: 60,
+  });
+  expect(second).toMatchObject({
+    to: "mqtts://iot.example:443",
+    clientId: "thing 1",
+    protocol: "5.0",
+    alpn: "x-amzn-mqtt-ca",
+    verifyHostname: false,
+  });
+  expect([second?.["ca"], second?.["cert"], second?.["key"]].join()).toMatch(
+    /CERTIFICATE.*,.*CERTIFICATE.*,.*PRIVATE KEY/s,
+  );
+  expect([third?.["to"], third?.["ca"]]).toEqual(["mqtts://b.example:8883", undefined]);
+  expect(said).toMatch(/topic \$aws\/# in 1\n +cannot be carried over: .*remote prefix/);
+});
+
+describe("the command", () => {
+  it("reads a container's volume with a BOM, CRLF and tabs, and included files in mosquitto's order", async () => {
+    const site = new Site({
+      "config/mosquitto.conf":
+        "\ufeff# a comment\r\nlistener\t1884\r\n  password_file /mosquitto/config/passwd \r\ninclude_dir /mosquitto/config/conf.d\r\nmax_connections 7\r\n",
+      "config/passwd": FILES.passwd,
+      "config/conf.d/B.conf": "sys_interval 3\ninclude_dir /nowhere",
+      "config/conf.d/a.conf": "sys_interval 2\nlistener 9001\nprotocol websockets",
+      "config/conf.d/c.conf.bak": "sys_interval 4",
+    });
+    const { code, out } = await site.import(["--dry-run"], "config/mosquitto.conf");
+    expect(code).toBe(0);
+    expect(out.match(/\w+\.conf:\d+(?=: )/g)?.join(" ")).toBe(
+      "mosquitto.conf:2 mosquitto.conf:3 mosquitto.conf:4 a.conf:1 a.conf:2 a.conf:3 B.conf:1 B.conf:2 mosquitto.conf:5",
+    );
+    expect(out).toMatch(
+      /read 9 lines and 1 comment: .*would write .* sys-interval: 3s\n.*would bring 1 user/s,
+    );
+    expect(existsSync(site.path("jangada.yaml"))).toBe(false);
+  });
+
+  it("prints no password", async () => {
+    const site = new Site({
+      passwd: "ann:s3cret\n",
+      "mosquitto.conf": `password_file @/passwd\nplugin p.so\nauth_opt_pg_password s3cret\nconnection c\naddress u:s3cret@h\ntopic #
+remote_username s3cret\nremote_password s3cret\n#password s3cret\nlocal_password s3cret\nremote_pasword s3cret\ns3cret\npassword=s3cret`,
+    });
+    for (const { all } of [
+      await site.import(["--dry-run"]),
+      await site.import(),
+      await site.import([], "passwd"),
+    ])
+      expect([all.includes("s3cret"), all.includes("input_failed")]).toEqual([false, true]);
+  });
+
+  it.each([
+    ["password_file @/none", /none does not exist; correct the path/],
+    ["acl_file @/passwd", /passwd: ACL file, line 1: .*a line of a password file/],
+    ["include_dir @/none", /none does not exist/],
+    ["allow_anonymous yes", /must be true or false/],
+    ["acl_fiel @/acl", /no such option; correct it if it means acl_file/],
+    ["topic # both", /no connection line comes before it/],
+    ["listener 70000", /a port is a number from 1 to 65535/],
+    [
+      "certfile @/certs/server.pem\nkeyfile @/certs/clients/dev.key",
+      /the key does not belong to certs\/server.pem; give/,
+    ],
+    ["connection c\naddress mqtt://h\ntopic #", /an address is HOST or HOST:PORT/],
+    ["connection c\naddress h\ntopic # sideways", /write it as: topic PATTERN/],
+    ["connection c\naddress h\ntopic #\nbridge_cafile @/acl", /error: acl: .*certificate/],
+  ])("writes nothing after %j", async (line, message) => {
+    const site = line.includes("certs") ? await certified() : new Site(FILES);
+    site.write("mosquitto.conf", `listener 1883\n${line}`);
+    const { code, notes } = await site.import();
+    expect(notes).toMatch(message);
+    expect([code, existsSync(site.path("jangada.yaml"))]).toEqual([1, false]);
+  });
+
+  it("renews its own settings file, and leaves one that was changed", async () => {
+    const site = new Site({ "mosquitto.conf": "listener 1884\nallow_anonymous true" });
+    const text = (): string => readFileSync(site.path("jangada.yaml"), "utf8");
+    expect((await site.import()).notes).toMatch(/more open than mosquitto: .*manage the node/);
+    expect((await site.import()).out).not.toContain("wrote");
+    site.write("mosquitto.conf", "listener 1885");
+    expect([(await site.import()).code, /^mqtt-port: 1885$/m.test(text())]).toEqual([0, true]);
+    appendFileSync(site.path("jangada.yaml"), "log-level: warn\n");
+    const edited = text();
+    site.write("mosquitto.conf", "listener 1886");
+    expect((await site.import(["--replace"])).notes).toMatch(
+      /has your changes.*would have set: mqtt-port: 1886\. /,
+    );
+    expect(text()).toBe(edited);
+  });
+});

@@ -1,0 +1,113 @@
+/** The import against a running node: what it adds, what it leaves alone, and what it says of a bridge that cannot connect. */
+import { readFileSync } from "node:fs";
+import { expect, it, onTestFinished } from "vitest";
+import { freePort } from "../../../load/lib/support.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { jangada } from "../cli/in-process.js";
+import { clientOf, mosquittoOr, OWN_ACCOUNT, Site, startMosquitto } from "./support.js";
+
+async function nodeOf(site: Site, more: Parameters<typeof startTestNode>[0] = {}) {
+  const node: TestNode = await startTestNode({ dataDir: site.path("data"), ...more });
+  onTestFinished(() => node.stop());
+  const admin = async (line: string): Promise<string> =>
+    (await jangada(line, { JANGADA_DATA_DIR: node.dataDir })).out;
+  return { node, admin };
+}
+
+it("ends no login in a second run, and keeps a password that was changed here", async ({ skip }) => {
+  mosquittoOr(skip);
+  const site = new Site({ "mosquitto.conf": "listener 1883\npassword_file @/passwd\n" });
+  site.addUsers({ ann: "one", bob: "two" });
+  const { node, admin } = await nodeOf(site);
+  expect((await site.import(["--dry-run"])).out).toContain("would import 2 users and 3 grants");
+  expect((await site.import()).out).toMatch(/\nimported 2 users and 3 grants\n.*--groups @admins/);
+  const ann = await clientOf({ port: node.mqttPort, username: "ann", password: "one" });
+  const bob = { port: node.mqttPort, username: "bob", password: (await admin("user passwd bob")).trim() };
+  const rules = await admin("access export");
+  const again = await site.import();
+  expect(again.all).toMatch(/nothing to change.*another password for "bob", which stays/s);
+  expect(await admin("access export")).toBe(rules);
+  await clientOf(bob);
+  await site.import(["--replace"]);
+  await clientOf({ ...bob, password: "two" });
+  await ann.publishAsync("still/here", "", { qos: 1 });
+  expect(ann.connected).toBe(true);
+});
+
+it("closes a node whose clients have only certificates", async () => {
+  const site = new Site({
+    "mosquitto.conf": `acl_file @/acl\nlistener 8883 127.0.0.1\ncafile @/certs/ca.pem\ncertfile @/certs/server.pem
+keyfile @/certs/server.key\nrequire_certificate true\nuse_identity_as_username true\n`,
+    acl: "pattern write devices/%u/#\n",
+  });
+  await site.certify("dev");
+  const file = (name: string): string => site.path(`certs/${name}`);
+  const tls = { tlsCert: file("server.pem"), tlsKey: file("server.key"), tlsClientCa: file("ca.pem") };
+  const { node, admin } = await nodeOf(site, { ...tls, mqttsPort: 0, httpsPort: 0 });
+  expect((await site.import()).out).toContain("added the administrator jangada-admin");
+  expect(await admin("user ls")).toMatch(/^jangada-admin\t.*@admins\n$/);
+  const [ca, cert, key] = ["ca.pem", "clients/dev.pem", "clients/dev.key"].map((name) =>
+    readFileSync(file(name), "utf8"),
+  ) as [string, string, string];
+  const secure = {
+    protocol: "mqtts",
+    port: Number(node.node.tls?.mqtts.split(":")[1]),
+    ca,
+    protocolVersion: 5,
+  } as const;
+  const device = await clientOf({ ...secure, cert, key });
+  await device.publishAsync("devices/dev/a", "", { qos: 1 });
+  await expect(device.publishAsync("devices/other/a", "", { qos: 1 })).rejects.toThrow(/Not authorized/);
+  await expect(clientOf(secure)).rejects.toThrow(/Not authorized/);
+  expect((await site.import()).out).toContain("nothing to change");
+});
+
+it("says why a bridge is down, and takes the correction with --replace", { timeout: 60_000 }, async ({
+  skip,
+}) => {
+  const program = mosquittoOr(skip);
+  const port = await freePort(2);
+  const [site, other] = [new Site(), new Site()];
+  for (const one of [site, other]) await one.certify();
+  site.addUsers({ site: "s3cret" }, "hub-passwd");
+  site.write(
+    "hub.conf",
+    `${OWN_ACCOUNT}\npassword_file @/hub-passwd\nlistener ${port} 127.0.0.1\ncafile @/certs/ca.pem\ncertfile @/certs/server.pem\nkeyfile @/certs/server.key\n`,
+  );
+  await startMosquitto(program, site.path("hub.conf"), port);
+  await nodeOf(site);
+  const bridge = (name: string, { at = port, password = "s3cret", ca = site }): string =>
+    `connection ${name}\naddress 127.0.0.1:${at}\ntopic ${name}/# both 1\nremote_username site\nremote_password ${password}\nbridge_cafile ${ca.path("certs/ca.pem")}\n`;
+  site.write(
+    "mosquitto.conf",
+    bridge("a", { at: port + 1 }) + bridge("b", { password: "s3cret?" }) + bridge("c", { ca: other }),
+  );
+  const { notes, all } = await site.import();
+  expect(notes).toMatch(/the bridge a is down, .*(refused|listens).*--replace/i);
+  expect(notes).toMatch(/the bridge b is down, .*(password|login)/);
+  expect(notes).toMatch(/the bridge c is down, .*(certificate|CA)/);
+  expect(all).not.toContain("s3cret");
+  site.write("mosquitto.conf", bridge("a", {}) + bridge("b", {}) + bridge("c", {}));
+  expect((await site.import()).notes).toMatch(
+    /consumer a stays, though it differs from mosquitto.conf:1 in to;/,
+  );
+  expect((await site.import(["--replace"])).out.match(/is connected/g)).toHaveLength(3);
+});
+
+it("keeps a bridge paused while mosquitto runs, and later retained messages out of its backlog", async ({
+  skip,
+}) => {
+  const program = mosquittoOr(skip);
+  const port = await freePort(2);
+  const site = new Site({
+    "mosquitto.conf": `${OWN_ACCOUNT}\npid_file @/pid\nlistener ${port} 127.0.0.1\nallow_anonymous true\nconnection hub\naddress 127.0.0.1:${port + 1}\ntopic # out 1\n`,
+  });
+  await startMosquitto(program, site.path("mosquitto.conf"), port);
+  const { node } = await nodeOf(site);
+  expect((await site.import()).out).toMatch(/made the bridge hub to \S+ paused\n/);
+  await (await clientOf({ port })).publishAsync("lamp", "on", { qos: 1, retain: true });
+  expect((await site.import(["--from", `mqtt://127.0.0.1:${port}`])).out).toContain(
+    "brought 1 retained message",
+  );
+  expect(await (await fetch(`${node.url}/consumers/hub`)).json()).toMatchObject({ paused: true, lag: 0 });
+});
