@@ -43,18 +43,23 @@ export async function awaitLink(base: URL, changed: Fields): Promise<Fields> {
 /** A link that is not up is no failure of the command: the other broker may start later, and the messages wait for it. */
 export async function noteLink(bridge: Fields, isJson: boolean): Promise<void> {
   const { name, state, to, lastError } = bridge;
-  const { connected, protocol } = linkOf(bridge);
+  const { connected, protocol, since } = linkOf(bridge);
+  const { message = "", at = 0 } = lastError === null ? {} : fieldsOf(lastError);
   const show = `jangada consumer show ${name}`;
   if (state === "paused") note(`${name} is paused; jangada consumer resume ${name} connects it`);
   else if (state === "unauthorized") note(`the user of ${name} may read none of its filters; see ${show}`);
-  else if (state === "down" && lastError !== null) {
-    note(`${name} is not connected: ${oneLine(String(fieldsOf(lastError)["message"]))}`);
+  else if (state === "down") {
+    note(`${name} is not connected: ${oneLine(String(message))}`);
     note(`it keeps trying, and its messages wait; jangada consumer set ${name} changes its settings`);
   } else if (connected !== true)
     note(
       `${name} has no answer from ${to} after ${WAIT_SECONDS} s; check the address and the firewall, and see ${show}`,
     );
-  else if (!isJson) await print(`connected over MQTT ${protocol}\n`);
+  else {
+    if (!isJson) await print(`connected over MQTT ${protocol}\n`);
+    // A subscription that was refused leaves the link up.
+    if (Number(at) >= Number(since)) note(`warning: ${oneLine(String(message))}`);
+  }
 }
 
 /** In `consumer ls`, after the filters that go out. */

@@ -1,31 +1,33 @@
-/** Why a bridge's connection has failed, with the remedy. Pure. No reason holds a secret or a text of the other broker. */
+/** Why a bridge's connection has failed, with the remedy. Pure. No reason holds a secret, and of the other broker's texts only host names. */
+import type { PeerCertificate } from "node:tls";
 import type { BridgeSettings } from "../../consumers/bridge/bridge-settings.js";
 import { RefusedAddress } from "../webhook/addresses.js";
+import { isEncrypted } from "./address.js";
 
-const CHECK_LOGIN = "check the bridge's user name and password, or its client certificate";
-const OTHER_ID = "give the bridge another client id";
+const OTHER_ID = "give the bridge another client id (--client-id)";
+const OTHER_VERSION = "it does not speak this version of MQTT; let the bridge find one (--protocol auto)";
+const CERTIFICATE_FLAGS = "--remote-cert and --remote-key";
+/** Brokers do not keep to the difference between a wrong password and a missing right. */
+const ABOUT_THE_LOGIN: readonly number[] = [4, 5, 0x86, 0x87];
 
 /** The return codes of MQTT 3.1.1 (3.2.2.3) and the reason codes of MQTT 5.0 (2.4), which do not overlap. */
 const CODES: ReadonlyMap<number, string> = new Map([
-  [1, "it does not speak this version of MQTT; set the bridge's protocol to auto"],
+  [1, OTHER_VERSION],
   [2, `it does not take this client id; ${OTHER_ID}`],
-  [3, "it is not available now"],
-  [4, `the user name or the password is wrong; ${CHECK_LOGIN}`],
-  [5, `not authorized; ${CHECK_LOGIN}`],
-  [0x84, "it does not speak this version of MQTT; set the bridge's protocol to auto"],
+  [3, "it is not available now; the bridge tries again"],
+  [0x84, OTHER_VERSION],
   [0x85, `it does not take this client id; ${OTHER_ID}`],
-  [0x86, `the user name or the password is wrong; ${CHECK_LOGIN}`],
-  [0x87, `not authorized; ${CHECK_LOGIN}, and its rights there`],
-  [0x88, "it is not available now"],
+  [0x87, "not authorized; check the login and the rights of the bridge's user there"],
+  [0x88, "it is not available now; the bridge tries again"],
   [0x89, "it is busy"],
   [0x8a, "it has banned this client; ask its operator"],
   [0x8b, "it is shutting down"],
-  [0x8d, "it heard nothing for too long; on a slow line, raise the bridge's keep-alive"],
+  [0x8d, "it heard nothing for too long; on a slow line, raise --keep-alive"],
   [0x8e, `another client has connected with the same id; stop that one, or ${OTHER_ID}`],
   [0x90, "it does not take the topic; check the bridge's prefix"],
   [0x95, "the message is too large for it; raise its limit"],
-  [0x96, "the rate of messages is too high for it; lower the bridge's maxOpen"],
   [0x97, "it has no room now, or the message is above one of its limits"],
+  [0x96, "the rate of messages is too high for it; lower --max-open"],
   [0x98, "its operator has ended the connection"],
   [0x99, "the payload does not have the format that it declares"],
   [0x9c, "it asks for another server; give the bridge that address"],
@@ -33,9 +35,23 @@ const CODES: ReadonlyMap<number, string> = new Map([
   [0x9f, "too many clients are connecting"],
 ]);
 
-export function wordsOfCode(code: number): string {
-  const number = `code 0x${code.toString(16).padStart(2, "0")}`;
-  return `${CODES.get(code) ?? "its log may say why"} (${number})`;
+export function wordsOfCode(code: number, words = CODES.get(code) ?? "its log may say why"): string {
+  return `${words} (code 0x${code.toString(16).padStart(2, "0")})`;
+}
+
+/** For the code of a CONNACK. */
+export function causeOfRefusal(code: number, { username, password, cert }: BridgeSettings): string {
+  if (!ABOUT_THE_LOGIN.includes(code)) return wordsOfCode(code);
+  const flags = "--remote-user and --remote-password-file";
+  if (username + password !== "") {
+    const login = `user ${JSON.stringify(username.slice(0, 64))} ${password === "" ? "without a" : "with this"} password`;
+    return wordsOfCode(code, `it does not accept ${login}; correct ${flags}, or allow the user there`);
+  }
+  if (cert === "") return wordsOfCode(code, `it asks for a login; give the bridge one with ${flags}`);
+  return wordsOfCode(
+    code,
+    `the client certificate alone does not log in; allow its name there, or add ${flags}`,
+  );
 }
 
 export function reasonOfRefusedMessage(code: number): string {
@@ -52,13 +68,10 @@ const CAUSES: readonly (readonly [code: RegExp, cause: string])[] = [
   [/^ECONNREFUSED$/, "the connection was refused; check the host and the port, and that the broker runs"],
   [/^E(HOST|NET)UNREACH$/, "there is no route to it; check the host, and this node's network"],
   [/^CERT_HAS_EXPIRED$/, "its TLS certificate has expired; have it renewed, or check this node's clock"],
-  [
-    /^ERR_TLS_CERT_ALTNAME_INVALID$/,
-    "its TLS certificate is for another name; use a name from the certificate in the bridge's address",
-  ],
+  [/^CERT_NOT_YET_VALID$/, "its TLS certificate is not valid yet; check this node's clock"],
   [
     /SELF_SIGNED|^UNABLE_TO_|^CERT_SIGNATURE_FAILURE$/,
-    "its TLS certificate is not trusted; give the bridge the authority that signed it (`ca`, --remote-ca)",
+    "its TLS certificate is not trusted; give the bridge the authority that signed it with --remote-ca",
   ],
   [
     /^ERR_SSL_(WRONG_VERSION|PACKET_LENGTH)/,
@@ -66,17 +79,44 @@ const CAUSES: readonly (readonly [code: RegExp, cause: string])[] = [
   ],
   [
     /^ERR_SSL_.*CERTIFICATE_REQUIRED/,
-    "it asks for a client certificate; give the bridge one (`cert` and `key`, --remote-cert and --remote-key)",
+    `it asks for a client certificate; give the bridge one with ${CERTIFICATE_FLAGS}`,
   ],
   [
     /^ERR_SSL_.*(UNKNOWN_CA|BAD_CERTIFICATE|CERTIFICATE_(UNKNOWN|EXPIRED|REVOKED)|DECRYPT_ERROR)/,
-    "it does not accept the client certificate; give the bridge a valid one from an authority that it trusts",
+    `it does not accept the client certificate; give a valid one from an authority that it trusts with ${CERTIFICATE_FLAGS}`,
   ],
+  [/^ERR_SSL_.*NO_APPLICATION_PROTOCOL/, "it does not know the bridge's ALPN name; correct or remove --alpn"],
   [
     /^ERR_SSL_|^EPROTO$/,
     "the TLS handshake failed; check the port, and whether it needs a client certificate",
   ],
 ];
+
+/** The names for which Node says that a certificate is. The other broker has chosen them, so only plain ones are repeated. */
+function causeOfWrongName(error: Error, url: URL): string {
+  const { subjectaltname = "", subject } = (error as { cert?: Partial<PeerCertificate> }).cert ?? {};
+  const listed = subjectaltname.split(", ").map((entry) => entry.replace(/^(DNS|IP Address):/, ""));
+  const names = (subjectaltname === "" ? [String(subject?.CN ?? "")] : listed).filter((name) =>
+    /^[\w*.:-]{1,64}$/.test(name),
+  );
+  const whose = names.slice(0, 3).join(", ") || "another name";
+  return `its TLS certificate is for ${whose}, not for ${url.hostname}; use that name in the address, or set --no-verify-hostname`;
+}
+
+function causeOfStatus(status: string): string {
+  const remedy = /^40[13]$/.test(status)
+    ? "check the token in the address, and the rules of a proxy in front of the broker"
+    : "check the path of the address, which is often /mqtt";
+  return `it answered the WebSocket request with ${status}; ${remedy}`;
+}
+
+/** What else may listen at a port that has closed the connection, by the scheme that was used. */
+const OTHER_SCHEMES: Readonly<Record<string, string>> = {
+  "mqtt:": "mqtts:// if it has TLS, or ws:// if it speaks HTTP",
+  "ws:": "wss:// if it has TLS, or mqtt:// if it has no WebSocket",
+  "mqtts:": "mqtt:// if it has no TLS, or wss:// if it speaks HTTPS",
+  "wss:": "ws:// if it has no TLS, or mqtts:// if it has no WebSocket",
+};
 
 /** For a connection that ended before a CONNACK. `error` is `null` if it was just closed. */
 export function causeOfError(
@@ -85,17 +125,21 @@ export function causeOfError(
   { cert }: BridgeSettings,
 ): string {
   if (error instanceof RefusedAddress) return error.message;
+  // It must not pass for a fault of the other broker.
+  if (error instanceof TypeError)
+    return `this node has failed (${error.message}); please report that as a bug`;
   const code = typeof error?.code === "string" ? error.code : "";
+  const message = error?.message ?? "";
+  if (error !== null && code === "ERR_TLS_CERT_ALTNAME_INVALID") return causeOfWrongName(error, url);
   const known = CAUSES.find(([pattern]) => pattern.test(code))?.[1];
   if (known !== undefined) return `${known} (${code})`;
-  const status = /^Unexpected server response: (\d+)/.exec(error?.message ?? "")?.[1];
-  if (status !== undefined)
-    return `it answered the WebSocket request with ${status}; check the path of the address, which is often /mqtt`;
-  if (code === "" && / within /.test(error?.message ?? ""))
-    return `${error?.message}; check the host, the port and the firewall`;
-  const certificate = cert === "" ? "needs a client certificate" : "accepts the client certificate";
-  const remedy = /^(mqtts|wss):/.test(url.protocol)
-    ? `check that the port is for ${url.protocol}//, and whether the broker ${certificate}`
-    : `check that the port is for ${url.protocol}//, and not for TLS (${url.protocol.replace(":", "s:")}//) or another protocol`;
-  return `it closed the connection, or did not answer in MQTT; ${remedy}`;
+  const status = /^Unexpected server response: (\d+)/.exec(message)?.[1];
+  if (status !== undefined) return causeOfStatus(status);
+  if (code === "" && / within /.test(message)) return `${message}; check the host, the port and the firewall`;
+  if (message.includes("before secure TLS connection"))
+    return `it closed the connection during the TLS handshake; check the port, and use ${url.protocol.replace("s:", ":")}// if it has no TLS`;
+  const remedy = `check the port, and use ${OTHER_SCHEMES[url.protocol]}`;
+  const closed = `it closed the connection, or did not answer in MQTT; ${remedy}`;
+  if (!isEncrypted(url.href)) return closed;
+  return `${closed}. It may also ${cert === "" ? "need a" : "refuse the"} client certificate (${CERTIFICATE_FLAGS})`;
 }

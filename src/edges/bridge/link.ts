@@ -8,7 +8,7 @@ import { limits } from "../../limits/limits.js";
 import { filterMatches } from "../../topic-names/topic-name.js";
 import type { ConnectParts } from "../webhook/connect.js";
 import { Echoes } from "./link-echoes.js";
-import { causeOfError, reasonOfRefusedMessage, wordsOfCode } from "./link-failure.js";
+import { causeOfError, causeOfRefusal, reasonOfRefusedMessage, wordsOfCode } from "./link-failure.js";
 import { bufferOf, messageOf, packetBytes, propertiesOf, pubackOf } from "./link-packets.js";
 import { openStream, portOf } from "./link-stream.js";
 
@@ -213,7 +213,10 @@ class MqttLink implements Link {
       if (outcome === "accepted") [found, isInDoubt, at] = [dialect, false, 0];
       else if (UNSUPPORTED_VERSION.includes(peer.code) && at + 1 < dialects.length) at += 1;
       else if (peer.code !== 0)
-        return this.#end(`${this.#place} refused the connection: ${wordsOfCode(peer.code)}`, false);
+        return this.#end(
+          `${this.#place} refused the connection: ${causeOfRefusal(peer.code, this.#settings)}`,
+          false,
+        );
       else if (at + 1 < dialects.length && !isTlsError(peer.error)) [isInDoubt, at] = [true, at + 1];
       else return this.#failToConnect(causeOfError(peer.error, this.#url, this.#settings));
     }
