@@ -1,0 +1,151 @@
+/** The other side of a bridge: mosquitto where it is installed, aedes, a second node, and a broker that a test plays packet by packet. */
+import { once } from "node:events";
+import { writeFileSync } from "node:fs";
+import { type AddressInfo, createServer, type Server, type Socket } from "node:net";
+import { userInfo } from "node:os";
+import { join } from "node:path";
+import { Aedes, type AedesOptions } from "aedes";
+import { generate, type IConnectPacket, type IPublishPacket, type Packet, parser } from "mqtt-packet";
+import { expect, onTestFinished, type TestContext } from "vitest";
+import { Child } from "../../../load/lib/children.js";
+import { findProgram } from "../../../load/lib/paths.js";
+import {
+  accepts,
+  freePort,
+  removeDirectory,
+  temporaryDirectory,
+  waitUntil,
+} from "../../../load/lib/support.js";
+import { startTestNode } from "../../support/test-node.js";
+
+/** Listens on a free port until the test ends, and gives `127.0.0.1:PORT`. */
+export async function listening(server: Server): Promise<string> {
+  const sockets = new Set<Socket>();
+  server.on("connection", (socket) => sockets.add(socket.on("error", () => undefined)));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => {
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** It has only MQTT 3.1.1. */
+export async function startAedes(options: AedesOptions = {}): Promise<string> {
+  const broker = await Aedes.createBroker(options);
+  onTestFinished(() => new Promise<void>((resolve) => broker.close(() => resolve())));
+  return `mqtt://${await listening(createServer({ noDelay: true }, (socket) => void broker.handle(socket)))}`;
+}
+
+export async function startJangada(): Promise<string> {
+  const node = await startTestNode();
+  onTestFinished(() => node.close());
+  return `mqtt://127.0.0.1:${node.mqttPort}`;
+}
+
+/** `lines` follow the listener's, and name the `files` as `DIR/NAME`. Gives `127.0.0.1:PORT`, or skips the test. */
+export async function startMosquitto(
+  { skip }: TestContext,
+  lines = "allow_anonymous true",
+  files: Readonly<Record<string, string>> = {},
+): Promise<string> {
+  const program = findProgram("mosquitto") ?? skip("mosquitto is not installed here");
+  const directory = temporaryDirectory("bridge");
+  onTestFinished(() => removeDirectory(directory));
+  const port = await freePort();
+  // Started by root, mosquitto would change to an account that cannot read the files.
+  const head = `user ${userInfo().username}\nset_tcp_nodelay true\nlistener ${port} 127.0.0.1\nsocket_domain ipv4`;
+  const conf = `${head}\n${lines.replaceAll("DIR", directory)}\n`;
+  for (const [name, text] of Object.entries({ ...files, conf })) writeFileSync(join(directory, name), text);
+  const mosquitto = await Child.start(program, ["-c", join(directory, "conf")]);
+  onTestFinished(async () => void (await mosquitto.stop("SIGKILL")));
+  expect(await waitUntil(() => accepts(port), 20_000, 5), mosquitto.tail).toBe(true);
+  return `127.0.0.1:${port}`;
+}
+
+export interface Script {
+  /** The CONNACK's further fields. */
+  readonly connack?: (connect: IConnectPacket) => object;
+  /** The reason code of the PUBACK (0 unless it is given), or what happens instead. */
+  readonly answer?: (publish: IPublishPacket) => number | "wait" | "hang up";
+  /** The code for a filter in the SUBACK; 1 unless it is given. */
+  readonly grant?: (filter: string) => number;
+}
+
+export class PlayedBroker {
+  /** All that it has got, on all connections. */
+  readonly packets: Packet[] = [];
+  url = "";
+  openConnections = 0;
+  readonly #script: Script;
+  #socket: Socket | null = null;
+  #protocolVersion = 5;
+
+  private constructor(script: Script) {
+    this.#script = script;
+  }
+
+  static async start(script: Script = {}): Promise<PlayedBroker> {
+    const broker = new PlayedBroker(script);
+    broker.url = `mqtt://${await listening(createServer({ noDelay: true }, (socket) => broker.#serve(socket)))}`;
+    return broker;
+  }
+
+  got<Kind extends Packet["cmd"]>(kind: Kind): Extract<Packet, { cmd: Kind }>[] {
+    return this.packets.filter((packet): packet is Extract<Packet, { cmd: Kind }> => packet.cmd === kind);
+  }
+
+  get payloads(): string[] {
+    return this.got("publish").map(({ payload }) => String(payload));
+  }
+
+  /** On the newest connection. */
+  send(packet: object): void {
+    this.#socket?.write(generate(packet as Packet, { protocolVersion: this.#protocolVersion }));
+  }
+
+  publish(messageId: number, topic: string, payload: string | Buffer, more: object = {}): void {
+    this.send({ cmd: "publish", qos: 1, dup: false, retain: false, messageId, topic, payload, ...more });
+  }
+
+  hangUp(): void {
+    this.#socket?.end();
+  }
+
+  #serve(socket: Socket): void {
+    this.#socket = socket;
+    this.openConnections += 1;
+    const reader = parser().on("packet", (packet) => {
+      if (!socket.writableEnded) this.#take(packet);
+    });
+    socket.on("data", (bytes) => reader.parse(bytes));
+    socket.on("close", () => {
+      this.openConnections -= 1;
+    });
+  }
+
+  #take(packet: Packet): void {
+    const { connack, answer = () => 0, grant = () => 1 } = this.#script;
+    const { messageId } = packet;
+    this.packets.push(packet);
+    if (packet.cmd === "connect") {
+      this.#protocolVersion = packet.protocolVersion ?? 4;
+      this.send({
+        cmd: "connack",
+        sessionPresent: false,
+        reasonCode: 0,
+        returnCode: 0,
+        ...connack?.(packet),
+      });
+    } else if (packet.cmd === "subscribe")
+      this.send({ cmd: "suback", messageId, granted: packet.subscriptions.map(({ topic }) => grant(topic)) });
+    else if (packet.cmd === "unsubscribe")
+      this.send({ cmd: "unsuback", messageId, granted: packet.unsubscriptions.map(() => 0) });
+    else if (packet.cmd === "pingreq") this.send({ cmd: "pingresp" });
+    else if (packet.cmd === "publish") {
+      const reasonCode = answer(packet);
+      if (reasonCode === "hang up") this.hangUp();
+      else if (reasonCode !== "wait") this.send({ cmd: "puback", messageId, reasonCode });
+    }
+  }
+}

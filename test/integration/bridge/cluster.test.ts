@@ -1,0 +1,70 @@
+/** A bridge and the life of its cluster. */
+import { expect, it, onTestFinished } from "vitest";
+import { Cluster } from "../../../load/lib/cluster.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { until } from "../../support/until.js";
+import { urlOf } from "../access/matrix-stage.js";
+import { nodeIn, said } from "../backup/support.js";
+import { emptyFolder } from "../cli/pseudo-terminal.js";
+import { Api } from "../consumers/api.js";
+import { eventually } from "../tls/support.js";
+import { PlayedBroker } from "./brokers.js";
+import { CONNECTED } from "./support.js";
+
+it("what comes in is acknowledged only when a majority has it", { timeout: 60_000 }, async () => {
+  const directory = temporaryDirectory("bridge");
+  onTestFinished(() => removeDirectory(directory));
+  const cluster = await Cluster.start({ size: 2, terrain: new LoopbackTerrain(directory) });
+  onTestFinished(() => cluster.close());
+  const other = await PlayedBroker.start();
+  const follower = await cluster.follower();
+  const api = new Api(urlOf(follower, ""));
+  // A new cluster takes consumers once its nodes have agreed on their behaviour.
+  await eventually(() => api.add("up", { to: other.url, in: ["down/#"] }));
+  await api.shows("up", CONNECTED);
+  expect(other.got("connect")).toHaveLength(1);
+
+  follower.pause();
+  other.publish(7, "down/a", "1");
+  // Without a majority the leader steps down, and gives the link up.
+  await until(() => other.openConnections === 0);
+  expect(other.got("puback")).toEqual([]);
+
+  follower.resume();
+  await until(() => other.got("subscribe").length > 1);
+  other.publish(7, "down/a", "1", { dup: true });
+  await until(() => other.got("puback").length > 0);
+  expect((await api.do("GET /topic/messages?topic=down/a")).messages[0]).toMatchObject({ payload: "1" });
+});
+
+it("the bundled program loads what a WebSocket needs", async () => {
+  const directory = temporaryDirectory("bridge");
+  onTestFinished(() => removeDirectory(directory));
+  const cluster = await Cluster.start({ size: 1, terrain: new LoopbackTerrain(directory) });
+  onTestFinished(() => cluster.close());
+  const other = await nodeIn(emptyFolder());
+  const api = new Api(urlOf(cluster.node(1), ""));
+  await eventually(() => api.add("up", { to: `ws://127.0.0.1:${other.httpPort}/mqtt` }));
+  await api.publish("up/a", "1");
+  await api.shows("up", { ...CONNECTED, done: 1 });
+});
+
+it("a restored copy does not take the session from the original until it is resumed", async () => {
+  const dir = emptyFolder();
+  const other = await PlayedBroker.start();
+  const original = await nodeIn(`${dir}/old`);
+  await new Api(original.url).add("up", { to: other.url, username: "ann", password: "sesame" });
+  await new Api(original.url).shows("up", CONNECTED);
+  await said(`backup ${dir}/b --url ${original.url}`);
+  await said(`restore ${dir}/b --data-dir ${dir}/new`);
+  const copy = new Api((await nodeIn(`${dir}/new`)).url);
+  await copy.publish("up/a", "1");
+  expect(await copy.show("up")).toMatchObject({ state: "paused", lag: 1, link: { connected: false } });
+  await original.stop();
+  expect(other.got("connect")).toHaveLength(1);
+  await copy.do("PATCH /consumers/up", { paused: false });
+  await copy.shows("up", { ...CONNECTED, done: 1 });
+  const [first, second] = other.got("connect");
+  expect(second).toEqual(first);
+});

@@ -1,0 +1,176 @@
+/** The link packet by packet, against a broker that the test plays. */
+
+import { createServer } from "node:net";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { until } from "../../support/until.js";
+import { Api } from "../consumers/api.js";
+import { eventually } from "../tls/support.js";
+import { listening, PlayedBroker } from "./brokers.js";
+import { CONNECTED, connectBridge, sideAt } from "./support.js";
+
+let node: TestNode;
+let api: Api;
+beforeAll(async () => {
+  node = await startTestNode();
+  api = new Api(node.url);
+});
+afterAll(() => node.close());
+
+const storedIn = async (topic: string, at = api): Promise<string[]> =>
+  ((await at.ask(`GET /topic/messages?topic=${topic}`)).json.messages ?? []).map(
+    ({ payload }: { payload: string }) => payload,
+  );
+
+it("logs in with a fixed id and a kept session, and subscribes without its own messages", async () => {
+  const other = await PlayedBroker.start();
+  const to = other.url.replace("//", "//ann:p%40ss@");
+  await connectBridge(api, "hello", { to, prefix: "site/", in: ["commands/#"], keepAliveSeconds: 45 });
+  const { clientId } = await api.show("hello");
+  other.hangUp();
+  await until(() => other.got("subscribe").length === 2);
+  const connect = {
+    clientId,
+    clean: false,
+    keepalive: 45,
+    protocolVersion: 5,
+    username: "ann",
+    password: Buffer.from("p@ss"),
+  };
+  expect(other.got("connect")).toMatchObject([connect, connect]);
+  expect(other.got("connect")[0]?.properties?.sessionExpiryInterval).toBeGreaterThan(7 * 86_400);
+  expect(other.got("subscribe")[0]?.subscriptions).toMatchObject([
+    { topic: "site/commands/#", qos: 1, nl: true, rap: true },
+  ]);
+});
+
+it("keeps within the Receive Maximum, and only a PUBACK moves the cursor", async () => {
+  const other = await PlayedBroker.start({
+    connack: () => ({ properties: { receiveMaximum: 3 } }),
+    answer: () => "wait",
+  });
+  await connectBridge(api, "window", { to: other.url, in: ["probe"] });
+  await api.publishMany("window/a", 10);
+  // A connection begins with one message at a time, and each PUBACK allows one more.
+  for (const [done, open] of [1, 2, 3, 3, 3, 3, 3, 3, 2, 1].entries()) {
+    await api.shows("window", { done, lag: 10 - done });
+    await until(() => other.payloads.length >= done + open);
+    // Whatever the bridge had sent beyond the window would arrive before this answer.
+    other.publish(done + 1, "probe", "");
+    await until(() => other.got("puback").length > done);
+    expect(other.payloads).toHaveLength(done + open);
+    other.send({ cmd: "puback", messageId: other.got("publish")[done]?.messageId, reasonCode: 0 });
+  }
+  await api.shows("window", { done: 10, lag: 0 });
+  expect(other.payloads.join("")).toBe("0123456789");
+});
+
+it("sends again, in order, what a lost connection left unanswered", async () => {
+  const other: PlayedBroker = await PlayedBroker.start({
+    answer: ({ payload }) => (Number(payload) < 3 || other.got("connect").length > 1 ? 0 : "wait"),
+  });
+  await connectBridge(api, "again", { to: other.url });
+  await api.publishMany("again/a", 6);
+  await until(() => other.payloads.length === 6);
+  other.hangUp();
+  await api.shows("again", { done: 6, lag: 0, dead: 0 });
+  expect(other.payloads.join("")).toBe("012345345");
+});
+
+it("a refusal is a dead letter with its reason, and a redrive sends it again", async () => {
+  let isAllowed = false;
+  const other = await PlayedBroker.start({
+    answer: ({ topic }) => (topic === "site/refusal/no" && !isAllowed ? 0x87 : 0),
+  });
+  await connectBridge(api, "refusal", { to: other.url, prefix: "site/" });
+  await api.publish("refusal/no", "secret");
+  await api.publish("refusal/yes", "plain");
+  await api.shows("refusal", { ...CONNECTED, done: 1, dead: 1, lag: 0 });
+  expect(await api.text("/topic/messages?topic=$dead/refusal")).toMatch(
+    /"jangada-reason","[^"]*not authori[sz]ed/i,
+  );
+  isAllowed = true;
+  await api.do("POST /consumers/refusal/redrive");
+  await api.shows("refusal", { done: 2, dead: 0, lag: 0 });
+  expect(other.got("publish").map(({ topic }) => topic)).toEqual([
+    "site/refusal/no",
+    "site/refusal/yes",
+    "site/refusal/no",
+  ]);
+});
+
+it("a full quota is an outage, and costs no message", async () => {
+  const codes = [0x97];
+  const other = await PlayedBroker.start({ answer: () => codes.shift() ?? 0 });
+  await connectBridge(api, "quota", { to: other.url, maxAttempts: 1 });
+  await api.publish("quota/a", "1");
+  await api.shows("quota", { done: 1, dead: 0, lastError: { message: expect.stringMatching(/quota/i) } });
+  expect(other.payloads).toEqual(["1", "1"]);
+});
+
+it("a message on which the other side hangs up becomes a dead letter, and its neighbours arrive", async () => {
+  const other = await PlayedBroker.start({
+    answer: ({ payload }) => (String(payload) === "2" ? "hang up" : 0),
+  });
+  await connectBridge(api, "poison", { to: other.url, maxAttempts: 1 });
+  await api.publishMany("poison/a", 5);
+  await api.shows("poison", { done: 4, dead: 1, lag: 0 });
+  expect(await storedIn("$dead/poison")).toEqual(["2"]);
+  expect([...new Set(other.payloads)].join("")).toBe("01234");
+});
+
+it("a message above the other side's packet size is a dead letter, and is never sent", async () => {
+  const other = await PlayedBroker.start({ connack: () => ({ properties: { maximumPacketSize: 200 } }) });
+  await connectBridge(api, "large", { to: other.url });
+  await api.publish("large/a", "x".repeat(300), "small");
+  await api.shows("large", { done: 1, dead: 1, lag: 0 });
+  expect(other.payloads).toEqual(["small"]);
+});
+
+it("what can never be stored is counted and acknowledged, and the rest goes on", async () => {
+  const own = await startTestNode({ payloadBytesMax: 1_024 });
+  onTestFinished(() => own.close());
+  const at = new Api(own.url);
+  const other = await PlayedBroker.start();
+  await connectBridge(at, "picky", { to: other.url, filters: [], in: ["#"] });
+  other.publish(1, `a/${"long".repeat(300)}`, "name");
+  other.publish(2, "a/b", "x".repeat(2_000));
+  other.publish(3, "a/b", "fine");
+  await at.shows("picky", { ...CONNECTED, received: 1, refused: 2 });
+  await eventually(() => expect(other.got("puback").map(({ messageId }) => messageId)).toEqual([1, 2, 3]));
+  expect(await storedIn("a/b", at)).toEqual(["fine"]);
+});
+
+it("a pause disconnects, and a change of settings reconnects with them", async () => {
+  const other = await PlayedBroker.start({
+    connack: () => ({ sessionPresent: other.got("connect").length > 1 }),
+  });
+  await connectBridge(api, "change", { to: other.url, in: ["old/#"] });
+  await api.do("PATCH /consumers/change", { paused: true });
+  await until(() => other.openConnections === 0);
+  await api.do("PATCH /consumers/change", { paused: false });
+  await api.shows("change", CONNECTED);
+  await api.do("PATCH /consumers/change", { username: "bo", prefix: "site/", in: ["new/#"] });
+  await until(() => other.got("subscribe").at(-1)?.subscriptions[0]?.topic === "site/new/#");
+  expect(other.got("connect").at(-1)?.username).toBe("bo");
+  // The kept session would else collect the old topics for ever.
+  await eventually(() =>
+    expect(other.got("unsubscribe").flatMap((it) => it.unsubscriptions)).toEqual(["old/#"]),
+  );
+  const near = await sideAt(`mqtt://127.0.0.1:${node.mqttPort}`, "new/#");
+  other.publish(1, "site/new/a", "in");
+  await api.publish("change/a", "out");
+  await near.hears("new/a in");
+  await eventually(() => expect(other.got("publish")).toMatchObject([{ topic: "site/change/a" }]));
+  await api.do("DELETE /consumers/change");
+  await until(() => other.openConnections === 0);
+});
+
+it("a fallback takes over from an address that does not answer", async () => {
+  const broken = await listening(createServer((socket) => socket.resetAndDestroy()));
+  const other = await PlayedBroker.start();
+  await connectBridge(api, "fallback", { to: `mqtt://${broken}`, fallbacks: [other.url] });
+  await api.publish("fallback/a", "1");
+  await api.shows("fallback", { done: 1 });
+  expect(other.payloads).toEqual(["1"]);
+});

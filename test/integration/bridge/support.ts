@@ -1,0 +1,63 @@
+/** A node that has bridges, and clients on either side of one. */
+import { connectAsync, type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
+import { expect, onTestFinished } from "vitest";
+import type { ConsumerJson } from "../../../src/edges/http/consumers/consumer-json.js";
+import type { Api } from "../consumers/api.js";
+import { eventually } from "../tls/support.js";
+
+export const CONNECTED = { state: "active", link: { connected: true } };
+
+/** Removes the bridge when the test ends, so that it dials no port that another test has by then. */
+export async function addBridge(api: Api, name: string, settings: object): Promise<ConsumerJson> {
+  const made = await api.add(name, settings);
+  onTestFinished(async () => void (await api.ask(`DELETE /consumers/${name}`).catch(() => undefined)));
+  return made;
+}
+
+export async function connectBridge(api: Api, name: string, settings: object): Promise<void> {
+  await addBridge(api, name, settings);
+  await eventually(async () => {
+    const shown = await api.show(name);
+    expect(shown, shown.lastError?.message).toMatchObject(CONNECTED);
+  });
+}
+
+/** Why the link of a new bridge cannot be made. */
+export async function failureOf(api: Api, name: string, settings: object): Promise<string> {
+  await addBridge(api, name, settings);
+  await api.shows(name, { state: "down", link: { connected: false } });
+  return (await api.show(name)).lastError?.message ?? "";
+}
+
+export interface Side {
+  readonly client: MqttClient;
+  readonly packets: readonly IPublishPacket[];
+  /** Each message as `TOPIC PAYLOAD`. */
+  readonly heard: readonly string[];
+  say(line: string, options?: object): Promise<unknown>;
+  hears(...lines: readonly string[]): Promise<void>;
+}
+
+/** A client that hears a filter, with the retain flags as they were published. */
+export async function sideAt(url: string, filter: string, options: IClientOptions = {}): Promise<Side> {
+  const client = await connectAsync(url, { protocolVersion: 5, reconnectPeriod: 0, ...options }, false);
+  onTestFinished(() => void client.end(true));
+  const packets: IPublishPacket[] = [];
+  const heard: string[] = [];
+  client.on("error", () => undefined);
+  client.on("message", (topic, payload, packet) => {
+    packets.push(packet);
+    heard.push(`${topic} ${payload}`);
+  });
+  await client.subscribeAsync(filter, { qos: 1, rap: true });
+  return {
+    client,
+    packets,
+    heard,
+    say(line, more = {}) {
+      const [topic = "", payload = ""] = line.split(" ");
+      return client.publishAsync(topic, payload, { qos: 1, ...more });
+    },
+    hears: (...lines) => eventually(() => expect(heard).toEqual(lines)),
+  };
+}

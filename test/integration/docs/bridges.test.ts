@@ -1,0 +1,50 @@
+/** The commands of docs/bridges.md in their order, beside a real node and a second one as the other broker. */
+import { execFile } from "node:child_process";
+import { promisify } from "node:util";
+import { expect, it, onTestFinished } from "vitest";
+import { quoted } from "../../../clients/format.js";
+import { startTestNode } from "../../support/test-node.js";
+import { readText } from "../../tidy/source.js";
+import { startJangada } from "../bridge/brokers.js";
+import { sideAt } from "../bridge/support.js";
+import { emptyFolder, needs } from "../cli/pseudo-terminal.js";
+import { PROGRAM } from "../cli/support.js";
+import { commandsIn } from "./doc-commands.js";
+
+const COMMANDS = commandsIn(readText("docs/bridges.md"));
+
+it("the commands do what the page says", { timeout: 120_000 }, async (context) => {
+  needs(context, "curl");
+  const other = await startJangada();
+  const { url, mqttPort, close } = await startTestNode();
+  onTestFinished(close);
+  const [near, far] = [await sideAt(`mqtt://127.0.0.1:${mqttPort}`, "#"), await sideAt(other, "#")];
+  const left = new Set(COMMANDS.map(({ section }) => section));
+  const run = async (section: string): Promise<string> => {
+    left.delete(section);
+    const lines = COMMANDS.filter((command) => command.section === section).map(({ text }) =>
+      text
+        .replace("npx jangada", `${quoted(process.execPath)} ${quoted(PROGRAM)}`)
+        .replace("http://127.0.0.1:8080", url)
+        .replace("mqtt://127.0.0.1:1884", other),
+    );
+    const options = { cwd: emptyFolder(), env: { PATH: process.env["PATH"], JANGADA_URL: url } };
+    return (await promisify(execFile)("sh", ["-ec", lines.join("\n")], options)).stdout;
+  };
+
+  expect(await run("Setting up")).toMatch(
+    /^added cloud\nconnected over MQTT 5.0\n.*link.connected: true\n.*"prefix":"site-7\/"/s,
+  );
+  await far.hears("site-7/sensors/hall 21.5");
+  await far.say("site-7/commands/open now");
+  await near.hears("sensors/hall 21.5", "commands/open now");
+
+  expect(await run("Names")).toBe("changed cloud\nconnected over MQTT 5.0\n");
+  await near.say("alarms/fire hall");
+  await expect.poll(() => far.heard.at(-1), { timeout: 10_000 }).toBe("all-sites/alarms/fire hall");
+  await far.say("time/utc noon");
+  await expect.poll(() => near.heard.at(-1), { timeout: 10_000 }).toBe("clock noon");
+
+  expect(await run("Watching and managing")).toBe("paused cloud\nresumed cloud\nremoved cloud\n");
+  expect([...left]).toEqual([]);
+});
