@@ -18,12 +18,12 @@ it("what comes in is acknowledged only when a majority has it", { timeout: 60_00
   const cluster = await Cluster.start({ size: 2, terrain: new LoopbackTerrain(directory) });
   onTestFinished(() => cluster.close());
   const other = await PlayedBroker.start();
-  const follower = await cluster.follower();
-  const api = new Api(urlOf(follower, ""));
+  const api = new Api(urlOf(cluster.node(1), ""));
   // A new cluster takes consumers once its nodes have agreed on their behaviour.
   await eventually(() => api.add("up", { to: other.url, in: ["down/#"] }));
   await api.shows("up", CONNECTED);
-  expect(other.got("connect")).toHaveLength(1);
+  await until(() => other.openConnections === 1);
+  const follower = await cluster.follower();
 
   follower.pause();
   other.publish(7, "down/a", "1");
@@ -32,9 +32,11 @@ it("what comes in is acknowledged only when a majority has it", { timeout: 60_00
   expect(other.got("puback")).toEqual([]);
 
   follower.resume();
-  await until(() => other.got("subscribe").length > 1);
-  other.publish(7, "down/a", "1", { dup: true });
-  await until(() => other.got("puback").length > 0);
+  // As a broker does, it sends the message again on each new connection.
+  for (let seen = other.got("subscribe").length; other.got("puback").length === 0; seen += 1) {
+    await until(() => other.got("subscribe").length > seen || other.got("puback").length > 0);
+    other.publish(7, "down/a", "1", { dup: true });
+  }
   expect((await api.do("GET /topic/messages?topic=down/a")).messages[0]).toMatchObject({ payload: "1" });
 });
 
