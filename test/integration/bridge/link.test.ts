@@ -7,7 +7,7 @@ import { until } from "../../support/until.js";
 import { Api } from "../consumers/api.js";
 import { eventually } from "../tls/support.js";
 import { listening, PlayedBroker } from "./brokers.js";
-import { CONNECTED, connectBridge, sideAt } from "./support.js";
+import { CONNECTED, connectBridge, failureOf, sideAt } from "./support.js";
 
 let node: TestNode;
 let api: Api;
@@ -173,4 +173,22 @@ it("a fallback takes over from an address that does not answer", async () => {
   await api.publish("fallback/a", "1");
   await api.shows("fallback", { done: 1 });
   expect(other.payloads).toEqual(["1"]);
+});
+
+it("a broker that hangs up on every message makes no dead letter", async () => {
+  let isFull = true;
+  const other = await PlayedBroker.start({ answer: () => (isFull ? "hang up" : 0) });
+  await connectBridge(api, "full", { to: other.url, maxAttempts: 1 });
+  await api.publishMany("full/a", 3);
+  await eventually(() => expect(other.payloads.length).toBeGreaterThanOrEqual(3));
+  isFull = false;
+  await api.ask("PATCH /consumers/full", { paused: false });
+  await api.shows("full", { done: 3, dead: 0, lag: 0 });
+  expect(other.payloads.slice(-3)).toEqual(["0", "1", "2"]);
+});
+
+it("a CONNACK with a property twice ends the link, and not the node", async () => {
+  const connack = Buffer.from("200900000613001e13001e", "hex");
+  const to = `mqtt://${await listening(createServer((socket) => socket.once("data", () => socket.write(connack))))}`;
+  expect(await failureOf(api, "malformed", { to, protocol: "5.0" })).toMatch(/cannot connect/);
 });
