@@ -1,49 +1,64 @@
-/** Converts a bridge's messages to and from the packets of the `mqtt` package. Pure. */
+/** Encodes a bridge's PUBLISH and PUBACK, and makes messages of the packets that the `mqtt` package has read. Pure. */
 import type { IClientPublishOptions, IPublishPacket } from "mqtt";
 import { NO_PROPERTIES } from "../../commands/command.js";
-import { buildMessageProperties, readMessageProperties } from "../../commands/message-properties.js";
+import { buildMessageProperties } from "../../commands/message-properties.js";
 import type { LinkMessage, UnfitMessage } from "../../consumers/bridge/link.js";
 import { limits } from "../../limits/limits.js";
 
 type Properties = NonNullable<IClientPublishOptions["properties"]>;
 
-export function bufferOf(bytes: Uint8Array): Buffer {
-  return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-}
-
-/** The package groups user properties by name, so their order holds only within a name. */
-export function propertiesOf({
-  properties,
-  contentType,
-  expirySeconds,
-}: LinkMessage): Properties | undefined {
-  if (properties.length === 0 && contentType === "" && expirySeconds === 0) return undefined;
-  const { payloadFormat, responseTopic, correlationData, userProperties } = readMessageProperties(properties);
-  const byName: Record<string, string[]> = Object.create(null);
-  for (const [name, value] of userProperties) {
-    byName[name] ??= [];
-    byName[name].push(value);
-  }
-  return {
-    ...(contentType !== "" && { contentType }),
-    ...(expirySeconds !== 0 && { messageExpiryInterval: expirySeconds }),
-    ...(payloadFormat === 1 && { payloadFormatIndicator: true }),
-    ...(responseTopic !== "" && { responseTopic }),
-    ...(correlationData !== null && { correlationData: bufferOf(correlationData) }),
-    ...(userProperties.length > 0 && { userProperties: byName }),
-  };
-}
+const MESSAGE_EXPIRY_INTERVAL = 0x02;
+const CONTENT_TYPE = 0x03;
 
 function lengthBytes(length: number): number {
   return length < 2 ** 7 ? 1 : length < 2 ** 14 ? 2 : length < 2 ** 21 ? 3 : 4;
 }
 
-/** The size of the PUBLISH of MQTT 5.0 at QoS 1. */
-export function packetBytes({ topic, payload, properties, contentType, expirySeconds }: LinkMessage): number {
-  const ofType = contentType === "" ? 0 : 3 + Buffer.byteLength(contentType);
-  const ofProperties = properties.length + ofType + (expirySeconds === 0 ? 0 : 5);
-  const rest = 4 + Buffer.byteLength(topic) + lengthBytes(ofProperties) + ofProperties + payload.length;
-  return 1 + lengthBytes(rest) + rest;
+/** Writes a variable byte integer (MQTT 5.0, 1.5.5), and returns its end. */
+function writeLength(packet: Buffer, length: number, start: number): number {
+  let at = start;
+  let rest = length;
+  for (; rest > 127; rest >>>= 7) at = packet.writeUInt8((rest & 127) | 128, at);
+  return packet.writeUInt8(rest, at);
+}
+
+/**
+ * A PUBLISH of QoS 1, or of QoS 0 if `packetId` is 0. The package would copy each message into a store that a bridge does not need,
+ * write it in seven pieces, and group its user properties by name.
+ */
+export function publishOf(
+  { topic, payload, properties, contentType, expirySeconds }: LinkMessage,
+  packetId: number,
+  retain: boolean,
+  hasProperties: boolean,
+): Buffer {
+  const topicBytes = Buffer.byteLength(topic);
+  const typeBytes = contentType === "" ? 0 : Buffer.byteLength(contentType);
+  const ofProperties =
+    properties.length + (typeBytes === 0 ? 0 : 3 + typeBytes) + (expirySeconds === 0 ? 0 : 5);
+  const section = hasProperties ? lengthBytes(ofProperties) + ofProperties : 0;
+  const rest = 2 + topicBytes + (packetId === 0 ? 0 : 2) + section + payload.length;
+  const packet = Buffer.allocUnsafe(1 + lengthBytes(rest) + rest);
+  packet[0] = 0x30 | (packetId === 0 ? 0 : 2) | Number(retain);
+  let at = packet.writeUInt16BE(topicBytes, writeLength(packet, rest, 1));
+  at += packet.write(topic, at);
+  if (packetId !== 0) at = packet.writeUInt16BE(packetId, at);
+  if (hasProperties) {
+    at = writeLength(packet, ofProperties, at);
+    if (expirySeconds !== 0)
+      at = packet.writeUInt32BE(
+        Math.min(expirySeconds, 0xffff_ffff),
+        packet.writeUInt8(MESSAGE_EXPIRY_INTERVAL, at),
+      );
+    if (typeBytes !== 0) {
+      at = packet.writeUInt16BE(typeBytes, packet.writeUInt8(CONTENT_TYPE, at));
+      at += packet.write(contentType, at);
+    }
+    packet.set(properties, at);
+    at += properties.length;
+  }
+  packet.set(payload, at);
+  return packet;
 }
 
 export function messageOf({

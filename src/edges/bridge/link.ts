@@ -9,7 +9,7 @@ import { filterMatches } from "../../topic-names/topic-name.js";
 import type { ConnectParts } from "../webhook/connect.js";
 import { Echoes } from "./link-echoes.js";
 import { causeOfError, causeOfRefusal, reasonOfRefusedMessage, wordsOfCode } from "./link-failure.js";
-import { bufferOf, messageOf, packetBytes, propertiesOf, pubackOf } from "./link-packets.js";
+import { messageOf, pubackOf, publishOf } from "./link-packets.js";
 import { openStream, portOf } from "./link-stream.js";
 
 /** "bridge" is 3.1.1 with mosquitto's flag in the version byte, which asks for No Local and Retain As Published. */
@@ -21,6 +21,7 @@ const DIALECTS: Readonly<Record<BridgeSettings["protocol"], readonly Dialect[]>>
   "3.1.1": ["bridge", "3.1.1"],
 };
 const UNSUPPORTED_VERSION: readonly number[] = [1, 0x84];
+const NO_SUBSCRIBERS = 0x10;
 const QUOTA_EXCEEDED = 0x97;
 /** The reason codes of a DISCONNECT that a message can cause. */
 const ABOUT_A_MESSAGE: readonly number[] = [0x80, 0x81, 0x82, 0x83, 0x87, 0x90, 0x95, 0x99, 0x9a, 0x9b];
@@ -40,6 +41,12 @@ interface Peer {
   /** The reason code of its CONNACK or DISCONNECT, or 0; and its first error. */
   code: number;
   error: Error | null;
+}
+
+interface Unanswered {
+  readonly done: (refusal: string) => void;
+  /** Set if the message is expected back. Without a PUBACK its echo may never come. */
+  readonly fingerprint: string | null;
 }
 
 export function createDialer(parts: ConnectParts): Dialer {
@@ -71,6 +78,8 @@ function optionsOf(
     manualConnect: true,
     reconnectPeriod: 0,
     resubscribe: false,
+    // It would set a timer anew for each PUBACK. The link does that once for many.
+    reschedulePings: false,
     timerVariant: "native",
     // The cache is 65,536 buffers.
     writeCache: false,
@@ -85,13 +94,17 @@ class MqttLink implements Link {
   readonly #listener: LinkListener;
   readonly #filters: readonly string[];
   readonly #echoes: Echoes;
-  /** The fingerprints of messages without a PUBACK, whose echo may never come. */
-  readonly #unconfirmed = new Set<{ readonly fingerprint: string }>();
+  /** By packet identifier. */
+  readonly #unanswered = new Map<number, Unanswered>();
   readonly #closed = new AbortController();
   #peer: Peer | null = null;
   #isPaused = false;
   #readOn: (() => void) | null = null;
-  #pubacks: Buffer[] = [];
+  /** The packets of this turn, which go out in one write. */
+  #packets: Buffer[] = [];
+  #isFlushDue = false;
+  /** A message was exchanged in this turn. A PINGRESP may wait behind a backlog, so that counts in its place. */
+  #hasExchanged = false;
 
   constructor(
     parts: ConnectParts,
@@ -113,39 +126,51 @@ class MqttLink implements Link {
     const peer = this.#peer;
     if (peer?.connack == null || this.#isClosed) return;
     const { maximumQoS, retainAvailable, maximumPacketSize } = peer.connack.properties ?? {};
-    const { topic, payload } = message;
+    const { topic } = message;
     if (topic === "") {
       done("without the local prefix its topic is empty; give the bridge a prefix");
       return;
     }
-    if (maximumPacketSize !== undefined && packetBytes(message) > maximumPacketSize) {
+    const packetId = maximumQoS === 0 ? 0 : this.#freeId(peer);
+    const retain = message.retain && retainAvailable !== false;
+    const packet = publishOf(message, packetId, retain, peer.dialect === "5.0");
+    if (maximumPacketSize !== undefined && packet.length > maximumPacketSize) {
       done(`the other broker takes packets of up to ${maximumPacketSize} bytes; raise its limit`);
       return;
     }
-    const mayEcho = peer.dialect === "3.1.1" && this.#filters.some((filter) => filterMatches(filter, topic));
-    const echo = mayEcho ? { fingerprint: Echoes.fingerprintOf(message) } : null;
-    if (echo !== null) {
-      this.#echoes.expect(echo.fingerprint);
-      this.#unconfirmed.add(echo);
+    if (packetId === 0) {
+      peer.stream.write(packet, (error) => {
+        if (!error && !this.#isClosed) done("");
+      });
+      return;
     }
-    const properties = peer.dialect === "5.0" ? propertiesOf(message) : undefined;
-    const options = {
-      qos: maximumQoS === 0 ? 0 : 1,
-      retain: message.retain && retainAvailable !== false,
-      properties,
-    };
-    peer.client.publish(topic, bufferOf(payload), options as object, (error) => {
-      if (this.#isClosed) return;
-      const code = (error as { code?: unknown } | null | undefined)?.code;
-      if (echo !== null) this.#unconfirmed.delete(echo);
-      if (!error) done("");
-      else if (typeof code !== "number")
-        this.#end(`the connection to ${this.#place} has failed: ${error.message}`, false);
-      // This code may stand for a full disk, which must not turn a whole backlog into dead letters.
-      else if (code === QUOTA_EXCEEDED)
-        this.#end(`${this.#place} did not take a message: ${wordsOfCode(code)}`, true);
-      else done(reasonOfRefusedMessage(code));
-    });
+    const mayEcho = peer.dialect === "3.1.1" && this.#filters.some((filter) => filterMatches(filter, topic));
+    const fingerprint = mayEcho ? Echoes.fingerprintOf(message) : null;
+    if (fingerprint !== null) this.#echoes.expect(fingerprint);
+    this.#unanswered.set(packetId, { done, fingerprint });
+    this.#packets.push(packet);
+    this.#flushSoon();
+  }
+
+  /** The package's subscriptions draw from the same numbers, which wrap. */
+  #freeId({ client }: Peer): number {
+    for (;;) {
+      const packetId = client.messageIdProvider.allocate() ?? 0;
+      if (!this.#unanswered.has(packetId)) return packetId;
+    }
+  }
+
+  #answered(packetId: number, code: number): void {
+    const unanswered = this.#unanswered.get(packetId);
+    if (unanswered === undefined || this.#isClosed) return;
+    this.#unanswered.delete(packetId);
+    this.#hasExchanged = true;
+    this.#flushSoon();
+    if (code === 0 || code === NO_SUBSCRIBERS) unanswered.done("");
+    // This code may stand for a full disk, which must not turn a whole backlog into dead letters.
+    else if (code === QUOTA_EXCEEDED)
+      this.#end(`${this.#place} did not take a message: ${wordsOfCode(code)}`, true);
+    else unanswered.done(reasonOfRefusedMessage(code));
   }
 
   pause(): void {
@@ -161,9 +186,10 @@ class MqttLink implements Link {
 
   close(endsSession: boolean): void {
     if (this.#isClosed) return;
-    this.#writePubacks();
+    this.#flush();
     this.#closed.abort();
-    for (const { fingerprint } of this.#unconfirmed) this.#echoes.take(fingerprint);
+    for (const { fingerprint } of this.#unanswered.values())
+      if (fingerprint !== null) this.#echoes.take(fingerprint);
     this.resume();
     const peer = this.#peer;
     if (peer === null) return;
@@ -237,6 +263,7 @@ class MqttLink implements Link {
     client.once("packetsend", (connect) => Object.assign(connect, { bridgeMode: dialect === "bridge" }));
     return new Promise((resolve) => {
       client.on("packetreceive", (packet) => {
+        if (packet.cmd === "puback") this.#answered(packet.messageId ?? 0, packet.reasonCode ?? 0);
         if (packet.cmd === "disconnect") peer.code = packet.reasonCode ?? 0;
         if (packet.cmd !== "connack" || peer.connack !== null) return;
         peer.code = packet.reasonCode ?? packet.returnCode ?? 0;
@@ -345,14 +372,26 @@ class MqttLink implements Link {
   }
 
   #acknowledge(packetId: number): void {
-    if (this.#pubacks.push(pubackOf(packetId)) === 1) queueMicrotask(() => this.#writePubacks());
+    this.#packets.push(pubackOf(packetId));
+    this.#hasExchanged = true;
+    this.#flushSoon();
   }
 
-  #writePubacks(): void {
-    const stream = this.#peer?.stream;
-    if (this.#pubacks.length > 0 && !this.#isClosed && stream?.writable)
-      stream.write(Buffer.concat(this.#pubacks));
-    this.#pubacks = [];
+  #flushSoon(): void {
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    queueMicrotask(() => this.#flush());
+  }
+
+  #flush(): void {
+    const peer = this.#peer;
+    if (!this.#isClosed && peer?.stream.writable) {
+      if (this.#packets.length > 0) peer.stream.write(Buffer.concat(this.#packets));
+      if (this.#hasExchanged) peer.client.reschedulePing(true);
+    }
+    this.#packets = [];
+    this.#isFlushDue = false;
+    this.#hasExchanged = false;
   }
 }
 
