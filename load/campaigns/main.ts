@@ -36,6 +36,10 @@ await launch("campaign", {
     "compose",
     "the compose file while nodes are killed, cut off and paused; needs Docker or Podman",
   ),
+  "home-assistant": here(
+    "home-assistant",
+    "Home Assistant with 200 devices while it restarts and nodes die; needs a Python that has it",
+  ),
   "crash-places": inTests("integration/crash-places", "a kill at each named place of the code"),
   "disk-calls": inTests("integration/disk-calls", "each call to the disk fails in turn"),
   corruption: inTests("integration/corruption", "damage to each kind of file"),

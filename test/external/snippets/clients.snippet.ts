@@ -11,7 +11,7 @@ import { launchBrowser, servePage } from "../browser/support.js";
 
 const PROGRAMS = ["Python", "Go", "Rust", "Java", "C", "Node-RED"];
 const WEB_PAGE = "A web page";
-const NOT_RUN = ["ESP32", "Home Assistant"];
+const NOT_RUN = "ESP32";
 /** Other examples compile meanwhile. */
 const PATIENCE = { timeout: 90_000 };
 /** Less to compile and to ask for. */
@@ -68,8 +68,8 @@ async function expectBothWays(
 
 it("every example is run, or the page says that it is not", () => {
   const examples = sections.map(titleOf).filter((title) => title !== "Keep-alive");
-  expect(examples.sort()).toEqual([...PROGRAMS, WEB_PAGE, ...NOT_RUN].sort());
-  expect(readText("docs/clients.md")).toContain(`${NOT_RUN.join(" and ")}, which are not run`);
+  expect(examples.sort()).toEqual([...PROGRAMS, WEB_PAGE, NOT_RUN].sort());
+  expect(readText("docs/clients.md")).toContain(`${NOT_RUN}, which is not run`);
 });
 
 it.concurrent.for(PROGRAMS)("%s publishes and subscribes", async (title, context) => {

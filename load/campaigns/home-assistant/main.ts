@@ -1,0 +1,255 @@
+/**
+ * `npm run campaign home-assistant -- [--python python3] [--devices 200] [--protocols 5,3.1.1] [--only restart,kill-leader,...]`:
+ * the real core of Home Assistant at three nodes, set up by the commands and settings of docs/home-assistant.md. After each step,
+ * every entity must show the true state of its device.
+ */
+import type { ClusterNode } from "../../lib/cluster-node.js";
+import { Options } from "../../lib/options.js";
+import { delay, keepDirectory, runMain, setDeadline } from "../../lib/support.js";
+import { installedIn } from "./assistant.js";
+import { House } from "./house.js";
+import { Page } from "./page.js";
+
+const PROTOCOLS = ["5", "3.1.1"] as const;
+type Protocol = (typeof PROTOCOLS)[number];
+
+/** From this year's releases on, Home Assistant has only MQTT 5.0. */
+const ONLY_5_FROM = 2027;
+/** After a fault, this much longer is watched for a late will or a repeated message. */
+const WATCH_MS = 3_000;
+const INTEGRATIONS = ["button", "homeassistant", "mqtt", "sensor", "switch"];
+/** Longer than Home Assistant waits between two attempts to connect. */
+const NO_MAJORITY_MS = 15_000;
+/** Its warning at the death of its node. */
+const EXPECTED_LOG = /Error returned from MQTT server: The connection was lost/;
+
+async function connect(house: House, protocol: Protocol): Promise<void> {
+  const { assistant, front, page } = house;
+  await house.type("Users");
+  await house.openStatus();
+  await assistant.start();
+  const ownNode = house.cluster.node(1).mqtt.port;
+  house.check("it can connect to another port than the balancer's", await assistant.canDial(ownNode), false);
+  house.check("refusals that the driver reports", assistant.problems.splice(0).length, 1);
+  front.refusesVersion5 = protocol !== "5";
+  const ofPage = { ...page.fields(), Port: String(front.port) };
+  const fields = protocol === "5" ? ofPage : { ...ofPage, "MQTT protocol": protocol };
+  house.check("the form with a wrong password", await assistant.connect({ ...fields, Password: "wrong" }), [
+    "cannot_connect",
+  ]);
+  house.check("the errors of the page's form", await assistant.connect(fields), []);
+  await house.hears("online");
+  const { level, keepAliveSeconds } = front.last ?? {};
+  house.check("its protocol level and keep-alive", [level, keepAliveSeconds], [protocol === "5" ? 5 : 4, 15]);
+}
+
+async function followPage(house: House): Promise<void> {
+  await house.type("Discovery");
+  house.ofPage["sensor.porch"] = "21.5";
+  await house.shows("the page's thermometer is discovered");
+  await house.assistant.call("button.press", ["button.say_hello"]);
+  house.ofPage["sensor.room_1"] = "hello";
+  await house.shows("the page's button sets the page's sensor");
+}
+
+async function discover(house: House, count: number): Promise<void> {
+  await house.addDevices(count);
+  for (const device of house.devices) device.plugIn();
+  await house.shows(`${count} devices are discovered and show their states`);
+  house.check("devices in its registry", (await house.assistant.facts()).devices, count);
+}
+
+/** Switches each device on and off, and has it measure. */
+async function useAll(house: House): Promise<void> {
+  const { assistant, devices } = house;
+  const switches = devices.map(({ switchId }) => switchId);
+  for (const device of devices) device.commands = 0;
+  for (const [before, action] of ["switch.turn_on", "switch.turn_off"].entries()) {
+    await assistant.call(action, switches);
+    const obeyed = (): number => devices.filter(({ commands }) => commands === before + 1).length;
+    await house.reaches(`devices that got ${action} once`, obeyed, devices.length);
+    for (const device of devices) device.measure();
+    await house.shows("their switches and new temperatures show");
+  }
+}
+
+/** Home Assistant tells the messages of overlapping filters apart by their Subscription Identifiers. */
+async function overlap(house: House): Promise<void> {
+  const { assistant, devices } = house;
+  const filters = ["devices/#", "devices/+/heat"];
+  await assistant.listen(filters);
+  for (const device of devices) device.measure();
+  await house.shows("new temperatures show beside two overlapping filters");
+  await delay(WATCH_MS);
+  const once = Object.fromEntries(filters.map((filter) => [filter, devices.length]));
+  house.check("the messages of each filter", (await assistant.facts()).counts, once);
+}
+
+async function wills(house: House): Promise<void> {
+  const unplugged = house.devices.filter((_, number) => number % 7 === 0);
+  for (const device of unplugged) device.unplug();
+  await house.shows(`${unplugged.length} unplugged devices are unavailable`);
+  for (const device of unplugged) device.plugIn();
+  await house.shows("they are back");
+}
+
+/** Only retained messages and the answers to the birth message can tell it what has changed meanwhile. */
+async function restart(house: House, how: "stop" | "kill"): Promise<void> {
+  const { assistant, devices } = house;
+  await assistant[how]();
+  await house.hears("offline");
+  for (const device of devices) device.measure();
+  devices[0]?.unplug();
+  const startedMs = performance.now();
+  await assistant.start();
+  await house.hears("online");
+  await house.shows("all entities are back, with what changed meanwhile", startedMs);
+  devices[0]?.plugIn();
+  await house.shows("a device that had left is back");
+}
+
+/** Restarts Home Assistant at this node, unless it is there. */
+async function moveTo(house: House, node: ClusterNode): Promise<void> {
+  if (house.front.last?.node === node) return;
+  house.front.preferred = node;
+  await restart(house, "stop");
+  house.front.preferred = undefined;
+  house.check("its node", house.front.last?.node.id, node.id);
+}
+
+async function loseNode(house: House, victim: ClusterNode, how: "kill" | "stop" | "pause"): Promise<void> {
+  const { devices, front } = house;
+  await moveTo(house, victim);
+  const lostMs = performance.now();
+  await victim[how]();
+  // Only the other nodes can publish the wills of those that were at the lost one.
+  const unplugged = devices.filter((_, number) => number % 10 < 2);
+  for (const device of unplugged) device.unplug();
+  for (const device of devices) device.measure();
+  await house.showsNothing();
+  await house.reaches(`it has left node ${victim.id}`, () => front.last?.node !== victim, true);
+  await house.shows(
+    `all states are true again, and ${unplugged.length} devices that left are unavailable`,
+    lostMs,
+  );
+  await house.hears("offline", "online");
+  for (const device of unplugged) device.plugIn();
+  await house.shows("those are back");
+  await useAll(house);
+  if (how === "pause") victim.resume();
+  else await victim.start();
+  house.check("differences between the nodes", await house.cluster.waitUntilEqual(30_000), null);
+  await delay(WATCH_MS);
+  await house.shows("the node's return has changed no state");
+  await house.hears();
+}
+
+/** A node without a majority must not refuse the login: Home Assistant would then stop trying, and ask for a new password. */
+async function outage(house: House): Promise<void> {
+  const { cluster, devices } = house;
+  await Promise.all(cluster.nodes.map((node) => node.kill()));
+  await house.showsNothing();
+  for (const device of devices) device.measure();
+  const lateMs = (node: ClusterNode): number => (node.id === 1 ? 0 : NO_MAJORITY_MS);
+  await Promise.all(cluster.nodes.map((node) => delay(lateMs(node)).then(() => node.start())));
+  await house.shows("all states are true again since the majority returned");
+  await house.hears("offline", "online");
+  await useAll(house);
+}
+
+const STEPS = {
+  commands: useAll,
+  overlap,
+  wills,
+  restart: (house: House) => restart(house, "stop"),
+  crash: (house: House) => restart(house, "kill"),
+  "kill-follower": async (house: House) => loseNode(house, await house.cluster.follower(), "kill"),
+  "kill-leader": async (house: House) => loseNode(house, await house.cluster.leader(), "kill"),
+  freeze: async (house: House) => loseNode(house, await house.cluster.follower(), "pause"),
+  "stop-leader": async (house: House) => loseNode(house, await house.cluster.leader(), "stop"),
+  outage,
+};
+type Step = keyof typeof STEPS;
+
+async function finish(house: House, protocol: Protocol): Promise<void> {
+  const { assistant, front } = house;
+  await house.type("Removing a device");
+  house.ofPage["sensor.porch"] = undefined;
+  await house.shows("the page's thermometer is removed");
+  if (protocol !== "5") {
+    front.refusesVersion5 = false;
+    await restart(house, "stop");
+  }
+  const facts = await assistant.facts();
+  house.check(
+    "the protocol of its entry, where 5.0 is to be had",
+    [facts.protocol, front.last?.level],
+    ["5", 5],
+  );
+  house.check("repairs that it asks for", facts.repairs, []);
+  house.check("its integrations", facts.integrations, INTEGRATIONS);
+  await assistant.stop();
+  house.check("refused sockets and integrations", assistant.problems, []);
+  const unexpected = assistant.log.filter((line) => !EXPECTED_LOG.test(line));
+  house.check("unexpected warnings in its log", unexpected, []);
+}
+
+async function run(
+  python: string,
+  protocol: Protocol,
+  devices: number,
+  steps: readonly Step[],
+): Promise<boolean> {
+  const house = await House.open(python);
+  try {
+    console.log(`MQTT ${protocol}: setting up`);
+    await connect(house, protocol);
+    await followPage(house);
+    await discover(house, devices);
+    for (const step of steps) {
+      console.log(`MQTT ${protocol}: ${step}`);
+      await STEPS[step](house);
+    }
+    console.log(`MQTT ${protocol}: in the end`);
+    await finish(house, protocol);
+    return true;
+  } catch (error) {
+    const { problems, log } = house.assistant;
+    console.log(error instanceof Error ? error.message : String(error));
+    console.log(["The end of Home Assistant's log:", ...problems, ...log.slice(-20)].join("\n"));
+    keepDirectory(house.directory);
+    console.log(`The nodes' logs are in ${house.directory}`);
+    return false;
+  } finally {
+    await house.close();
+  }
+}
+
+async function main(): Promise<number> {
+  const given = new Options(["python", "devices", "protocols", "only"]);
+  const python = given.text("python", "python3");
+  const devices = given.number("devices", 200);
+  const protocols = given.words("protocols", PROTOCOLS);
+  const steps = given.words("only", Object.keys(STEPS) as Step[]);
+  const installed = installedIn(python);
+  if ("lack" in installed) {
+    console.error(`${python} cannot run Home Assistant: ${installed.lack}`);
+    console.error(
+      "It needs Python 3.14, which conda-forge has if the system does not. Install it and run it with:\n",
+    );
+    console.error(new Page().block("How this is tested"));
+    return 2;
+  }
+  setDeadline(1_800_000, "home-assistant");
+  console.log(`Home Assistant ${installed.version}, three nodes, ${devices} devices`);
+  let isPassed = true;
+  for (const protocol of protocols) {
+    if (protocol !== "5" && Number.parseInt(installed.version, 10) >= ONLY_5_FROM)
+      console.log(`MQTT ${protocol}: not run, since this Home Assistant has only 5.0`);
+    else if (!(await run(python, protocol, devices, steps))) isPassed = false;
+  }
+  console.log(isPassed ? "PASS" : "FAIL");
+  return isPassed ? 0 : 1;
+}
+
+runMain(main);

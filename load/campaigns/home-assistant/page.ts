@@ -1,0 +1,73 @@
+/** docs/home-assistant.md as a reader uses it: its commands in a shell, the fields of its form, and its YAML. */
+import { execFile } from "node:child_process";
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { promisify } from "node:util";
+import { builtFile, repositoryRoot } from "../../lib/paths.js";
+
+const PAGE = "docs/home-assistant.md";
+const COMMAND_TIMEOUT_MS = 60_000;
+
+export class Page {
+  readonly text = readFileSync(join(repositoryRoot(), PAGE), "utf8");
+  /** The commands that have run so far. */
+  readonly typed: string[] = [];
+  readonly #variables = new Map<string, string>();
+
+  /** The indented lines of a section. One that ends in a backslash goes on in the next. */
+  commands(section: string): readonly string[] {
+    const prose = this.#section(section).replace(/^```.*?^```/gms, "");
+    return prose.replace(/\\\n */g, "").match(/(?<=^ {4})\S.*/gm) ?? [];
+  }
+
+  /** Runs a section's commands as in the folder of the node with this data directory. Throws when one fails. */
+  async type(section: string, dataDir: string): Promise<void> {
+    for (const command of this.commands(section)) {
+      const [, name, inner = command] = /^(\w+)=\$\((.*)\)$/.exec(command) ?? [];
+      const env = {
+        ...Object.fromEntries(this.#variables),
+        JANGADA_DATA_DIR: dataDir,
+        NODE: process.execPath,
+        PROGRAM: builtFile("jangada.js"),
+      };
+      const line = inner.replace("npx jangada", '"$NODE" "$PROGRAM"');
+      const { stdout } = await promisify(execFile)("/bin/sh", ["-c", line], {
+        env,
+        timeout: COMMAND_TIMEOUT_MS,
+      });
+      if (name !== undefined) this.#variables.set(name, stdout.trim());
+      this.typed.push(command);
+    }
+  }
+
+  /** The value that a command has assigned. */
+  variable(name: string): string {
+    const value = this.#variables.get(name);
+    if (value === undefined) throw new Error(`no command of ${PAGE} has set ${name}`);
+    return value;
+  }
+
+  /** The values of the form by their labels. */
+  fields(): Record<string, string> {
+    const rows = this.#section("Connecting").matchAll(/^\| (.+?) \| `(.+?)` \|/gm);
+    return Object.fromEntries(
+      [...rows].map(([, label, value = ""]) => [
+        label,
+        value.startsWith("$") ? this.variable(value.slice(1)) : value,
+      ]),
+    );
+  }
+
+  /** The content of a section's fenced block. */
+  block(section: string): string {
+    const block = /^```\w+\n(.*?)^```/ms.exec(this.#section(section))?.[1];
+    if (block === undefined) throw new Error(`"${section}" in ${PAGE} has no fenced block`);
+    return block;
+  }
+
+  #section(title: string): string {
+    const section = this.text.split(/^## /m).find((one) => one.startsWith(`${title}\n`));
+    if (section === undefined) throw new Error(`${PAGE} has no section "${title}"`);
+    return section;
+  }
+}
