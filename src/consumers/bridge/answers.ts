@@ -17,6 +17,10 @@ export class Answers {
     this.#committed = committed;
   }
 
+  get isEmpty(): boolean {
+    return this.#pending.size === 0;
+  }
+
   has(job: number): boolean {
     return this.#pending.has(job);
   }

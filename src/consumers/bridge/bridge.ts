@@ -24,6 +24,11 @@ interface Connection {
   outbound?: Outbound;
   /** Of its subscriptions. */
   problem: string;
+  /**
+   * Its report is committed, so no other process had claimed the bridge when it began. A deposed leader would otherwise take the
+   * session over, and send old values after its successor's newer ones.
+   */
+  isAnnounced: boolean;
 }
 
 /** One lost connection says nothing about a message. */
@@ -86,10 +91,16 @@ export class Bridge implements Running {
       this.#disconnect();
       for (const job of consumer.open)
         if (!this.#answers.has(job.number)) this.#answers.add(ackOf(job, "release"));
-    } else if (this.#connection?.outbound !== undefined) {
-      if (consumer.link === null) void this.#announce(this.#connection);
-      this.#connection.outbound.look();
-    } else if (this.#connection === null && this.#cancelPause === null) this.#connect(this.#settings);
+    } else if (this.#connection !== null) this.#use(this.#connection, consumer);
+    else if (this.#cancelPause === null) this.#connect(this.#settings);
+  }
+
+  #use(connection: Connection, { link }: Consumer): void {
+    const { outbound, isAnnounced } = connection;
+    // Jobs that a pause is still giving back must go out before the later ones.
+    if (outbound === undefined || (!isAnnounced && !this.#answers.isEmpty)) return;
+    if (!isAnnounced || link === null) void this.#announce(connection);
+    if (isAnnounced) outbound.look();
   }
 
   #consumer(): Consumer | undefined {
@@ -127,7 +138,12 @@ export class Bridge implements Running {
       topics: new TopicMap(settings),
       fail,
     };
-    const connection: Connection = { link, beganMs: this.#parts.clock.monotonicMs(), problem: "" };
+    const connection: Connection = {
+      link,
+      beganMs: this.#parts.clock.monotonicMs(),
+      problem: "",
+      isAnnounced: false,
+    };
     this.#connection = connection;
   }
 
@@ -198,15 +214,18 @@ export class Bridge implements Running {
     this.#failures = 0;
   }
 
-  async #announce({ terms, problem }: Connection): Promise<void> {
+  async #announce(connection: Connection): Promise<void> {
+    const { terms, problem } = connection;
     if (this.#isAnnouncing || terms === undefined) return;
     this.#isAnnouncing = true;
     const { clock, logger } = this.#parts;
     const fields = { consumer: this.#consumer()?.name, protocol: terms.protocol };
     const linked = this.#report("linked", terms.protocol);
     if (problem !== "") void this.#report("note", problem);
-    if (await linked) logger.info(fields, "a bridge is connected");
-    else await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve));
+    if (await linked) {
+      connection.isAnnounced = true;
+      logger.info(fields, "a bridge is connected");
+    } else await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve));
     this.#isAnnouncing = false;
     this.look();
   }

@@ -200,7 +200,8 @@ function applyReceive(
     consumer.note(refusalOf(command.topic, problem).toWellFormed(), state.timeMs);
     return DONE;
   };
-  if (consumer.isPaused || consumer.isUnauthorized) return CHANGED;
+  // A pause does not fail it: if the pause ended before the next message, that one would be stored first.
+  if (consumer.isUnauthorized) return CHANGED;
   if (!consumer.mayWrite(command.topic)) return refuse("the bridge's user may not write it; grant the right");
   let result = applyPublish(state, publishOf(command), effects);
   if (result.kind === "failed" && result.code === "retained_full") {

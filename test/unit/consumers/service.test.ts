@@ -1,131 +1,15 @@
-/** Pulls, the leader's upkeep and pushes on one node, with a clock and an endpoint that the test plays. */
-import { setImmediate as nextTurn } from "node:timers/promises";
 import { describe, expect, it } from "vitest";
-import type { Command, ConsumerSettings, PutConsumerCommand } from "../../../src/commands/command.js";
 import {
   buildMessageProperties,
   EMPTY_PROPERTIES,
   readMessageProperties,
 } from "../../../src/commands/message-properties.js";
-import { ConsumerService } from "../../../src/consumers/consumer-service.js";
-import type { Answer, Delivery } from "../../../src/consumers/consumers.js";
-import type { Push, PushOutcome } from "../../../src/consumers/sender.js";
 import { limits } from "../../../src/limits/limits.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
-import type { CommandResult } from "../../../src/state-machine/effects.js";
-import { ArrayMessageStore } from "../../support/array-message-store.js";
-import { ManualClock } from "../../support/manual-clock.js";
 import { START_MS } from "../state-machine/driver.js";
 import { publish } from "../state-machine/fleet-commands.js";
-import { put, started } from "./script.js";
+import { Node, short } from "./played-node.js";
+import { put } from "./script.js";
 
-class Node {
-  readonly driver = started();
-  readonly store = new ArrayMessageStore();
-  readonly clock = new ManualClock(START_MS);
-  readonly service: ConsumerService;
-  /** The pushes that have no outcome yet. */
-  calls: (Push & { answer(outcome: PushOutcome): void })[] = [];
-  leads = true;
-  hasMessages = true;
-  #queue: [Command, (result: CommandResult) => void][] = [];
-
-  constructor() {
-    const { driver, store } = this;
-    const broker = {
-      submit: (command: Command, done: (result: CommandResult) => void) =>
-        void this.#queue.push([command, done]),
-      head: 0,
-      saturated: false,
-      onceDrained: () => undefined,
-      eventId: (position: number) => `id-${position}`,
-      trimmedThrough: (_: unknown, after: number) => store.trimmedThrough({ accepts: () => true }, after),
-    };
-    this.service = new ConsumerService(
-      {
-        broker,
-        config: { autoCreate: true, payloadBytesMax: 1_024 },
-        store,
-        machine: () => driver.machine,
-        selection: (filters) => ({ accepts: (id) => filters.matches(driver.machine.topicById(id)!.name) }),
-        hasMessages: () => this.hasMessages,
-        self: () => ({ node: "1", incarnation: 1 }),
-        leads: () => this.leads,
-        clock: this.clock,
-        logger: silentLogger,
-      },
-      { send: (push, done) => this.#call(push, done), close: () => undefined },
-      { isBridge: () => false, run: () => expect.unreachable() },
-    );
-    this.service.start();
-  }
-
-  get consumer() {
-    return this.driver.machine.consumers.byName("c")!;
-  }
-
-  /** Commits these commands, and all that follow from them. */
-  async run(...commands: Command[]): Promise<void> {
-    for (const command of commands) this.#queue.push([command, () => undefined]);
-    for (await nextTurn(); this.#queue.length > 0; await nextTurn()) {
-      const batch = this.#queue.splice(0);
-      this.driver.timeMs = this.clock.nowMs();
-      const { effects, results } = this.driver.apply(...batch.map(([command]) => command));
-      for (const effect of effects) {
-        if (effect.kind === "append") this.store.append(effect.messages);
-        this.service.happened(effect);
-      }
-      for (const [at, [, done]] of batch.entries()) done(results[at]!);
-    }
-  }
-
-  put(settings: Partial<ConsumerSettings> = {}, more: Partial<PutConsumerCommand> = {}): Promise<void> {
-    return this.run(put(this.driver.machine, "c", settings, more));
-  }
-
-  async pass(ms: number): Promise<void> {
-    this.clock.advance(ms);
-    await this.run({ kind: "tick" });
-  }
-
-  async settled<Value>(work: Promise<Value>): Promise<Value> {
-    return (await Promise.all([work, this.run()]))[0];
-  }
-
-  pull(max = 100): Promise<readonly Delivery[]> {
-    return this.settled(this.service.pulls.pull(this.consumer, { max, waitMs: 0 }).deliveries);
-  }
-
-  ack(...answers: Answer[]): Promise<readonly string[]> {
-    return this.settled(this.service.pulls.ack(this.consumer, answers));
-  }
-
-  /** Answers every push that is under way, and says which they were. */
-  async answer(outcome: PushOutcome): Promise<string> {
-    const { calls } = this;
-    for (const call of calls) call.answer(outcome);
-    await this.run();
-    return short(calls);
-  }
-
-  #call(push: Push, done: (outcome: PushOutcome) => void): () => void {
-    const end = (): void => {
-      this.calls = this.calls.filter((other) => other !== call);
-    };
-    const call = {
-      ...push,
-      answer(outcome: PushOutcome) {
-        end();
-        done(outcome);
-      },
-    };
-    this.calls = [...this.calls, call];
-    return end;
-  }
-}
-
-const short = (all: readonly Pick<Delivery, "id" | "attempt">[]) =>
-  all.map(({ id, attempt }) => `${id.slice(3)}#${attempt}`).join(" ");
 const jobs = (...topics: string[]) => topics.map((topic) => publish(`jobs/${topic}`));
 
 describe("a pull", () => {

@@ -1,0 +1,25 @@
+/** The settings of a bridge with nothing but an address. */
+import type { BridgeSettings } from "../../src/consumers/bridge/bridge-settings.js";
+
+export function bridgeSettings(more: Partial<BridgeSettings> = {}): BridgeSettings {
+  return {
+    url: "mqtt://hub.example",
+    fallbacks: [],
+    prefix: "",
+    localPrefix: "",
+    in: [],
+    mappings: [],
+    formerIn: [],
+    clientId: "bridge",
+    username: "",
+    password: "",
+    ca: "",
+    cert: "",
+    key: "",
+    verifyHostname: true,
+    alpn: "",
+    protocol: "auto",
+    keepAliveSeconds: 30,
+    ...more,
+  };
+}

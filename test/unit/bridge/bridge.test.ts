@@ -1,0 +1,102 @@
+/** How a bridge connects, and what it reports. */
+import { expect, it } from "vitest";
+import { limits } from "../../../src/limits/limits.js";
+import { destination, dialing, linked, local } from "./played-bridge.js";
+
+it("tries its addresses in turn, and doubles the pause with each round up to a limit", async () => {
+  const node = await dialing({ destination: destination({ url: "one", fallbacks: ["two"] }) });
+  const pauses = [];
+  for (let tries = 0; tries < 16; tries += 1) {
+    await node.hangUp();
+    pauses.push(node.clock.nextTimerMs!);
+    await node.settle(pauses.at(-1));
+  }
+  expect(node.links.slice(0, 4).map(({ url }) => url)).toEqual(["one", "two", "one", "two"]);
+  expect([...pauses.slice(0, 5), pauses.at(-1)]).toEqual([
+    250,
+    500,
+    500,
+    1_000,
+    1_000,
+    limits.bridgePauseMsMax,
+  ]);
+});
+
+it("shows its link, a refused subscription and an outage", async () => {
+  const node = await dialing();
+  await node.hangUp();
+  expect(node.consumer).toMatchObject({
+    link: null,
+    downSinceMs: node.clock.nowMs(),
+    lastError: { message: "it hung up" },
+  });
+  await node.settle(500);
+  await node.accept({ protocol: "3.1.1" }, "a filter was refused");
+  expect(node.consumer).toMatchObject({
+    link: { protocol: "3.1.1", sinceMs: node.clock.nowMs() },
+    downSinceMs: 0,
+    lastError: { message: "a filter was refused" },
+  });
+});
+
+it("repeats the report of its link until it is committed", async () => {
+  const node = await dialing();
+  node.refuses = "report-push";
+  await node.accept();
+  node.refuses = null;
+  expect(node.consumer.link).toBeNull();
+  await node.settle(250);
+  expect(node.consumer.link).toMatchObject({ protocol: "5.0" });
+});
+
+it("tries at once after a change, and connects again only for another destination", async () => {
+  const node = await dialing();
+  await node.hangUp();
+  await node.put({ maxOpen: 5 });
+  await node.accept();
+  await node.put({ maxOpen: 6, destination: destination() });
+  expect(node.links.map(({ state }) => state)).toEqual(["closed", "open"]);
+  await node.put({ destination: destination({ password: "new" }) });
+  expect([node.links.map(({ state }) => state), node.consumer.link]).toEqual([
+    ["closed", "closed", "open"],
+    null,
+  ]);
+});
+
+it("is disconnected while it is paused, and spends no attempt", async () => {
+  const node = await linked();
+  await node.run(local("a"));
+  await node.put({}, { isPaused: true });
+  await node.settle(60_000);
+  expect([node.links.length, node.link.state, node.consumer.link, node.consumer.open.size]).toEqual([
+    1,
+    "closed",
+    null,
+    0,
+  ]);
+  await node.put({}, { isPaused: false });
+  await node.accept();
+  expect([...node.consumer.open]).toMatchObject([{ attempt: 1 }]);
+  expect(await node.puback()).toBe("a");
+});
+
+it("keeps the session when its node stops leading, and ends it when it is deleted", async () => {
+  const node = await linked();
+  for (const leads of [false, true]) {
+    node.leads = leads;
+    node.service.lookAtAll();
+  }
+  await node.run();
+  await node.run({ kind: "delete-consumer", consumer: node.consumer.number });
+  expect([node.links.map(({ state }) => state), node.clock.nextTimerMs]).toEqual([
+    ["closed", "closed for good"],
+    null,
+  ]);
+});
+
+it("hands its jobs to a webhook that takes its place", async () => {
+  const node = await linked();
+  await node.run(local("a"));
+  await node.put({ destination: "{}" });
+  expect([node.link.state, await node.answer({ kind: "done" })]).toEqual(["closed", "1#1"]);
+});

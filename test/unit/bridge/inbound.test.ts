@@ -1,0 +1,124 @@
+/** What a bridge stores. */
+import { describe, expect, it } from "vitest";
+import type { LinkTerms } from "../../../src/consumers/bridge/link.js";
+import { limits } from "../../../src/limits/limits.js";
+import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.js";
+
+const RETAIN = { retain: true };
+
+it("acknowledges after the commit and in order, also what it does not store", async () => {
+  const node = await linked();
+  const { link } = node;
+  link.bring("a", { expirySeconds: 7 });
+  link.bring("unwanted", { topic: "other" });
+  link.listener.received(null, () => link.acknowledged.push("echo"));
+  expect(link.acknowledged).toEqual([]);
+  await node.run();
+  expect(link.acknowledged).toEqual(["a", "unwanted", "echo"]);
+  expect(node.messages).toMatchObject([
+    { topic: { name: "jobs/a" }, expiresAtMs: node.clock.nowMs() + 7_000 },
+  ]);
+  expect(node.consumer.counts).toMatchObject({ received: 1, refused: 0 });
+});
+
+it.each([
+  ["its name", { topic: "site/jobs/\u0001" }],
+  ["--max-payload-bytes", { payload: Buffer.alloc(1_025) }],
+  ["its properties", { properties: Buffer.alloc(limits.messagePropertiesBytesMax + 1) }],
+])("counts a message that can never be stored, and says so: %s", async (words, more) => {
+  const node = await linked();
+  node.link.bring("bad", more);
+  node.link.bring("good");
+  await node.run();
+  expect([node.link.acknowledged, node.messages.map(text)]).toEqual([["bad", "good"], ["good"]]);
+  expect(node.consumer).toMatchObject({
+    counts: { refused: 1 },
+    lastError: { message: expect.stringContaining(words) },
+  });
+});
+
+it("leaves a message at the other broker while it cannot be stored", async () => {
+  const node = await linked();
+  node.refuses = "receive";
+  node.link.bring("a");
+  await node.run();
+  expect(node.link).toMatchObject({ acknowledged: [], state: "closed" });
+  expect(node.consumer.lastError?.message).toContain("waits at the other broker");
+});
+
+it("goes on sending while there is no room for what comes in, and asks for that again later", async () => {
+  const node = await linked();
+  [node.refuses, node.refusal] = ["receive", "disk_full"];
+  node.link.bring("a");
+  node.refuses = null;
+  node.link.bring("b");
+  await node.run(local("ours"));
+  expect([await node.puback(), node.messages.map(text)]).toEqual(["ours", ["ours"]]);
+  await node.settle(10_000);
+  expect(node.link).toMatchObject({ acknowledged: [], state: "closed" });
+});
+
+it("stops reading while the node is saturated", async () => {
+  const node = await linked();
+  node.isSaturated = true;
+  node.link.bring("a");
+  node.link.bring("b");
+  expect([node.link.state, node.drained.length]).toEqual(["paused", 1]);
+  node.drained[0]!();
+  expect(node.link.state).toBe("open");
+});
+
+describe("a retained message on a connection that subscribes anew", () => {
+  const retainedAt = (node: BridgeNode) => text(node.driver.machine.retained("jobs/a", 0)!);
+
+  async function withUnsent(replay: LinkTerms["replay"]): Promise<BridgeNode> {
+    const node = await dialing();
+    await node.run(local("ours", RETAIN));
+    await node.accept({ replay });
+    return node;
+  }
+
+  it.each([
+    ["flagged", "old", ["ours"], "ours"],
+    ["mixed", "old", ["ours", "old"], "ours"],
+    ["mixed", "ours", ["ours"], "ours"],
+    ["none", "new", ["ours", "new"], "new"],
+  ] as const)("with the replay %s, %s leaves the stream %j", async (replay, body, stream, retained) => {
+    const node = await withUnsent(replay);
+    node.link.bring(body, RETAIN);
+    await node.run();
+    expect([node.messages.map(text), retainedAt(node), node.link.acknowledged]).toEqual([
+      stream,
+      retained,
+      [body],
+    ]);
+  });
+
+  it("is a copy only once for a topic", async () => {
+    const node = await withUnsent("first");
+    for (const body of ["old", "new"]) node.link.bring(body, RETAIN);
+    await node.run();
+    expect([node.messages.map(text), node.messages[1]?.retain, retainedAt(node)]).toEqual([
+      ["ours", "old", "new"],
+      false,
+      "new",
+    ]);
+  });
+
+  it("is new if it may answer what was published since the connection began", async () => {
+    const node = await linked({}, { replay: "first" });
+    await node.run(local("ours", RETAIN));
+    await node.puback();
+    node.link.bring("theirs", RETAIN);
+    await node.run();
+    expect(retainedAt(node)).toBe("theirs");
+  });
+
+  it("is new after some quiet seconds, though it repeats the value", async () => {
+    const node = await withUnsent("first");
+    await node.settle(5_000);
+    node.link.bring("ours", RETAIN);
+    await node.run();
+    expect(node.messages.map(text)).toEqual(["ours", "ours"]);
+  });
+});

@@ -1,0 +1,35 @@
+/** A bridge's own messages, as a broker without No Local sends them back. */
+import { expect, it } from "vitest";
+import { Echoes } from "../../../src/edges/bridge/link-echoes.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { linkMessage } from "./played-bridge.js";
+
+it("knows a message by its topic and payload alone", () => {
+  const of = (topic: string, body: string, retain = false) =>
+    Echoes.fingerprintOf(linkMessage(body, { topic, retain }));
+  expect(of("a", "b", true)).toBe(of("a", "b"));
+  expect(new Set([of("a", "b"), of("ab", ""), of("a", "c"), of("c", "b")]).size).toBe(4);
+});
+
+it("expects a message as often as it was sent", () => {
+  const echoes = new Echoes(new ManualClock());
+  for (const sent of "aab") echoes.expect(sent);
+  expect([..."caaab"].map((it) => echoes.take(it))).toEqual([false, true, true, false, true]);
+});
+
+it("forgets an echo that has not come for half a minute", () => {
+  const clock = new ManualClock();
+  const echoes = new Echoes(clock);
+  for (const sent of "abc") echoes.expect(sent);
+  clock.advance(29_999);
+  expect(echoes.take("a")).toBe(true);
+  clock.advance(1);
+  echoes.expect("c");
+  expect([..."bcc"].map((it) => echoes.take(it))).toEqual([false, true, false]);
+});
+
+it("forgets the oldest when it holds too many", () => {
+  const echoes = new Echoes(new ManualClock());
+  for (let sent = 0; sent <= 65_536; sent += 1) echoes.expect(String(sent));
+  expect(["0", "1", "65536"].map((it) => echoes.take(it))).toEqual([false, true, true]);
+});

@@ -1,0 +1,118 @@
+/** A bridge's messages through the bytes of the codec that its connection uses. */
+import fc from "fast-check";
+import { generate, type IPublishPacket, parser } from "mqtt-packet";
+import { expect, it } from "vitest";
+import { buildMessageProperties, readMessageProperties } from "../../../src/commands/message-properties.js";
+import type { LinkMessage } from "../../../src/consumers/bridge/link.js";
+import {
+  bufferOf,
+  messageOf,
+  packetBytes,
+  propertiesOf,
+  pubackOf,
+} from "../../../src/edges/bridge/link-packets.js";
+import { limits } from "../../../src/limits/limits.js";
+import { linkMessage } from "./played-bridge.js";
+
+const V5 = { protocolVersion: 5 };
+const PACKET = {
+  cmd: "publish",
+  topic: "a",
+  payload: Buffer.of(1),
+  qos: 1,
+  retain: false,
+  dup: false,
+  messageId: 1,
+} as const;
+
+function wire(message: LinkMessage): Buffer {
+  const { topic, retain, payload } = message;
+  return generate(
+    {
+      ...PACKET,
+      topic,
+      retain,
+      payload: bufferOf(payload),
+      properties: propertiesOf(message),
+    } as IPublishPacket,
+    V5,
+  );
+}
+
+function parsed(bytes: Buffer): IPublishPacket {
+  const packets: unknown[] = [];
+  parser(V5)
+    .on("packet", (packet) => packets.push(packet))
+    .parse(bytes);
+  return packets[0] as IPublishPacket;
+}
+
+/** The package keeps the order of user properties only within a name. */
+function comparable({ properties, payload, ...rest }: LinkMessage) {
+  const all = readMessageProperties(properties);
+  const userProperties = all.userProperties.toSorted(([one], [other]) => one.localeCompare(other));
+  return {
+    ...rest,
+    ...all,
+    userProperties,
+    payload: Buffer.from(payload).toString("hex"),
+    correlationData: all.correlationData && [...all.correlationData],
+  };
+}
+
+const anyMessage: fc.Arbitrary<LinkMessage> = fc.record({
+  topic: fc.constantFrom("a", "praça/1"),
+  payload: fc.constantFrom(0, 1, 110, 16_370).map((bytes) => new Uint8Array(bytes + 2).fill(7).subarray(2)),
+  contentType: fc.constantFrom("", "text/plain; é"),
+  qos: fc.constant(1),
+  retain: fc.boolean(),
+  expirySeconds: fc.constantFrom(0, 1, 0xffff_ffff),
+  properties: fc
+    .record({
+      payloadFormat: fc.constantFrom(0, 1),
+      responseTopic: fc.constantFrom("", "reply/é"),
+      correlationData: fc.option(fc.uint8Array({ maxLength: 150 })),
+      userProperties: fc.array(
+        fc.tuple(fc.constantFrom("", "a", "7", "__proto__", "length"), fc.constantFrom("x", "é")),
+        { maxLength: 5 },
+      ),
+    })
+    .map(buildMessageProperties),
+});
+
+it("a message crosses whole, in a packet of the size that was foreseen", () => {
+  fc.assert(
+    fc.property(anyMessage, (message) => {
+      const bytes = wire(message);
+      expect(bytes.length).toBe(packetBytes(message));
+      expect(comparable(messageOf(parsed(bytes)) as LinkMessage)).toEqual(comparable(message));
+    }),
+  );
+});
+
+it("a message without properties is sent with none", () => {
+  expect(propertiesOf(linkMessage("a"))).toBeUndefined();
+});
+
+it("a message at the end of its life does not become one that never expires", () => {
+  expect(messageOf({ ...PACKET, properties: { messageExpiryInterval: 0 } })).toMatchObject({
+    expirySeconds: 1,
+  });
+});
+
+it.each([
+  ["a long content type", { contentType: "x".repeat(limits.contentTypeBytesMax + 1) }],
+  ["a NUL in the content type", { contentType: "a\0" }],
+  ["two content types", { contentType: ["a", "b"] }],
+  ["a wildcard in the response topic", { responseTopic: "a/#" }],
+  ["a NUL in a user property", { userProperties: { a: "\0" } }],
+])("a message with %s is unfit", (_, properties) => {
+  expect(messageOf({ ...PACKET, properties } as IPublishPacket)).toEqual({
+    topic: "a",
+    problem: expect.any(String),
+  });
+});
+
+it("a PUBACK has the bytes of the standard", () => {
+  expect(pubackOf(0x1234)).toEqual(generate({ cmd: "puback", messageId: 0x1234 }));
+});

@@ -1,0 +1,168 @@
+/** Bridges in the state machine, and the bytes of their command and record, which later builds must go on reading. */
+import { expect, it } from "vitest";
+import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+import {
+  type Command,
+  type ConsumerSettings,
+  NO_PROPERTIES,
+  type ReceiveCommand,
+  type ReportPushCommand,
+} from "../../../src/commands/command.js";
+import { publisherOf } from "../../../src/state-machine/consumers/consumer-view.js";
+import { Machine, type MachineOptions } from "../../../src/state-machine/machine.js";
+import { change, grant, revoke, user } from "../access/changes.js";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { put, started } from "../consumers/script.js";
+import { readGolden } from "../golden/read-golden.js";
+import { appended, START_MS } from "../state-machine/driver.js";
+import { publish } from "../state-machine/fleet-commands.js";
+
+const golden = readGolden("bridges-v6.txt");
+const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString("hex");
+const MESSAGE = {
+  payload: Buffer.from("on"),
+  contentType: "",
+  qos: 1,
+  retain: true,
+  expiresAtMs: 0,
+  properties: NO_PROPERTIES,
+} as const;
+const CHANGED = { kind: "failed", code: "consumer_changed" };
+
+function setUp(settings: Partial<ConsumerSettings> = {}, options: MachineOptions = {}) {
+  const driver = started(options);
+  driver.apply(change(user("ann"), grant("ann", "write", "jobs/a")));
+  driver.apply(put(driver.machine, "c", { destination: '{"bridge":{}}', ...settings }));
+  const view = () => driver.machine.consumers.byName("c")!;
+  const consumer = view().number;
+  driver.apply({ kind: "claim-push", consumer });
+  return {
+    driver,
+    view,
+    consumer,
+    receive(topic = "jobs/a", more: Partial<ReceiveCommand> = {}): Command {
+      return { kind: "receive", consumer, topic, autoCreate: true, message: MESSAGE, ...more };
+    },
+    report(endpoint: ReportPushCommand["endpoint"], reason: string): Command {
+      return { kind: "report-push", consumer, revision: view().revision, endpoint, reason };
+    },
+  };
+}
+
+it("stores a message only from the process that claimed the bridge last", () => {
+  const { driver, view, consumer, receive } = setUp();
+  driver.applyFrom("2", { kind: "claim-push", consumer });
+  expect(driver.result(receive())).toEqual(CHANGED);
+  expect(appended(driver.applyFrom("2", receive()))).toMatchObject([{ position: 1, retain: true }]);
+  driver.startAgain("2");
+  expect(driver.applyFrom("2", receive()).results).toEqual([CHANGED]);
+  expect(view().counts).toMatchObject({ received: 1, refused: 0 });
+});
+
+it("stores what was under way when the bridge was paused, so that nothing overtakes it after the pause", () => {
+  const { driver, receive } = setUp();
+  driver.apply(put(driver.machine, "c", {}, { isPaused: true }));
+  expect(driver.result(receive()).kind).toBe("published");
+});
+
+it("offers what came in to every consumer but the bridge itself", () => {
+  const { driver, view, receive } = setUp();
+  driver.apply(put(driver.machine, "other", { destination: '{"bridge":{}}' }));
+  driver.apply(receive(), publish("jobs/a"));
+  expect([view().size, driver.machine.consumers.byName("other")?.size]).toEqual([1, 2]);
+});
+
+it.each([
+  ["may not write", { user: "ann", filters: [] }, "jobs/b", true],
+  ["no topic's name", {}, "$SYS/load", true],
+  ["no topic's name", {}, "$dead/c", true],
+  ["--auto-create", {}, "jobs/a", false],
+])("counts a message as refused, and does not fail: %s (%#)", (words, settings, topic, autoCreate) => {
+  const { driver, view, receive } = setUp(settings);
+  expect([driver.result(receive(topic, { autoCreate })).kind, driver.machine.head]).toEqual(["done", 0]);
+  expect(view()).toMatchObject({
+    counts: { received: 0, refused: 1 },
+    lastError: { message: expect.stringContaining(words) },
+  });
+});
+
+it("stores a message without its retain flag when there is no room to retain it", () => {
+  const { driver, view, receive } = setUp({}, { retainedMessagesMax: 1 });
+  expect(appended(driver.apply(receive("jobs/a"), receive("jobs/b"))).map(({ retain }) => retain)).toEqual([
+    true,
+    false,
+  ]);
+  expect(view()).toMatchObject({
+    counts: { received: 2 },
+    lastError: { message: expect.stringContaining("without its retain flag") },
+  });
+});
+
+it("lets a bridge without filters run while its user may write, and refuses nothing while it may not", () => {
+  const { driver, view, receive, report } = setUp({ filters: [], user: "ann" });
+  driver.apply(report("linked", "5.0"), receive(), publish("jobs/a"));
+  expect(view()).toMatchObject({ isUnauthorized: false, size: 0, backlog: null, counts: { received: 1 } });
+  driver.apply(change(revoke("ann", "write", "jobs/a")));
+  expect(driver.result(receive())).toEqual(CHANGED);
+  expect(view()).toMatchObject({ isUnauthorized: true, link: null, counts: { refused: 0 } });
+  expect(driver.result(put(driver.machine, "c", { destination: "" }))).toMatchObject({
+    code: "invalid_request",
+  });
+});
+
+it("counts a refusal under any revision, and takes a link only under the present one", () => {
+  const { driver, view, report } = setUp();
+  const stale = [report("linked", "5.0"), report("refused", "too large")];
+  driver.apply(put(driver.machine, "c"), ...stale);
+  expect(view()).toMatchObject({ link: null, counts: { refused: 1 } });
+  driver.apply(report("linked", "5.0"), report("note", "a filter was refused"));
+  expect(view()).toMatchObject({
+    link: { protocol: "5.0" },
+    downSinceMs: 0,
+    lastError: { message: "a filter was refused" },
+  });
+});
+
+it("has no link after a new claim", () => {
+  const { driver, view, consumer, report } = setUp();
+  driver.apply(report("linked", "5.0"));
+  driver.applyFrom("2", { kind: "claim-push", consumer });
+  expect(view().link).toBeNull();
+});
+
+it("is paused after a restore, and keeps its counts", () => {
+  const { driver, view, receive, report } = setUp();
+  driver.apply(report("linked", "5.0"), receive());
+  driver.checkpoint();
+  driver.machine.leaveCluster();
+  driver.applyFrom("new", { kind: "tick" });
+  driver.checkpoint();
+  driver.restart();
+  expect(view()).toMatchObject({ isPaused: true, owner: null, link: null, counts: { received: 1 } });
+  expect(driver.applyFrom("new", receive()).results).toEqual([CHANGED]);
+});
+
+it("keeps the bytes of its commands", () => {
+  const { receive, report } = setUp();
+  const commands = [receive(), report("linked", "5.0"), report("refused", "a"), report("note", "b")];
+  expect(hex(encodeEnvelope(envelopeOf(...commands)))).toBe(hex(golden.get("commands")!));
+  expect(decodeEnvelope(golden.get("commands")!).commands).toEqual(commands);
+});
+
+it("keeps the bytes of its record, and after a restart still knows what it brought in", () => {
+  const { driver, view, receive, report } = setUp();
+  driver.apply(report("linked", "5.0"), receive(), receive(), report("refused", "a"));
+  driver.checkpoint();
+  const { key, value } = driver.records().find((record) => record.key.startsWith("c/"))!;
+  expect(hex(value)).toBe(hex(golden.get(key)!));
+  const cut = driver
+    .records()
+    .map((record) => (record.key === key ? { key, value: value.subarray(0, -1) } : record));
+  expect(() => Machine.load(cut)).toThrow(expect.objectContaining({ code: "store_corrupt" }));
+  driver.restart();
+  expect(view()).toMatchObject({
+    link: { protocol: "5.0", sinceMs: START_MS },
+    counts: { received: 2, refused: 1 },
+  });
+  expect(driver.machine.retained("jobs/a", 0)?.publisher).toBe(publisherOf(view()));
+});

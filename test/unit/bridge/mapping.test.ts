@@ -1,0 +1,67 @@
+/** Topics here and at the other broker. */
+import { expect, it } from "vitest";
+import {
+  isBridge,
+  type Mapping,
+  readBridge,
+  writeBridge,
+} from "../../../src/consumers/bridge/bridge-settings.js";
+import { remoteFiltersOf, TopicMap } from "../../../src/consumers/bridge/mapping.js";
+import { bridgeSettings } from "../../support/bridge-settings.js";
+
+function line(pattern: string, direction: Mapping["direction"], localPrefix = "", prefix = ""): Mapping {
+  return { pattern, direction, localPrefix, prefix };
+}
+
+it.each([
+  ["#", "", "", "a/b", "a/b"],
+  ["a/+", "", "site/", "a/b", "site/a/b"],
+  ["#", "here/", "", "here/a", "a"],
+  ["#", "here/", "there/", "here/a//", "there/a//"],
+  ["#", "here/", "there/", "here", "there"],
+  ["a", "x-", "y-", "x-a", "y-a"],
+  ["", "one/topic", "another", "one/topic", "another"],
+  ["#", "hub/", "$SYS/", "hub/load", "$SYS/load"],
+])("%j with the prefixes %j and %j joins %s and %s", (pattern, localPrefix, prefix, here, there) => {
+  const asMapping = bridgeSettings({ mappings: [line(pattern, "both", localPrefix, prefix)] });
+  for (const settings of [asMapping, bridgeSettings({ localPrefix, prefix, in: [localPrefix + pattern] })]) {
+    const map = new TopicMap(settings);
+    expect([map.remoteOf(here), map.localOf(there), remoteFiltersOf(settings)]).toEqual([
+      there,
+      here,
+      [prefix + pattern],
+    ]);
+  }
+});
+
+it("takes the first mapping of the direction that matches, and then the bridge's own prefixes", () => {
+  const mappings = [
+    line("a/#", "in", "in/"),
+    line("a/b", "out", "", "first/"),
+    line("a/#", "both", "", "second/"),
+  ];
+  const settings = bridgeSettings({ mappings, prefix: "second/", localPrefix: "", in: ["a/#", "c"] });
+  const map = new TopicMap({ ...settings, prefix: "last/" });
+  expect(["a/b", "a/c", "c"].map((topic) => map.remoteOf(topic))).toEqual([
+    "first/a/b",
+    "second/a/c",
+    "last/c",
+  ]);
+  expect(["a/b", "second/a/b", "last/c", "first/a/b", "last/d"].map((topic) => map.localOf(topic))).toEqual([
+    "in/a/b",
+    "a/b",
+    "c",
+    null,
+    null,
+  ]);
+  expect(remoteFiltersOf(settings)).toEqual(["a/#", "second/a/#", "second/c"]);
+});
+
+it("writes equal settings as equal text, in whatever order their fields are", () => {
+  const reversed = <Fields extends object>(fields: Fields) =>
+    Object.fromEntries(Object.entries(fields).reverse()) as Fields;
+  const settings = bridgeSettings({ mappings: [line("#", "in")] });
+  const written = writeBridge(settings);
+  expect(writeBridge(reversed({ ...settings, mappings: settings.mappings.map(reversed) }))).toBe(written);
+  expect([readBridge(written), isBridge(written), isBridge('{"url":"x"}')]).toEqual([settings, true, false]);
+});

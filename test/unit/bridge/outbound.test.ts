@@ -1,0 +1,144 @@
+/** What a bridge sends. */
+import { expect, it } from "vitest";
+import { limits } from "../../../src/limits/limits.js";
+import { publish } from "../state-machine/fleet-commands.js";
+import { type BridgeNode, dialing, linked, local, text } from "./played-bridge.js";
+
+const locals = (bodies: string) => [...bodies].map((body) => local(body));
+
+it("sends in order, in a window that grows from one to the Receive Maximum", async () => {
+  const node = await linked({}, { sendMax: 3 });
+  await node.run(...locals("abcdefghij"));
+  expect(node.consumer.counts.done).toBe(0);
+  const rounds = [];
+  while (node.link.sent.length > 0) rounds.push(await node.puback());
+  expect(rounds).toEqual(["a", "b c", "d e f", "g h i", "j"]);
+  expect(node.consumer).toMatchObject({ size: 0, counts: { done: 10 } });
+});
+
+it("sends at QoS 1 under the prefix, with the retain flag and what is left of the life", async () => {
+  const node = await dialing();
+  const expiring = (ms: number) => ({ expiresAtMs: node.clock.nowMs() + ms });
+  await node.run(local("over", expiring(1_000)), local("a", { qos: 0, retain: true, ...expiring(9_500) }));
+  await node.settle(2_000);
+  await node.accept();
+  expect(node.link.sent).toMatchObject([{ topic: "site/jobs/a", qos: 1, retain: true, expirySeconds: 8 }]);
+});
+
+it("sends again on the next connection what had no PUBACK", async () => {
+  const node = await linked();
+  await node.run(...locals("abc"));
+  await node.puback();
+  await node.hangUp(true);
+  await node.settle(limits.bridgePauseFirstMs);
+  await node.accept();
+  expect([await node.puback(), await node.puback(), node.consumer.counts.done]).toEqual(["b", "c", 3]);
+});
+
+it("makes a dead letter of a refused message at once, and goes on", async () => {
+  const node = await linked();
+  await node.run(...locals("ab"));
+  await node.puback("not authorized");
+  expect(node.messages.at(-1)?.topic.name).toBe("$dead/c");
+  expect(node.consumer).toMatchObject({ counts: { dead: 1 }, lastError: { message: "not authorized" } });
+  expect(await node.puback()).toBe("b");
+});
+
+/** Plays so many connections of a broker that hangs up on these messages, and says what each one carried. */
+async function hangingUp(
+  node: BridgeNode,
+  bodies: string,
+  connections: number,
+  mayBeRefusal = true,
+): Promise<string> {
+  const story: string[] = [];
+  while (story.length < connections) {
+    let carried = "";
+    for (let next = node.link.sent.shift(); next !== undefined; next = node.link.sent.shift()) {
+      carried += text(next);
+      if (bodies.includes(text(next))) break;
+      next.done("");
+      await node.settle();
+    }
+    story.push(carried);
+    await node.hangUp(mayBeRefusal);
+    await node.settle(limits.bridgePauseMsMax);
+    await node.accept({ sendMax: 1 });
+  }
+  return story.join(" ");
+}
+
+it("gives a message up after maxAttempts hang-ups, when a probe has shown that another is taken", async () => {
+  const node = await linked({ maxAttempts: 3 });
+  await node.run(...locals("ab"), publish("jobs/other", { payload: Buffer.from("c") }));
+  expect(await hangingUp(node, "a", 4)).toBe("a a ca bc");
+  expect(node.consumer.counts).toMatchObject({ dead: 1, done: 2 });
+});
+
+it.each([
+  ["hangs up on every message", "abc", true],
+  ["is lost for another reason", "a", false],
+])("gives nothing up while the other broker %s", async (_, bodies, mayBeRefusal) => {
+  const node = await linked({ maxAttempts: 2 });
+  await node.run(...locals("abc"));
+  await hangingUp(node, bodies, 8, mayBeRefusal);
+  expect(await hangingUp(node, "", 1)).toMatch(/abc$/);
+  expect(node.consumer.counts).toMatchObject({ dead: 0, done: 3 });
+});
+
+it("ends a connection on which a PUBACK does not come", async () => {
+  const node = await linked({ ackWaitMs: 5_000 });
+  await node.run(local("a"));
+  await node.settle(4_999);
+  expect(node.link.state).toBe("open");
+  await node.settle(1);
+  expect([node.link.state, node.consumer.lastError?.message]).toEqual([
+    "closed",
+    expect.stringContaining("within 5 s"),
+  ]);
+});
+
+it("repeats an answer that cannot be committed, and does not send its message again", async () => {
+  const node = await linked();
+  await node.run(local("a"));
+  node.refuses = "ack";
+  await node.puback();
+  await node.run(local("b"));
+  expect([await node.puback(), node.consumer.counts.done]).toEqual(["b", 0]);
+  node.refuses = null;
+  await node.settle(250);
+  expect([node.link.sent, node.consumer.counts.done]).toEqual([[], 2]);
+});
+
+it("sends nothing as a leader that has been deposed without knowing it", async () => {
+  const node = await dialing();
+  await node.run(local("old"));
+  node.isStalled = true;
+  await node.accept();
+  expect(node.link.sent).toEqual([]);
+  node.isStalled = false;
+  await node.run();
+  expect(node.link.sent.map(text)).toEqual(["old"]);
+});
+
+it("keeps the order when it is resumed before the pause has given its jobs back", async () => {
+  const node = await linked();
+  await node.run(local("a"));
+  node.refuses = "ack";
+  await node.put({}, { isPaused: true });
+  await node.put({}, { isPaused: false });
+  await node.run(local("b"));
+  await node.accept();
+  node.refuses = null;
+  await node.settle(250);
+  expect([await node.puback(), await node.puback()]).toEqual(["a", "b"]);
+});
+
+it("does not send back what came in, whether it is caught up or reads a backlog", async () => {
+  const node = await linked();
+  node.link.bring("theirs");
+  await node.run(local("ours"));
+  expect([await node.puback(), node.link.sent]).toEqual(["ours", []]);
+  await node.put({}, { seek: 0 });
+  expect([await node.puback(), node.link.sent]).toEqual(["ours", []]);
+});

@@ -1,0 +1,118 @@
+/** A bridge on one node, with another broker that the test plays. */
+import { type Command, type ConsumerSettings, NO_PROPERTIES } from "../../../src/commands/command.js";
+import { bridgesBy } from "../../../src/consumers/bridge/bridge.js";
+import { type BridgeSettings, writeBridge } from "../../../src/consumers/bridge/bridge-settings.js";
+import type { Link, LinkListener, LinkMessage, LinkTerms } from "../../../src/consumers/bridge/link.js";
+import { bridgeSettings } from "../../support/bridge-settings.js";
+import { Node } from "../consumers/played-node.js";
+import { publish } from "../state-machine/fleet-commands.js";
+
+export const text = ({ payload }: { payload: Uint8Array }) => Buffer.from(payload).toString();
+
+export function local(body: string, more: Parameters<typeof publish>[1] = {}): Command {
+  return publish("jobs/a", { payload: Buffer.from(body), ...more });
+}
+
+export function linkMessage(body: string, more: Partial<LinkMessage> = {}): LinkMessage {
+  const plain = {
+    contentType: "",
+    qos: 1,
+    retain: false,
+    properties: NO_PROPERTIES,
+    expirySeconds: 0,
+  } as const;
+  return { topic: "site/jobs/a", payload: Buffer.from(body), ...plain, ...more };
+}
+
+export function destination(more: Partial<BridgeSettings> = {}): string {
+  return writeBridge(bridgeSettings({ prefix: "site/", in: ["jobs/#"], ...more }));
+}
+
+export class PlayedLink implements Link {
+  readonly url: string;
+  readonly listener: LinkListener;
+  /** Without a PUBACK. */
+  readonly sent: (LinkMessage & { done(refusal: string): void })[] = [];
+  readonly acknowledged: string[] = [];
+  state: "open" | "paused" | "closed" | "closed for good" = "open";
+
+  constructor(url: string, listener: LinkListener) {
+    this.url = url;
+    this.listener = listener;
+  }
+
+  send(message: LinkMessage, done: (refusal: string) => void): void {
+    this.sent.push({ ...message, done });
+  }
+
+  pause(): void {
+    this.state = "paused";
+  }
+
+  resume(): void {
+    this.state = "open";
+  }
+
+  close(endsSession: boolean): void {
+    this.state = endsSession ? "closed for good" : "closed";
+  }
+
+  bring(body: string, more: Partial<LinkMessage> = {}): void {
+    this.listener.received(linkMessage(body, more), () => this.acknowledged.push(body));
+  }
+}
+
+export class BridgeNode extends Node {
+  readonly links: readonly PlayedLink[];
+
+  constructor() {
+    const links: PlayedLink[] = [];
+    super(bridgesBy({ open: (_, url, listener) => links[links.push(new PlayedLink(url, listener)) - 1]! }));
+    this.links = links;
+  }
+
+  get link(): PlayedLink {
+    return this.links.at(-1)!;
+  }
+
+  /** Lets time pass, and commits what follows. */
+  async settle(ms = 0): Promise<void> {
+    await this.pass(ms);
+    await this.pass(0);
+  }
+
+  async accept(terms: Partial<LinkTerms> = {}, problem = ""): Promise<void> {
+    this.link.listener.connected({ protocol: "5.0", sendMax: 100, replay: "none", ...terms });
+    this.link.listener.subscribed(problem);
+    await this.settle();
+  }
+
+  async hangUp(mayBeRefusal = false): Promise<void> {
+    this.link.listener.ended({ reason: "it hung up", mayBeRefusal });
+    await this.settle();
+  }
+
+  /** Answers the messages that are under way, and says which they were. */
+  async puback(refusal = ""): Promise<string> {
+    const sent = this.link.sent.splice(0);
+    for (const { done } of sent) done(refusal);
+    await this.settle();
+    return sent.map(text).join(" ");
+  }
+}
+
+/** The bridge has begun to connect. */
+export async function dialing(settings: Partial<ConsumerSettings> = {}): Promise<BridgeNode> {
+  const node = new BridgeNode();
+  await node.put({ destination: destination(), ...settings });
+  return node;
+}
+
+export async function linked(
+  settings: Partial<ConsumerSettings> = {},
+  terms: Partial<LinkTerms> = {},
+): Promise<BridgeNode> {
+  const node = await dialing(settings);
+  await node.accept(terms);
+  return node;
+}
