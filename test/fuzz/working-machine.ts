@@ -3,6 +3,7 @@ import {
   ACK_OUTCOMES,
   type Command,
   type ConsumerSettings,
+  ENDPOINT_STATES,
   NO_PROPERTIES,
   type PublishCommand,
   type PutConsumerCommand,
@@ -11,12 +12,21 @@ import { NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { must } from "./target.js";
 
-export const WORK_WORDS: readonly string[] = ["jobs", "hook", "idle", "$dead/jobs", "$dead/#", "hall"];
+export const WORK_WORDS: readonly string[] = [
+  "jobs",
+  "hook",
+  "idle",
+  "link",
+  "$dead/jobs",
+  "$dead/#",
+  "hall",
+];
 
 /** A consumer's number and its revision each take the next number. */
 const JOBS = 1;
 const HOOK = 3;
 const IDLE = 5;
+const LINK = 7;
 
 const BODY = { payload: Buffer.from("x"), contentType: "", properties: NO_PROPERTIES };
 const MESSAGE = { ...BODY, qos: 1, retain: false, expiresAtMs: 0 } as const;
@@ -53,6 +63,14 @@ function ack(job: number, outcome: (typeof ACK_OUTCOMES)[number]): Command {
   return { kind: "ack", consumer: JOBS, acks: [{ job, lease: 1, outcome, afterMs: null, reason: "" }] };
 }
 
+function receive(topic: string): Command {
+  return { kind: "receive", consumer: LINK, topic, autoCreate: true, message: { ...MESSAGE, retain: true } };
+}
+
+function report(endpoint: (typeof ENDPOINT_STATES)[number], reason: string): Command {
+  return { kind: "report-push", consumer: LINK, revision: LINK + 1, endpoint, reason };
+}
+
 function delay(key: string, delayMs: number): Command {
   return { ...PUBLISH, kind: "delay", key, delayMs, atMs: 0, expirySeconds: 1, clientId: "" };
 }
@@ -71,6 +89,10 @@ const SETUP: readonly Command[] = [
   { kind: "bury", consumer: JOBS, job: 1, letter: BODY },
   ack(2, "dead"),
   ack(3, "retry"),
+  put("link", { destination: '{"bridge":{}}' }),
+  { kind: "claim-push", consumer: LINK },
+  report("linked", "5.0"),
+  receive("far"),
   delay("hall", 5_000),
   delay("door", 500),
 ];
@@ -92,6 +114,10 @@ export const WORK_COMMANDS: readonly Command[] = [
   },
   { kind: "bury", consumer: JOBS, job: 2, letter: BODY },
   { kind: "report-push", consumer: HOOK, revision: HOOK + 1, endpoint: "down", reason: "503" },
+  ...ENDPOINT_STATES.map((endpoint) => report(endpoint, "3.1.1")),
+  receive("a"),
+  receive("$SYS/a"),
+  put("link", { filters: [], destination: '{"bridge":{}}' }, { revision: LINK + 1 }),
   { kind: "delete-consumer", consumer: JOBS },
   { kind: "delete-topic", topic: "$dead/jobs" },
   { kind: "cancel-delay", topic: "a", key: "hall" },

@@ -2,6 +2,7 @@
  * What the outside knows of the stream: which message was seen at which position and offset, by whomever. It never changes; an
  * identity stands at one place at most; positions and offsets have no holes.
  */
+import { BRIDGE_PUBLISHERS } from "../../src/state-machine/consumers/consumer-view.js";
 import type { Published, StoredMessage, TopicRef } from "../../src/state-machine/effects.js";
 import type { World } from "./world.js";
 
@@ -42,6 +43,10 @@ export function isDeadLetter({ topic }: StoredMessage): boolean {
   return topic.name.startsWith("$dead/");
 }
 
+export function isFromBridge({ publisher }: Pick<Fact, "publisher">): boolean {
+  return publisher > BRIDGE_PUBLISHERS;
+}
+
 /** The machine writes the messages of presences and of `$clients/`: JSON, or nothing. Their books check the bodies. */
 function isOfMachine({ contentType, payload }: StoredMessage): boolean {
   return contentType === "" ? payload.byteLength === 0 : contentType === "application/json";
@@ -49,6 +54,8 @@ function isOfMachine({ contentType, payload }: StoredMessage): boolean {
 
 function nameOf(message: StoredMessage): string {
   if (isOfMachine(message)) return `${message.position} ${Buffer.from(message.payload)}`;
+  // The other broker sends again what has no PUBACK.
+  if (isFromBridge(message)) return `${identityOf(message)} at ${message.position}`;
   // A dead letter has the body of its original. The consumer book checks that it is not one too many.
   return isDeadLetter(message) ? `letter ${message.position}` : identityOf(message);
 }

@@ -53,8 +53,11 @@ export class Life {
   constructor(host: Host, spaceOf: (life: Life) => StorageSpace) {
     this.#host = host;
     this.scope = host.scope;
-    const { world, profile } = host.setting;
-    const ports = simPorts(host, spaceOf(this), host.setting.endpoint.senderOf(this));
+    const { world, profile, endpoint, otherBroker } = host.setting;
+    const ports = simPorts(host, spaceOf(this), {
+      sender: endpoint.senderOf(this),
+      dialer: otherBroker.dialerOf(this),
+    });
     intercept(ports.lifecycle, "fail", (fail) => (error) => {
       fail(error);
       this.#failed(error);

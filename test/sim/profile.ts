@@ -22,6 +22,8 @@ export interface Profile {
   readonly members: number;
   /** Workers that pull. With any, an operator manages consumers, of which some are pushed. */
   readonly workers: number;
+  /** Whether there is a bridge to another broker, in both directions. */
+  readonly hasBridge: boolean;
   /** Whether publishes are delayed. */
   readonly hasDelays: boolean;
   /** About how many tabs hold presences at a time. */
@@ -189,9 +191,12 @@ function presenceOf(chance: Chance, length: Length): Pick<Profile, "tabs" | "ann
   return { tabs: hasTabs ? chance.whole(2, 6) : 0, announcesClients: hasTabs && chance.of(0.6) };
 }
 
-/** An MQTT client knows a message by its identity. The messages of presences have none, so it does not ask for them. */
-export function mqttFilterOf({ tabs }: Profile, filter: string): string {
-  return tabs > 0 && filter === "#" ? "keep/#" : filter;
+/**
+ * An MQTT client knows a message by its identity. The messages of presences have none, and those of a bridge may be stored twice,
+ * so it does not ask for them.
+ */
+export function mqttFilterOf({ tabs, hasBridge }: Profile, filter: string): string {
+  return (tabs > 0 || hasBridge) && filter === "#" ? "keep/#" : filter;
 }
 
 /** Whether the group is one node, and stays so. */
@@ -225,6 +230,7 @@ export function profileOf(
     ...roamersOf(chance.stream("roamers")),
     ...workOf(chance.stream("work"), length),
     ...presenceOf(chance.stream("presence"), length),
+    hasBridge: length === "long" && chance.stream("bridge").of(0.3),
     hasUsers: chance.stream("users").of(length === "short" ? 0.05 : 0.25),
     hasFullDisks: chance.stream("full disks").of(length === "short" ? 0.05 : 0.2),
     packetIds: chance.stream("packet identifiers").pick([31, 65_535]),

@@ -3,6 +3,7 @@ import type { CrashPoint } from "../../cluster/ready-loop.js";
 import type { JoinTicket, NewMember } from "../../src/cluster-control.js";
 import type { CorePorts } from "../../src/node/ports.js";
 import type { Random } from "../../src/runtime/random.js";
+import type { OtherBroker } from "./bridge/other-broker.js";
 import type { SimEndpoint } from "./consumers/sim-endpoint.js";
 import type { Scope } from "./event-queue.js";
 import type { History } from "./history.js";
@@ -24,6 +25,7 @@ export interface Setting {
   readonly history: History;
   readonly ledger: Ledger;
   readonly endpoint: SimEndpoint;
+  readonly otherBroker: OtherBroker;
   readonly strokes: Strokes;
 }
 

@@ -13,7 +13,11 @@ const ELECTION_TICKS = 10;
 const UNCOUNTED = { inc: () => undefined };
 const UNTIMED = { observe: () => undefined };
 
-export function simPorts(host: Host, space: StorageSpace, sender: CorePorts["sender"]): CorePorts {
+export function simPorts(
+  host: Host,
+  space: StorageSpace,
+  outward: Pick<CorePorts, "sender" | "dialer">,
+): CorePorts {
   const { clock, setting } = host;
   const { world, profile } = setting;
   return {
@@ -25,12 +29,7 @@ export function simPorts(host: Host, space: StorageSpace, sender: CorePorts["sen
     incarnation: host.incarnation,
     behaviour: host.behaviour,
     clock,
-    sender,
-    dialer: {
-      open: () => {
-        throw new Error("no life makes a bridge");
-      },
-    },
+    ...outward,
     uptimeMs: () => clock.monotonicMs(),
     // A turn takes time, so that entries are applied within most checkpoints.
     nextTurn: () => clock.sleep(1),

@@ -1,4 +1,6 @@
 /** One run: a seed, a hostile time, calm, and then everything has to be right, and stay right over one more restart. */
+import { BridgeOperator } from "./bridge/bridge-operator.js";
+import { OtherBroker } from "./bridge/other-broker.js";
 import { SimEndpoint } from "./consumers/sim-endpoint.js";
 import { SimOperator } from "./consumers/sim-operator.js";
 import { SimWorker } from "./consumers/sim-worker.js";
@@ -108,6 +110,7 @@ class Simulation {
     const profile = { ...drawn, hostileMs: drawn.hostileMs * HOSTILE_FACTOR[mode], ...given };
     const network = new SimNetwork(world, profile.encodeFrames, profile.tickMs);
     const history = new History(world, profile);
+    const ledger = new Ledger(world);
     const setting = {
       world,
       profile,
@@ -115,7 +118,8 @@ class Simulation {
       network,
       history,
       endpoint: new SimEndpoint(world, profile, history),
-      ledger: new Ledger(world),
+      otherBroker: new OtherBroker({ world, profile, history, ledger }),
+      ledger,
       strokes: new Strokes(world.chance.stream("strokes"), new Set(leftOut)),
     };
     this.#mode = mode;
@@ -136,6 +140,8 @@ class Simulation {
       serving().filter(({ broker }) => broker.access.isClosed === profile.hasUsers);
     if (profile.hasUsers) new SimAdministrator(setting, serving).start();
     if (profile.workers > 0) new SimOperator(setting, serving).start();
+    if (profile.hasBridge)
+      for (const part of [new BridgeOperator(setting, serving), setting.otherBroker]) part.start();
     this.#delayer = profile.hasDelays ? new SimDelayer(setting, serving) : null;
     this.#delayer?.start();
     this.#tabs = profile.tabs > 0 ? new SimTabs(setting, admitting) : null;
@@ -315,8 +321,8 @@ class Simulation {
   async #everyClientHasEverything(): Promise<void> {
     const { book, consumers, delays } = this.#setting.history;
     const lacking = (): string[] =>
-      [...this.#clients, book, consumers, delays].flatMap(({ name, lacks }) =>
-        lacks === null ? [] : [`${name} lacks ${lacks}`],
+      [...this.#clients, book, consumers, delays, this.#setting.otherBroker.book].flatMap(
+        ({ name, lacks }) => (lacks === null ? [] : [`${name} lacks ${lacks}`]),
       );
     // A window of one job, with failing jobs that rest, takes minutes for a long backlog: the wait goes on while that shrinks.
     for (let before = Number.POSITIVE_INFINITY; consumers.unfinished < before; ) {

@@ -1,7 +1,7 @@
-/** Simulated lives with consumers and delayed publishes, beside the usual faults. */
+/** Simulated lives with consumers, bridges and delayed publishes, beside the usual faults. */
 import { expect, test } from "vitest";
 import { sample } from "../support/effort.js";
-import { consuming } from "./mutants/mutant.js";
+import { bridging, consuming } from "./mutants/mutant.js";
 import { type RunResult, run } from "./simulation.js";
 import { SLICE_TIMEOUT_MS, total, violations } from "./slice.js";
 
@@ -31,14 +31,33 @@ test("each job is done or a dead letter, and each delayed message comes once and
   expect(WAYS.filter((way) => total(results, way) === 0)).toEqual([]);
 });
 
-test("with consumers and delays too, the same seed gives the same run", {
+const BRIDGE_WAYS = [
+  "bridged out",
+  "bridged in",
+  "bridged in again",
+  "refusals by PUBACK",
+  "hang-ups on a message",
+  "sessions of a bridge taken over",
+] as const;
+
+test("a bridge loses nothing either way, keeps each topic's order, and echoes nothing", {
+  timeout: SLICE_TIMEOUT_MS,
+}, async () => {
+  const results: RunResult[] = [];
+  for (let seed = 1; seed <= sample(6, 100); seed += 1)
+    results.push(await run({ length: "short", seed, nodes: seed % 3 === 0 ? 3 : 1, ...bridging() }));
+  expect(violations(results)).toEqual([]);
+  expect(BRIDGE_WAYS.filter((way) => total(results, way) === 0)).toEqual([]);
+});
+
+test("with consumers, a bridge and delays too, the same seed gives the same run", {
   timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const options = {
     length: "short",
     seed: 1,
     nodes: 1,
-    ...consuming({ hasDelays: true, hostileMs: 600 }),
+    ...consuming({ hasDelays: true, hasBridge: true, hostileMs: 600 }),
   } as const;
   const first = await run(options);
   expect(first.counts.leases).toBeGreaterThan(0);

@@ -77,6 +77,12 @@ export interface Counts {
   "dead letters": number;
   pushes: number;
   "pushes into an outage": number;
+  "bridged out": number;
+  "bridged in": number;
+  "bridged in again": number;
+  "refusals by PUBACK": number;
+  "hang-ups on a message": number;
+  "sessions of a bridge taken over": number;
   "delayed publishes": number;
   "delays replaced": number;
   "delays cancelled": number;
@@ -122,6 +128,12 @@ export const NO_COUNTS: Readonly<Counts> = {
   "dead letters": 0,
   pushes: 0,
   "pushes into an outage": 0,
+  "bridged out": 0,
+  "bridged in": 0,
+  "bridged in again": 0,
+  "refusals by PUBACK": 0,
+  "hang-ups on a message": 0,
+  "sessions of a bridge taken over": 0,
   "delayed publishes": 0,
   "delays replaced": 0,
   "delays cancelled": 0,

@@ -11,6 +11,7 @@ import {
   SEEK_LATEST,
 } from "../../../src/commands/command.js";
 import { readMessageProperties } from "../../../src/commands/message-properties.js";
+import { isBridge } from "../../../src/consumers/bridge/bridge-settings.js";
 import type { Delivery } from "../../../src/consumers/consumers.js";
 import {
   type Applied,
@@ -21,7 +22,7 @@ import {
 } from "../../../src/state-machine/effects.js";
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { AccessBook } from "../access-book.js";
-import { isDeadLetter } from "../ledger.js";
+import { isDeadLetter, isFromBridge } from "../ledger.js";
 import type { World } from "../world.js";
 import { ConsumerModel, type Grant, type Moment, type Work } from "./consumer-model.js";
 
@@ -131,13 +132,25 @@ export class ConsumerBook implements Moment {
    */
   pushed(consumer: number, push: Omit<Delivery, "receipt">, index: number, version: number): Set<string> {
     const model = this.#all.get(consumer)!;
-    const { position } = push.message;
-    const grant = model.grants.findLast(
-      (it) => it.position === position && it.index <= index && index < it.endIndex,
-    );
+    const grant = grantAt(model, push.message.position, index);
     this.#delivered(model, grant, push);
     if (grant === undefined) return new Set();
     this.#checkRight(model.settings.user, grant, version);
+    return this.#heardUnder(grant);
+  }
+
+  /** The same for a message that a bridge sends. Its link checks the bytes. */
+  bridged(consumer: number, position: number, index: number): Set<string> {
+    const grant = grantAt(this.#all.get(consumer)!, position, index);
+    this.world.check(grant !== undefined, () => `the bridge sends ${position} without a lease`);
+    return grant === undefined ? new Set() : this.#heardUnder(grant);
+  }
+
+  isUnfinished(consumer: number, position: number): boolean {
+    return this.#all.get(consumer)!.unfinished.has(position);
+  }
+
+  #heardUnder(grant: Grant): Set<string> {
     if (!this.#heard.has(grant)) this.#heard.set(grant, new Set());
     return this.#heard.get(grant)!;
   }
@@ -224,6 +237,8 @@ export class ConsumerBook implements Moment {
 
   #offer(model: ConsumerModel, message: StoredMessage, isOptional: boolean): void {
     const { name } = message.topic;
+    // A run has one bridge, so such a message would be an echo.
+    if (isFromBridge(message) && isBridge(model.settings.destination)) return;
     // An unsure message may have been taken by the filters from before a change.
     if (isDeadLetter(message) || !(model.matches(name) || message.position <= this.#unsureThrough)) return;
     model.add(message, message, isOptional || !this.#keeps(model, name));
@@ -265,7 +280,7 @@ export class ConsumerBook implements Moment {
       if (work === null) continue;
       // A worker's late "done" still counts after the consumer was given an address.
       const isPush = model.isPushed && work.state === "leased";
-      const needed = { done: "done", retry: "failed" }[ack.outcome as string];
+      const needed = { done: "done", retry: "failed", dead: "dead" }[ack.outcome as string];
       world.check(
         !isPush || needed === undefined || this.#heard.get(work.grant!)?.has(needed) === true,
         () =>
@@ -312,6 +327,10 @@ export class ConsumerBook implements Moment {
       () => `consumer ${model.name} counts ${done} done of ${model.done}`,
     );
   }
+}
+
+function grantAt({ grants }: ConsumerModel, position: number, index: number): Grant | undefined {
+  return grants.findLast((it) => it.position === position && it.index <= index && index < it.endIndex);
 }
 
 function hasBodyOf(message: StoredMessage, original: StoredMessage): boolean {

@@ -90,7 +90,7 @@ export class SimOperator {
   }
 }
 
-function putOf(
+export function putOf(
   { name, revision, settings }: Pick<Consumer, "name" | "revision" | "settings">,
   change: Partial<PutConsumerCommand>,
 ): Command {

@@ -85,6 +85,21 @@ export function delaying(more: Partial<Profile> = {}): Conditions {
   return { profile: { ...WORK, workers: 0, hasDelays: true, ...more } };
 }
 
+/** A bridge and its other broker. It takes a quarter of a second to connect again, so the faults last longer. */
+export function bridging(more: Partial<Profile> = {}): Conditions {
+  return {
+    profile: {
+      ...WORK,
+      workers: 0,
+      hasDelays: false,
+      hasBridge: true,
+      hostileMs: 3_000,
+      strokeMs: 300,
+      ...more,
+    },
+  };
+}
+
 /** Tabs that hold presences. */
 export function withTabs(more: Partial<Profile> = {}): Conditions {
   return { profile: { ...WORK, workers: 0, hasDelays: false, hasUsers: false, tabs: 4, ...more } };

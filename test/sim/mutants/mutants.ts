@@ -1,4 +1,5 @@
 /** The bugs that are planted by changing the built program. Each breaks a different rule. */
+import { BRIDGES } from "./bridge-mutants.js";
 import {
   CHANGING_MEMBERS,
   DECAYING_DISKS,
@@ -531,5 +532,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...ACCESS,
   ...UPKEEP,
   ...WORK,
+  ...BRIDGES,
   ...PRESENCE,
 ];

@@ -140,8 +140,8 @@ const PUSHES: readonly Mutant[] = [
     conditions: consuming(),
     edits: edit(
       `${MACHINE}/commands/consumer-commands.js`,
-      "consumer.releaseAll();\n            consumer.owner = origin;",
-      "for (const job of consumer.open) job.attempt += 1; consumer.releaseAll(); consumer.owner = origin;",
+      "consumer.disown();\n            consumer.owner = origin;",
+      "for (const job of consumer.open) job.attempt += 1; consumer.disown(); consumer.owner = origin;",
     ),
     shows: /as attempt/,
   },

@@ -238,6 +238,13 @@ const consumerCommand: fc.Arbitrary<Command> = fc.oneof(
     letter: fc.option(fc.record({ payload, contentType: text, properties: payload })),
   }),
   fc.record({
+    kind: fc.constant("receive"),
+    consumer: safeNumber,
+    topic: fc.oneof(fewTopics, text),
+    autoCreate: fc.boolean(),
+    message: outgoingMessage,
+  }),
+  fc.record({
     kind: fc.constant("report-push"),
     consumer: safeNumber,
     revision: safeNumber,

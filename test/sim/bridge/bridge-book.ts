@@ -1,0 +1,110 @@
+/**
+ * What has crossed the bridge. Either way a message may come twice, but the first arrivals of a topic are in order, and the last
+ * one is the newest. The consumer book checks that everything goes out; this one checks that everything comes in.
+ */
+import { type Fact, isFromBridge, type Ledger } from "../ledger.js";
+import type { World } from "../world.js";
+
+/** The messages of one topic that have arrived at one side, by their place in the order of publishing. */
+interface Arrivals {
+  readonly seen: Set<number>;
+  newest: number;
+  last: number;
+}
+
+export class BridgeBook {
+  readonly name = "the bridge";
+  readonly #world: World;
+  readonly #ledger: Ledger;
+  readonly #out = new Map<string, Arrivals>();
+  readonly #in = new Map<string, Arrivals>();
+  /** What the other broker has published for the bridge, by identity. */
+  readonly #published = new Map<string, { readonly topic: string; readonly place: number }>();
+  readonly #missing = new Set<string>();
+  /** By position: how many connections ended while the message was the only one without a PUBACK. */
+  readonly #ends = new Map<number, number>();
+  #readThrough = 0;
+
+  constructor(world: World, ledger: Ledger) {
+    this.#world = world;
+    this.#ledger = ledger;
+  }
+
+  /** What is still to happen; `null` for nothing. */
+  get lacks(): string | null {
+    this.#readLedger();
+    const [missing] = this.#missing;
+    if (missing !== undefined) return `${missing} of the other broker`;
+    for (const [topic, { last, newest }] of this.#in)
+      if (last !== newest) return `the newest message as the last of ${topic} here`;
+    for (const [topic, { last, newest }] of this.#out) {
+      const isOwed = !this.#ledger.mayStayAway(this.#ledger.at(newest)!) && !this.isSuspect(newest);
+      if (last !== newest && isOwed) return `${newest} as the last of ${topic} there, which is ${last}`;
+    }
+    return null;
+  }
+
+  /** `topic` is the local one. */
+  published(id: string, topic: string): void {
+    this.#published.set(id, { topic, place: this.#published.size + 1 });
+    this.#missing.add(id);
+  }
+
+  /** A node gives the PUBACK. */
+  acknowledged(id: string): void {
+    this.#readLedger();
+    this.#world.check(!this.#missing.has(id), () => `the bridge acknowledges ${id} before its commit`);
+  }
+
+  /** The other broker takes a message. A probe may come early, and one that was about to be a dead letter late. */
+  arrived(fact: Fact, isUnfinished: boolean, isProbe: boolean): void {
+    const { topic, position } = fact;
+    // The later messages of its topic may be finished too, and would then not follow it again.
+    this.#world.check(
+      isUnfinished || this.#ledger.mayStayAway(fact) || this.isSuspect(position),
+      () => `the bridge sends ${position} of ${topic}, which it has finished`,
+    );
+    if (isProbe) return;
+    const isInOrder = arrive(this.#out, topic, position) || this.isSuspect(position);
+    this.#world.check(isInOrder, () => `the bridge sends ${position} of ${topic} after a later one`);
+    this.#world.counts["bridged out"] += 1;
+  }
+
+  /** The first message of a connection may overtake one on which a connection has ended. It has to come again in its turn. */
+  isProbe({ position }: Fact, open: Iterable<{ readonly position: number }>): boolean {
+    return [...open].some((job) => job.position < position && this.#ends.has(job.position));
+  }
+
+  endedOn(position: number): void {
+    this.#ends.set(position, (this.#ends.get(position) ?? 0) + 1);
+  }
+
+  /** Whether the bridge has reason to give the message up. */
+  isSuspect(position: number): boolean {
+    return (this.#ends.get(position) ?? 0) >= 2;
+  }
+
+  #readLedger(): void {
+    const world = this.#world;
+    for (const fact of this.#ledger.facts.slice(this.#readThrough).filter(isFromBridge)) {
+      const [id = ""] = fact.id.split(" ");
+      const { topic, place = 0 } = this.#published.get(id) ?? {};
+      world.check(topic === fact.topic, () => `the bridge stores ${id} in ${fact.topic}`);
+      world.check(arrive(this.#in, fact.topic, place), () => `the bridge stores ${id} after a later one`);
+      world.counts[this.#missing.delete(id) ? "bridged in" : "bridged in again"] += 1;
+    }
+    this.#readThrough = this.#ledger.head;
+  }
+}
+
+/** Returns false for a first arrival that a later message has overtaken. */
+function arrive(topics: Map<string, Arrivals>, topic: string, place: number): boolean {
+  const arrivals = topics.get(topic) ?? { seen: new Set(), newest: 0, last: 0 };
+  const isInOrder = arrivals.seen.has(place) || place > arrivals.newest;
+  topics.set(topic, {
+    seen: arrivals.seen.add(place),
+    newest: Math.max(arrivals.newest, place),
+    last: place,
+  });
+  return isInOrder;
+}

@@ -1,0 +1,64 @@
+/** Adds the bridge at any node, and pauses, resumes and changes it. When the faults are over, it leaves the bridge running. */
+import type { Command, ConsumerSettings } from "../../../src/commands/command.js";
+import { writeBridge } from "../../../src/consumers/bridge/bridge-settings.js";
+import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
+import { bridgeSettings } from "../../support/bridge-settings.js";
+import type { Chance } from "../chance.js";
+import { putOf } from "../consumers/sim-operator.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+
+export const BRIDGE = "link";
+export const PREFIX = "site/";
+
+export class BridgeOperator {
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #nodes: () => readonly Life[];
+
+  constructor(setting: Setting, nodes: () => readonly Life[]) {
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream("bridge operator");
+    this.#nodes = nodes;
+  }
+
+  start(): void {
+    const { world, profile } = this.#setting;
+    world.after(this.#chance.around(profile.whimMs), () => {
+      const lives = this.#nodes();
+      if (lives.length > 0) this.#act(this.#chance.pick(lives));
+      this.start();
+    });
+  }
+
+  #act(life: Life): void {
+    const command = this.#commandFor(life.consumers.byName(BRIDGE));
+    if (command === null) return;
+    this.#setting.world.tell("oper", `at node ${life.id}: ${JSON.stringify(command)}`);
+    life.submit(command, () => undefined);
+  }
+
+  #commandFor(bridge: Consumer | undefined): Command | null {
+    if (bridge?.isPaused === true) return putOf(bridge, { isPaused: false });
+    if (this.#setting.world.isCalm) return null;
+    if (bridge === undefined) return putOf({ name: BRIDGE, revision: 0, settings: this.#settings() }, {});
+    if (this.#chance.of(0.04)) return putOf(bridge, { isPaused: true });
+    return this.#chance.of(0.06) ? putOf(bridge, { settings: this.#settings() }) : null;
+  }
+
+  /** What comes in matches the filters too, so it would echo. */
+  #settings(): ConsumerSettings {
+    const chance = this.#chance;
+    const keepAliveSeconds = chance.pick([30, 30, 60]);
+    return {
+      filters: ["keep/#", "far/#"],
+      user: "",
+      order: "none",
+      maxOpen: chance.pick([2, 5, 2_000, 2_000]),
+      ackWaitMs: 20 * this.#setting.profile.whimMs,
+      maxAttempts: 2,
+      backoffMs: [],
+      destination: writeBridge(bridgeSettings({ prefix: PREFIX, in: ["far/#"], keepAliveSeconds })),
+    };
+  }
+}

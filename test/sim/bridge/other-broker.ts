@@ -1,0 +1,148 @@
+/**
+ * The broker at the other end of the bridge. It keeps the bridge's session, sends again what has no PUBACK, and gives the session
+ * to the newest connection. It refuses some messages, and while there are faults it is slow, goes down and cuts connections.
+ */
+import { NO_PROPERTIES } from "../../../src/commands/command.js";
+import type { Dialer, LinkMessage } from "../../../src/consumers/bridge/link.js";
+import type { Chance } from "../chance.js";
+import { contentTypeOf, type Fact, payloadOf } from "../ledger.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+import { BridgeBook } from "./bridge-book.js";
+import { BRIDGE, PREFIX } from "./bridge-operator.js";
+import { SimLink } from "./sim-link.js";
+
+/** The last one cannot be stored, because a topic's name has no control character. */
+const TOPICS = ["far/a", "far/a", "far/b", "far/b", "far/b/c", "far/\u0001"];
+
+function isRefused({ offset }: Fact): boolean {
+  return offset % 23 === 7;
+}
+
+type Parts = Pick<Setting, "world" | "profile" | "history" | "ledger">;
+
+export class OtherBroker {
+  readonly book: BridgeBook;
+  readonly parts: Parts;
+  readonly chance: Chance;
+  /** In 3.1.1 it refuses a message by hanging up. */
+  #protocol: "5.0" | "3.1.1" = "5.0";
+  /** The Receive Maximum of either side. */
+  readonly #window: number;
+  /** Without a PUBACK, oldest first; `null` until the first subscription. */
+  #queue: LinkMessage[] | null = null;
+  #link: SimLink | null = null;
+  /** How many of the queue have gone over the present connection. */
+  #sent = 0;
+  #downUntilMs = -1;
+  #number = 0;
+
+  constructor(parts: Parts) {
+    this.parts = parts;
+    this.book = new BridgeBook(parts.world, parts.ledger);
+    this.chance = parts.world.chance.stream("other broker");
+    this.#window = this.chance.pick([1, 3, 20]);
+  }
+
+  dialerOf(life: Life): Dialer {
+    return { open: (_settings, _url, listener) => new SimLink(this, life, listener) };
+  }
+
+  start(): void {
+    const { world, profile } = this.parts;
+    const { chance } = this;
+    world.after(chance.around(profile.whimMs), () => {
+      if (world.isCalm) return;
+      for (let left = chance.pick([1, 1, 4]); left > 0; left -= 1) this.#publish();
+      if (chance.of(0.01)) this.#downUntilMs = world.nowMs + chance.around(10 * profile.whimMs);
+      if (chance.of(0.02) || world.nowMs < this.#downUntilMs) this.#drop("it has cut the connection", true);
+      this.start();
+    });
+  }
+
+  connect(link: SimLink): void {
+    const { world } = this.parts;
+    if (!world.isCalm && world.nowMs < this.#downUntilMs) {
+      link.hangUp({ reason: "the connection was refused", mayBeRefusal: false });
+      return;
+    }
+    if (this.#link !== null) world.counts["sessions of a bridge taken over"] += 1;
+    this.#drop("another client has the same id", this.#protocol === "3.1.1");
+    if (this.chance.of(0.5)) this.#protocol = this.chance.pick(["5.0", "3.1.1"]);
+    this.#link = link;
+    this.#sent = 0;
+    const replay = this.#queue === null ? "first" : "none";
+    link.connack({ protocol: this.#protocol, sendMax: this.#window, replay });
+    this.#deliver();
+  }
+
+  subscribe(link: SimLink): void {
+    if (link !== this.#link) return;
+    this.#queue ??= [];
+    link.suback();
+  }
+
+  disconnect(link: SimLink): void {
+    if (link === this.#link) this.#link = null;
+  }
+
+  take(link: SimLink, fact: Fact, isProbe: boolean, puback: (refusal: string) => void): void {
+    if (link !== this.#link) return;
+    const { world, history, ledger } = this.parts;
+    const { number, open } = history.machine.consumers.byName(BRIDGE)!;
+    // The bridge cannot tell a hang-up from an outage while it has no other message that is taken.
+    const isTold = world.isCalm && [...open].every(({ position }) => isRefused(ledger.at(position)!));
+    if (!isRefused(fact)) {
+      this.book.arrived(fact, history.consumers.isUnfinished(number, fact.position), isProbe);
+      puback("");
+    } else if (this.#protocol === "5.0" || isTold) {
+      world.counts["refusals by PUBACK"] += 1;
+      puback("not authorized");
+    } else {
+      world.counts["hang-ups on a message"] += 1;
+      this.#drop("it has hung up", true);
+    }
+  }
+
+  puback(link: SimLink, message: LinkMessage): void {
+    if (link !== this.#link) return;
+    this.parts.world.check(
+      this.#queue?.shift() === message,
+      () => `the bridge acknowledges ${message.contentType} out of turn`,
+    );
+    this.#sent -= 1;
+    this.#deliver();
+  }
+
+  #drop(reason: string, mayBeRefusal: boolean): void {
+    this.#link?.hangUp({ reason, mayBeRefusal });
+    this.#link = null;
+  }
+
+  #publish(): void {
+    if (this.#queue === null) return;
+    this.#number += 1;
+    const id = `far-${this.#number}`;
+    const topic = this.chance.pick(TOPICS);
+    if (topic !== TOPICS.at(-1)) this.book.published(id, topic);
+    this.#queue.push({
+      topic: PREFIX + topic,
+      payload: payloadOf(id, this.chance.whole(15, 40)),
+      contentType: contentTypeOf(id),
+      qos: 1,
+      retain: this.chance.of(0.1),
+      expirySeconds: 0,
+      properties: NO_PROPERTIES,
+    });
+    this.#deliver();
+  }
+
+  #deliver(): void {
+    const link = this.#link;
+    if (link === null || this.#queue === null) return;
+    for (const message of this.#queue.slice(this.#sent, this.#window)) {
+      this.#sent += 1;
+      link.publish(message);
+    }
+  }
+}

@@ -1,0 +1,63 @@
+/** The bugs that are planted in bridges. */
+import { bridging, edit, type Mutant } from "./mutant.js";
+
+const BRIDGE = "dist/src/consumers/bridge";
+const OF_ONE_NODE = { nodes: 1, conditions: bridging() } as const;
+
+export const BRIDGES: readonly Mutant[] = [
+  {
+    name: "bridges: a message is acknowledged before its commit",
+    rule: "what comes in is acknowledged after its commit",
+    ...OF_ONE_NODE,
+    edits: edit(`${BRIDGE}/inbound.js`, "this.#waiting.add(waiting);", "acknowledge();"),
+    shows: /before its commit/,
+  },
+  {
+    name: "bridges: a message that could not be stored is acknowledged",
+    rule: "what comes in is acknowledged after its commit",
+    nodes: 1,
+    conditions: bridging({ hasFullDisks: true }),
+    edits: edit(`${BRIDGE}/inbound.js`, 'if (result.kind !== "failed")', "if (true)"),
+    shows: /before its commit/,
+  },
+  {
+    name: "bridges: what came in goes out again from a backlog",
+    rule: "nothing echoes",
+    nodes: 1,
+    conditions: bridging({ ceilings: { jobsMax: 3, delayedMessagesMax: 8 } }),
+    edits: edit("dist/src/consumers/keeper.js", "message.publisher === publisherOf(consumer)", "false"),
+    shows: /never to read|echoes/,
+  },
+  {
+    name: "bridges: a message is done once it is sent",
+    rule: "the other broker's PUBACK moves the cursor",
+    ...OF_ONE_NODE,
+    edits: edit(
+      `${BRIDGE}/outbound.js`,
+      "this.#sent.add(taken);",
+      'this.#sent.add(taken); this.#parts.answers.add(ackOf(taken.lease, "done"));',
+    ),
+    shows: /which its endpoint never said|which it has finished/,
+  },
+  {
+    name: "bridges: the newest open message is sent first",
+    rule: "each topic is sent in order",
+    ...OF_ONE_NODE,
+    edits: edit(`${BRIDGE}/outbound.js`, "one.number - other.number", "other.number - one.number"),
+    shows: /after a later one/,
+  },
+  {
+    name: "bridges: the window outgrows the Receive Maximum",
+    rule: "MQTT-3.3.4-7",
+    ...OF_ONE_NODE,
+    edits: edit(`${BRIDGE}/outbound.js`, "this.#window < sendMax", "this.#window <= sendMax"),
+    shows: /exceeds the Receive Maximum/,
+  },
+  {
+    name: "bridges: one lost connection makes a dead letter",
+    rule: "an outage is a backlog",
+    ...OF_ONE_NODE,
+    edits: edit(`${BRIDGE}/bridge.js`, "ends < Math.max(2, settings.maxAttempts)", "false"),
+    shows: /as dead, which its endpoint never said/,
+  },
+];
