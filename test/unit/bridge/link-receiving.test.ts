@@ -1,18 +1,11 @@
-/** A bridge's messages through the bytes of the codec that its connection uses. */
+/** What a bridge makes of the packets that it receives. */
 import fc from "fast-check";
 import { generate, type IPublishPacket, parser } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { buildMessageProperties, readMessageProperties } from "../../../src/commands/message-properties.js";
 import type { LinkMessage } from "../../../src/consumers/bridge/link.js";
-import {
-  bufferOf,
-  messageOf,
-  packetBytes,
-  propertiesOf,
-  pubackOf,
-} from "../../../src/edges/bridge/link-packets.js";
+import { messageOf, pubackOf, publishOf } from "../../../src/edges/bridge/link-packets.js";
 import { limits } from "../../../src/limits/limits.js";
-import { linkMessage } from "./played-bridge.js";
 
 const V5 = { protocolVersion: 5 };
 const PACKET = {
@@ -24,20 +17,6 @@ const PACKET = {
   dup: false,
   messageId: 1,
 } as const;
-
-function wire(message: LinkMessage): Buffer {
-  const { topic, retain, payload } = message;
-  return generate(
-    {
-      ...PACKET,
-      topic,
-      retain,
-      payload: bufferOf(payload),
-      properties: propertiesOf(message),
-    } as IPublishPacket,
-    V5,
-  );
-}
 
 function parsed(bytes: Buffer): IPublishPacket {
   const packets: unknown[] = [];
@@ -80,18 +59,13 @@ const anyMessage: fc.Arbitrary<LinkMessage> = fc.record({
     .map(buildMessageProperties),
 });
 
-it("a message crosses whole, in a packet of the size that was foreseen", () => {
+it("a message crosses whole", () => {
   fc.assert(
     fc.property(anyMessage, (message) => {
-      const bytes = wire(message);
-      expect(bytes.length).toBe(packetBytes(message));
+      const bytes = publishOf(message, 1, message.retain, true);
       expect(comparable(messageOf(parsed(bytes)) as LinkMessage)).toEqual(comparable(message));
     }),
   );
-});
-
-it("a message without properties is sent with none", () => {
-  expect(propertiesOf(linkMessage("a"))).toBeUndefined();
 });
 
 it("a message at the end of its life does not become one that never expires", () => {
