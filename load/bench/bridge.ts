@@ -110,7 +110,6 @@ const jangada: Bridger = {
 const BRIDGERS = [
   jangada,
   mosquitto("3.1.1", 200),
-  mosquitto("3.1.1", 2_000),
   mosquitto("3.1.1", 10_000),
   mosquitto("5.0", 10_000),
 ];
@@ -194,6 +193,9 @@ async function takeTurn(
     const [startMs, endMs] = await Promise.all([connected, sink.arrived(), near.resume?.()]);
     const processorMicros = (1e6 * (cpuSeconds(near.child.pid) - before)) / messages;
     return { rate: (1_000 * messages) / (endMs - startMs), processorMicros };
+  } catch (error) {
+    console.error(`${bridger.name} failed. The last lines of the brokers:\n${group.tail}`);
+    throw error;
   } finally {
     proxy?.close();
     await group.stop();
