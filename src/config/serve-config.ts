@@ -34,6 +34,7 @@ export interface ServeConfig {
   readonly tlsCert: string | null;
   readonly tlsKey: string | null;
   readonly tlsClientCa: string | null;
+  readonly allowPlainMqtt: boolean;
   readonly mqttsPort: number;
   readonly httpsPort: number;
   /** Addresses and networks whose connections may begin with a PROXY header. */

@@ -131,6 +131,12 @@ const transport = {
     defaultValue: null,
     help: "authorities whose client certificates count as logins: CN is the user, each O a group",
   },
+  allowPlainMqtt: {
+    name: "allow-plain-mqtt",
+    kind: toggle(),
+    defaultValue: false,
+    help: "with --tls-cert: also serve MQTT without TLS on --host, for devices that have no TLS; their passwords are not protected",
+  },
   mqttsPort: {
     name: "mqtts-port",
     kind: count(0, PORT_MAX, "PORT"),

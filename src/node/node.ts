@@ -127,7 +127,7 @@ async function startInDirectory(
     ...config,
     ...shared,
     port: config.mqttPort,
-    tls: tls && { service: tls, port: config.mqttsPort },
+    tls: tls && { service: tls, port: config.mqttsPort, allowsPlain: config.allowPlainMqtt },
     metrics: metrics.edge("mqtt"),
     random: systemRandom,
     sys: { intervalMs: config.sysIntervalMs, version: version() },

@@ -70,7 +70,12 @@ const ports: Examination = async (config) => {
     { what: "HTTPS", host: config.host, port: config.httpsPort, flag: "--https-port" },
   ];
   const wanted = [
-    { what: "MQTT", host: plain, port: config.mqttPort, flag: "--mqtt-port" },
+    {
+      what: "MQTT",
+      host: config.allowPlainMqtt ? config.host : plain,
+      port: config.mqttPort,
+      flag: "--mqtt-port",
+    },
     { what: "HTTP", host: plain, port: config.httpPort, flag: "--http-port" },
     ...(hasTls ? secure : []),
     ...(peer === null

@@ -18,7 +18,12 @@ import type { TlsService } from "./tls-service.js";
 
 /** Settings that the edges pass through. */
 export interface TransportOptions {
-  readonly tls?: { readonly service: TlsService; readonly port: number } | null;
+  /** With `allowsPlain` the plain port listens on the same address, and not only on loopback. */
+  readonly tls?: {
+    readonly service: TlsService;
+    readonly port: number;
+    readonly allowsPlain?: boolean;
+  } | null;
   readonly proxyProtocolFrom?: readonly string[];
 }
 
@@ -93,7 +98,7 @@ export class Ports {
   async open(port: number): Promise<Bound> {
     const { host, tls = null } = this.#options;
     try {
-      const plain = await this.#listen(plainHost(host, tls !== null), port, null);
+      const plain = await this.#listen(plainHost(host, tls !== null && !tls.allowsPlain), port, null);
       if (tls !== null) this.#secure = await this.#listen(host, tls.port, tls.service);
       return plain;
     } catch (error) {

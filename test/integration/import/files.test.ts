@@ -92,8 +92,15 @@ describe("listeners", () => {
       await certified(),
     );
     expect(both.settings).toMatchObject({ host: "0.0.0.0", "mqtt-port": 1883, "mqtts-port": 8883 });
-    expect(both.said).toMatch(
-      /listener 1883\n +cannot be carried over: .* this machine alone; move the clients/,
+    expect(both.settings).toMatchObject({ "allow-plain-mqtt": true });
+    const local = planned(
+      `listener 1883 127.0.0.1\nlistener 8883\n${TLS}\nlistener 9001\nprotocol websockets`,
+      "2.0",
+      await certified(),
+    );
+    expect(local.settings).not.toHaveProperty("allow-plain-mqtt");
+    expect(local.said).toMatch(
+      /listener 9001\n +cannot be carried over: .* this machine alone; move the clients/,
     );
     expect(both.said).toMatch(/listener 8884\n +cannot be carried over: a node has one mqtts-port/);
     expect(planned("listener 1883\nlistener 9001 127.0.0.1\nprotocol websockets").said).toMatch(

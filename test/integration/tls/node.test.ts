@@ -111,6 +111,15 @@ test("on every address, the plain ports stay on loopback and still ask for a log
   expect((await fetch(`http://${wide.node.http}/topics`)).status).toBe(401);
 });
 
+test("--allow-plain-mqtt opens the plain MQTT port too, and not that of HTTP", async () => {
+  const wide = await startTlsNode({ host: "0.0.0.0", allowPlainMqtt: true });
+  onTestFinished(wide.close);
+  expect([wide.node.mqtt, wide.node.http].map((address) => address.split(":")[0])).toEqual([
+    "0.0.0.0",
+    "127.0.0.1",
+  ]);
+});
+
 test("a taken TLS port names its flag", async () => {
   await expect(startTlsNode({ httpsPort: placeOf(https).port })).rejects.toThrow(/is taken.*--https-port/);
 });

@@ -19,6 +19,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   tlsCert: ["server.pem", "server.pem"],
   tlsKey: ["server.key", "server.key"],
   tlsClientCa: ["ca.pem", "ca.pem"],
+  allowPlainMqtt: ["true", true],
   mqttsPort: ["9883", 9883],
   httpsPort: ["443", 443],
   proxyProtocolFrom: ["10.0.0.0/8, fd00::1", ["10.0.0.0/8", "fd00::1"]],

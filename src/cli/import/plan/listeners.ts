@@ -147,15 +147,18 @@ function hostOf(conf: Conf, section: Section, line: Line | undefined): string {
 function takePort(listener: Listener, first: Listener, draft: Draft): void {
   const { line, port, host, setting, isTls } = listener;
   draft.set(setting, port);
-  if (first.isTls && !isTls && !isLoopback(host)) {
+  const isPlainBesideTls = first.isTls && !isTls;
+  const staysOpen = isPlainBesideTls && setting === "mqtt-port" && !isLoopback(host);
+  if (staysOpen) draft.set("allow-plain-mqtt", true);
+  else if (isPlainBesideTls && !isLoopback(host)) {
     draft.say(
       line,
       "dropped",
-      `a node with a certificate serves its plain port ${port} to this machine alone; move the clients on other machines to TLS, or forward ${port} from the machine's address to 127.0.0.1 with a TCP proxy`,
+      `a node with a certificate serves its plain WebSocket port ${port} to this machine alone; move the clients on other machines to TLS, or forward ${port} from the machine's address to 127.0.0.1 with a TCP proxy`,
     );
     return;
   }
-  const served = first.isTls && !isTls && !isLoopback(first.host) ? LOOPBACK : first.host;
+  const served = isPlainBesideTls && !staysOpen && !isLoopback(first.host) ? LOOPBACK : first.host;
   const ipv6 = served === "0.0.0.0" ? ' (IPv4; host: "::" adds IPv6)' : "";
   draft.say(line, "carried", `${setting}: ${port}, on ${served}${ipv6}`);
   if (served === host || (isLoopback(served) && isLoopback(host))) return;
