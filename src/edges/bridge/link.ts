@@ -98,6 +98,7 @@ class MqttLink implements Link {
   readonly #unanswered = new Map<number, Unanswered>();
   readonly #closed = new AbortController();
   #peer: Peer | null = null;
+  #received = 0;
   #isPaused = false;
   #readOn: (() => void) | null = null;
   /** The packets of this turn, which go out in one write. */
@@ -307,9 +308,15 @@ class MqttLink implements Link {
     const former = connack.sessionPresent
       ? this.#settings.formerIn.filter((it) => !this.#filters.includes(it))
       : [];
-    const cancelWait = this.#parts.clock.after(3 * limits.bridgeConnectMs, () =>
-      this.#end(`${this.#place} did not answer the subscription; check the bridge's rights there`, false),
-    );
+    let cancelWait = (): void => undefined;
+    // The SUBACK comes behind the backlog of the session, which on a slow line takes long.
+    const wait = (receivedBefore: number): void => {
+      cancelWait = this.#parts.clock.after(3 * limits.bridgeConnectMs, () => {
+        if (this.#received > receivedBefore && !this.#isClosed) wait(this.#received);
+        else this.#end(`${this.#place} did not answer the subscription; check the bridge's rights there`, false);
+      });
+    };
+    wait(this.#received);
     for (const filter of former) client.unsubscribe(filter, () => undefined);
     const refused = await this.#ask(peer, this.#filters);
     cancelWait();
@@ -355,6 +362,7 @@ class MqttLink implements Link {
       later();
       return;
     }
+    this.#received += 1;
     const message = messageOf(packet);
     const isEcho =
       peer.dialect === "3.1.1" &&

@@ -1,0 +1,50 @@
+/** A broker sends a session's backlog before it reads the SUBSCRIBE, so the SUBACK may come late on a line that works. */
+import { once } from "node:events";
+import { type AddressInfo, createServer, type Socket } from "node:net";
+import { generate } from "mqtt-packet";
+import { expect, it, vi } from "vitest";
+import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
+import type { BridgeSettings } from "../../../src/consumers/bridge/bridge-settings.js";
+import { createDialer } from "../../../src/edges/bridge/link.js";
+import { SocketBudget } from "../../../src/edges/socket-budget.js";
+import { systemDial } from "../../../src/edges/webhook/connect.js";
+import { createGuard } from "../../../src/edges/webhook/guard.js";
+import { limits } from "../../../src/limits/limits.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+const SETTINGS: BridgeSettings = {
+  ...{ url: "", prefix: "", localPrefix: "", username: "", password: "", ca: "", cert: "", key: "", alpn: "" },
+  ...{ fallbacks: [], in: ["a"], mappings: [], formerIn: [] },
+  ...{ clientId: "bridge", verifyHostname: true, protocol: "3.1.1", keepAliveSeconds: 600 },
+};
+
+it("waits for the SUBACK for as long as messages come", async ({ onTestFinished }) => {
+  const broker = createServer();
+  await once(broker.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => void broker.close());
+  const clock = new ManualClock();
+  const dialer = createDialer({
+    guard: createGuard(ADDRESS_CLASSES),
+    resolve: async () => ["127.0.0.1"],
+    dial: systemDial,
+    sockets: new SocketBudget(1),
+    clock,
+  });
+  const listener = { connected: vi.fn(), subscribed: vi.fn(), received: vi.fn(), ended: vi.fn() };
+  const link = dialer.open(SETTINGS, `mqtt://127.0.0.1:${(broker.address() as AddressInfo).port}`, listener);
+  onTestFinished(() => link.close(false));
+  const [socket] = (await once(broker, "connection")) as [Socket];
+  onTestFinished(() => void socket.destroy());
+  await once(socket, "data");
+  socket.write(generate({ cmd: "connack", returnCode: 0, sessionPresent: true }));
+  await once(socket, "data");
+
+  for (const messageId of [1, 2]) {
+    socket.write(generate({ cmd: "publish", topic: "a", payload: "", qos: 1, messageId, dup: false, retain: false }));
+    await expect.poll(() => listener.received.mock.calls.length, { timeout: 20_000 }).toBe(messageId);
+    clock.advance(3 * limits.bridgeConnectMs);
+    expect(listener.ended).not.toHaveBeenCalled();
+  }
+  clock.advance(3 * limits.bridgeConnectMs);
+  expect(listener.ended.mock.calls[0]?.[0].reason).toContain("did not answer the subscription");
+});
