@@ -144,10 +144,13 @@ export class Trial {
         found.push({ kind, detail: `${name}: ${detail}` });
       for (const detail of this.#ends.witnesses[origin].strangers) found.push({ kind: "phantom", detail });
     }
+    const { crossed } = this.#judge("near");
+    // The link runs in this process, and on a busy machine the judging holds it up for longer than the keep-alive.
+    await waitUntil(async () => (await this.#show()).state === "active", PATIENCE_MS / 3, 100);
     const { state, lag, done, dead, lost, received, refused } = await this.#show();
     const detail = `the bridge is ${state}: ${done} done, lag ${lag}, ${dead} dead, ${lost} lost, ${received} received, ${refused} refused`;
     log(detail);
-    const isRight = state === "active" && done === this.#judge("near").crossed;
+    const isRight = state === "active" && done === crossed;
     if (!isRight || lag + dead + lost + refused !== 0) found.push({ kind: "wrong_answer", detail });
     return found;
   }

@@ -37,7 +37,9 @@ export class Inbound {
   readonly #replay: Replay;
   /** Set once a message has found no room. Later ones are left to the next connection. */
   #cancelHold: Cancel | null = null;
+  #isSaturated = false;
   #isPaused = false;
+  #isPaceDue = false;
   #isStopped = false;
 
   constructor(parts: InboundParts, consumer: Consumer) {
@@ -51,7 +53,7 @@ export class Inbound {
   }
 
   take(message: LinkMessage | UnfitMessage | null, acknowledge: () => void): void {
-    const { parts, link } = this.#parts;
+    const { parts } = this.#parts;
     const consumer = this.#parts.consumer();
     if (consumer === undefined || this.#cancelHold !== null) return;
     const waiting: Waiting = { acknowledge, isDone: false };
@@ -59,13 +61,26 @@ export class Inbound {
     const command = message && this.#commandFor(consumer, message);
     if (command === null) this.#done(waiting);
     else parts.broker.submit(command, (result) => this.#answered(waiting, result));
-    if (this.#isPaused || !parts.broker.saturated) return;
-    this.#isPaused = true;
-    link.pause();
-    parts.broker.onceDrained(() => {
-      this.#isPaused = false;
-      link.resume();
-    });
+    if (!this.#isSaturated && parts.broker.saturated) {
+      this.#isSaturated = true;
+      parts.broker.onceDrained(() => {
+        this.#isSaturated = false;
+        this.#pace();
+      });
+    }
+    this.#pace();
+  }
+
+  /**
+   * MQTT 3.1.1 has no Receive Maximum, and mosquitto 2.0.11 exceeds it. A whole backlog read at once would wait so long for its
+   * commit that it fails, and would come again.
+   */
+  #pace(): void {
+    const isFull = this.#waiting.size > limits.bridgeReceiveMax && this.#cancelHold === null;
+    if (this.#isPaused === (isFull || this.#isSaturated)) return;
+    this.#isPaused = !this.#isPaused;
+    if (this.#isPaused) this.#parts.link.pause();
+    else this.#parts.link.resume();
   }
 
   /** `null` for a message that is not wanted. */
@@ -110,6 +125,7 @@ export class Inbound {
     if (this.#isStopped) return;
     if (result.kind !== "failed") {
       this.#done(waiting);
+      this.#paceSoon();
       return;
     }
     const reason = `a message that came in cannot be stored now, and waits at the other broker: ${result.detail ?? ERROR_CODES[result.code]}`;
@@ -119,6 +135,7 @@ export class Inbound {
     if (!NO_ROOM.has(result.code)) end();
     else if (this.#cancelHold === null && consumer !== undefined) {
       this.#cancelHold = parts.clock.after(NO_ROOM_MS, end);
+      this.#paceSoon();
       const { number, revision } = consumer;
       void submit(parts, {
         kind: "report-push",
@@ -128,6 +145,16 @@ export class Inbound {
         reason: printable(reason),
       });
     }
+  }
+
+  /** Answers come while an entry is applied, and the reading must not go on from within that. */
+  #paceSoon(): void {
+    if (!this.#isPaused || this.#isPaceDue) return;
+    this.#isPaceDue = true;
+    this.#parts.parts.clock.soon(() => {
+      this.#isPaceDue = false;
+      if (!this.#isStopped) this.#pace();
+    });
   }
 
   #done(waiting: Waiting): void {

@@ -313,7 +313,8 @@ class MqttLink implements Link {
     const wait = (receivedBefore: number): void => {
       cancelWait = this.#parts.clock.after(3 * limits.bridgeConnectMs, () => {
         if (this.#received > receivedBefore && !this.#isClosed) wait(this.#received);
-        else this.#end(`${this.#place} did not answer the subscription; check the bridge's rights there`, false);
+        else
+          this.#end(`${this.#place} did not answer the subscription; check the bridge's rights there`, false);
       });
     };
     wait(this.#received);

@@ -68,6 +68,16 @@ it("stops reading while the node is saturated", async () => {
   expect(node.link.state).toBe("open");
 });
 
+it("stops reading while more messages wait for their commit than its Receive Maximum", async () => {
+  const node = await linked();
+  for (let n = 0; n < limits.bridgeReceiveMax; n += 1) node.link.bring("a");
+  expect(node.link.state).toBe("open");
+  node.link.bring("one too many");
+  expect(node.link.state).toBe("paused");
+  await node.settle();
+  expect([node.link.state, node.link.acknowledged.length]).toEqual(["open", limits.bridgeReceiveMax + 1]);
+});
+
 describe("a retained message on a connection that subscribes anew", () => {
   const retainedAt = (node: BridgeNode) => text(node.driver.machine.retained("jobs/a", 0)!);
 

@@ -13,7 +13,17 @@ import { limits } from "../../../src/limits/limits.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const SETTINGS: BridgeSettings = {
-  ...{ url: "", prefix: "", localPrefix: "", username: "", password: "", ca: "", cert: "", key: "", alpn: "" },
+  ...{
+    url: "",
+    prefix: "",
+    localPrefix: "",
+    username: "",
+    password: "",
+    ca: "",
+    cert: "",
+    key: "",
+    alpn: "",
+  },
   ...{ fallbacks: [], in: ["a"], mappings: [], formerIn: [] },
   ...{ clientId: "bridge", verifyHostname: true, protocol: "3.1.1", keepAliveSeconds: 600 },
 };
@@ -40,7 +50,9 @@ it("waits for the SUBACK for as long as messages come", async ({ onTestFinished 
   await once(socket, "data");
 
   for (const messageId of [1, 2]) {
-    socket.write(generate({ cmd: "publish", topic: "a", payload: "", qos: 1, messageId, dup: false, retain: false }));
+    socket.write(
+      generate({ cmd: "publish", topic: "a", payload: "", qos: 1, messageId, dup: false, retain: false }),
+    );
     await expect.poll(() => listener.received.mock.calls.length, { timeout: 20_000 }).toBe(messageId);
     clock.advance(3 * limits.bridgeConnectMs);
     expect(listener.ended).not.toHaveBeenCalled();
