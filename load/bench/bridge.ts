@@ -107,12 +107,7 @@ const jangada: Bridger = {
 };
 
 /** The window decides mosquitto's speed, and the best one depends on the link. Ours has to match the best. */
-const BRIDGERS = [
-  jangada,
-  mosquitto("3.1.1", 200),
-  mosquitto("3.1.1", 10_000),
-  mosquitto("5.0", 10_000),
-];
+const BRIDGERS = [jangada, mosquitto("3.1.1", 200), mosquitto("3.1.1", 10_000), mosquitto("5.0", 10_000)];
 
 async function fill(address: Address, messages: number): Promise<void> {
   let answered = 0;
