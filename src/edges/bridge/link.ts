@@ -10,6 +10,7 @@ import type { ConnectParts } from "../webhook/connect.js";
 import { Echoes } from "./link-echoes.js";
 import { causeOfError, causeOfRefusal, reasonOfRefusedMessage, wordsOfCode } from "./link-failure.js";
 import { messageOf, pubackOf, publishOf } from "./link-packets.js";
+import { withoutPubacks } from "./link-pubacks.js";
 import { openStream, portOf } from "./link-stream.js";
 
 /** "bridge" is 3.1.1 with mosquitto's flag in the version byte, which asks for No Local and Retain As Published. */
@@ -233,7 +234,8 @@ class MqttLink implements Link {
     let isInDoubt = false;
     for (let at = 0, dialect = dialects[0]; dialect !== undefined; dialect = dialects[at]) {
       const stream = await openStream(this.#url, this.#settings, this.#parts, this.#closed.signal);
-      const client = new MqttClient(() => stream as never, optionsOf(this.#settings, dialect));
+      const rest = withoutPubacks(stream, (packetId, code) => this.#answered(packetId, code));
+      const client = new MqttClient(() => rest as never, optionsOf(this.#settings, dialect));
       const peer: Peer = { client, stream, dialect, connack: null, code: 0, error: null };
       const outcome = await this.#shakeHands(peer, !isInDoubt || found === dialect);
       if (outcome === "used" || this.#isClosed) return;
@@ -264,7 +266,6 @@ class MqttLink implements Link {
     client.once("packetsend", (connect) => Object.assign(connect, { bridgeMode: dialect === "bridge" }));
     return new Promise((resolve) => {
       client.on("packetreceive", (packet) => {
-        if (packet.cmd === "puback") this.#answered(packet.messageId ?? 0, packet.reasonCode ?? 0);
         if (packet.cmd === "disconnect") peer.code = packet.reasonCode ?? 0;
         if (packet.cmd !== "connack" || peer.connack !== null) return;
         peer.code = packet.reasonCode ?? packet.returnCode ?? 0;

@@ -1,5 +1,5 @@
 /** The jobs of one consumer, indexed by what may happen to each next. All indexes follow from the jobs, so only those are stored. */
-import { firstIndex } from "../../../common/search.js";
+import { lowerBound } from "../../../common/search.js";
 import type { JobSource } from "../../commands/command.js";
 import type { Job } from "./consumer-view.js";
 
@@ -20,8 +20,9 @@ export class JobTable {
   readonly resting = new Set<JobState>();
   readonly dying = new Set<JobState>();
   readonly #jobs = new Map<number, JobState>();
-  /** The waiting jobs that may be leased, oldest first. */
+  /** The waiting jobs that may be leased, oldest first, from `#first` on. Removing the first of a long array would move all others. */
   #ready: JobState[] = [];
+  #first = 0;
   /** With topic order, the jobs of each topic. Only the first may be leased. */
   #lanes: Map<number, JobState[]> | null = null;
 
@@ -31,7 +32,7 @@ export class JobTable {
 
   /** The job that is to be leased next. */
   get next(): JobState | undefined {
-    return this.#ready[0];
+    return this.#ready[this.#first];
   }
 
   get(number: number): JobState | undefined {
@@ -107,6 +108,7 @@ export class JobTable {
   #rebuild(jobs: readonly JobState[]): void {
     for (const index of [this.#jobs, this.open, this.resting, this.dying, this.#lanes]) index?.clear();
     this.#ready = [];
+    this.#first = 0;
     this.bytes = 0;
     for (const job of jobs) this.load(job);
   }
@@ -120,8 +122,15 @@ export class JobTable {
 
   #leave(job: JobState): void {
     if (job.state !== "waiting") this.#setOf(job).delete(job);
-    else if (this.#ready[0] === job) this.#ready.shift();
+    else if (this.next === job) this.#dropFirst();
     else if (this.#isFirstOfLane(job)) this.#ready.splice(this.#placeOf(job), 1);
+  }
+
+  #dropFirst(): void {
+    this.#first += 1;
+    if (2 * this.#first < this.#ready.length) return;
+    this.#ready = this.#ready.slice(this.#first);
+    this.#first = 0;
   }
 
   #isFirstOfLane(job: JobState): boolean {
@@ -129,7 +138,8 @@ export class JobTable {
   }
 
   #placeOf({ number }: JobState): number {
-    return firstIndex(this.#ready, (other) => other.number >= number);
+    const isPast = (at: number): boolean => at >= this.#first && (this.#ready[at]?.number ?? 0) >= number;
+    return lowerBound(this.#ready.length, isPast);
   }
 
   #setOf({ state }: JobState): Set<JobState> {
