@@ -34,6 +34,10 @@ export interface ConsumerParts {
 /** How long the leader waits before it repeats a read or a command that failed. */
 export const RETRY_MS = 250;
 
+export function beforeRetry({ clock }: ConsumerParts): Promise<void> {
+  return new Promise((resolve) => clock.after(RETRY_MS, resolve));
+}
+
 export function submit({ broker }: ConsumerParts, command: Command, login?: Login): Promise<CommandResult> {
   return new Promise((resolve) => broker.submit(command, resolve, login));
 }

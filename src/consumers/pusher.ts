@@ -8,7 +8,7 @@ import type { Cancel } from "../runtime/clock.js";
 import type { Consumer, Job } from "../state-machine/consumers/consumer-view.js";
 import { isSameOwner, type Lease, leaseOf } from "../state-machine/effects.js";
 import { judge, readJobs } from "./job-reader.js";
-import { ackOf, type ConsumerParts, printable, RETRY_MS, submit } from "./parts.js";
+import { ackOf, beforeRetry, type ConsumerParts, printable, submit } from "./parts.js";
 import type { PushOutcome, Sender } from "./sender.js";
 
 /** One consumer may take this part of the node's pushes, so that an endpoint that hangs does not hold up the others. */
@@ -98,7 +98,7 @@ export class Pusher {
     const { parts } = this.#shared;
     this.#claiming.add(number);
     const result = await submit(parts, { kind: "claim-push", consumer: number });
-    if (result.kind === "failed") await new Promise<void>((resolve) => parts.clock.after(RETRY_MS, resolve));
+    if (result.kind === "failed") await beforeRetry(parts);
     else if (this.#bridges.isBridge(this.#toPush(number)?.settings.destination ?? ""))
       this.#runs.set(number, this.#bridges.run(parts, number));
     else this.#runs.set(number, new Run(this.#shared, number));
@@ -308,7 +308,7 @@ class Run implements Running {
     while (this.#consumer() !== undefined) {
       const result = await submit(parts, { kind: "ack", consumer: this.#number, acks: [ack] });
       if (result.kind !== "failed") return;
-      await new Promise<void>((resolve) => parts.clock.after(RETRY_MS, resolve));
+      await beforeRetry(parts);
     }
   }
 }

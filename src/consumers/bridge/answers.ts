@@ -1,6 +1,6 @@
 /** Commits a bridge's answers to its jobs in their order, many in one command. */
 import type { Acknowledgement } from "../../commands/command.js";
-import { type ConsumerParts, RETRY_MS, submit } from "../parts.js";
+import { beforeRetry, type ConsumerParts, submit } from "../parts.js";
 
 export class Answers {
   readonly #parts: ConsumerParts;
@@ -42,8 +42,7 @@ export class Answers {
     while (this.#pending.size > 0 && !this.#isStopped) {
       const acks = [...this.#pending.values()];
       const result = await submit(parts, { kind: "ack", consumer: this.#consumer, acks });
-      if (result.kind === "failed")
-        await new Promise<void>((resolve) => parts.clock.after(RETRY_MS, resolve));
+      if (result.kind === "failed") await beforeRetry(parts);
       else {
         for (const { job } of acks) this.#pending.delete(job);
         this.#committed();

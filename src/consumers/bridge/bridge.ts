@@ -4,7 +4,7 @@ import { limits } from "../../limits/limits.js";
 import type { Cancel } from "../../runtime/clock.js";
 import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
 import type { Lease } from "../../state-machine/effects.js";
-import { ackOf, type ConsumerParts, printable, RETRY_MS, submit } from "../parts.js";
+import { ackOf, beforeRetry, type ConsumerParts, printable, submit } from "../parts.js";
 import type { Bridges, Running } from "../pusher.js";
 import { Answers } from "./answers.js";
 import { type BridgeSettings, isBridge, readBridge } from "./bridge-settings.js";
@@ -218,14 +218,14 @@ export class Bridge implements Running {
     const { terms, problem } = connection;
     if (this.#isAnnouncing || terms === undefined) return;
     this.#isAnnouncing = true;
-    const { clock, logger } = this.#parts;
+    const { logger } = this.#parts;
     const fields = { consumer: this.#consumer()?.name, protocol: terms.protocol };
     const linked = this.#report("linked", terms.protocol);
     if (problem !== "") void this.#report("note", problem);
     if (await linked) {
       connection.isAnnounced = true;
       logger.info(fields, "a bridge is connected");
-    } else await new Promise<void>((resolve) => clock.after(RETRY_MS, resolve));
+    } else await beforeRetry(this.#parts);
     this.#isAnnouncing = false;
     this.look();
   }

@@ -69,10 +69,10 @@ export class Outbound {
     const consumer = this.#parts.consumer();
     if (this.#isStopped || this.#isReading || consumer === undefined) return;
     if (this.#bytes > limits.bridgeBytesMax / 2) return;
+    if (typeof this.#probe === "object" && this.#probe !== null) return;
     const idle = [...consumer.open]
       .filter(({ number }) => !this.#taken.has(number) && !this.#parts.answers.has(number))
       .sort((one, other) => one.number - other.number);
-    if (typeof this.#probe === "object" && this.#probe !== null) return;
     const probe = this.#probe === "wanted" ? this.#probeAmong(idle) : undefined;
     const batch: Taken[] = [];
     for (const job of probe === undefined ? idle : [probe]) {

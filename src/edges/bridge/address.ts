@@ -1,8 +1,7 @@
 /** The addresses of a bridge as users write them. No error here repeats an address, which may hold a password or a token. */
 import { JangadaError } from "../../errors.js";
+import { MASK, URL_LENGTH_MAX } from "../webhook/destination.js";
 
-const URL_LENGTH_MAX = 8_000;
-export const MASK = "***";
 const BROKER_SCHEME = /^\s*(mqtts?|wss?):/i;
 /** What other MQTT libraries call these schemes. */
 const OTHER_SCHEMES: Readonly<Record<string, string>> = {

@@ -3,7 +3,8 @@ import { randomBytes } from "node:crypto";
 import type { BridgeSettings, Mapping } from "../../consumers/bridge/bridge-settings.js";
 import { remoteFiltersOf } from "../../consumers/bridge/mapping.js";
 import { JangadaError } from "../../errors.js";
-import { type BrokerAddress, isEncrypted, MASK, maskedAddress, parseBrokerAddress } from "./address.js";
+import { MASK } from "../webhook/destination.js";
+import { type BrokerAddress, isEncrypted, maskedAddress, parseBrokerAddress } from "./address.js";
 import { checkedAuthorities, checkedPair } from "./pem.js";
 
 type Fields = Omit<BridgeSettings, "url" | "formerIn">;

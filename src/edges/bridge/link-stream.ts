@@ -5,6 +5,7 @@ import type { ConnectionOptions } from "node:tls";
 import type { BridgeSettings } from "../../consumers/bridge/bridge-settings.js";
 import { limits } from "../../limits/limits.js";
 import { Connecting, type ConnectParts } from "../webhook/connect.js";
+import { isEncrypted } from "./address.js";
 
 const PORTS: Readonly<Record<string, number>> = { "mqtt:": 1883, "mqtts:": 8883, "ws:": 80, "wss:": 443 };
 
@@ -29,7 +30,7 @@ export async function openStream(
   signal: AbortSignal,
 ): Promise<Duplex> {
   signal.throwIfAborted();
-  const tls = /^(mqtts|wss):/.test(url.protocol) ? tlsOf(settings) : null;
+  const tls = isEncrypted(url.href) ? tlsOf(settings) : null;
   const connecting = new Connecting(url, parts, limits.bridgeConnectMs);
   const cancel = (): void => connecting.cancel();
   signal.addEventListener("abort", cancel);
@@ -46,10 +47,7 @@ export async function openStream(
     const { WebSocket, createWebSocketStream } = await import("ws");
     const options = { createConnection: () => socket, perMessageDeflate: false };
     const webSocket = new WebSocket(url, "mqtt", options as object).on("error", () => undefined);
-    const stream = createWebSocketStream(webSocket, {
-      // The package writes a packet in many pieces, and each would be a frame.
-      writev: (pieces, done) => webSocket.send(Buffer.concat(pieces.map(({ chunk }) => chunk)), done),
-    }).on("error", () => undefined);
+    const stream = createWebSocketStream(webSocket).on("error", () => undefined);
     // After a reset, the stream would wait for ever to finish its writing.
     stream.once("end", () => parts.clock.soon(() => stream.destroy()));
     await once(webSocket, "open", { signal });

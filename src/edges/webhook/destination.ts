@@ -20,8 +20,8 @@ export const SECRET_PREFIX = "whsec_";
 /** Standard Webhooks asks for 24 to 64. */
 const SECRET_BYTES = 32;
 /** RFC 9110, 4.1, asks servers to take 8,000. */
-const URL_LENGTH_MAX = 8_000;
-const MASK = "***";
+export const URL_LENGTH_MAX = 8_000;
+export const MASK = "***";
 /** Parts of a path that are shown. Any other may be the secret: Slack, Discord and ntfy have theirs in the path. */
 const PLAIN_SEGMENT = /^(|api|v\d{1,2}|(web)?hooks?|events?|callbacks?|services|jangada)$/;
 
