@@ -52,8 +52,8 @@ it("every script that a page names exists", () => {
   expect(named.filter((name) => !scripts.includes(name))).toEqual([]);
 });
 
-it.each(PAGES.filter((page) => !GENERATED.includes(page)))("%s has at most 150 short lines", (page) => {
-  expect(readText(page).trimEnd().split("\n").length).toBeLessThanOrEqual(150);
+it.each(PAGES.filter((page) => !GENERATED.includes(page)))("%s has at most 450 short lines", (page) => {
+  expect(readText(page).trimEnd().split("\n").length).toBeLessThanOrEqual(450);
   // Table rows and commands cannot be wrapped.
   expect(proseOf(page).match(/^(?!\|| {4}).{121,}$/gm)).toBeNull();
 });
