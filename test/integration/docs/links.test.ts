@@ -17,6 +17,7 @@ const PAGES = [
   "clients/examples",
 ].flatMap(pagesIn);
 const GENERATED = ["docs/configuration.md"];
+const REFERENCES = ["docs/http.md", "docs/mqtt.md"];
 
 const proseOf = (page: string): string => readText(page).replace(/^```[\s\S]*?^```/gm, "");
 
@@ -52,11 +53,16 @@ it("every script that a page names exists", () => {
   expect(named.filter((name) => !scripts.includes(name))).toEqual([]);
 });
 
-it.each(PAGES.filter((page) => !GENERATED.includes(page)))("%s has at most 450 short lines", (page) => {
-  expect(readText(page).trimEnd().split("\n").length).toBeLessThanOrEqual(450);
-  // Table rows and commands cannot be wrapped.
-  expect(proseOf(page).match(/^(?!\|| {4}).{121,}$/gm)).toBeNull();
-});
+it.each(PAGES.filter((page) => !GENERATED.includes(page)))(
+  "%s has a limited number of short lines",
+  (page) => {
+    expect(readText(page).trimEnd().split("\n").length).toBeLessThanOrEqual(
+      REFERENCES.includes(page) ? 600 : 450,
+    );
+    // Table rows and commands cannot be wrapped.
+    expect(proseOf(page).match(/^(?!\|| {4}).{121,}$/gm)).toBeNull();
+  },
+);
 
 it.each(["ARCHITECTURE.md", "docs/internals.md"])("every path that %s names exists", (page) => {
   const code = [...proseOf(page).matchAll(/`([^`]+)`/g)].map(([, text = ""]) => text);

@@ -64,7 +64,7 @@ const CHAPTERS: readonly Chapter[] = [
   },
   { page: "docs/http.md", sections: ["Publishing", "Streams", "History and state"], begins: "with one node" },
   {
-    page: "docs/streams.md",
+    page: "docs/http.md",
     sections: [
       "Named events",
       "Streams that end",
@@ -73,7 +73,7 @@ const CHAPTERS: readonly Chapter[] = [
     ],
     begins: "with one node",
   },
-  { page: "docs/history.md", sections: ["History"], begins: "with one node" },
+  { page: "docs/http.md", sections: ["History"], begins: "with one node" },
   { page: "docs/tickets.md", sections: ["Making one"], begins: "with one node" },
   {
     page: "docs/presence.md",
