@@ -55,7 +55,7 @@ export function Connections({ mayAct, sort = "lag" }: ListProps): VNode {
         columns={columnsFor(mayAct, columns)}
         rows={answer ?? []}
         keyOf={({ edge, id }) => `${edge} ${id}`}
-        sorting={{ view: "connections", by: sort }}
+        sorting={{ view: "clients", by: sort }}
         empty={answer === null ? "…" : "No client is connected to this node."}
       />
     </section>

@@ -1,48 +1,69 @@
-/** The current view is kept in the URL's fragment, so that it survives a reload and can be shared. Pure. */
+/** What is open is kept in the URL's fragment, so that it survives a reload and can be shared. Pure. */
 
-export const VIEWS = [
-  "overview",
-  "messages",
-  "topics",
-  "connections",
-  "sessions",
-  "cluster",
-  "node",
-  "access",
-] as const;
+export const VIEWS = ["topics", "clients", "work", "cluster", "access"] as const;
 export type View = (typeof VIEWS)[number];
+
+/** Bookmarks of earlier releases have these names. */
+const FORMER_VIEWS = {
+  messages: "topics",
+  connections: "clients",
+  sessions: "clients",
+  overview: "cluster",
+  node: "cluster",
+} as const satisfies Record<string, View>;
+type FormerView = keyof typeof FORMER_VIEWS;
+const isFormer = (name: string): name is FormerView => Object.hasOwn(FORMER_VIEWS, name);
 
 export const ACCESS_PARTS = ["users", "grants", "limits", "issuers", "why"] as const;
 export type AccessPart = (typeof ACCESS_PARTS)[number];
 
+/** A text that the address lacks is "". */
 export interface Route {
-  /** `undefined` for the opening page, which depends on the login. */
-  readonly view: View | undefined;
-  /** Topic or filter that is followed. */
+  readonly view: View;
+  /** The topic or filter that is open. */
   readonly topic: string;
   /** The start of the stream: "" for live, `retained` for live after the retained messages, `earliest`, or an event id. */
   readonly from: string;
+  /** The id of the client that is open. */
+  readonly client: string;
+  /** The name of the consumer or webhook that is open. */
+  readonly consumer: string;
+  /** The name of the bridge that is open. */
+  readonly bridge: string;
+  /** The text in the view's search box. */
+  readonly search: string;
   readonly part: AccessPart | undefined;
   /** The order of a list. */
   readonly sort: string | undefined;
 }
 
-/** Reads `#/messages?topic=room%2F1&from=earliest`; anything else is the opening page. */
+/** Reads `#/topics?topic=room%2F1&from=earliest`; an unknown view is the opening one. */
 export function routeOf(hash: string): Route {
-  const [path = "", query = ""] = hash.replace(/^#\//, "").split("?");
+  const [, path = "", query = ""] = /^(?:#\/)?([^?]*)\??(.*)$/s.exec(hash) ?? [];
   const given = new URLSearchParams(query);
-  const view = VIEWS.find((name) => name === path) ?? (given.has("topic") ? "messages" : undefined);
-  const part = ACCESS_PARTS.find((name) => name === given.get("part"));
-  const sort = given.get("sort") ?? undefined;
-  return { view, part, sort, topic: given.get("topic") || "#", from: given.get("from") ?? "" };
+  const text = (name: string): string => given.get(name) ?? "";
+  return {
+    view: isFormer(path) ? FORMER_VIEWS[path] : (VIEWS.find((name) => name === path) ?? "topics"),
+    // The former view of messages followed all topics unless it was given one.
+    topic: text("topic") || (path === "messages" ? "#" : ""),
+    from: text("from"),
+    client: text("client"),
+    consumer: text("consumer"),
+    bridge: text("bridge"),
+    search: text("search"),
+    part: ACCESS_PARTS.find((name) => name === given.get("part")),
+    sort: given.get("sort") ?? undefined,
+  };
 }
 
-/** The address of a view, for links. */
-export function hashOf(view: View, { topic, from, part, sort }: Partial<Omit<Route, "view">> = {}): string {
+const FIELDS = ["topic", "from", "client", "consumer", "bridge", "search", "part", "sort"] as const;
+
+/** The address of a view, for links. `hashOf(route.view, { ...route, topic })` changes one field. */
+export function hashOf(view: View | FormerView, open: Partial<Omit<Route, "view">> = {}): string {
   const query = new URLSearchParams();
-  if (topic !== undefined && topic !== "#") query.set("topic", topic);
-  if (from !== undefined && from !== "") query.set("from", from);
-  if (part !== undefined) query.set("part", part);
-  if (sort !== undefined) query.set("sort", sort);
-  return `#/${view}${query.size === 0 ? "" : `?${query}`}`;
+  for (const field of FIELDS) {
+    const value = open[field];
+    if (value !== undefined && value !== "") query.set(field, value);
+  }
+  return `#/${isFormer(view) ? FORMER_VIEWS[view] : view}${query.size === 0 ? "" : `?${query}`}`;
 }

@@ -3,7 +3,7 @@ import { type Identity, onLoginChange } from "@jangada/client";
 import { useEffect, useState } from "preact/hooks";
 import { jangada } from "./api.js";
 import { needsLogin } from "./rights.js";
-import { messageOf } from "./use-polled.js";
+import { messageOf, untilVisible } from "./use-polled.js";
 
 interface State {
   /** `null` until the node has answered. */
@@ -51,7 +51,12 @@ export function useLogin(everyMs: number): Login {
       } catch (error) {
         if (!signal.aborted) setState((before) => ({ ...before, failure: messageOf(error) }));
       }
-      if (!signal.aborted) timer = setTimeout(look, everyMs);
+      if (!signal.aborted) timer = setTimeout(lookWhenVisible, everyMs);
+    };
+    const lookWhenVisible = async (): Promise<void> => {
+      const { signal } = asking;
+      await untilVisible(signal);
+      if (!signal.aborted) await look();
     };
     void look();
     addEventListener(LOOK, look);

@@ -9,32 +9,50 @@ export interface Polled<Answer> {
   readonly refresh: () => void;
 }
 
-/** `load` has to stay the same from one rendering to the next. */
+/** Resolves when the tab is in sight, or when `signal` aborts. */
+export async function untilVisible(signal: AbortSignal): Promise<void> {
+  while (document.hidden && !signal.aborted) {
+    await new Promise<void>((resolve) => {
+      const wake = (): void => {
+        document.removeEventListener("visibilitychange", wake);
+        signal.removeEventListener("abort", wake);
+        resolve();
+      };
+      document.addEventListener("visibilitychange", wake);
+      signal.addEventListener("abort", wake);
+    });
+  }
+}
+
+/**
+ * Asks `everyMs` after the last answer, and at once when a hidden tab comes back into sight. `load` has to stay the
+ * same from one rendering to the next.
+ */
 export function usePolled<Answer>(load: () => Promise<Answer>, everyMs = 2_000): Polled<Answer> {
   const [answer, setAnswer] = useState<Answer | null>(null);
   const [failure, setFailure] = useState<string | null>(null);
   const [asked, setAsked] = useState(0);
   useEffect(() => {
     let timer: ReturnType<typeof setTimeout> | undefined;
-    let isOver = asked < 0;
+    const over = new AbortController();
     const look = async (): Promise<void> => {
-      if (!document.hidden) {
-        try {
-          const now = await load();
-          if (isOver) return;
-          setAnswer(() => now);
-          setFailure(null);
-        } catch (error) {
-          // The login form follows, or the new cookie after a change of the own password.
-          const isLoggedOut = error instanceof JangadaError && error.code === "login_required";
-          if (!isOver && !isLoggedOut) setFailure(messageOf(error));
-        }
+      await untilVisible(over.signal);
+      if (over.signal.aborted) return;
+      try {
+        const now = await load();
+        if (over.signal.aborted) return;
+        setAnswer(() => now);
+        setFailure(null);
+      } catch (error) {
+        // The login form follows, or the new cookie after a change of the own password.
+        const isLoggedOut = error instanceof JangadaError && error.code === "login_required";
+        if (!over.signal.aborted && !isLoggedOut) setFailure(messageOf(error));
       }
-      if (!isOver) timer = setTimeout(look, everyMs);
+      if (!over.signal.aborted) timer = setTimeout(look, everyMs);
     };
     void look();
     return () => {
-      isOver = true;
+      over.abort();
       clearTimeout(timer);
     };
   }, [load, everyMs, asked]);

@@ -10,21 +10,25 @@ import { formatBytes, formatNumber, formatSpan, quoted } from "../../../clients/
 
 describe("an address", () => {
   it.each([
-    ["", { view: undefined, topic: "#", from: "" }],
-    ["#/nowhere", { view: undefined, topic: "#", from: "" }],
-    ["#/?topic=a", { view: "messages", topic: "a", from: "" }],
-    ["#/topics", { view: "topics", topic: "#", from: "" }],
-    ["#/messages?topic=room%2F%2B&from=earliest", { view: "messages", topic: "room/+", from: "earliest" }],
+    ["", { view: "topics", topic: "", from: "" }],
+    ["#/nowhere", { view: "topics", topic: "" }],
+    ["#/constructor", { view: "topics" }],
+    ["#/?topic=a", { view: "topics", topic: "a", from: "" }],
+    ["#/topics?search=why?", { view: "topics", topic: "", search: "why?" }],
+    ["#/work?consumer=mail", { view: "work", consumer: "mail", bridge: "" }],
+    ["#/messages?topic=room%2F%2B&from=earliest", { view: "topics", topic: "room/+", from: "earliest" }],
+    ["#/messages", { view: "topics", topic: "#" }],
+    ["#/connections?sort=lag", { view: "clients", sort: "lag" }],
+    ["#/sessions", { view: "clients" }],
+    ["#/overview", { view: "cluster" }],
+    ["#/node", { view: "cluster" }],
   ] as const)("%j is a view", (hash, route) => {
-    expect(routeOf(hash)).toEqual(route);
+    expect(routeOf(hash)).toMatchObject(route);
   });
 
-  it.each(["room/1", "a b&c=d", "#", "sensors/+/é"])("brings back the topic %j", (topic) => {
-    expect(routeOf(hashOf("messages", { topic, from: "7-0-x" }))).toEqual({
-      view: "messages",
-      topic,
-      from: "7-0-x",
-    });
+  it.each(["room/1", "a b&c=d", "#", "sensors/+/é"])("brings back the name %j", (name) => {
+    const open = { topic: name, from: "7-0-x", client: name, consumer: name, bridge: name, search: name };
+    expect(routeOf(hashOf("topics", open))).toEqual({ view: "topics", ...open });
   });
 });
 

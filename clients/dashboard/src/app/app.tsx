@@ -17,15 +17,13 @@ import { Sessions } from "../sessions.js";
 import { Topics } from "../topics.js";
 import { useLogin } from "../use-login.js";
 import { usePolled } from "../use-polled.js";
+import type { ViewProps } from "../view.js";
 
 const TITLES: Readonly<Record<View, string>> = {
-  overview: "Overview",
-  messages: "Messages",
   topics: "Topics",
-  connections: "Connections",
-  sessions: "Sessions",
+  clients: "Clients",
+  work: "Work",
   cluster: "Cluster",
-  node: "Node",
   access: "Access",
 };
 
@@ -39,14 +37,13 @@ function useRoute(): Route {
   return route;
 }
 
-const MONITORING: ReadonlySet<View> = new Set(["overview", "connections", "sessions", "cluster", "node"]);
+const MONITORING: ReadonlySet<View> = new Set(["clients", "cluster"]);
 const mayView = (identity: Identity, view: View): boolean => !MONITORING.has(view) || mayMonitor(identity);
 
 export function App(): VNode {
   const route = useRoute();
   const login = useLogin(3_000);
-  const view =
-    route.view ?? (login.identity === null || mayMonitor(login.identity) ? "overview" : "messages");
+  const { view } = route;
   const title = login.showsForm ? "Log in" : TITLES[view];
   useEffect(() => {
     document.title = `${title} · Jangada`;
@@ -59,7 +56,7 @@ export function App(): VNode {
         <Account login={login} />
       </header>
       <main>
-        <Admitted login={login}>{(identity) => viewOf(view, route, identity)}</Admitted>
+        <Admitted login={login}>{(identity) => viewOf({ route, identity })}</Admitted>
       </main>
     </Notice>
   );
@@ -89,36 +86,48 @@ function Views({ identity, current }: { readonly identity: Identity; readonly cu
   );
 }
 
-function viewOf(view: View, { topic, from, sort, part = "users" }: Route, identity: Identity): VNode {
+function viewOf({ route, identity }: ViewProps): VNode {
+  const { view } = route;
   if (!mayView(identity, view)) {
     return (
       <section aria-label={TITLES[view]}>
         <h2>{TITLES[view]}</h2>
         <p class="hint">
           This view is for administrators, and for users who may read <code>$SYS/#</code>.{" "}
-          <a href={hashOf("messages")}>Go to the messages</a>.
+          <a href={hashOf("topics")}>Go to the topics</a>.
         </p>
       </section>
     );
   }
-  const mayAct = mayManage(identity);
   switch (view) {
-    case "overview":
-      return <Overview />;
-    case "messages":
-      return <Messages topic={topic} from={from} identity={identity} />;
+    // The tree of topics, and the page of the one that is open.
     case "topics":
-      return <Topics sort={sort} mayAct={mayAct} />;
-    case "connections":
-      return <Connections sort={sort} mayAct={mayAct} />;
-    case "sessions":
-      return <Sessions mayAct={mayAct} />;
+      return route.topic === "" ? (
+        <Topics sort={route.sort} mayAct={mayManage(identity)} />
+      ) : (
+        <Messages topic={route.topic} from={route.from} identity={identity} />
+      );
+    // Connections, sessions and refused clients.
+    case "clients":
+      return (
+        <div class="overview">
+          <Connections sort={route.sort} mayAct={mayManage(identity)} />
+          <Sessions mayAct={mayManage(identity)} />
+        </div>
+      );
+    // Consumers, bridges and delayed messages.
+    case "work":
+      return <section aria-label="Work" />;
     case "cluster":
-      return <Cluster mayAct={mayAct} />;
-    case "node":
-      return <NodeFigures />;
+      return (
+        <div class="overview">
+          <Overview />
+          <Cluster mayAct={mayManage(identity)} />
+          <NodeFigures />
+        </div>
+      );
     case "access":
-      return <Access identity={identity} part={part} />;
+      return <Access identity={identity} part={route.part ?? "users"} />;
   }
 }
 
