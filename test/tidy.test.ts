@@ -133,7 +133,7 @@ describe("docs/errors.md", () => {
       ...thrownCodes(core),
     ]);
     expect(codes.size).toBeGreaterThan(Object.keys(ERROR_CODES).length);
-    const documented = documentedCodes(readText("docs/errors.md") + readText("docs/node-errors.md"));
+    const documented = documentedCodes(readText("docs/errors.md"));
     expect(documented.sort()).toEqual([...codes].sort());
   });
 });

@@ -1,4 +1,4 @@
-/** What an operator is told to do about a damaged directory: the same everywhere, as docs/node-errors.md has it. */
+/** What an operator is told to do about a damaged directory: the same everywhere, as docs/errors.md has it. */
 import { readFile } from "node:fs/promises";
 import { expect, test } from "vitest";
 import { logCorrupt } from "../../../cluster/log/recovery.js";
@@ -22,7 +22,7 @@ test.each<[string, string]>([
   ["a message segment", segmentCorrupt("f", "damaged").message],
   ["the state store", recordCorrupt("damaged").message],
 ])("of %s: only a node that is alone restores a backup", async (_what, message) => {
-  const page = await readFile(new URL("../../../docs/node-errors.md", import.meta.url), "utf8");
+  const page = await readFile(new URL("../../../docs/errors.md", import.meta.url), "utf8");
   const documented = [...page.matchAll(/look at the disk; (in a cluster .*) \|$/gm)].map(([, remedy = ""]) =>
     remedy.replaceAll("`", ""),
   );
