@@ -1,4 +1,4 @@
-# Prometheus alerts for Jangada. docs/operations.md explains each one under its name.
+# Prometheus alerts for Jangada. docs/monitoring.md explains each one under its name.
 #
 # The scrape job may have any name, and may scrape other programs too. Nodes with the same labels `job` and `namespace` count as one cluster.
 groups:

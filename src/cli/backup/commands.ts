@@ -67,7 +67,7 @@ export const recover: CliCommand = {
   options: recoverOptions,
   details: () =>
     "Stop all nodes that are left, compare them with --dry-run, and recover only the one that is furthest.\n" +
-    `Then start it as before. See docs/recovery.md.\n\n${optionsHelp(recoverOptions)}`,
+    `Then start it as before. See docs/backup.md.\n\n${optionsHelp(recoverOptions)}`,
   async run(argv) {
     const { options, positionals } = readArguments(argv, recoverOptions);
     checkCount("recover", [], positionals);

@@ -1,6 +1,6 @@
 /**
  * Runs one node from start to exit code: logs the ready line and the reason for the exit, and handles the signals that
- * docs/operations.md lists.
+ * docs/monitoring.md lists.
  */
 
 import { closeSync } from "node:fs";

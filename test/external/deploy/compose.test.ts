@@ -1,5 +1,5 @@
 /**
- * The commands for `docker compose` of README, docker/README.md and docs/operations.md, as they are written, under a name and at ports of their own. Images
+ * The commands for `docker compose` of README, docker/README.md and docs/monitoring.md, as they are written, under a name and at ports of their own. Images
  * come from the same variables as the compose file's. Where there is none of Grafana, GRAFANA_IMAGE is any other, and WITHOUT_GRAFANA says so.
  */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, it } from "vitest";

@@ -58,7 +58,7 @@ afterAll(async () => {
 
 describe("the cluster of the recipe", () => {
   it("is there after its commands, a machine for each node", async () => {
-    const commands = commandsOf(readText("docs/recipes.md"), "Kubernetes");
+    const commands = commandsOf(readText("docs/deploying.md"), "Kubernetes");
     expect(commands).toHaveLength(2);
     for (const command of commands) await type(command);
     await settled();
@@ -89,7 +89,7 @@ describe("the cluster of the recipe", () => {
   });
 
   it("takes a pod whose disk was lost back as another node, which stays that when all are killed", async () => {
-    for (const command of commandsOf(readText("docs/recipes.md"), "A disk is lost")) await type(command);
+    for (const command of commandsOf(readText("docs/deploying.md"), "A disk is lost")) await type(command);
     await settled();
     await kubectl("delete", "pods", "--selector=app=jangada", "--force", "--grace-period=0");
     await settled();

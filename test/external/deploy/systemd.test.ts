@@ -40,7 +40,7 @@ afterAll(() => clear(["rm", "--force", "--volumes", NAME], ["rmi", NAME]));
 
 describe("a machine with systemd", () => {
   it("runs the node after the recipe's commands, which end with its first words", async () => {
-    const commands = commandsOf(readText("docs/recipes.md"), "systemd");
+    const commands = commandsOf(readText("docs/deploying.md"), "systemd");
     expect(commands).toHaveLength(5);
     const words: string[] = [];
     for (const command of commands) {
@@ -71,7 +71,7 @@ describe("a machine with systemd", () => {
   });
 
   it("hands it the cluster's secret, which only root can read", async () => {
-    const page = readText("docs/recipes.md");
+    const page = readText("docs/deploying.md");
     const [, credential] = /`(LoadCredential=[^`]+)`/.exec(page) ?? [];
     const [, setting] = /`(cluster-secret-file: [^`]+)`/.exec(page) ?? [];
     const settings = /```yaml\n([\s\S]*?)```/.exec(page)?.[1] ?? "";

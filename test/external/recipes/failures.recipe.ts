@@ -152,7 +152,7 @@ describe("while no node is there", () => {
       edit: (recipe) => recipe.replace("return 444", "return 502"),
     });
     readers.set("strict", readInNode(`http://${strict.address}${STREAM}`));
-    const script = /```js\n(let place[\s\S]*?)```/.exec(readText("docs/proxies.md"))?.[1] ?? "";
+    const script = /```js\n(let place[\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";
     withScript = await readWithScript(browser, `http://${strict.address}`, script);
     await untilEach(({ texts }) => texts.includes("before"));
     await Promise.all(cluster.nodes.map((node) => node.kill()));
@@ -182,7 +182,7 @@ describe("while no node is there", () => {
     expect({ texts, isOver }).toEqual({ texts: ["before", "after"], isOver: false });
   });
 
-  it("behind a proxy that answers 502, an EventSource gives up, and the lines of docs/proxies.md go on", async () => {
+  it("behind a proxy that answers 502, an EventSource gives up, and the lines of docs/deploying.md go on", async () => {
     expect(await readers.get("strict")!.state()).toMatchObject({ texts: ["before"], isOver: true });
     const texts = async (): Promise<readonly string[]> => (await withScript.state()).texts;
     await expect.poll(texts, { timeout: PATIENCE_MS }).toEqual(["after"]);

@@ -1,4 +1,4 @@
-/** A node that is stopped by SIGSTOP behind each proxy, as docs/proxies.md describes it. */
+/** A node that is stopped by SIGSTOP behind each proxy, as docs/deploying.md describes it. */
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";

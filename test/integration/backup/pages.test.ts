@@ -1,4 +1,4 @@
-/** The commands of docs/backup.md and docs/recovery.md as one story, on free ports. Only pipes get processes. */
+/** The commands of docs/backup.md as one story, on free ports. Only pipes get processes. */
 import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
@@ -13,7 +13,7 @@ import { commandsIn } from "../docs/doc-commands.js";
 import { history, nodeIn, publish, SMALL, said } from "./support.js";
 
 const PORTS = ["1883", "1884", "1885", "7001", "7002", "7003", "8080", "8081", "8082"];
-const COMMANDS = ["docs/backup.md", "docs/recovery.md"].flatMap((page) => commandsIn(readText(page)));
+const COMMANDS = commandsIn(readText("docs/backup.md"));
 
 class Operator {
   readonly ports = new Map<string, string>();

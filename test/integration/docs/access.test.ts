@@ -1,4 +1,4 @@
-/** The commands of docs/access.md and docs/access-files.md in one shell, in their order, beside a real node. */
+/** The commands of docs/access.md in one shell, in their order, beside a real node. */
 import { execFile, execFileSync, spawnSync } from "node:child_process";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { emptyFolder } from "../cli/pseudo-terminal.js";
 import { PROGRAM } from "../cli/support.js";
 import { commandsIn } from "./doc-commands.js";
 
-const PAGE = readText("docs/access.md") + readText("docs/access-files.md");
+const PAGE = readText("docs/access.md");
 const OF_MOSQUITTO = commandsIn(readText("docs/mosquitto.md")).filter(({ text }) =>
   text.includes("access import"),
 );

@@ -1,4 +1,4 @@
-/** The balancer of docs/proxies.md that asks devices for certificates, with the real HAProxy, where a machine has it. */
+/** The balancer of docs/deploying.md that asks devices for certificates, with the real HAProxy, where a machine has it. */
 import { execFileSync } from "node:child_process";
 import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -49,7 +49,7 @@ it("lets in devices that have one, and nobody else", { timeout: 120_000 }, async
   // HAProxy wants them in one file.
   appendFileSync(at("broker.pem"), readFileSync(at("broker.key")));
 
-  const frontend = /```\n(frontend mqtts[\s\S]*?)```/.exec(readText("docs/proxies.md"))?.[1] ?? "";
+  const frontend = /```\n(frontend mqtts[\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";
   const port = await freePort();
   const settings = frontend
     .replace("bind :8883", `bind 127.0.0.1:${port}`)

@@ -58,7 +58,7 @@ interface Chapter {
 const CHAPTERS: readonly Chapter[] = [
   { page: "README.md", sections: ["Five commands"], begins: "with one node" },
   {
-    page: "docs/retention.md",
+    page: "docs/storage.md",
     sections: ["How long messages are kept", "Sessions that are behind"],
     begins: "with one node",
   },
@@ -99,17 +99,17 @@ const CHAPTERS: readonly Chapter[] = [
     begins: "with nothing",
   },
   {
-    page: "docs/overview.md",
+    page: "docs/monitoring.md",
     sections: ["Problems", "Rates", "Deleting by prefix"],
     begins: "with one node",
   },
   {
-    page: "docs/operations.md",
+    page: "docs/monitoring.md",
     sections: ["What to watch"],
     begins: "with one node",
   },
-  { page: "docs/maintenance.md", sections: ["Copies"], begins: "with one node" },
-  { page: "docs/failures.md", sections: ["Replacing a node"], begins: "with three machines" },
+  { page: "docs/upgrades.md", sections: ["Copies"], begins: "with one node" },
+  { page: "docs/cluster.md", sections: ["Replacing a node"], begins: "with three machines" },
   {
     page: "docs/tutorial.md",
     sections: ["A message", "Thermometers", "Coming back"],
@@ -118,9 +118,9 @@ const CHAPTERS: readonly Chapter[] = [
   { page: "docs/tutorial.md", sections: ["A page"], begins: "with nothing" },
   { page: "docs/tutorial.md", sections: ["Three nodes"], begins: "with nothing" },
   { page: "clients/chat/README.md", sections: ["Chat"], begins: "with one node" },
-  { page: "docs/proxies.md", sections: ["Behind nginx or Caddy"], begins: "with nothing" },
+  { page: "docs/deploying.md", sections: ["Behind nginx or Caddy"], begins: "with nothing" },
   {
-    page: "docs/recipes.md",
+    page: "docs/deploying.md",
     sections: ["A queue for workers", "The last value of everything"],
     begins: "with one node",
   },

@@ -26,7 +26,7 @@ function outerAddresses(): readonly string[] {
 
 /** The commands for one of the two programs that stand in front of nodes. */
 const inFront = (program: string): readonly string[] =>
-  commandsOf(readText("docs/proxies.md"), "Behind nginx or Caddy").filter((text) => text.startsWith(program));
+  commandsOf(readText("docs/deploying.md"), "Behind nginx or Caddy").filter((text) => text.startsWith(program));
 
 let terminal: Terminal | undefined;
 afterEach(() => terminal?.close());
@@ -88,7 +88,7 @@ describe("a mosquitto at the edge", () => {
       needs("mosquitto", context);
       terminal = await Terminal.open();
       const [bridge, listen, say, ...more] = commandsOf(
-        readText("docs/recipes.md"),
+        readText("docs/deploying.md"),
         "A mosquitto at the edge",
       );
       expect(more).toEqual([]);

@@ -51,7 +51,7 @@ it("the dashboard needs no job name and no label that only our own scrape job gi
 });
 
 it("the operations page explains each alert, and names the metric for free space", () => {
-  const page = readText("docs/operations.md");
+  const page = readText("docs/monitoring.md");
   const { groups } = parse(alerts) as { groups: { rules: { alert?: string }[] }[] };
   const explained = [...page.matchAll(/^\| `(Jangada\w+)` /gm)].map(([, name]) => name);
   expect(explained).toEqual(groups.flatMap(({ rules }) => rules.flatMap(({ alert }) => alert ?? [])));

@@ -81,7 +81,7 @@ describe("systemd", () => {
   it("is given flags and variables that the node takes, and the file that the page shows", () => {
     const argv = /^ExecStart=.*jangada\.js serve (.*)$/m.exec(unit)?.[1]?.split(" ") ?? [];
     const variables = [...unit.matchAll(/\b(JANGADA_\w+)=(\S+)/g)].map(([, name, value]) => [name, value]);
-    const file = /```yaml\n([\s\S]*?)```/.exec(readText("docs/recipes.md"))?.[1] ?? "";
+    const file = /```yaml\n([\s\S]*?)```/.exec(readText("docs/deploying.md"))?.[1] ?? "";
     expect(parse(file)).toMatchObject({ "node-id": 1 });
     const config = loadConfig({ argv, environment: Object.fromEntries(variables), readFile: () => file });
     expect(config).toMatchObject({
