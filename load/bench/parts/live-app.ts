@@ -25,7 +25,7 @@ async function startWithRedis(group: Group): Promise<Site> {
 export const liveApp: Part = {
   title: "The live app",
   columns: { rate: "requests/s", ...LATENCY, serverCpu: "server CPU", memory: "memory" },
-  note: '[One app, three ways](../docs/demo.md). The app shares its core with its broker. A row measures after one second of load, while V8 still compiles; "warm" is the same processes five seconds after that. Load and proof are those of the HTTP publishes.',
+  note: '[One app, three ways](../docs/comparison.md#one-live-app-three-ways). The app shares its core with its broker. A row measures after one second of load, while V8 still compiles; "warm" is the same processes five seconds after that. Load and proof are those of the HTTP publishes.',
   async run(settings) {
     const contestants: Contestant<Site>[] = [
       ...builds(settings, "", async (group, build) => {

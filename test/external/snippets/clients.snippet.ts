@@ -17,8 +17,7 @@ const PATIENCE = { timeout: 90_000 };
 /** Less to compile and to ask for. */
 const QUICKER = { CGO_ENABLED: "0", CARGO_PROFILE_DEV_DEBUG: "0", npm_config_audit: "false" };
 
-const PAGES = ["docs/clients.md", "docs/clients-compiled.md"];
-const sections = PAGES.flatMap((page) => readText(page).split(/^## /m).slice(1));
+const sections = readText("docs/clients.md").split(/^## /m).slice(1);
 const titleOf = (section: string): string => section.slice(0, section.indexOf("\n"));
 
 /** A section names its file first, then shows the file, then a line that installs and a line that runs. */

@@ -1,4 +1,4 @@
-/** The commands of docs/consumers.md in one shell, in their order, and its Python worker, beside a real node. */
+/** The commands of docs/background-work.md in one shell, in their order, and its Python worker, beside a real node. */
 import { execFile, spawn } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
@@ -11,14 +11,14 @@ import { PROGRAM, saying } from "../cli/support.js";
 import { addConsumer, askConsumer } from "../clients/consumer-admin.js";
 import { commandsIn } from "./doc-commands.js";
 
-const PAGE = readText("docs/consumers.md");
+const PAGE = readText("docs/background-work.md");
 const DOCUMENTED_URL = "http://127.0.0.1:8080";
 
 it("the commands do what the page says", { timeout: 120_000 }, async (context) => {
   needs(context, "curl");
   const { url, close } = await startTestNode();
   onTestFinished(close);
-  const lines = commandsIn(PAGE).map(({ text }) =>
+  const lines = commandsIn(PAGE.split("## Webhooks")[0] ?? "").map(({ text }) =>
     text
       .replace("npx jangada", `${quoted(process.execPath)} ${quoted(PROGRAM)}`)
       .replace(DOCUMENTED_URL, url),

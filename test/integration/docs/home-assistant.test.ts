@@ -1,5 +1,5 @@
 /**
- * The commands of docs/home-assistant.md beside a real node, with an MQTT client in Home Assistant's place.
+ * The commands of docs/home.md beside a real node, with an MQTT client in Home Assistant's place.
  * `npm run campaign home-assistant` runs them with Home Assistant itself.
  */
 import mqtt, { type MqttClient } from "mqtt";

@@ -74,18 +74,8 @@ const CHAPTERS: readonly Chapter[] = [
     begins: "with one node",
   },
   { page: "docs/http.md", sections: ["History"], begins: "with one node" },
-  { page: "docs/tickets.md", sections: ["Making one"], begins: "with one node" },
-  {
-    page: "docs/presence.md",
-    sections: ["Holding one", "The comings and goings of devices"],
-    begins: "with one node",
-  },
-  { page: "docs/delays.md", sections: ["Over HTTP", "Over MQTT"], begins: "with one node" },
-  {
-    page: "docs/webhooks.md",
-    sections: ["Setting up", "Rotating the secret", "After a restore"],
-    begins: "with one node",
-  },
+  { page: "docs/live-pages.md", sections: ["Making one", "Holding one"], begins: "with one node" },
+  { page: "docs/fleet.md", sections: ["Who is online"], begins: "with one node" },
   { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
   {
     page: "docs/cluster.md",

@@ -1,4 +1,4 @@
-/** What needs a process of its own: a node that trusts a private CA, and the receiver of docs/webhooks.md. */
+/** What needs a process of its own: a node that trusts a private CA, and the receiver of docs/background-work.md. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { writeFileSync } from "node:fs";
@@ -57,7 +57,7 @@ it("the page's receiver takes what is signed with its secret, and nothing else",
   const port = await freePort();
   const url = `http://127.0.0.1:${port}/hook`;
   const { destination, secret } = makeDestination({ url, body: "record" }, "");
-  const [, code = ""] = /^```js\n([\s\S]*?)^```/m.exec(readText("docs/webhooks.md")) ?? [];
+  const [, code = ""] = /^```js\n([\s\S]*?)^```/m.exec(readText("docs/background-work.md")) ?? [];
   const child = spawn(process.execPath, ["--input-type=module", "-e", code.replace("8000", `${port}`)], {
     env: { WEBHOOK_SECRET: String(secret) },
   });
