@@ -26,6 +26,9 @@ export interface TopicView extends TopicRef {
   readonly newestPosition: number;
 }
 
+/** A topic in the list of all. `nextOffset` stays current. */
+export type ListedTopic = Pick<TopicView, "name" | "nextOffset">;
+
 export interface RetainedQuery {
   readonly filters: FilterSet;
   /** The last name of the page before. */
@@ -203,6 +206,11 @@ export interface Broker {
 export interface Management {
   /** Topics whose name starts with `prefix`, ordered by name, after the name `after`, `limit` at most. */
   topics(prefix: string, after: string | null, limit: number): readonly TopicView[];
+  /**
+   * All topics, ordered by name. The array never changes, and is the same one until a topic is created or deleted. `nextTurn` is
+   * awaited while many new topics are sorted.
+   */
+  topicsInOrder(nextTurn: () => Promise<void>): Promise<readonly ListedTopic[]>;
   /** Sessions in the order of their numbers, after the number `after`, `limit` at most. */
   sessions(after: number, limit: number): readonly Session[];
   /** The delayed publishes that wait, of one topic or of all, in no particular order. They may be walked over several turns. */

@@ -4,6 +4,7 @@ import type { AccessRules } from "../access/rules.js";
 import type {
   AccessListener,
   Broker,
+  ListedTopic,
   Management,
   NodeFigures,
   NodeStatus,
@@ -82,6 +83,9 @@ const SINCE: Partial<Record<Command["kind"], number>> = {
 /** The most that a node's wall clock adds to a delay, so that a wrong one does no harm. */
 const DELAY_CORRECTION_MS_MAX = 100;
 
+/** Sorting so many names takes a few milliseconds. */
+const TOPICS_SORTED_PER_TURN = 5_000;
+
 export class LocalBroker implements Broker, Management {
   readonly #options: LocalBrokerOptions;
 
@@ -128,6 +132,14 @@ export class LocalBroker implements Broker, Management {
 
   topics(prefix: string, after: string | null, limit: number): readonly TopicView[] {
     return this.#options.replica.machine.listTopics(prefix, after, limit).map((topic) => this.#view(topic));
+  }
+
+  async topicsInOrder(nextTurn: () => Promise<void>): Promise<readonly ListedTopic[]> {
+    for (;;) {
+      const topics = this.#options.replica.machine.topicsInOrder(TOPICS_SORTED_PER_TURN);
+      if (topics !== null) return topics;
+      await nextTurn();
+    }
   }
 
   retained(filters: FilterSet, expiredToo = false): readonly StoredMessage[] {

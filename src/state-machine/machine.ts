@@ -337,6 +337,11 @@ export class Machine {
     return this.#state.topics.page(prefix, after, limit);
   }
 
+  /** See `TopicList.inOrder`. */
+  topicsInOrder(newMax: number): readonly Topic[] | null {
+    return this.#state.topics.inOrder(newMax);
+  }
+
   /** The retained message of one topic; `undefined` when there is none or it is expired at `nowMs`. */
   retained(topicName: string, nowMs: number): StoredMessage | undefined {
     const topic = this.#state.topics.byName(topicName);

@@ -2,7 +2,7 @@
  * The topics by name, by id, and in name order for listing. Ids are never reused, so the messages of a deleted topic cannot reappear
  * under a new topic of the same name.
  */
-import { firstIndex } from "../../../common/search.js";
+import { firstIndex, firstIndexFrom } from "../../../common/search.js";
 import type { Retention } from "../../commands/command.js";
 import type { TopicRef } from "../effects.js";
 import { topicCost } from "../footprint.js";
@@ -84,6 +84,11 @@ export class Topics {
   /** Topics whose name starts with `prefix`, in name order (UTF-16 code units), after the name `after`. */
   page(prefix: string, after: string | null, limit: number): readonly Topic[] {
     return this.#list.page(prefix, after, limit);
+  }
+
+  /** See `TopicList.inOrder`. */
+  inOrder(newMax: number): readonly Topic[] | null {
+    return this.#list.inOrder(newMax);
   }
 
   /** The name must be valid and free. */
@@ -190,12 +195,24 @@ export class TopicList {
     return page;
   }
 
-  #settle(): void {
+  /**
+   * All topics. The array never changes, and is the same one until a topic is created or deleted. A call sorts in at most `newMax`
+   * new topics and returns `null` if more are left, so that the caller can let other work go on in between.
+   */
+  inOrder(newMax: number): readonly Topic[] | null {
+    this.#settle(newMax);
+    return this.#added.size === 0 ? this.#sorted : null;
+  }
+
+  #settle(newMax = Number.POSITIVE_INFINITY): void {
     if (this.#removed.size > 0) this.#dropRemoved();
     if (this.#added.size === 0) return;
-    const added = [...this.#added].sort((a, b) => (a.name < b.name ? -1 : 1));
+    const added: Topic[] = [];
+    for (const topic of this.#added) if (added.push(topic) >= newMax) break;
+    if (added.length === this.#added.size) this.#added.clear();
+    else for (const topic of added) this.#added.delete(topic);
+    added.sort((a, b) => (a.name < b.name ? -1 : 1));
     this.#sorted = merge(this.#sorted, added);
-    this.#added.clear();
   }
 
   #dropRemoved(): void {
@@ -204,22 +221,19 @@ export class TopicList {
   }
 }
 
-/** Two lists in name order, with no name in both, as one. */
+/** Two lists in name order, with no name in both, as one. Most names of a long `left` are not compared, only copied. */
 function merge(left: Topic[], right: Topic[]): Topic[] {
   if (left.length === 0) return right;
-  if (right.length === 0) return left;
-  const merged: Topic[] = [];
-  let at = 0;
-  for (const topic of left) {
-    for (let next = right[at]; next !== undefined && next.name < topic.name; next = right[at]) {
-      merged.push(next);
-      at += 1;
-    }
-    merged.push(topic);
+  const merged = new Array<Topic>(left.length + right.length);
+  let from = 0;
+  let to = 0;
+  const copyUpTo = (end: number): void => {
+    while (from < end) merged[to++] = left[from++] as Topic;
+  };
+  for (const topic of right) {
+    copyUpTo(firstIndexFrom(left, from, ({ name }) => name > topic.name));
+    merged[to++] = topic;
   }
-  for (; at < right.length; at += 1) {
-    const rest = right[at];
-    if (rest !== undefined) merged.push(rest);
-  }
+  copyUpTo(left.length);
   return merged;
 }

@@ -28,6 +28,8 @@ import { type Fields, queryOf, type ValuesOf } from "../request/query.js";
 import { paramsOf } from "../request/topic-path.js";
 import type { StreamFormats } from "../stream/stream-formats.js";
 import type { EventStreams } from "../stream/streams.js";
+import type { LastValues } from "../tree/last-values.js";
+import type { Selections } from "../tree/selections.js";
 import type { Ranking } from "./ranking.js";
 
 /** The edge's context, and the state that routes keep between requests. */
@@ -36,6 +38,7 @@ export interface RouteContext extends HttpContext {
   readonly pulls: OpenPulls;
   readonly streamFormats: StreamFormats;
   readonly rankings: Readonly<Record<"topics" | "sessions" | "clients", Ranking>>;
+  readonly tree: { readonly selections: Selections; readonly values: LastValues };
   readonly backups: { running: number };
   /** The text of /openapi.json. */
   readonly openApi: () => string;

@@ -41,6 +41,9 @@ import { sessionRoutes } from "../routes/sessions.js";
 import { streamRoutes } from "../routes/subscribe.js";
 import { ticketRoute } from "../routes/tickets.js";
 import { topicRoutes } from "../routes/topics.js";
+import { treeRoutes } from "../routes/tree.js";
+import { LastValues } from "../tree/last-values.js";
+import { Selections } from "../tree/selections.js";
 import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
 import { webSocketRoute } from "./websocket.js";
@@ -56,6 +59,7 @@ declare module "fastify" {
 const ROUTES: readonly Route[] = [
   ...streamRoutes,
   ...topicRoutes,
+  ...treeRoutes,
   deleteTopicsRoute,
   ...historyRoutes,
   ...filterRoutes,
@@ -299,6 +303,7 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
     ...edge,
     ...lasting,
     streamFormats: createStreamFormats(broker),
+    tree: { selections: new Selections(edge.broker, clock), values: new LastValues(edge.broker) },
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
     // Built at the first request, so that a start does not wait for it.

@@ -1,0 +1,142 @@
+/**
+ * The rows of a tree in which some branches are unfolded, numbered from top to bottom. Only unfolded branches are visited, so a
+ * page from the middle of a long branch costs as little as the first.
+ */
+import { firstIndex } from "../../../../common/search.js";
+import type { Entry, Selection } from "./selection.js";
+
+export interface Row extends Entry {
+  /** The name without that of the branch above. */
+  readonly label: string;
+  readonly depth: number;
+  /** The place among the children of the branch above, and their number. */
+  readonly place: number;
+  readonly siblings: number;
+  readonly isOpen: boolean;
+}
+
+export interface Outline {
+  readonly rowCount: number;
+  rows(offset: number, limit: number): Row[];
+  /** The number of the row with this name, or else of the nearest one. */
+  offsetOf(name: string): number;
+}
+
+export interface Folding {
+  /** These are unfolded, with the branches above them. */
+  readonly open: readonly string[];
+  /** These stay folded in any case. */
+  readonly closed: ReadonlySet<string>;
+  /** Branches at the top are unfolded whole, in their order, as long as they have no more topics than this together. */
+  readonly unfold: number;
+}
+
+/** An unfolded branch. */
+class Branch implements Outline {
+  readonly #selection: Selection;
+  readonly #prefix: string;
+  readonly #depth: number;
+  readonly #children: readonly number[];
+  /** By their place among the children, in ascending order. */
+  readonly #open: ReadonlyMap<number, Branch>;
+  readonly rowCount: number;
+
+  constructor(selection: Selection, { prefix, depth }: Place, children: readonly number[], open: ReadonlyMap<number, Branch>) {
+    this.#selection = selection;
+    this.#prefix = prefix;
+    this.#depth = depth;
+    this.#children = children;
+    this.#open = open;
+    this.rowCount = this.#offsetAt(children.length);
+  }
+
+  rows(offset: number, limit: number): Row[] {
+    const rows: Row[] = [];
+    let place = this.#placeAt(offset);
+    for (let skip = offset - this.#offsetAt(place); place < this.#children.length && rows.length < limit; place += 1) {
+      if (skip === 0) rows.push(this.#row(place));
+      rows.push(...(this.#open.get(place)?.rows(Math.max(0, skip - 1), limit - rows.length) ?? []));
+      skip = 0;
+    }
+    return rows;
+  }
+
+  offsetOf(name: string): number {
+    const { place } = this.#selection.placeOf(this.#children, this.#prefix, name);
+    const branch = this.#open.get(place);
+    const isBeneath = branch !== undefined && name.startsWith(branch.#prefix);
+    return this.#offsetAt(place) + (isBeneath ? 1 + branch.offsetOf(name) : 0);
+  }
+
+  #offsetAt(place: number): number {
+    let offset = place;
+    for (const [at, { rowCount }] of this.#open) if (at < place) offset += rowCount;
+    return offset;
+  }
+
+  /** The child whose row, or one beneath it, has this number. */
+  #placeAt(offset: number): number {
+    let skipped = 0;
+    for (const [at, { rowCount }] of this.#open) {
+      if (offset - skipped <= at) break;
+      if (offset - skipped <= at + rowCount) return at;
+      skipped += rowCount;
+    }
+    return offset - skipped;
+  }
+
+  #row(place: number): Row {
+    const entry = this.#selection.childAt(this.#children[place] ?? 0, this.#prefix);
+    const label = entry.name.slice(this.#prefix.length);
+    return { ...entry, label, depth: this.#depth, place, siblings: this.#children.length, isOpen: this.#open.has(place) };
+  }
+}
+
+interface Place {
+  /** What the names of the branch's topics begin with. */
+  readonly prefix: string;
+  readonly depth: number;
+}
+
+const sizeOf = ({ beneath }: Entry): number => beneath.end - beneath.start;
+
+/** The tree beneath `prefix`, which is empty or ends with a slash. */
+export async function outlineOf(selection: Selection, prefix: string, folding: Folding, depth = 0): Promise<Branch> {
+  const children = await selection.children(prefix);
+  const wanted = folding.open.filter((name) => name.startsWith(prefix));
+  const places = new Set(wanted.map((name) => selection.placeOf(children, prefix, name).place));
+  if (children.length <= folding.unfold) for (const place of children.keys()) places.add(place);
+  const open = new Map<number, Branch>();
+  let room = folding.unfold;
+  for (const place of [...places].filter((at) => at < children.length).sort((a, b) => a - b)) {
+    const child = selection.childAt(children[place] ?? 0, prefix);
+    const size = sizeOf(child);
+    // The node's own topics are seldom what a reader came for.
+    const isOffered = folding.unfold > 0 && !(prefix === "" && child.name.startsWith("$"));
+    const isWhole = isOffered && size <= room;
+    // A folded branch takes its room too, or folding one would unfold another.
+    if (isWhole) room -= size;
+    const stem = `${child.name}/`;
+    const isWanted = wanted.some((name) => `${name}/`.startsWith(stem));
+    const isOnly = isOffered && children.length === 1;
+    if (size === 0 || folding.closed.has(child.name) || !(isWhole || isWanted || isOnly)) continue;
+    const beneath = { open: wanted, closed: folding.closed, unfold: isWhole ? size : 0 };
+    open.set(place, await outlineOf(selection, stem, beneath, depth + 1));
+  }
+  return new Branch(selection, { prefix, depth }, children, open);
+}
+
+/** Topics as a flat list, each under its whole name. */
+export function listOf({ topics }: Selection, { start, end }: Entry["beneath"]): Outline {
+  const rowCount = end - start;
+  const beneath = { start, end: start };
+  return {
+    rowCount,
+    rows: (offset, limit) =>
+      topics.slice(start + offset, Math.min(end, start + offset + limit)).map((topic, at) => {
+        const { name } = topic;
+        return { name, topic, beneath, label: name, depth: 0, place: offset + at, siblings: rowCount, isOpen: false };
+      }),
+    offsetOf: (name) => Math.max(0, firstIndex(topics, (topic) => topic.name >= name) - start),
+  };
+}

@@ -1,0 +1,101 @@
+/** Selects the topics that a reader may read and searches for. A selection that took much work is kept for the next request. */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { TurnCounter } from "../../../../common/turn-counter.js";
+import type { Rights } from "../../../access/rights.js";
+import type { ListedTopic, Management } from "../../../broker.js";
+import type { Cancel, Clock } from "../../../runtime/clock.js";
+import { filterMatches, isTopicFilter, isWildcard, stemsOf } from "../../../topic-names/topic-name.js";
+import { NAMES_PER_TURN, rangeOf, Selection } from "./selection.js";
+
+const KEPT_MAX = 8;
+/** After this time without a request all are forgotten, since they keep deleted topics in memory. */
+const KEPT_MS = 15_000;
+/** Less work than this is repeated whenever a topic was created or deleted. */
+const CHEAP_STEPS = 10_000;
+/** More work may be reused for a millisecond for so many steps: 200,000 names for 4 s, which is about 1% of a core. */
+const STEPS_PER_STALE_MS = 50;
+/** Trying so many grants takes as long as one step. */
+const GRANTS_PER_STEP = 8;
+
+interface Kept {
+  readonly all: readonly ListedTopic[];
+  readonly selection: Selection;
+  readonly madeAtMs: number;
+}
+
+/** Equal for rights that may read the same topics. */
+export const keyOfRights = ({ isAdmin, read }: Rights): string => (isAdmin ? "\n" : read.join("\n"));
+
+/** A filter matches as in a subscription. Otherwise each word must be a part of the name, in upper or lower case. */
+function matcherOf(search: string): (name: string) => boolean {
+  if (isWildcard(search) && isTopicFilter(search)) return (name) => filterMatches(search, name);
+  const words = [...new Set(search.toLowerCase().split(" "))].filter((word) => word !== "");
+  if (words.length === 0) return () => true;
+  return (name) => {
+    const lower = name.toLowerCase();
+    return words.every((word) => lower.includes(word));
+  };
+}
+
+async function select(all: readonly ListedTopic[], rights: Rights, search: string): Promise<Selection> {
+  if (rights.isAdmin && search === "") return new Selection(all);
+  const matches = matcherOf(search);
+  const turns = new TurnCounter(NAMES_PER_TURN);
+  const cost = 1 + Math.floor(rights.read.length / GRANTS_PER_STEP);
+  const topics: ListedTopic[] = [];
+  let steps = 0;
+  // A device that may read its own topics does not pay for those of the fleet.
+  for (const stem of rights.isAdmin ? [""] : stemsOf(rights.read, "")) {
+    const { start, end } = rangeOf(all, stem);
+    for (let at = start; at < end; at += 1) {
+      const topic = all[at] as ListedTopic;
+      if (matches(topic.name) && rights.mayRead(topic.name)) topics.push(topic);
+      if (turns.isDue(cost)) await nextTurn();
+    }
+    steps += end - start;
+  }
+  return new Selection(topics, steps);
+}
+
+export class Selections {
+  readonly #broker: Pick<Management, "topicsInOrder">;
+  readonly #clock: Clock;
+  /** The least recently used first. */
+  readonly #kept = new Map<string, Kept>();
+  #cancelExpiry: Cancel = () => undefined;
+
+  constructor(broker: Pick<Management, "topicsInOrder">, clock: Clock) {
+    this.#broker = broker;
+    this.#clock = clock;
+  }
+
+  /** With `mayBeStale`, a large selection may miss the topics that were created or deleted in the last seconds. */
+  async of(rights: Rights, search: string, mayBeStale: boolean): Promise<Selection> {
+    const key = JSON.stringify([keyOfRights(rights), search]);
+    let kept = this.#kept.get(key);
+    if (kept === undefined || !(mayBeStale && this.#isRecent(kept))) {
+      const madeAtMs = this.#clock.monotonicMs();
+      const all = await this.#broker.topicsInOrder(nextTurn);
+      if (kept?.all !== all) kept = { all, madeAtMs, selection: await select(all, rights, search) };
+    }
+    this.#keep(key, kept);
+    return kept.selection;
+  }
+
+  #isRecent({ selection: { steps }, madeAtMs }: Kept): boolean {
+    return steps >= CHEAP_STEPS && this.#clock.monotonicMs() - madeAtMs < steps / STEPS_PER_STALE_MS;
+  }
+
+  #keep(key: string, kept: Kept): void {
+    this.#kept.delete(key);
+    if (this.#kept.size === KEPT_MAX) {
+      // Many readers of a few topics each must not push out the selection of a large tree.
+      const cheap = [...this.#kept].find(([, { selection }]) => selection.steps < CHEAP_STEPS);
+      const [oldest = ""] = cheap ?? this.#kept.keys();
+      this.#kept.delete(oldest);
+    }
+    this.#kept.set(key, kept);
+    this.#cancelExpiry();
+    this.#cancelExpiry = this.#clock.after(KEPT_MS, () => this.#kept.clear());
+  }
+}
