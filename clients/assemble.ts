@@ -1,5 +1,5 @@
 /** Assembles the pages that a node serves in dist/pages. Part of `npm run build`. */
-import { cpSync, mkdirSync, rmSync } from "node:fs";
+import { cpSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
 
@@ -16,9 +16,9 @@ const packaged = (name: string, ...file: string[]): string => {
 
 const FILES: readonly (readonly [from: string, to: string])[] = [
   [join(sources, "dashboard", "index.html"), "index.html"],
-  ...["dashboard.css", "access.css", "tables.css", "views.css"].map(
-    (file) => [join(sources, "dashboard", file), `assets/${file}`] as const,
-  ),
+  ...readdirSync(join(sources, "dashboard"))
+    .filter((file) => file.endsWith(".css"))
+    .map((file) => [join(sources, "dashboard", file), `assets/${file}`] as const),
   [join(sources, "chat", "web", "chat.html"), "chat.html"],
   [join(sources, "reference", "docs.html"), "docs.html"],
   [join(built, "clients", "reference"), "assets/reference"],

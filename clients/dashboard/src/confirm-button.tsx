@@ -5,14 +5,22 @@ import { Dialog } from "./dialog.js";
 import { Prose } from "./prose.js";
 
 interface ConfirmButtonProps {
-  /** On the button and on the confirming button. */
   readonly label: string;
+  /** On the confirming button and on the other one, for an action that is itself called "Cancel". */
+  readonly sure?: string;
+  readonly keep?: string;
   /** Names the data that will be lost. */
   readonly question: string;
   readonly onSure: () => unknown;
 }
 
-export function ConfirmButton({ label, question, onSure }: ConfirmButtonProps): VNode {
+export function ConfirmButton({
+  label,
+  sure = label,
+  keep = "Cancel",
+  question,
+  onSure,
+}: ConfirmButtonProps): VNode {
   const [isOpen, setIsOpen] = useState(false);
   return (
     <>
@@ -20,7 +28,7 @@ export function ConfirmButton({ label, question, onSure }: ConfirmButtonProps): 
         {label}
       </button>
       {isOpen && (
-        <Dialog title={label} onClose={() => setIsOpen(false)}>
+        <Dialog title={sure} onClose={() => setIsOpen(false)}>
           {(close) => (
             <>
               <p>
@@ -28,7 +36,7 @@ export function ConfirmButton({ label, question, onSure }: ConfirmButtonProps): 
               </p>
               <div class="row">
                 <button type="button" onClick={close}>
-                  Cancel
+                  {keep}
                 </button>
                 <button
                   type="button"
@@ -38,7 +46,7 @@ export function ConfirmButton({ label, question, onSure }: ConfirmButtonProps): 
                     onSure();
                   }}
                 >
-                  {label}
+                  {sure}
                 </button>
               </div>
             </>

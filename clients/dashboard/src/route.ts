@@ -26,10 +26,8 @@ export interface Route {
   readonly from: string;
   /** The id of the client that is open. */
   readonly client: string;
-  /** The name of the consumer or webhook that is open. */
+  /** The name of the consumer, webhook or bridge that is open. */
   readonly consumer: string;
-  /** The name of the bridge that is open. */
-  readonly bridge: string;
   /** The text in the view's search box. */
   readonly search: string;
   readonly part: AccessPart | undefined;
@@ -49,14 +47,13 @@ export function routeOf(hash: string): Route {
     from: text("from"),
     client: text("client"),
     consumer: text("consumer"),
-    bridge: text("bridge"),
     search: text("search"),
     part: ACCESS_PARTS.find((name) => name === given.get("part")),
     sort: given.get("sort") ?? undefined,
   };
 }
 
-const FIELDS = ["topic", "from", "client", "consumer", "bridge", "search", "part", "sort"] as const;
+const FIELDS = ["topic", "from", "client", "consumer", "search", "part", "sort"] as const;
 
 /** The address of a view, for links. `hashOf(route.view, { ...route, topic })` changes one field. */
 export function hashOf(view: View | FormerView, open: Partial<Omit<Route, "view">> = {}): string {

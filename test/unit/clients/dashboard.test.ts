@@ -15,7 +15,7 @@ describe("an address", () => {
     ["#/constructor", { view: "topics" }],
     ["#/?topic=a", { view: "topics", topic: "a", from: "" }],
     ["#/topics?search=why?", { view: "topics", topic: "", search: "why?" }],
-    ["#/work?consumer=mail", { view: "work", consumer: "mail", bridge: "" }],
+    ["#/work?consumer=mail", { view: "work", consumer: "mail" }],
     ["#/messages?topic=room%2F%2B&from=earliest", { view: "topics", topic: "room/+", from: "earliest" }],
     ["#/messages", { view: "topics", topic: "#" }],
     ["#/connections?sort=lag", { view: "clients", sort: "lag" }],
@@ -27,7 +27,7 @@ describe("an address", () => {
   });
 
   it.each(["room/1", "a b&c=d", "#", "sensors/+/é"])("brings back the name %j", (name) => {
-    const open = { topic: name, from: "7-0-x", client: name, consumer: name, bridge: name, search: name };
+    const open = { topic: name, from: "7-0-x", client: name, consumer: name, search: name };
     expect(routeOf(hashOf("topics", open))).toEqual({ view: "topics", ...open });
   });
 });

@@ -1,31 +1,22 @@
-/** The page's frame: the node's name, the navigation, and the view that the URL selects. */
-import type { Identity } from "@jangada/client";
+/** The page's frame: the header, and the view that the URL selects. */
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Access } from "../access/access.js";
-import { node } from "../api.js";
-import { Cluster } from "../cluster.js";
 import { Connections } from "../connections.js";
-import { Account, Admitted } from "../login.js";
+import { Admitted } from "../login.js";
 import { Messages } from "../messages.js";
 import { Notice } from "../notice.js";
-import { NodeFigures } from "../overview/node-figures.js";
-import { Overview } from "../overview/overview.js";
-import { mayManage, mayMonitor } from "../rights.js";
-import { hashOf, type Route, routeOf, VIEWS, type View } from "../route.js";
+import { ClusterView } from "../overview/overview.js";
+import { type Report, useReport } from "../overview/use-report.js";
+import { mayManage, mayView } from "../rights.js";
+import { hashOf, type Route, routeOf } from "../route.js";
 import { Sessions } from "../sessions.js";
 import { Topics } from "../topics.js";
 import { useLogin } from "../use-login.js";
-import { usePolled } from "../use-polled.js";
+import type { Polled } from "../use-polled.js";
 import type { ViewProps } from "../view.js";
-
-const TITLES: Readonly<Record<View, string>> = {
-  topics: "Topics",
-  clients: "Clients",
-  work: "Work",
-  cluster: "Cluster",
-  access: "Access",
-};
+import { WorkView } from "../work/work-view.js";
+import { Header, TITLES } from "./header.js";
 
 function useRoute(): Route {
   const [route, setRoute] = useState(() => routeOf(location.hash));
@@ -37,56 +28,26 @@ function useRoute(): Route {
   return route;
 }
 
-const MONITORING: ReadonlySet<View> = new Set(["clients", "cluster"]);
-const mayView = (identity: Identity, view: View): boolean => !MONITORING.has(view) || mayMonitor(identity);
-
 export function App(): VNode {
   const route = useRoute();
   const login = useLogin(3_000);
   const { view } = route;
+  const report = useReport(login.showsForm ? null : login.identity, view === "cluster");
   const title = login.showsForm ? "Log in" : TITLES[view];
   useEffect(() => {
     document.title = `${title} · Jangada`;
   }, [title]);
   return (
     <Notice user={login.identity?.user}>
-      <header>
-        <h1>Jangada</h1>
-        {login.identity !== null && !login.showsForm && <Views identity={login.identity} current={view} />}
-        <Account login={login} />
-      </header>
+      <Header login={login} view={view} report={report.answer} />
       <main>
-        <Admitted login={login}>{(identity) => viewOf({ route, identity })}</Admitted>
+        <Admitted login={login}>{(identity) => viewOf({ route, identity }, report)}</Admitted>
       </main>
     </Notice>
   );
 }
 
-function Views({ identity, current }: { readonly identity: Identity; readonly current: View }): VNode {
-  return (
-    <>
-      {mayMonitor(identity) && <NodeName />}
-      <nav aria-label="Views">
-        {VIEWS.filter((view) => mayView(identity, view)).map((view) => (
-          <a key={view} href={hashOf(view)} aria-current={view === current ? "page" : undefined}>
-            {TITLES[view]}
-          </a>
-        ))}
-      </nav>
-      <div class="elsewhere">
-        <a href="docs">API docs</a>
-        <a href="chat">Chat</a>
-      </div>
-      {identity.open && (
-        <a class="account" href={hashOf("access")}>
-          open, no users
-        </a>
-      )}
-    </>
-  );
-}
-
-function viewOf({ route, identity }: ViewProps): VNode {
+function viewOf({ route, identity }: ViewProps, report: Polled<Report | null>): VNode {
   const { view } = route;
   if (!mayView(identity, view)) {
     return (
@@ -110,36 +71,17 @@ function viewOf({ route, identity }: ViewProps): VNode {
     // Connections, sessions and refused clients.
     case "clients":
       return (
-        <div class="overview">
+        <div class="stack">
           <Connections sort={route.sort} mayAct={mayManage(identity)} />
           <Sessions mayAct={mayManage(identity)} />
         </div>
       );
     // Consumers, bridges and delayed messages.
     case "work":
-      return <section aria-label="Work" />;
+      return <WorkView route={route} identity={identity} />;
     case "cluster":
-      return (
-        <div class="overview">
-          <Overview />
-          <Cluster mayAct={mayManage(identity)} />
-          <NodeFigures />
-        </div>
-      );
+      return <ClusterView report={report} mayAct={mayManage(identity)} />;
     case "access":
       return <Access identity={identity} part={route.part ?? "users"} />;
   }
-}
-
-/** Which node this is, and whether it leads. */
-function NodeName(): VNode {
-  const { answer, failure } = usePolled(node.cluster, 5_000);
-  if (failure !== null) return <p class="failure">{failure}</p>;
-  if (answer === null) return <p>…</p>;
-  const { nodeId, leaderId, members } = answer;
-  const role =
-    leaderId === nodeId ? "leads" : leaderId === "" ? "knows no leader" : `follows node ${leaderId}`;
-  return (
-    <p>{members.length === 1 ? `node ${nodeId}, alone` : `node ${nodeId} of ${members.length}, ${role}`}</p>
-  );
 }

@@ -1,22 +1,27 @@
-/** The opening page: problems first, then rates and latency, then the busiest clients and topics. */
+/** The Cluster tab: problems first, then figures and members, this node's charts, and the busiest clients and topics. */
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../../format.js";
-import { Fact } from "../cluster.js";
+import { formatNumber } from "../../../format.js";
+import { Fact, Members } from "../cluster.js";
 import { CLIENT, formatRate, LAG, rateColumn, TOPIC } from "../columns.js";
 import { type Column, Grid, type GridProps } from "../grid.js";
 import { Name } from "../name.js";
 import { hashOf } from "../route.js";
-import { Charts, TRAFFIC } from "./node-figures.js";
+import type { Polled } from "../use-polled.js";
+import { NodeFigures } from "./node-figures.js";
 import { Problems } from "./problems.js";
-import { type ClientOfNode, type Point, type Report, useReport } from "./use-report.js";
+import type { ClientOfNode, Report } from "./use-report.js";
 
 /** The full lists are one link away. */
 const RANKS = 5;
 
-export function Overview(): VNode {
-  const { answer, failure } = useReport();
+interface ClusterViewProps {
+  readonly report: Polled<Report | null>;
+  readonly mayAct: boolean;
+}
+
+export function ClusterView({ report: { answer, failure }, mayAct }: ClusterViewProps): VNode {
   return (
-    <div class="overview">
+    <div class="stack">
       {failure !== null ? (
         <section class="problems" data-severity="critical" aria-labelledby="problems">
           <h2 id="problems">No current figures</h2>
@@ -30,32 +35,20 @@ export function Overview(): VNode {
       ) : (
         <Problems problems={answer.problems} />
       )}
-      {answer !== null && (
-        <>
-          <Traffic report={answer} />
-          <Rankings {...answer} />
-          {answer.nodes.length > 1 && (
-            <Card
-              caption="Members"
-              href={hashOf("cluster")}
-              columns={NODE_COLUMNS}
-              rows={answer.nodes}
-              keyOf={({ id }) => id}
-              empty=""
-            />
-          )}
-        </>
-      )}
+      {answer !== null && <Traffic report={answer} />}
+      <Members nodes={answer?.nodes ?? []} mayAct={mayAct} />
+      {answer !== null && <NodeFigures report={answer} />}
+      {answer !== null && <Rankings {...answer} />}
     </div>
   );
 }
 
 function Traffic({ report }: { readonly report: Report }): VNode {
-  const { nodeId, now, nodes } = report;
+  const { now, nodes } = report;
   const sum = (figure: "messagesOut" | "clients"): number =>
     nodes.reduce((total, node) => total + (node.now?.[figure] ?? 0), 0);
   return (
-    <section aria-label="Traffic">
+    <section class="traffic" aria-label="Traffic">
       <dl class="facts">
         <Fact name="Published" value={`${formatRate(now.published)}/s`} />
         <Fact name="Delivered" value={`${formatRate(sum("messagesOut"))}/s`} />
@@ -65,11 +58,6 @@ function Traffic({ report }: { readonly report: Report }): VNode {
           value={`${nodes.filter(({ alive }) => alive).length} of ${nodes.length}`}
         />
       </dl>
-      <div class="bar">
-        <h2>The last hour{nodes.length > 1 && ` at node ${nodeId}`}</h2>
-        <a href={hashOf("node")}>All charts</a>
-      </div>
-      <Charts kinds={TRAFFIC} report={report} />
     </section>
   );
 }
@@ -83,7 +71,7 @@ function Rankings({ nodes, publishers, subscribers, slow, shares, topics }: Repo
     <div class="cards">
       <Card
         caption="Busiest publishers"
-        href={hashOf("connections", { sort: "messagesIn" })}
+        href={hashOf("clients", { sort: "messagesIn" })}
         columns={[CLIENT, ...ratesIn, ...place]}
         rows={publishers.slice(0, RANKS)}
         keyOf={keyOf}
@@ -99,7 +87,7 @@ function Rankings({ nodes, publishers, subscribers, slow, shares, topics }: Repo
       />
       <Card
         caption="Busiest subscribers"
-        href={hashOf("connections", { sort: "messagesOut" })}
+        href={hashOf("clients", { sort: "messagesOut" })}
         columns={[CLIENT, rateColumn("Out/s", "messagesOut"), rateColumn("Bytes/s", "bytesOut"), ...place]}
         rows={subscribers.slice(0, RANKS)}
         keyOf={keyOf}
@@ -107,7 +95,7 @@ function Rankings({ nodes, publishers, subscribers, slow, shares, topics }: Repo
       />
       <Card
         caption="Furthest behind"
-        href={hashOf("connections", { sort: "lag" })}
+        href={hashOf("clients", { sort: "lag" })}
         columns={[CLIENT, LAG, ...place]}
         rows={slow.slice(0, RANKS)}
         keyOf={keyOf}
@@ -141,28 +129,3 @@ function Card<Row>({ href, ...grid }: GridProps<Row> & { readonly href?: string 
     </section>
   );
 }
-
-type NodeColumn = Column<Report["nodes"][number]>;
-
-function figureColumn(name: string, figure: keyof Point, show: (value: number) => string): NodeColumn {
-  return {
-    name,
-    isNumber: true,
-    cell: ({ now }) => (typeof now?.[figure] === "number" ? show(now[figure]) : "-"),
-  };
-}
-
-const NODE_COLUMNS: readonly NodeColumn[] = [
-  { name: "Node", cell: ({ id }) => <Name text={id} /> },
-  {
-    name: "State",
-    cell: ({ role, alive, now }) =>
-      !alive ? <span class="failure">not heard</span> : now === null ? `${role}, gave no figures` : role,
-  },
-  figureColumn("Clients", "clients", formatNumber),
-  figureColumn("In/s", "messagesIn", formatRate),
-  figureColumn("Out/s", "messagesOut", formatRate),
-  figureColumn("Commit p99", "publishP99Ms", formatSpan),
-  figureColumn("Disk p99", "diskP99Ms", formatSpan),
-  figureColumn("Memory", "memoryBytes", formatBytes),
-];

@@ -8,6 +8,17 @@ import type { Problem } from "./use-report.js";
 /** Further ones are folded, so that the charts stay near. */
 const OPEN_MAX = 5;
 
+export const countOfProblems = (count: number): string => (count === 1 ? "1 problem" : `${count} problems`);
+
+/** Of the problems whose subject has a page. */
+const OF_CONSUMER = /^(?:bridge_down|endpoint_down|dead_letters|slow_consumer|consumer_.*)$/;
+const OF_CLIENT = /^(?:flooding|slow)_client$/;
+
+function pageOf({ kind, subject }: Problem): string | undefined {
+  if (OF_CONSUMER.test(kind)) return hashOf("work", { consumer: subject });
+  return OF_CLIENT.test(kind) ? hashOf("clients", { client: subject }) : undefined;
+}
+
 export function Problems({ problems }: { readonly problems: readonly Problem[] }): VNode {
   const count = problems.length;
   const items = problems.map((problem) => (
@@ -16,7 +27,7 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
   return (
     <section class="problems" data-severity={problems[0]?.severity} aria-labelledby="problems">
       <h2 id="problems" aria-live="polite">
-        {count === 0 ? "Nothing needs attention" : count === 1 ? "1 problem" : `${count} problems`}
+        {count === 0 ? "Nothing needs attention" : countOfProblems(count)}
       </h2>
       {count > 0 && <ol>{items.slice(0, OPEN_MAX)}</ol>}
       {count > OPEN_MAX && (
@@ -30,7 +41,7 @@ export function Problems({ problems }: { readonly problems: readonly Problem[] }
 }
 
 /** Text in backticks is a command or a flag. A final full stop after one is left out, as it could get a line of its own. */
-function Sentence({ text }: { readonly text: string }): VNode {
+export function Sentence({ text }: { readonly text: string }): VNode {
   const parts = text
     .replace(/`\.$/, "`")
     .split(/`([^`]*)`/)
@@ -54,7 +65,9 @@ function Words({ text }: { readonly text: string }): VNode {
   return <>{parts}</>;
 }
 
-function Item({ severity, cause, remedy, topics }: Problem): VNode {
+function Item(problem: Problem): VNode {
+  const { severity, subject, cause, remedy, topics } = problem;
+  const href = pageOf(problem);
   return (
     <li>
       <span class={severity === "critical" ? "badge failure" : "badge warning"}>{severity}</span>
@@ -63,12 +76,17 @@ function Item({ severity, cause, remedy, topics }: Problem): VNode {
           <Sentence text={cause} />
         </p>
         {topics.map((topic) => (
-          <Name key={topic} text={topic} href={hashOf("messages", { topic })} />
+          <Name key={topic} text={topic} href={hashOf("topics", { topic })} />
         ))}
         <p class="hint">
           <Sentence text={remedy} />
         </p>
       </div>
+      {href !== undefined && (
+        <a href={href} aria-label={`Show ${subject}`}>
+          Show
+        </a>
+      )}
     </li>
   );
 }

@@ -1,6 +1,8 @@
 /** A hook that polls GET /overview. The node keeps the history; after the first answer only its new points travel. */
+import type { Identity } from "@jangada/client";
 import { useMemo } from "preact/hooks";
 import { type Client, type Lagging, read, type TopicRates } from "../api.js";
+import { mayMonitor } from "../rights.js";
 import { type Polled, usePolled } from "../use-polled.js";
 
 export interface Problem {
@@ -74,4 +76,17 @@ function reportLoader(): () => Promise<Report> {
   };
 }
 
-export const useReport = (): Polled<Report> => usePolled(useMemo(reportLoader, []));
+/** For the header, which needs the problems and no history. */
+const readPresent = (): Promise<Report> => read(`overview?since=${Number.MAX_SAFE_INTEGER}`);
+
+/** The answer is `null` for a login that may not see it. One poll serves the header and the Cluster tab. */
+export function useReport(identity: Identity | null, hasHistory: boolean): Polled<Report | null> {
+  const mayAsk = identity !== null && mayMonitor(identity);
+  const load = useMemo(
+    () => (!mayAsk ? async () => null : hasHistory ? reportLoader() : () => readPresent()),
+    // Another user may see other names.
+    [mayAsk, hasHistory, identity?.user],
+  );
+  const polled = usePolled<Report | null>(load, hasHistory ? 2_000 : 5_000);
+  return mayAsk ? polled : { ...polled, answer: null };
+}

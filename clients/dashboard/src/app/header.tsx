@@ -1,0 +1,142 @@
+/** The bar at the top: the tabs, the state of the cluster, and the login. On a phone all but the tabs is in a menu. */
+import type { Identity } from "@jangada/client";
+import type { VNode } from "preact";
+import { useEffect, useState } from "preact/hooks";
+import { Account } from "../login.js";
+import { countOfProblems, Sentence } from "../overview/problems.js";
+import type { Problem, Report } from "../overview/use-report.js";
+import { mayView } from "../rights.js";
+import { hashOf, VIEWS, type View } from "../route.js";
+import type { Login } from "../use-login.js";
+
+export const TITLES: Readonly<Record<View, string>> = {
+  topics: "Topics",
+  clients: "Clients",
+  work: "Work",
+  cluster: "Cluster",
+  access: "Access",
+};
+
+interface HeaderProps {
+  readonly login: Login;
+  readonly view: View;
+  /** `null` for a login that may not see it. */
+  readonly report: Report | null;
+}
+
+export function Header({ login, view, report }: HeaderProps): VNode {
+  const identity = login.showsForm ? null : login.identity;
+  return (
+    <header class="top">
+      <h1>
+        <svg viewBox="0 0 16 16" aria-hidden="true">
+          <path class="sail" d="M8 1v9H2zM9 4v6h4z" />
+          <path class="raft" d="M1 12h14l-2 2H3z" />
+        </svg>
+        Jangada
+      </h1>
+      {identity !== null && (
+        <>
+          <Tabs identity={identity} current={view} problems={report?.problems ?? []} />
+          <Menu login={login} view={view} report={report} />
+          {view !== "cluster" && <Alarm failure={login.failure} worst={report?.problems[0]} />}
+        </>
+      )}
+    </header>
+  );
+}
+
+interface TabsProps {
+  readonly identity: Identity;
+  readonly current: View;
+  readonly problems: readonly Problem[];
+}
+
+function Tabs({ identity, current, problems }: TabsProps): VNode {
+  const words = countOfProblems(problems.length);
+  return (
+    <nav aria-label="Views">
+      {VIEWS.filter((view) => mayView(identity, view)).map((view) => (
+        <a key={view} href={hashOf(view)} aria-current={view === current ? "page" : undefined}>
+          {TITLES[view]}
+          {view === "cluster" && problems.length > 0 && (
+            <span
+              class="problem-count"
+              data-severity={problems[0]?.severity}
+              role="img"
+              aria-label={words}
+              title={words}
+            >
+              {problems.length}
+            </span>
+          )}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
+function Menu({ login, view, report }: HeaderProps): VNode {
+  const [isOpen, setIsOpen] = useState(false);
+  useEffect(() => setIsOpen(false), [view]);
+  return (
+    <>
+      <button
+        type="button"
+        class="menu-button"
+        aria-label="Menu"
+        aria-expanded={isOpen}
+        onClick={() => setIsOpen(!isOpen)}
+      >
+        <svg viewBox="0 0 16 16" aria-hidden="true">
+          <path d="M2 3h12v1.5H2zM2 7.25h12v1.5H2zM2 11.5h12V13H2z" />
+        </svg>
+      </button>
+      <div class="top-menu">
+        {report !== null && <p>{placeOf(report)}</p>}
+        <div class="elsewhere">
+          <a href="docs">API docs</a>
+          <a href="chat">Chat</a>
+        </div>
+        {login.identity?.open && (
+          <a class="badge" href={hashOf("access")}>
+            open, no users
+          </a>
+        )}
+        <Account login={login} />
+      </div>
+    </>
+  );
+}
+
+/** Which node this is, and whether it leads. */
+function placeOf({ nodeId, nodes }: Report): string {
+  if (nodes.length === 1) return `node ${nodeId}, alone`;
+  const leader = nodes.find(({ role }) => role === "leader")?.id;
+  const role =
+    leader === nodeId ? "leads" : leader === undefined ? "knows no leader" : `follows node ${leader}`;
+  return `node ${nodeId} of ${nodes.length}, ${role}`;
+}
+
+interface AlarmProps {
+  readonly failure: string | null;
+  readonly worst: Problem | undefined;
+}
+
+/** A warning is only counted on the Cluster tab, since it may last for days. */
+function Alarm({ failure, worst }: AlarmProps): VNode {
+  return (
+    <p class="alarm" aria-live="polite">
+      {failure !== null ? (
+        <span>This page may be out of date: {failure}</span>
+      ) : worst?.severity === "critical" ? (
+        <>
+          <span>
+            <Sentence text={worst.cause} />
+          </span>
+          <a href={hashOf("cluster")}>What to do</a>
+        </>
+      ) : null}
+    </p>
+  );
+}

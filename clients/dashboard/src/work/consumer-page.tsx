@@ -1,0 +1,121 @@
+/** The page of a consumer, a webhook or a bridge: how it is doing, its dead letters and its settings. */
+import type { Identity } from "@jangada/client";
+import type { VNode } from "preact";
+import { useCallback } from "preact/hooks";
+import { formatNumber } from "../../../format.js";
+import { Fact } from "../cluster.js";
+import { Prose } from "../prose.js";
+import { mayManage } from "../rights.js";
+import { hashOf } from "../route.js";
+import { usePolled } from "../use-polled.js";
+import { type Consumer, work } from "./api.js";
+import { DeadLetters } from "./dead-letters.js";
+import { ago, errorText, kindOf, PauseButton, State, spanOf } from "./parts.js";
+import { Settings } from "./settings.js";
+
+export function ConsumerPage({
+  name,
+  identity,
+}: {
+  readonly name: string;
+  readonly identity: Identity;
+}): VNode {
+  const {
+    answer: consumer,
+    failure,
+    refresh,
+  } = usePolled(
+    useCallback(() => work.consumer(name), [name]),
+    1_000,
+  );
+  const mayAct = mayManage(identity);
+  return (
+    <div class="stack">
+      <section class="consumer" aria-labelledby="consumer">
+        <div class="bar">
+          <div class="consumer-title">
+            <a href={hashOf("work")} aria-label="Back to the lists">
+              Work
+            </a>
+            <span aria-hidden="true">/</span>
+            <h2 id="consumer">
+              <Prose text={name} />
+            </h2>
+            {consumer !== null && <State consumer={consumer} />}
+          </div>
+          {consumer !== null && mayAct && <PauseButton consumer={consumer} onChanged={refresh} />}
+        </div>
+        {failure !== null && <p class="failure">{failure}</p>}
+        {consumer !== null && <Progress consumer={consumer} />}
+      </section>
+      {consumer !== null && (
+        <div class="consumer-parts">
+          <DeadLetters consumer={consumer} identity={identity} onChanged={refresh} />
+          <Settings consumer={consumer} />
+        </div>
+      )}
+    </div>
+  );
+}
+
+/** What the state means for the messages. */
+function summaryOf(consumer: Consumer): string {
+  const { state, link, node, waitingPulls, open, lag } = consumer;
+  if (state === "paused") return `This ${kindOf(consumer)} is paused. Its messages wait until it is resumed.`;
+  if (state === "unauthorized")
+    return `Its user ${consumer.as} has no right to any of its topics. Its messages wait for a grant.`;
+  if (link !== undefined) {
+    const time = link.since === null ? "" : ` for ${spanOf(Date.now() - link.since)}`;
+    return link.connected
+      ? `Node ${node} has been connected to the other broker over MQTT ${link.protocol}${time}.`
+      : `This bridge has had no link to the other broker${time}. It keeps trying, and its messages wait.`;
+  }
+  if (state === "down") return "The endpoint is down. The cluster keeps trying, and the messages wait.";
+  if (consumer.to !== null)
+    return `${node === null ? "The leader" : `Node ${node}`} posts each message to the endpoint.`;
+  if (waitingPulls > 0)
+    return `Workers are waiting for jobs, with ${formatNumber(waitingPulls)} open ${waitingPulls === 1 ? "pull" : "pulls"}.`;
+  if (open > 0) return "Workers have jobs in hand.";
+  return lag > 0
+    ? "Messages are waiting, and no worker is pulling at the moment."
+    : "Nothing is waiting, and no worker is pulling at the moment.";
+}
+
+function Progress({ consumer }: { readonly consumer: Consumer }): VNode {
+  const {
+    lag,
+    lagExact,
+    open,
+    done,
+    retried,
+    dead,
+    lost,
+    link,
+    received = 0,
+    refused = 0,
+    lastError,
+  } = consumer;
+  return (
+    <>
+      <p class="hint">{summaryOf(consumer)}</p>
+      <dl class="facts">
+        <Fact name="Lag" value={`${lagExact ? "" : "~"}${formatNumber(lag)}`} />
+        <Fact name={consumer.to === null ? "Open jobs" : "Being sent"} value={formatNumber(open)} />
+        <Fact name={link === undefined ? "Done" : "Sent"} value={formatNumber(done)} />
+        {link !== undefined && <Fact name="Received" value={formatNumber(received)} />}
+        {link !== undefined && <Fact name="Refused here" value={formatNumber(refused)} />}
+        <Fact name="Retried" value={formatNumber(retried)} />
+        <Fact name="Dead letters" value={formatNumber(dead)} />
+        {lost > 0 && <Fact name="Lost to retention" value={formatNumber(lost)} />}
+      </dl>
+      {lastError !== null && (
+        <p class="consumer-error">
+          <small>Last error, {ago(lastError.at)}</small>
+          <bdi>
+            <Prose text={errorText(lastError.message)} />
+          </bdi>
+        </p>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,103 @@
+/** The delayed messages that wait, the next due first. */
+import type { Identity } from "@jangada/client";
+import type { VNode } from "preact";
+import { useCallback } from "preact/hooks";
+import { formatBytes, formatNumber, quoted } from "../../../format.js";
+import { ConfirmButton } from "../confirm-button.js";
+import { type Column, columnsFor, Grid } from "../grid.js";
+import { Name } from "../name.js";
+import { useRunAction } from "../notice.js";
+import { mayWriteTopic, topicToWrite } from "../rights.js";
+import { hashOf } from "../route.js";
+import { type Delayed, work } from "./api.js";
+import { LookUp } from "./look-up.js";
+import { FirstCommands, spanOf, usePaged } from "./parts.js";
+
+const COLUMNS: readonly Column<Delayed>[] = [
+  { name: "Topic", cell: ({ topic }) => <Name text={topic} href={hashOf("topics", { topic })} /> },
+  { name: "Due", cell: ({ due }) => (due > Date.now() ? `in ${spanOf(due - Date.now())}` : "now") },
+  {
+    name: "At",
+    cell: ({ due }) => new Date(due).toLocaleString(undefined, { dateStyle: "medium", timeStyle: "medium" }),
+  },
+  { name: "Key", cell: ({ key }) => <Name text={key} /> },
+  { name: "User", cell: ({ user }) => <Name text={user || "-"} /> },
+  {
+    name: "Size",
+    isNumber: true,
+    cell: ({ count, bytes }) =>
+      `${count === 1 ? "" : `${formatNumber(count)} messages, `}${formatBytes(bytes)}`,
+  },
+];
+
+interface DelayedProps {
+  /** A topic or a filter; "" for all. */
+  readonly filter: string;
+  readonly identity: Identity;
+}
+
+export function DelayedMessages({ filter, identity }: DelayedProps): VNode {
+  const runAction = useRunAction();
+  const { answer, failure, refresh, isFirst, pager } = usePaged(
+    useCallback((cursor: string) => work.delayed(filter, cursor), [filter]),
+  );
+  const actions: Column<Delayed> = {
+    name: "Actions",
+    cell: (row) =>
+      mayWriteTopic(identity, row.topic) && (
+        <ConfirmButton
+          label="Cancel"
+          sure="Cancel the message"
+          keep="Keep it"
+          question={`Cancel the message to ${row.topic} with the key ${row.key}? It will never be published.`}
+          onSure={() =>
+            runAction(() => work.cancel(row), `cancelled the message to ${row.topic}`).then(refresh)
+          }
+        />
+      ),
+  };
+  const writable = topicToWrite(identity);
+  const hasNone = filter === "" && isFirst && answer?.rows.length === 0;
+  return (
+    <section class="card" aria-labelledby="delayed">
+      <div class="bar">
+        <h2 id="delayed">Delayed messages</h2>
+        {!hasNone && (
+          <LookUp
+            label="Topic or filter"
+            action="Find"
+            initial={filter}
+            hashFor={(search) => hashOf("work", { search })}
+          />
+        )}
+      </div>
+      {failure !== null && <p class="failure">{failure}</p>}
+      {answer === null ? null : hasNone ? (
+        <>
+          <p class="hint">
+            No message is waiting. A delayed message is stored now and published when it is due.
+          </p>
+          {writable !== undefined && (
+            <FirstCommands
+              commands={{ "Publish in ten minutes": `pub ${quoted(writable)} hello --delay 10m` }}
+              user={identity.user}
+            />
+          )}
+        </>
+      ) : (
+        <Grid
+          caption="Delayed messages"
+          columns={columnsFor(writable !== undefined, [...COLUMNS, actions])}
+          rows={answer.rows}
+          keyOf={({ topic, key }) => JSON.stringify([topic, key])}
+          empty={
+            isFirst
+              ? "No waiting message matches. A filter such as lamp/# finds all topics below lamp."
+              : "No more messages are waiting."
+          }
+        />
+      )}
+      {pager}
+    </section>
+  );
+}

@@ -1,0 +1,118 @@
+/** What the lists of the Work tab and a consumer's page share. */
+import type { VNode } from "preact";
+import { useCallback, useState } from "preact/hooks";
+import { formatSpan, quoted } from "../../../format.js";
+import { Pager } from "../access/parts.js";
+import { HOME } from "../api.js";
+import { copy } from "../commands.js";
+import { useRunAction } from "../notice.js";
+import { Prose } from "../prose.js";
+import { type Polled, usePolled } from "../use-polled.js";
+import { type Consumer, HIDDEN, type Page, work } from "./api.js";
+
+export type Kind = "consumer" | "webhook" | "bridge";
+
+export function kindOf({ link, to }: Consumer): Kind {
+  if (link !== undefined) return "bridge";
+  return to === null ? "consumer" : "webhook";
+}
+
+/** In whole units, so that the text does not flicker with each answer. */
+export const spanOf = (ms: number): string =>
+  formatSpan(Math.max(1, Math.round(ms / 1_000)) * 1_000).replace(/^(\d\d+)\.\d/, "$1");
+
+export const ago = (at: number): string => `${spanOf(Date.now() - at)} ago`;
+
+export const errorText = (message: string): string =>
+  message === HIDDEN ? "Only administrators see the text." : message;
+
+function stateOf({ state, link }: Consumer): readonly [word: string, tone: string] {
+  if (state === "paused") return ["paused", "warning"];
+  if (state === "unauthorized") return ["unauthorized", "failure"];
+  if (state === "down") return [link === undefined ? "down" : "no link", "failure"];
+  if (link === undefined) return ["active", "alive"];
+  return link.connected ? ["connected", "alive"] : ["connecting", "warning"];
+}
+
+export function State({ consumer }: { readonly consumer: Consumer }): VNode {
+  const [word, tone] = stateOf(consumer);
+  return <span class={`badge ${tone}`}>{word}</span>;
+}
+
+export interface ActionProps {
+  readonly consumer: Consumer;
+  readonly onChanged: () => void;
+}
+
+export function PauseButton({ consumer: { name, paused }, onChanged }: ActionProps): VNode {
+  const runAction = useRunAction();
+  const [label, done] = paused ? ["Resume", "resumed"] : ["Pause", "paused"];
+  const toggle = (): Promise<void> =>
+    runAction(() => work.setPaused(name, !paused), `${done} ${name}`).then(onChanged);
+  return (
+    <button type="button" aria-label={`${label} ${name}`} onClick={toggle}>
+      {label}
+    </button>
+  );
+}
+
+interface Paged<Row> extends Polled<Page<Row>> {
+  readonly isFirst: boolean;
+  readonly pager: VNode;
+}
+
+/** Polls one page of a list. `load` has to stay the same from one rendering to the next. */
+export function usePaged<Row>(load: (cursor: string) => Promise<Page<Row>>): Paged<Row> {
+  const [cursors, setCursors] = useState<readonly string[]>([]);
+  const cursor = cursors.at(-1) ?? "";
+  const polled = usePolled(useCallback(() => load(cursor), [load, cursor]));
+  const next = polled.answer?.next ?? null;
+  const turn = (page: number): void => {
+    if (page < cursors.length) setCursors(cursors.slice(0, page));
+    // Until the next page has come, `next` is still that of the page before.
+    else if (next !== null && next !== cursor) setCursors([...cursors, next]);
+  };
+  return {
+    ...polled,
+    isFirst: cursors.length === 0,
+    pager: <Pager page={cursors.length} hasNext={next !== null} onTurn={turn} />,
+  };
+}
+
+/** The command line asks this address unless it is given another. */
+const USUAL_HOME = /^http:\/\/(?:127\.0\.0\.1|localhost):8080\/$/;
+
+interface FirstCommandsProps {
+  /** The arguments of `jangada`, by what they do. */
+  readonly commands: Readonly<Record<string, string>>;
+  readonly user: string | null;
+}
+
+/** For an empty list: the commands that fill it. */
+export function FirstCommands({ commands, user }: FirstCommandsProps): VNode {
+  const runAction = useRunAction();
+  const url = USUAL_HOME.test(HOME.href) ? "" : ` --url ${quoted(HOME.href.replace(/\/$/, ""))}`;
+  const login = user === null ? "" : ` ${quoted(`--user=${user}`)}`;
+  return (
+    <ul class="first-commands">
+      {Object.entries(commands).map(([what, words]) => {
+        const line = `npx jangada ${words}${url}${login}`;
+        return (
+          <li key={what}>
+            <span>{what}</span>
+            <code>
+              <Prose text={line} />
+            </code>
+            <button
+              type="button"
+              aria-label={`Copy: ${what}`}
+              onClick={() => runAction(() => copy(line), "copied the command")}
+            >
+              Copy
+            </button>
+          </li>
+        );
+      })}
+    </ul>
+  );
+}

@@ -1,0 +1,85 @@
+/** A consumer's settings, without those that do not apply to its kind or that the login may not see. */
+import { Fragment, type VNode } from "preact";
+import { formatNumber, formatSpan } from "../../../format.js";
+import { Tags } from "../access/parts.js";
+import { Prose } from "../prose.js";
+import { type Consumer, HIDDEN, type Mapping } from "./api.js";
+import { kindOf } from "./parts.js";
+
+/** A list is shown as code. An empty value leaves its row out. */
+type Rows = Readonly<Record<string, string | readonly string[] | false | null | undefined>>;
+
+const seconds = (count: number): string => formatSpan(count * 1_000);
+
+/** As `--map` takes it. */
+const mappingText = ({ pattern, direction, localPrefix, prefix }: Mapping): string =>
+  [pattern, direction, localPrefix, prefix].map((word) => word || '""').join(" ");
+
+function bridgeRows(bridge: Consumer): Rows {
+  return {
+    "Other addresses": bridge.fallbacks,
+    "Topics out": bridge.filters,
+    "Topics in": bridge.in,
+    "Prefix there": bridge.prefix && [bridge.prefix],
+    "Prefix here": bridge.localPrefix && [bridge.localPrefix],
+    Mappings: bridge.mappings?.map(mappingText),
+    "Client id": bridge.clientId,
+    "User there": bridge.username,
+    Protocol: bridge.protocol,
+    "Keep-alive": bridge.keepAliveSeconds !== undefined && seconds(bridge.keepAliveSeconds),
+    TLS: [
+      bridge.ca && "its own authorities",
+      bridge.cert && "a client certificate",
+      bridge.verifyHostname === false && "the host name is not checked",
+      bridge.alpn && `ALPN ${bridge.alpn}`,
+    ]
+      .filter(Boolean)
+      .join(", "),
+  };
+}
+
+function queueRows({ filters, to, body, order, backoffSeconds }: Consumer): Rows {
+  return {
+    Topics: filters,
+    Body: to !== null && (body === "record" ? "the message as a JSON record" : "the bare payload"),
+    Order: order === "topic" ? "one message of a topic at a time" : "none",
+    "Retries after": backoffSeconds.map(seconds).join(", "),
+  };
+}
+
+export function Settings({ consumer }: { readonly consumer: Consumer }): VNode {
+  const kind = kindOf(consumer);
+  const rows: Rows = {
+    Kind: kind === "consumer" ? "consumer that workers pull" : kind,
+    Address: consumer.to !== null && consumer.to !== HIDDEN && [consumer.to],
+    ...(kind === "bridge" ? bridgeRows(consumer) : queueRows(consumer)),
+    Attempts: formatNumber(consumer.maxAttempts),
+    "Time to answer": seconds(consumer.ackWaitSeconds),
+    "Open at most": formatNumber(consumer.maxOpen),
+    "Rights of user": consumer.as,
+    Created: new Date(consumer.createdAt).toLocaleString(undefined, {
+      dateStyle: "medium",
+      timeStyle: "short",
+    }),
+  };
+  return (
+    <section aria-labelledby="settings">
+      <h2 id="settings">Settings</h2>
+      <dl class="settings">
+        {Object.entries(rows).map(([name, value]) =>
+          value && value.length > 0 ? (
+            <Fragment key={name}>
+              <dt>{name}</dt>
+              <dd>{typeof value === "string" ? <Prose text={value} /> : <Tags names={value} none="" />}</dd>
+            </Fragment>
+          ) : null,
+        )}
+      </dl>
+      <p class="foot">
+        <small>
+          An administrator changes them with <code>jangada consumer set</code>.
+        </small>
+      </p>
+    </section>
+  );
+}

@@ -1,0 +1,18 @@
+/** The Work tab: the lists of consumers and of delayed messages, or the page of one consumer. */
+import type { VNode } from "preact";
+import { mayMonitor } from "../rights.js";
+import type { ViewProps } from "../view.js";
+import { ConsumerPage } from "./consumer-page.js";
+import { Consumers, OwnConsumers } from "./consumers.js";
+import { DelayedMessages } from "./delayed.js";
+
+export function WorkView({ route: { consumer, search }, identity }: ViewProps): VNode {
+  if (consumer !== "") return <ConsumerPage key={consumer} name={consumer} identity={identity} />;
+  return (
+    <div class="stack">
+      {mayMonitor(identity) && <Consumers identity={identity} />}
+      <DelayedMessages key={search} filter={search} identity={identity} />
+      {!mayMonitor(identity) && <OwnConsumers />}
+    </div>
+  );
+}
