@@ -18,12 +18,19 @@ export function firstIndex<Item>(ordered: readonly Item[], isPast: (item: Item) 
 }
 
 /** As `firstIndex`, among the items from `start` on. The steps double, so a near answer takes few comparisons in a long list. */
-export function firstIndexFrom<Item>(ordered: readonly Item[], start: number, isPast: (item: Item) => boolean): number {
+export function firstIndexFrom<Item>(
+  ordered: readonly Item[],
+  start: number,
+  isPast: (item: Item) => boolean,
+): number {
   let low = start;
   let step = 1;
   while (low + step <= ordered.length && !isPast(ordered[low + step - 1] as Item)) {
     low += step;
     step *= 2;
   }
-  return low + lowerBound(Math.min(step - 1, ordered.length - low), (index) => isPast(ordered[low + index] as Item));
+  return (
+    low +
+    lowerBound(Math.min(step - 1, ordered.length - low), (index) => isPast(ordered[low + index] as Item))
+  );
 }

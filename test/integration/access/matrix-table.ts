@@ -79,6 +79,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "POST /tickets": ["subscribe", 201, "", { topics: ["TOPIC"] }],
   "GET /node": ["connect", 200],
   "GET /topics": ["connect", 200, "limit=1"],
+  "GET /tree": ["connect", 200, "limit=1"],
   "POST /topics/{topic}/messages": ["publish", 201, "", 1],
   "POST /topic/messages": ["publish", 201, "topic=TOPIC", 1],
   "POST /topics/{topic}/records": ["publish", 201, "", { payload: "1" }],

@@ -103,6 +103,7 @@ it("has every route of the contract", () => {
       "GET /topics/{topic}/messages",
       "GET /topics/{topic}/retained",
       "GET /topics/{topic}/stream",
+      "GET /tree",
       "PATCH /topic",
       "PATCH /topics/{topic}",
       "POST /cluster/leader",
@@ -226,6 +227,7 @@ it("says which reads may be local", () => {
     "get /topics",
     "get /topics/{topic}",
     "get /topics/{topic}/retained",
+    "get /tree",
   ]);
   for (const [, , { responses }] of readsWith) expect(responses["503"]?.description).toContain("no_leader");
 });

@@ -68,29 +68,57 @@ const treeSchema = z
   })
   .meta({ id: "TreePage" });
 
-async function rowJson({ tree }: RouteContext, selection: Selection, row: Row): Promise<Json<typeof rowSchema>> {
+async function rowJson(
+  { tree }: RouteContext,
+  selection: Selection,
+  row: Row,
+): Promise<Json<typeof rowSchema>> {
   const { name, label, depth, place: index, siblings, isOpen: open, beneath } = row;
   const isTopic = row.topic !== undefined;
   const published = await selection.published(row);
   const last = isTopic ? await tree.values.of(name) : NO_VALUE;
-  return { name, label, depth, index, siblings, isTopic, topics: beneath.end - beneath.start, open, published, ...last };
+  return {
+    name,
+    label,
+    depth,
+    index,
+    siblings,
+    isTopic,
+    topics: beneath.end - beneath.start,
+    open,
+    published,
+    ...last,
+  };
 }
 
-async function treePage(context: RouteContext, rights: Rights, query: ValuesOf<typeof treeQuery>): Promise<Json<typeof treeSchema>> {
+async function treePage(
+  context: RouteContext,
+  rights: Rights,
+  query: ValuesOf<typeof treeQuery>,
+): Promise<Json<typeof treeSchema>> {
   const { search, open, unfold, around, limit } = query;
   const selection = await context.tree.selections.of(rights, search, query.consistency === "local");
   const prefix = query.branch === undefined ? "" : `${query.branch}/`;
   const range = rangeOf(selection.topics, prefix);
   const outline =
-    search === "" ? await outlineOf(selection, prefix, { open, closed: new Set(query.closed), unfold }) : listOf(selection, range);
-  const offset = around === undefined ? query.offset : Math.max(0, outline.offsetOf(around) - Math.floor(limit / 2));
+    search === ""
+      ? await outlineOf(selection, prefix, { open, closed: new Set(query.closed), unfold })
+      : listOf(selection, range);
+  const offset =
+    around === undefined ? query.offset : Math.max(0, outline.offsetOf(around) - Math.floor(limit / 2));
   const found = outline.rows(offset, limit);
   const rows: Json<typeof rowSchema>[] = [];
   for (let at = 0; at < found.length; at += READS_AT_ONCE) {
     const some = found.slice(at, at + READS_AT_ONCE);
     rows.push(...(await Promise.all(some.map((row) => rowJson(context, selection, row)))));
   }
-  return { rows, offset, total: outline.rowCount, topics: range.end - range.start, now: context.broker.nowMs() };
+  return {
+    rows,
+    offset,
+    total: outline.rowCount,
+    topics: range.end - range.start,
+    now: context.broker.nowMs(),
+  };
 }
 
 export const treeRoutes: readonly Route[] = [

@@ -42,10 +42,10 @@ import { streamRoutes } from "../routes/subscribe.js";
 import { ticketRoute } from "../routes/tickets.js";
 import { topicRoutes } from "../routes/topics.js";
 import { treeRoutes } from "../routes/tree.js";
-import { LastValues } from "../tree/last-values.js";
-import { Selections } from "../tree/selections.js";
 import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
+import { LastValues } from "../tree/last-values.js";
+import { Selections } from "../tree/selections.js";
 import { webSocketRoute } from "./websocket.js";
 
 declare module "fastify" {

@@ -18,7 +18,10 @@ export const previewSchema = z
     id: eventId,
     timestamp,
     bytes: z.int().min(0).describe("The size of the whole payload."),
-    text: z.string().optional().describe(`The payload's first ${TEXT_BYTES_MAX} bytes at most, if they are text.`),
+    text: z
+      .string()
+      .optional()
+      .describe(`The payload's first ${TEXT_BYTES_MAX} bytes at most, if they are text.`),
     hex: z.string().optional().describe(`Otherwise its first ${HEX_BYTES_MAX} bytes at most.`),
     truncated: z.boolean(),
   })
@@ -59,7 +62,8 @@ export class LastValues {
     const { messages, newestPosition } = topic;
     if (messages === 0) return null;
     const kept = this.#kept.get(newestPosition);
-    if (kept !== undefined) return kept.expiresAtMs === 0 || kept.expiresAtMs > this.#broker.nowMs() ? kept.preview : null;
+    if (kept !== undefined)
+      return kept.expiresAtMs === 0 || kept.expiresAtMs > this.#broker.nowMs() ? kept.preview : null;
     const message = await this.#read(topic);
     if (message === undefined) return null;
     const preview = this.#previewOf(message);
@@ -70,7 +74,8 @@ export class LastValues {
 
   async #read(topic: TopicView): Promise<StoredMessage | undefined> {
     try {
-      return (await this.#broker.history(topic, topic.newestPosition - 1, 1, topic.newestPosition)).messages[0];
+      return (await this.#broker.history(topic, topic.newestPosition - 1, 1, topic.newestPosition))
+        .messages[0];
     } catch (error) {
       // A node that is paused by a full disk reads no history. Its operator needs the tree then, to find what to delete.
       if (error instanceof JangadaError && error.code === "not_ready") return undefined;

@@ -41,7 +41,12 @@ class Branch implements Outline {
   readonly #open: ReadonlyMap<number, Branch>;
   readonly rowCount: number;
 
-  constructor(selection: Selection, { prefix, depth }: Place, children: readonly number[], open: ReadonlyMap<number, Branch>) {
+  constructor(
+    selection: Selection,
+    { prefix, depth }: Place,
+    children: readonly number[],
+    open: ReadonlyMap<number, Branch>,
+  ) {
     this.#selection = selection;
     this.#prefix = prefix;
     this.#depth = depth;
@@ -53,7 +58,11 @@ class Branch implements Outline {
   rows(offset: number, limit: number): Row[] {
     const rows: Row[] = [];
     let place = this.#placeAt(offset);
-    for (let skip = offset - this.#offsetAt(place); place < this.#children.length && rows.length < limit; place += 1) {
+    for (
+      let skip = offset - this.#offsetAt(place);
+      place < this.#children.length && rows.length < limit;
+      place += 1
+    ) {
       if (skip === 0) rows.push(this.#row(place));
       rows.push(...(this.#open.get(place)?.rows(Math.max(0, skip - 1), limit - rows.length) ?? []));
       skip = 0;
@@ -88,7 +97,14 @@ class Branch implements Outline {
   #row(place: number): Row {
     const entry = this.#selection.childAt(this.#children[place] ?? 0, this.#prefix);
     const label = entry.name.slice(this.#prefix.length);
-    return { ...entry, label, depth: this.#depth, place, siblings: this.#children.length, isOpen: this.#open.has(place) };
+    return {
+      ...entry,
+      label,
+      depth: this.#depth,
+      place,
+      siblings: this.#children.length,
+      isOpen: this.#open.has(place),
+    };
   }
 }
 
@@ -101,7 +117,12 @@ interface Place {
 const sizeOf = ({ beneath }: Entry): number => beneath.end - beneath.start;
 
 /** The tree beneath `prefix`, which is empty or ends with a slash. */
-export async function outlineOf(selection: Selection, prefix: string, folding: Folding, depth = 0): Promise<Branch> {
+export async function outlineOf(
+  selection: Selection,
+  prefix: string,
+  folding: Folding,
+  depth = 0,
+): Promise<Branch> {
   const children = await selection.children(prefix);
   const wanted = folding.open.filter((name) => name.startsWith(prefix));
   const places = new Set(wanted.map((name) => selection.placeOf(children, prefix, name).place));
@@ -135,7 +156,16 @@ export function listOf({ topics }: Selection, { start, end }: Entry["beneath"]):
     rows: (offset, limit) =>
       topics.slice(start + offset, Math.min(end, start + offset + limit)).map((topic, at) => {
         const { name } = topic;
-        return { name, topic, beneath, label: name, depth: 0, place: offset + at, siblings: rowCount, isOpen: false };
+        return {
+          name,
+          topic,
+          beneath,
+          label: name,
+          depth: 0,
+          place: offset + at,
+          siblings: rowCount,
+          isOpen: false,
+        };
       }),
     offsetOf: (name) => Math.max(0, firstIndex(topics, (topic) => topic.name >= name) - start),
   };

@@ -76,7 +76,8 @@ export class Selection {
         if (!isThere) children.splice(place, 0, at);
       }
       const stem = name.slice(0, child.length + 1);
-      at = child === name ? at + 1 : firstIndexFrom(this.topics, at + 1, (next) => !next.name.startsWith(stem));
+      at =
+        child === name ? at + 1 : firstIndexFrom(this.topics, at + 1, (next) => !next.name.startsWith(stem));
       if (this.#turns.isDue()) await nextTurn();
     }
     if (children.length >= KEPT_CHILDREN_MIN && !this.#children.has(prefix)) {
@@ -87,7 +88,11 @@ export class Selection {
   }
 
   /** Where the child that leads to `name` is among `children`, or would be. */
-  placeOf(children: readonly number[], prefix: string, name: string): { readonly place: number; readonly isThere: boolean } {
+  placeOf(
+    children: readonly number[],
+    prefix: string,
+    name: string,
+  ): { readonly place: number; readonly isThere: boolean } {
     const wanted = throughLevel(name, prefix.length);
     const childAt = (at: number): string => throughLevel(this.#nameAt(at), prefix.length);
     const place = firstIndex(children, (at) => childAt(at) >= wanted);
@@ -113,7 +118,11 @@ export class Selection {
 
   entry(name: string): Entry {
     const found = this.topics[firstIndex(this.topics, (topic) => topic.name >= name)];
-    return { name, topic: found?.name === name ? found : undefined, beneath: rangeOf(this.topics, `${name}/`) };
+    return {
+      name,
+      topic: found?.name === name ? found : undefined,
+      beneath: rangeOf(this.topics, `${name}/`),
+    };
   }
 
   /** The messages that were ever published to the entry and beneath it. Summing them here keeps a publish free of counting. */

@@ -91,8 +91,8 @@ export class Selections {
     if (this.#kept.size === KEPT_MAX) {
       // Many readers of a few topics each must not push out the selection of a large tree.
       const cheap = [...this.#kept].find(([, { selection }]) => selection.steps < CHEAP_STEPS);
-      const [oldest = ""] = cheap ?? this.#kept.keys();
-      this.#kept.delete(oldest);
+      const [oldest = ""] = this.#kept.keys();
+      this.#kept.delete(cheap?.[0] ?? oldest);
     }
     this.#kept.set(key, kept);
     this.#cancelExpiry();
