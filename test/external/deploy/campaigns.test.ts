@@ -6,7 +6,9 @@ import { readText } from "../../tidy/source.js";
 
 const COMMAND_MS_MAX = 1_200_000;
 
-const commands = commandsOf(readText("CONTRIBUTING.md"), "Campaigns");
+const commands = ["Campaigns", "Suites that need other programs", "Benchmarks"].flatMap((section) =>
+  commandsOf(readText("CONTRIBUTING.md"), section),
+);
 
 it.each(commands.filter((command) => command !== "npm run suite deploy"))("%s", async (command) => {
   const said = await run("sh", ["-c", command], {}, COMMAND_MS_MAX);

@@ -62,7 +62,11 @@ const CHAPTERS: readonly Chapter[] = [
     sections: ["How long messages are kept", "Sessions that are behind"],
     begins: "with one node",
   },
-  { page: "docs/http.md", sections: ["Publishing", "Streams", "History and state"], begins: "with one node" },
+  {
+    page: "docs/http.md",
+    sections: ["Publishing", "Batches", "MQTT properties", "Streams", "Topics, clients and sessions"],
+    begins: "with one node",
+  },
   {
     page: "docs/http.md",
     sections: [
@@ -74,6 +78,7 @@ const CHAPTERS: readonly Chapter[] = [
     begins: "with one node",
   },
   { page: "docs/http.md", sections: ["History"], begins: "with one node" },
+  { page: "docs/mqtt.md", sections: ["MQTT reference"], begins: "with one node" },
   { page: "docs/live-pages.md", sections: ["Making one", "Holding one"], begins: "with one node" },
   { page: "docs/fleet.md", sections: ["Who is online"], begins: "with one node" },
   { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
