@@ -25,7 +25,7 @@ it("do what the page says", { timeout: 120_000 }, async (context) => {
   onTestFinished(stop);
   mkdirSync(join(cwd, "mosquitto"));
   execFileSync("mosquitto_passwd", ["-c", "-b", "mosquitto/passwd", "old", "as before"], { cwd });
-  writeFileSync(join(cwd, "mosquitto/acl"), "\ufeffuser old\r\ntopic read devices/#\r\n", "utf16le");
+  writeFileSync(join(cwd, "mosquitto/acl"), "\ufeffuser old\r\ntopic read orders/#\r\n", "utf16le");
   const lines = [...commandsIn(PAGE), ...OF_MOSQUITTO].map(({ text }) =>
     text
       .replace("npx jangada", `${quoted(process.execPath)} ${quoted(PROGRAM)}`)
@@ -42,7 +42,7 @@ it("do what the page says", { timeout: 120_000 }, async (context) => {
   expect(stderr).not.toContain("warning");
   expect((await fetch(`${url}/topics/prices/messages`)).status).toBe(401);
   const old = { JANGADA_URL: url, JANGADA_USER: "old", JANGADA_PASSWORD: "as before" };
-  expect((await jangada("topics ls", old)).out).toMatch(/^devices\/dev-17\/heat\t1 message.*\n$/);
+  expect((await jangada("topics ls", old)).out).toMatch(/^orders\/1\t1 message.*\n$/);
 
   const file = join(cwd, "example.yaml");
   writeFileSync(file, /```yaml\n(.*?)```/s.exec(PAGE)?.[1] ?? "");
