@@ -59,7 +59,7 @@ const CHAPTERS: readonly Chapter[] = [
   { page: "README.md", sections: ["Five commands"], begins: "with one node" },
   {
     page: "docs/storage.md",
-    sections: ["How long messages are kept", "Sessions that are behind"],
+    sections: ["How long messages are kept", "Sessions that are behind", "Deleting by prefix"],
     begins: "with one node",
   },
   {
@@ -95,7 +95,7 @@ const CHAPTERS: readonly Chapter[] = [
   },
   {
     page: "docs/monitoring.md",
-    sections: ["Problems", "Rates", "Deleting by prefix"],
+    sections: ["Problems", "Rates"],
     begins: "with one node",
   },
   {
@@ -103,7 +103,11 @@ const CHAPTERS: readonly Chapter[] = [
     sections: ["What to watch"],
     begins: "with one node",
   },
-  { page: "docs/upgrades.md", sections: ["Copies"], begins: "with one node" },
+  {
+    page: "docs/storage.md",
+    sections: ["Copying a topic", "Copying a data directory"],
+    begins: "with one node",
+  },
   { page: "docs/cluster.md", sections: ["Replacing a node"], begins: "with three machines" },
   {
     page: "docs/tutorial.md",
@@ -114,11 +118,6 @@ const CHAPTERS: readonly Chapter[] = [
   { page: "docs/tutorial.md", sections: ["Three nodes"], begins: "with nothing" },
   { page: "clients/chat/README.md", sections: ["Chat"], begins: "with one node" },
   { page: "docs/deploying.md", sections: ["Behind nginx or Caddy"], begins: "with nothing" },
-  {
-    page: "docs/deploying.md",
-    sections: ["A queue for workers", "The last value of everything"],
-    begins: "with one node",
-  },
 ];
 
 const isElsewhere = ({ text }: DocCommand): boolean => ELSEWHERE.some(([pattern]) => pattern.test(text));
