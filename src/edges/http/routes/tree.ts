@@ -13,6 +13,8 @@ import { keyOfRights } from "../tree/selections.js";
 import { count, type Json, type Route, type RouteContext, route } from "./route.js";
 
 const ROWS_MAX = 500;
+/** Far more rows than a node can have topics. */
+const OFFSET_MAX = 2 ** 31;
 const NAMES_MAX = 500;
 const UNFOLD_MAX = 1_000;
 /** Each read may hold a payload of the largest size. */
@@ -36,7 +38,7 @@ const treeQuery = {
     .max(UNFOLD_MAX)
     .default(0)
     .describe("Unfolds branches at the top whole, as long as they have at most so many topics together."),
-  offset: z.int().min(0).default(0).describe("The number of the first row."),
+  offset: z.int().min(0).max(OFFSET_MAX).default(0).describe("The number of the first row."),
   around: z.string().optional().describe("In place of `offset`: the page has this name in its middle."),
   limit: z.int().min(1).max(ROWS_MAX).default(limits.listLimitDefault),
   consistency,
