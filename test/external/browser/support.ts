@@ -3,42 +3,13 @@
  * type key by key or change a page before it begins. Playwright does that with no Firefox and no WebKit that Debian has. The tests for every engine
  * are in `engines.test.ts`.
  */
-import { existsSync, readFileSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { createRequire } from "node:module";
-import { type BrowserContext, chromium, type Page } from "playwright-core";
+import type { BrowserContext, Page } from "playwright-core";
 import { onTestFinished } from "vitest";
-import { findProgram } from "../../../load/lib/paths.js";
 
-/** The headless shell, which Playwright itself prefers, takes half the processor time of the whole browser. */
-const EXECUTABLE = process.env["CHROMIUM"] ?? findProgram("chromium-headless-shell") ?? "/usr/bin/chromium";
-const LAUNCH_ARGS = [
-  "--headless",
-  "--no-sandbox",
-  "--disable-gpu",
-  "--disable-quic",
-  "--no-first-run",
-  "--disable-background-networking",
-  "--disable-component-update",
-  "--disable-sync",
-];
-
-/** Starts Chromium. Throws when there is none. */
-export async function launchBrowser(profileDir: string, env = process.env): Promise<BrowserContext> {
-  if (!existsSync(EXECUTABLE)) {
-    throw new Error(`there is no Chromium at ${EXECUTABLE}: install it, or say where it is in CHROMIUM`);
-  }
-  return chromium.launchPersistentContext(profileDir, {
-    executablePath: EXECUTABLE,
-    args: LAUNCH_ARGS,
-    headless: true,
-    env,
-  });
-}
-
-/** Sizes of a window at which every page has to be of use. */
-export const PHONE = { width: 360, height: 740 };
-export const DESK = { width: 1_280, height: 800 };
+export { DESK, launchBrowser, PHONE } from "../../../load/lib/browser.js";
 
 /** For `expect.poll` on a busy machine. */
 export const PATIENCE = { timeout: 20_000 } as const;

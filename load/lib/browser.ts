@@ -1,0 +1,34 @@
+/** Chromium in the hands of Playwright, for the tests of the pages and for their pictures. */
+import { existsSync } from "node:fs";
+import { type BrowserContext, chromium } from "playwright-core";
+import { findProgram } from "./paths.js";
+
+/** The headless shell, which Playwright itself prefers, takes half the processor time of the whole browser. */
+const EXECUTABLE = process.env["CHROMIUM"] ?? findProgram("chromium-headless-shell") ?? "/usr/bin/chromium";
+const LAUNCH_ARGS = [
+  "--headless",
+  "--no-sandbox",
+  "--disable-gpu",
+  "--disable-quic",
+  "--no-first-run",
+  "--disable-background-networking",
+  "--disable-component-update",
+  "--disable-sync",
+];
+
+/** Starts Chromium. Throws when there is none. */
+export async function launchBrowser(profileDir: string, env = process.env): Promise<BrowserContext> {
+  if (!existsSync(EXECUTABLE)) {
+    throw new Error(`there is no Chromium at ${EXECUTABLE}: install it, or say where it is in CHROMIUM`);
+  }
+  return chromium.launchPersistentContext(profileDir, {
+    executablePath: EXECUTABLE,
+    args: LAUNCH_ARGS,
+    headless: true,
+    env,
+  });
+}
+
+/** Sizes of a window at which every page has to be of use. */
+export const PHONE = { width: 360, height: 740 };
+export const DESK = { width: 1_280, height: 800 };

@@ -1,0 +1,200 @@
+/** A node with the traffic of a house: devices, users, workers, a webhook, a bridge and delayed messages. */
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
+import { join } from "node:path";
+import mqtt from "mqtt";
+import { type Account, Administrator, basic } from "../lib/accounts.js";
+import type { Pulled } from "../lib/consumer-api.js";
+import { type Server, startServer } from "../lib/server.js";
+import { delay, seededRandom } from "../lib/support.js";
+import { climateAt, energyAt, METER, type Reading, STATES } from "./devices.js";
+
+/** What the pictures open. */
+export interface Names {
+  readonly sensor: string;
+  readonly lamp: string;
+  readonly client: string;
+  readonly refused: string;
+  readonly consumer: string;
+  readonly bridge: string;
+}
+
+export const HOUSE: Names = {
+  sensor: METER,
+  lamp: "home/kitchen/lamp",
+  client: "zigbee2mqtt",
+  refused: "garden-pump",
+  consumer: "mailer",
+  bridge: "cloud",
+};
+
+const long = (start: string): string =>
+  start.padEnd(60, "_building-7_assembly-line-12_station-0042_controller");
+
+export const LONG: Names = {
+  sensor: `${long("factory")}/${long("meter")}`,
+  lamp: long("lamp"),
+  client: long("gateway"),
+  refused: long("pump"),
+  consumer: long("reports"),
+  bridge: long("headquarters"),
+};
+
+const STEP_MS = 400;
+
+export class House {
+  readonly url: string;
+  readonly #node: Server;
+  /** The other end of the bridges. */
+  readonly #cloud: Server;
+  readonly #admin: Administrator;
+  /** Stands for a webhook's endpoint. */
+  readonly #endpoint = createServer((request, response) =>
+    request.resume().on("end", () => response.writeHead(204).end()),
+  );
+  readonly #clients: mqtt.MqttClient[] = [];
+  readonly #timers: NodeJS.Timeout[] = [];
+
+  private constructor(node: Server, cloud: Server, admin: Administrator) {
+    this.url = `http://${node.http.host}:${node.http.port}`;
+    this.#node = node;
+    this.#cloud = cloud;
+    this.#admin = admin;
+  }
+
+  static async start(directory: string): Promise<House> {
+    const node = await startServer({ dataDir: join(directory, "house") });
+    const cloud = await startServer({ dataDir: join(directory, "cloud") });
+    return new House(node, cloud, await Administrator.first(node.http));
+  }
+
+  get account(): Account {
+    return this.#admin.account;
+  }
+
+  /** Resolves after `seconds` of history. The devices go on publishing until `close`. */
+  async fill(seconds: number): Promise<void> {
+    const devices = await this.#addUser("devices");
+    await this.#addWork(HOUSE);
+    await once(this.#endpoint.listen(0, "127.0.0.1"), "listening");
+    const to = `http://127.0.0.1:${(this.#endpoint.address() as AddressInfo).port}/hook`;
+    await this.#ask("PUT", "/consumers/doorbell", { filters: ["home/front-door/#"], to });
+    await this.#ask("POST", "/topic/messages?topic=home/garden/sprinkler&delay=6h&key=evening", "ON");
+    const assistant = await this.#connect("home-assistant", await this.#addUser("home-assistant"), {
+      clean: false,
+    });
+    await assistant.subscribeAsync(["home/#", "weather/#", "people/+"], { qos: 1 });
+    const tablet = await this.#connect("wall-tablet", devices, { clean: false, protocolVersion: 4 });
+    await tablet.subscribeAsync("home/+/climate", { qos: 1 });
+    await tablet.endAsync();
+    const gateway = await this.#addDevices(HOUSE, devices);
+    for (const state of STATES) publish(gateway, state);
+    const meter = await this.#connect("energy-meter", devices, { protocolVersion: 4, keepalive: 15 });
+    const random = seededRandom(7);
+    this.#every((step) => {
+      publish(gateway, climateAt(step, random));
+      for (const reading of energyAt((step * STEP_MS) / (seconds * 1_000), random)) publish(meter, reading);
+    });
+    await delay(seconds * 1_000);
+  }
+
+  /** Adds one of everything with a name of 60 characters. */
+  async addLongNames(): Promise<void> {
+    await this.#addWork(LONG);
+    const gateway = await this.#addDevices(LONG, await this.#addUser(long("user")));
+    publish(gateway, [LONG.lamp, long("ON").repeat(3)]);
+    this.#every((step) =>
+      publish(gateway, [LONG.sensor, { [long("field")]: step % 17, note: long("text") }]),
+    );
+    await delay(10 * STEP_MS);
+  }
+
+  async close(): Promise<void> {
+    for (const timer of this.#timers) clearInterval(timer);
+    for (const client of this.#clients) client.end(true);
+    await Promise.all([this.#node, this.#cloud].map(({ child }) => child.stop("SIGKILL")));
+    this.#endpoint.close();
+  }
+
+  #every(publishStep: (step: number) => void): void {
+    let step = 0;
+    this.#timers.push(setInterval(() => publishStep(step++), STEP_MS));
+  }
+
+  async #addUser(name: string): Promise<Account> {
+    const account = await this.#admin.addUser(name);
+    await this.#admin.grant(name, ["read", "write"], "#");
+    return account;
+  }
+
+  /** A gateway with a will, which is returned, and a device with a wrong password. */
+  async #addDevices({ client, refused, lamp }: Names, account: Account): Promise<mqtt.MqttClient> {
+    const will = {
+      topic: `${client}/bridge/state`,
+      payload: '{"state":"offline"}',
+      qos: 1,
+      retain: true,
+    } as const;
+    const gateway = await this.#connect(client, account, { will });
+    await gateway.subscribeAsync([`${client}/+/set`, `${lamp}/set`], { qos: 1 });
+    await this.#connect(refused, { ...account, password: "the old password" }).catch(() => {});
+    return gateway;
+  }
+
+  /** A consumer with a dead letter and a backlog, a bridge, and a delayed message. */
+  async #addWork({ consumer, bridge, sensor, lamp }: Names): Promise<void> {
+    const topic = `jobs/${consumer}`;
+    await this.#ask("PUT", `/consumers/${consumer}`, { filters: [topic], maxAttempts: 3 });
+    const send = (to: string): Promise<unknown> =>
+      this.#ask("POST", `/topic/messages?topic=${topic}`, { to, subject: "The washing is done" });
+    await send("rui@example.org");
+    for (let attempt = 1; attempt <= 3; attempt += 1) {
+      const { messages } = (await this.#ask("POST", `/consumers/${consumer}/pull?wait=10`, {})) as Pulled;
+      const retry = messages.map(({ receipt }) => ({
+        receipt,
+        afterSeconds: 0,
+        reason: "550 mailbox is full",
+      }));
+      await this.#ask("POST", `/consumers/${consumer}/ack`, { retry });
+    }
+    await send("ana@example.org");
+    const to = `mqtt://${this.#cloud.mqtt.host}:${this.#cloud.mqtt.port}`;
+    await this.#ask("PUT", `/consumers/${bridge}`, {
+      filters: [sensor],
+      to,
+      prefix: "house-7/",
+      in: ["commands/#"],
+    });
+    await this.#ask("POST", `/topic/messages?topic=${lamp}/set&delay=30m&key=${lamp.split("/").at(-1)}-off`, {
+      state: "OFF",
+    });
+  }
+
+  async #connect(
+    clientId: string,
+    { name, password }: Account,
+    options: mqtt.IClientOptions = {},
+  ): Promise<mqtt.MqttClient> {
+    const { host, port } = this.#node.mqtt;
+    const login = { clientId, username: name, password, protocolVersion: 5, reconnectPeriod: 0 } as const;
+    const kept = options.clean === false && { properties: { sessionExpiryInterval: 86_400 } };
+    const client = await mqtt.connectAsync(`mqtt://${host}:${port}`, { ...login, ...kept, ...options });
+    this.#clients.push(client);
+    return client;
+  }
+
+  async #ask(method: string, path: string, body: unknown): Promise<unknown> {
+    const headers = { authorization: basic(this.account), "content-type": "application/json" };
+    const answer = await fetch(this.url + path, { method, headers, body: JSON.stringify(body) });
+    if (!answer.ok) throw new Error(`${method} ${path}: ${await answer.text()}`);
+    return answer.json();
+  }
+}
+
+function publish(client: mqtt.MqttClient, [topic, payload]: Reading): void {
+  client.publish(topic, typeof payload === "string" ? payload : JSON.stringify(payload), {
+    qos: 1,
+    retain: true,
+  });
+}
