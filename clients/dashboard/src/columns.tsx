@@ -17,7 +17,11 @@ export function rateColumn<Rate extends keyof Rates>(
   return { name, sort, isNumber: true, cell: ({ rates }) => show(rates[sort]) };
 }
 
-export const CLIENT: Column<Client> = { name: "Client", sort: "id", cell: ({ id }) => <Name text={id} /> };
+export const CLIENT: Column<Client> = {
+  name: "Client",
+  sort: "id",
+  cell: ({ id }) => <Name text={id} href={hashOf("clients", { client: id })} />,
+};
 
 export const USER: Column<{ readonly user: string }> = {
   name: "User",
@@ -27,7 +31,7 @@ export const USER: Column<{ readonly user: string }> = {
 export const TOPIC: Column<{ readonly name: string }> = {
   name: "Topic",
   sort: "name",
-  cell: ({ name }) => <Name text={name} href={hashOf("messages", { topic: name })} />,
+  cell: ({ name }) => <Name text={name} href={hashOf("topics", { topic: name })} />,
 };
 
 export const LAG: Column<Lagging> = {

@@ -77,7 +77,7 @@ function reportLoader(): () => Promise<Report> {
 }
 
 /** For the header, which needs the problems and no history. */
-const readPresent = (): Promise<Report> => read(`overview?since=${Number.MAX_SAFE_INTEGER}`);
+const readPresent = (): Promise<Report> => read(`overview?since=${Date.UTC(9_999)}`);
 
 /** The answer is `null` for a login that may not see it. One poll serves the header and the Cluster tab. */
 export function useReport(identity: Identity | null, hasHistory: boolean): Polled<Report | null> {

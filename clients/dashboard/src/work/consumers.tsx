@@ -13,7 +13,7 @@ import { ago, FirstCommands, kindOf, PauseButton, State, usePaged } from "./part
 const FIRST_COMMANDS = {
   "A queue for workers": "consumer add jobs 'jobs/#'",
   "A webhook": "consumer add crm 'orders/#' --to http://127.0.0.1:8000/hook",
-  "A bridge to another broker": "consumer add cloud 'sensors/#' --to mqtt://127.0.0.1:1884",
+  "A bridge": "consumer add cloud 'sensors/#' --to mqtt://127.0.0.1:1884",
 };
 
 const COLUMNS: readonly Column<Consumer>[] = [
@@ -60,7 +60,7 @@ export function Consumers({ identity }: { readonly identity: Identity }): VNode 
     cell: (consumer) => <PauseButton consumer={consumer} onChanged={refresh} />,
   };
   return (
-    <section class="card" aria-labelledby="consumers">
+    <section class="card consumers" aria-labelledby="consumers">
       <div class="bar">
         <h2 id="consumers">Consumers, webhooks and bridges</h2>
         {(!isFirst || answer?.next) && <OpenByName />}

@@ -92,7 +92,7 @@ interface FirstCommandsProps {
 export function FirstCommands({ commands, user }: FirstCommandsProps): VNode {
   const runAction = useRunAction();
   const url = USUAL_HOME.test(HOME.href) ? "" : ` --url ${quoted(HOME.href.replace(/\/$/, ""))}`;
-  const login = user === null ? "" : ` ${quoted(`--user=${user}`)}`;
+  const login = user === null ? "" : ` --user${user.startsWith("-") ? "=" : " "}${quoted(user)}`;
   return (
     <ul class="first-commands">
       {Object.entries(commands).map(([what, words]) => {
