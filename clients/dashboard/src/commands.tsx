@@ -4,6 +4,9 @@ import type { CommandLine } from "./command-lines.js";
 import { useRunAction } from "./notice.js";
 import { Prose } from "./prose.js";
 
+/** A line with a large payload is copied whole, but would hold up the page at each key that is typed. */
+const SHOWN_CHARACTERS_MAX = 2_000;
+
 export function Commands({ lines }: { readonly lines: readonly CommandLine[] }): VNode {
   const runAction = useRunAction();
   return (
@@ -14,7 +17,9 @@ export function Commands({ lines }: { readonly lines: readonly CommandLine[] }):
           <li key={what}>
             <span>{what}</span>
             <code>
-              <Prose text={line} />
+              <Prose
+                text={line.length > SHOWN_CHARACTERS_MAX ? `${line.slice(0, SHOWN_CHARACTERS_MAX)}…` : line}
+              />
             </code>
             <button
               type="button"

@@ -1,6 +1,6 @@
 /** Payloads as people read them. Pure. */
 
-const JSON_TOKEN = /"(?:[^"\\]|\\.)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g;
+export const JSON_TOKEN = /"(?:[^"\\]|\\.)*"?|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s"{}[\],:]+/g;
 const DEPTH_MAX = 20;
 const HEX_ROW_BYTES = 8;
 
@@ -14,7 +14,7 @@ export function textOf(bytes: Uint8Array): string | null {
   }
 }
 
-function isJson(text: string): boolean {
+export function isJson(text: string): boolean {
   try {
     JSON.parse(text);
     return true;

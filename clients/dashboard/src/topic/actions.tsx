@@ -1,0 +1,91 @@
+/** What can be done to a topic: clear its retained message, set its retention, delete it. */
+import type { Retention, Topic } from "@jangada/client";
+import type { VNode } from "preact";
+import { formatBytes, formatNumber, formatSpan } from "../../../format.js";
+import { jangada } from "../api.js";
+import { ConfirmButton } from "../confirm-button.js";
+import { FormButton } from "../dialog.js";
+import type { Values } from "../form.js";
+import { useRunAction } from "../notice.js";
+
+const HOUR_MS = 3_600_000;
+const MIB = 1024 * 1024;
+
+export const counted = (count: number): string => `${formatNumber(count)} message${count === 1 ? "" : "s"}`;
+
+export function retentionOf({ ageMs, bytes }: Retention): string {
+  const limits = [ageMs && formatSpan(ageMs), bytes && formatBytes(bytes)].filter(Boolean);
+  return limits.length === 0 ? "default retention" : `retention ${limits.join(", ")}`;
+}
+
+interface ActionsProps {
+  readonly info: Topic;
+  readonly mayClear: boolean;
+  readonly mayManage: boolean;
+  readonly onDone: () => void;
+}
+
+export function Actions({ info, mayClear, mayManage, onDone }: ActionsProps): VNode {
+  const runAction = useRunAction();
+  const { name, messages, retention } = info;
+  const act = async (task: () => Promise<unknown>, done: string): Promise<void> => {
+    if (await runAction(task, done)) onDone();
+  };
+  const keep = async (value: Values): Promise<void> => {
+    const amount = (field: string, unit: number): number | null =>
+      Math.round(Number(value(field)) * unit) || null;
+    // A refusal stays in the dialog, beside the fields.
+    await jangada.topics.retain(name, { ageMs: amount("hours", HOUR_MS), bytes: amount("mib", MIB) });
+    await act(async () => undefined, `set the retention of ${name}`);
+  };
+  return (
+    <>
+      {mayClear && (
+        <ConfirmButton
+          label="Clear retained"
+          question={`Clear the retained message of ${name}? Its subscribers get an empty message.`}
+          onSure={() =>
+            act(() => jangada.publish(name, "", { retain: true }), `cleared the retained message of ${name}`)
+          }
+        />
+      )}
+      {mayManage && (
+        <>
+          <FormButton label="Retention" title={`Retention of ${name}`} action="Save" onSubmit={keep}>
+            <p class="hint">
+              Messages are removed when they exceed this age or this total size. An empty field restores the
+              node's default. The retained message always stays.
+            </p>
+            <div class="pairs">
+              <Amount label="Hours" name="hours" value={retention.ageMs} unit={HOUR_MS} />
+              <Amount label="MiB" name="mib" value={retention.bytes} unit={MIB} />
+            </div>
+          </FormButton>
+          <ConfirmButton
+            label="Delete"
+            question={`Delete ${name} with its ${counted(messages)}?`}
+            onSure={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
+          />
+        </>
+      )}
+    </>
+  );
+}
+
+interface AmountProps {
+  readonly label: string;
+  readonly name: string;
+  readonly value: number | undefined;
+  /** The field's unit, in units of `value`. */
+  readonly unit: number;
+}
+
+function Amount({ label, name, value, unit }: AmountProps): VNode {
+  const given = value === undefined ? "" : String(value / unit);
+  return (
+    <label>
+      {label}
+      <input name={name} type="number" min="0" step="any" size={5} defaultValue={given} />
+    </label>
+  );
+}

@@ -1,0 +1,93 @@
+/** What changed from one payload to the next: by field for JSON, else by line. Pure. */
+import { ANALYSED_CHARACTERS_MAX, fieldsOf } from "./fields.js";
+
+/** The comparison of lines fills a table. Beyond this size, the whole part that differs counts as replaced. */
+const CELLS_MAX = 250_000;
+const PLAIN_DECIMAL = /^-?\d+(?:\.(\d+))?$/;
+/** Up to this length, a decimal number is exact enough as a double to be subtracted. */
+const DIGITS_MAX = 15;
+
+/** `before` is missing for what was added, and `after` for what was removed. */
+export interface Change {
+  /** The path of a field, the number of a line, or "" for a payload of one line. */
+  readonly place: string;
+  readonly before: string | undefined;
+  readonly after: string | undefined;
+}
+
+export type Difference =
+  | { readonly kind: "same" | "too large" | "same fields" }
+  | { readonly kind: "fields" | "lines"; readonly changes: readonly Change[] };
+
+export function differenceOf(before: string, after: string): Difference {
+  if (before === after) return { kind: "same" };
+  if (Math.max(before.length, after.length) > ANALYSED_CHARACTERS_MAX) return { kind: "too large" };
+  const [old, now] = [fieldsOf(before), fieldsOf(after)];
+  if (old === null || now === null) return { kind: "lines", changes: changedLines(before, after) };
+  const changes = [...new Set([...now.keys(), ...old.keys()])]
+    .map((place) => ({ place, before: old.get(place), after: now.get(place) }))
+    .filter((change) => change.before !== change.after);
+  return changes.length === 0 ? { kind: "same fields" } : { kind: "fields", changes };
+}
+
+/** How many items two sequences share at their start, and how many of the rest at their end. */
+export function sharedEnds<Item>(one: ArrayLike<Item>, other: ArrayLike<Item>): [start: number, end: number] {
+  const most = Math.min(one.length, other.length);
+  let [start, end] = [0, 0];
+  while (start < most && one[start] === other[start]) start += 1;
+  while (start + end < most && one[one.length - 1 - end] === other[other.length - 1 - end]) end += 1;
+  return [start, end];
+}
+
+/** The places of the lines that stay: a longest common subsequence. */
+function keptLines(old: readonly string[], now: readonly string[]): [inOld: number, inNow: number][] {
+  if (old.length * now.length > CELLS_MAX) return [];
+  const width = now.length + 1;
+  const table = new Uint16Array((old.length + 1) * width);
+  const longest = (x: number, y: number): number => table[x * width + y] ?? 0;
+  for (let x = old.length - 1; x >= 0; x -= 1) {
+    for (let y = now.length - 1; y >= 0; y -= 1) {
+      table[x * width + y] =
+        old[x] === now[y] ? longest(x + 1, y + 1) + 1 : Math.max(longest(x + 1, y), longest(x, y + 1));
+    }
+  }
+  const kept: [number, number][] = [];
+  for (let [x, y] = [0, 0]; x < old.length && y < now.length; ) {
+    if (old[x] === now[y]) kept.push([x++, y++]);
+    else if (longest(x + 1, y) >= longest(x, y + 1)) x += 1;
+    else y += 1;
+  }
+  return kept;
+}
+
+function changedLines(before: string, after: string): Change[] {
+  const [allOld, allNow] = [before.split("\n"), after.split("\n")];
+  if (allOld.length === 1 && allNow.length === 1) return [{ place: "", before, after }];
+  const [start, end] = sharedEnds(allOld, allNow);
+  const [old, now] = [allOld.slice(start, allOld.length - end), allNow.slice(start, allNow.length - end)];
+  const changes: Change[] = [];
+  let [x, y] = [0, 0];
+  for (const [oldEnd, nowEnd] of [...keptLines(old, now), [old.length, now.length] as const]) {
+    while (x < oldEnd || y < nowEnd) {
+      changes.push({
+        // A removed line has its former number.
+        place: `line ${start + 1 + (y < nowEnd ? y : x)}`,
+        before: x < oldEnd ? old[x++] : undefined,
+        after: y < nowEnd ? now[y++] : undefined,
+      });
+    }
+    [x, y] = [x + 1, y + 1];
+  }
+  return changes;
+}
+
+/** "+0.3" from 21.4 to 21.7; `null` unless both are numbers whose difference can be told exactly. */
+export function stepOf({ before = "", after = "" }: Change): string | null {
+  const [old, now] = [PLAIN_DECIMAL.exec(before), PLAIN_DECIMAL.exec(after)];
+  if (old === null || now === null) return null;
+  const decimals = Math.max(old[1]?.length ?? 0, now[1]?.length ?? 0);
+  const wholeDigits = Math.max(...[before, after].map((text) => text.replace(/^-|\..*/g, "").length));
+  if (wholeDigits + decimals > DIGITS_MAX) return null;
+  const step = Number(after) - Number(before);
+  return step === 0 ? null : `${step > 0 ? "+" : "−"}${Math.abs(step).toFixed(decimals)}`;
+}

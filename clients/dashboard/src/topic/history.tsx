@@ -1,0 +1,213 @@
+/** The messages of a topic or filter, newest first, with the ways to older and newer ones. */
+import type { VNode } from "preact";
+import { useCallback, useEffect, useMemo, useState } from "preact/hooks";
+import { formatBytes, formatNumber } from "../../../format.js";
+import { Name } from "../name.js";
+import type { PayloadForm } from "../payload.js";
+import { hashOf, type Route } from "../route.js";
+import { messageOf, usePolled } from "../use-polled.js";
+import { Changes } from "./changes.js";
+import { Feed, type FeedState, type Line } from "./feed.js";
+import { Moment, Payload } from "./message.js";
+import type { Stored } from "./pages.js";
+import { inTurn, LOOK_EVERY_MS, pagesOf } from "./requests.js";
+import { bytesOf, clearsRetained, lineOf } from "./stored.js";
+
+type Turning = "older" | "newer" | "moreRetained";
+
+export interface Followed {
+  /** `null` until the node has answered. */
+  readonly state: FeedState | null;
+  readonly failure: string | null;
+  readonly turnPage: (way: Turning) => Promise<void>;
+}
+
+interface Following {
+  readonly topic: string;
+  readonly from: string;
+  readonly isPaused: boolean;
+  /** Known for a single topic. */
+  readonly newestId?: string | null;
+  readonly messageBytes?: number;
+}
+
+/** Follows the topic and start of its first rendering. */
+export function useFeed({ topic, from, isPaused, newestId, messageBytes }: Following): Followed {
+  const [feed] = useState(() => new Feed(pagesOf(topic), from, messageBytes));
+  const [state, setState] = useState<FeedState | null>(null);
+  const look = useCallback(async () => {
+    if (!isPaused) setState(await inTurn(() => feed.look(newestId)));
+  }, [feed, isPaused, newestId]);
+  const { failure } = usePolled(look, LOOK_EVERY_MS);
+  const turnPage = async (way: Turning): Promise<void> => {
+    await inTurn(() => feed[way]());
+    setState(feed.state);
+  };
+  return { state, failure, turnPage };
+}
+
+interface HistoryProps {
+  readonly followed: Followed;
+  readonly form: PayloadForm;
+  /** With it, each line names its topic and leads there. */
+  readonly route?: Route;
+}
+
+export function History({ followed: { state, turnPage }, form, route }: HistoryProps): VNode {
+  if (state === null) return <p class="hint">…</p>;
+  const { lines, hasNewer, hasOlder, hasMoreRetained, isFlooded } = state;
+  // A message is compared with the one before it of the same topic, if the list has that.
+  const byPlace = new Map(lines.map(({ message }) => [`${message.offset} ${message.topic}`, message]));
+  const search = route?.search;
+  return (
+    <>
+      {isFlooded && (
+        <p class="warning">
+          Messages arrive faster than this page reads them. It shows the newest and passes over the rest.
+        </p>
+      )}
+      <ol class={route === undefined ? "tail" : "tail named"} aria-label="Messages, newest first">
+        {hasNewer && <PageButton label="Newer messages" onTurn={() => turnPage("newer")} />}
+        {lines.map((line) => (
+          <Row
+            key={`${line.message.id} ${line.isRetained}`}
+            line={line}
+            before={byPlace.get(`${line.message.offset - 1} ${line.message.topic}`)}
+            form={form}
+            href={search === undefined ? undefined : hashOf("topics", { topic: line.message.topic, search })}
+          />
+        ))}
+        {lines.length === 0 && <li class="hint">No messages yet. New ones appear here.</li>}
+        {hasOlder && <PageButton label="Older messages" onTurn={() => turnPage("older")} />}
+        {hasMoreRetained && (
+          <PageButton label="More retained messages" onTurn={() => turnPage("moreRetained")} />
+        )}
+      </ol>
+    </>
+  );
+}
+
+function PageButton({
+  label,
+  onTurn,
+}: {
+  readonly label: string;
+  readonly onTurn: () => Promise<void>;
+}): VNode {
+  const [isBusy, setIsBusy] = useState(false);
+  const [failure, setFailure] = useState<string | null>(null);
+  const turn = async (): Promise<void> => {
+    if (isBusy) return;
+    setIsBusy(true);
+    setFailure(await onTurn().then(() => null, messageOf));
+    setIsBusy(false);
+  };
+  return (
+    <li class="turn">
+      <button type="button" aria-busy={isBusy} onClick={turn}>
+        {label}
+      </button>
+      {failure !== null && <span class="failure"> {failure}</span>}
+    </li>
+  );
+}
+
+interface RowProps {
+  readonly line: Line;
+  readonly before: Stored | undefined;
+  readonly form: PayloadForm;
+  readonly href: string | undefined;
+}
+
+const MISSING = {
+  "passed over": "Some messages were passed over here.",
+  trimmed: "The messages before this one are no longer kept.",
+} as const;
+
+function Row({ line, before, form, href }: RowProps): VNode {
+  const [isOpen, setIsOpen] = useState(false);
+  // The list renders each second, and may have a thousand rows.
+  return useMemo(() => {
+    const { message, missing, isRetained = false } = line;
+    const bytes = bytesOf(message);
+    return (
+      <>
+        <li class="message">
+          <button type="button" class="opener" aria-expanded={isOpen} onClick={() => setIsOpen(!isOpen)}>
+            <Moment at={message.timestamp} />
+          </button>
+          {href !== undefined && <Name text={message.topic} href={href} />}
+          <pre class="brief">{lineOf(bytes, form)}</pre>
+          <span class="marks">
+            {(message.retain === true || isRetained) && (
+              <span class="badge alive">
+                {clearsRetained(message) ? "retained message cleared" : "retained"}
+              </span>
+            )}
+            {bytes.length >= 1024 && formatBytes(bytes.length)}
+          </span>
+          {isOpen && (
+            <div class="opened">
+              <Payload message={message} form={form} />
+              {before !== undefined && <Changes before={before} after={message} />}
+            </div>
+          )}
+        </li>
+        {missing !== undefined && <li class="missing">{MISSING[missing]}</li>}
+      </>
+    );
+  }, [line, before, form, href, isOpen]);
+}
+
+interface StartProps {
+  readonly route: Route;
+  readonly topic: string;
+  /** The address stays the same when the same is asked again. */
+  readonly onAgain: () => void;
+}
+
+/** The form that chooses what is followed, and from where. */
+export function Start({ route, topic, onAgain }: StartProps): VNode {
+  const [asked, setAsked] = useState({ topic, from: route.from });
+  useEffect(() => setAsked({ topic, from: route.from }), [topic, route.from]);
+  const go = (event: Event): void => {
+    event.preventDefault();
+    const from = asked.from.trim();
+    if (asked.topic === topic && from === route.from) onAgain();
+    else location.hash = hashOf("topics", { ...route, topic: asked.topic, from });
+  };
+  return (
+    <form onSubmit={go} class="row start">
+      <label>
+        Topic or filter
+        <input
+          required
+          autocapitalize="none"
+          spellcheck={false}
+          value={asked.topic}
+          onInput={({ currentTarget }) => setAsked({ ...asked, topic: currentTarget.value })}
+        />
+      </label>
+      <label>
+        From
+        <input
+          list="starts"
+          autocapitalize="none"
+          placeholder="now, retained, earliest or an event id"
+          value={asked.from}
+          onInput={({ currentTarget }) => setAsked({ ...asked, from: currentTarget.value })}
+        />
+        <datalist id="starts">
+          <option value="now" />
+          <option value="retained" />
+          <option value="earliest" />
+        </datalist>
+      </label>
+      <button type="submit">Follow</button>
+    </form>
+  );
+}
+
+export function receivedOf({ state }: Followed): string {
+  return state === null || state.received === 0 ? "" : `, ${formatNumber(state.received)} received`;
+}

@@ -1,0 +1,118 @@
+/** The parts of a message: its time, its properties and its payload. */
+import type { VNode } from "preact";
+import { useMemo, useState } from "preact/hooks";
+import { formatBytes, formatClock, formatNumber, formatTime } from "../../../format.js";
+import { copy } from "../commands.js";
+import { useRunAction } from "../notice.js";
+import { PAYLOAD_FORMS, type PayloadForm, shownPayload } from "../payload.js";
+import type { Stored } from "./pages.js";
+import { bytesOf, propertiesOf } from "./stored.js";
+
+/** Characters, at first and on request. Laying out a whole megabyte would freeze the page; it can be saved instead. */
+const SHOWN = { first: 4_096, most: 128 * 1024 } as const;
+const PROPERTIES_MAX = 100;
+const PROPERTY_CHARACTERS_MAX = 1_000;
+
+export const cut = (text: string, most: number): string =>
+  text.length > most ? `${text.slice(0, most)}…` : text;
+
+export const formatDay = (date: Date): string =>
+  date.toLocaleDateString("en-GB", { day: "numeric", month: "short" });
+
+/** The time of day, with the day unless that is today. */
+export function formatMoment(at: number): string {
+  const date = new Date(at);
+  const isToday = date.toDateString() === new Date().toDateString();
+  return isToday ? formatTime(date) : `${formatDay(date)} ${formatClock(date)}`;
+}
+
+export function Moment({ at }: { readonly at: number }): VNode {
+  const date = new Date(at);
+  return (
+    <time dateTime={date.toISOString()} title={date.toString()}>
+      {formatMoment(at)}
+    </time>
+  );
+}
+
+interface FormChoiceProps {
+  readonly form: PayloadForm;
+  readonly onChoose: (form: PayloadForm) => void;
+}
+
+export function FormChoice({ form, onChoose }: FormChoiceProps): VNode {
+  return (
+    <fieldset class="choice" aria-label="Show as">
+      {PAYLOAD_FORMS.map((name) => (
+        <button key={name} type="button" aria-pressed={name === form} onClick={() => onChoose(name)}>
+          {name}
+        </button>
+      ))}
+    </fieldset>
+  );
+}
+
+function save({ offset }: Stored, bytes: Uint8Array<ArrayBuffer>): void {
+  // With its own media type, a payload of HTML could be opened as a page of this origin.
+  const href = URL.createObjectURL(new Blob([bytes], { type: "application/octet-stream" }));
+  Object.assign(document.createElement("a"), { href, download: `message-${offset}` }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+/** The payload with its properties, its place, and the buttons that take it out of the page. */
+export function Payload({ message, form }: { readonly message: Stored; readonly form: PayloadForm }): VNode {
+  const runAction = useRunAction();
+  const [lengthMax, setLengthMax] = useState<number>(SHOWN.first);
+  const bytes = useMemo(() => bytesOf(message), [message]);
+  const { kind, text, isCut } = useMemo(() => shownPayload(bytes, form, lengthMax), [bytes, form, lengthMax]);
+  const { payload, offset, id } = message;
+  const isShort = kind !== "hex" && text.length <= 24 && !text.includes("\n");
+  return (
+    <div class="payload">
+      {bytes.length === 0 ? (
+        <p class="hint">The payload is empty.</p>
+      ) : (
+        <pre class={isShort ? "short" : kind} tabIndex={isShort ? undefined : 0}>
+          {text}
+        </pre>
+      )}
+      <Properties message={message} />
+      <div class="about">
+        <span>{isCut ? `the beginning of ${formatBytes(bytes.length)}` : formatBytes(bytes.length)}</span>
+        <span>offset {offset}</span>
+        <span>event id {id}</span>
+        {isCut && lengthMax < SHOWN.most && (
+          <button type="button" onClick={() => setLengthMax(SHOWN.most)}>
+            Show more
+          </button>
+        )}
+        {payload && (
+          <button type="button" onClick={() => runAction(() => copy(payload), "copied the payload")}>
+            Copy
+          </button>
+        )}
+        {(isCut || payload === undefined) && (
+          <button type="button" onClick={() => save(message, bytes)}>
+            Save
+          </button>
+        )}
+      </div>
+    </div>
+  );
+}
+
+function Properties({ message }: { readonly message: Stored }): VNode | null {
+  const pairs = useMemo(() => propertiesOf(message), [message]);
+  if (pairs.length === 0) return null;
+  const more = pairs.length - PROPERTIES_MAX;
+  const shown = more > 0 ? [...pairs.slice(0, PROPERTIES_MAX), ["and", `${formatNumber(more)} more`]] : pairs;
+  return (
+    <dl class="properties">
+      {shown.map(([name = "", value = ""], at) => (
+        <div key={at}>
+          <dt>{cut(name, PROPERTY_CHARACTERS_MAX)}</dt> <dd>{cut(value, PROPERTY_CHARACTERS_MAX)}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}

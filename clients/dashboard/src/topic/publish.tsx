@@ -1,0 +1,125 @@
+/** The form that publishes a message, with the same as a command. */
+import type { VNode } from "preact";
+import { useState } from "preact/hooks";
+import { HOME, jangada } from "../api.js";
+import { type Draft, type MqttPlace, publishLines } from "../command-lines.js";
+import { Commands } from "../commands.js";
+import { useRunAction } from "../notice.js";
+
+/** A text area becomes slow with more. */
+const EDITED_CHARACTERS_MAX = 64 * 1024;
+
+interface PublishProps {
+  /** `undefined` if the login may write nothing here. */
+  readonly topic: string | undefined;
+  /** The payload that the topic has now, to start from. */
+  readonly current?: string | undefined;
+  readonly place: MqttPlace | null;
+  readonly user: string | null;
+  readonly onPublished?: () => void;
+}
+
+export function Publish({ topic, ...rest }: PublishProps): VNode {
+  const refusal =
+    rest.user === null
+      ? "Log in to publish."
+      : "You may not publish here. An administrator can grant you the right.";
+  return (
+    <section class="publish" aria-labelledby="publish">
+      <h3 id="publish">Publish</h3>
+      {topic === undefined ? <p class="hint">{refusal}</p> : <PublishForm topic={topic} {...rest} />}
+    </section>
+  );
+}
+
+function PublishForm({
+  topic,
+  current,
+  place,
+  user,
+  onPublished,
+}: PublishProps & { readonly topic: string }): VNode {
+  const runAction = useRunAction();
+  const [draft, setDraft] = useState<Draft>({ topic, payload: "", retain: false, qos: 1 });
+  const change = (part: Partial<Draft>): void => setDraft((before) => ({ ...before, ...part }));
+  const publish = async (event: Event): Promise<void> => {
+    event.preventDefault();
+    const { payload, retain, qos } = draft;
+    const task = (): Promise<unknown> => jangada.publish(draft.topic, payload, { retain, qos });
+    if (await runAction(task, `published to ${draft.topic}`)) onPublished?.();
+  };
+  return (
+    <>
+      <form onSubmit={publish}>
+        <label>
+          Payload
+          <textarea
+            rows={Math.min(8, Math.max(2, draft.payload.split("\n", 8).length))}
+            autocapitalize="none"
+            spellcheck={false}
+            value={draft.payload}
+            onInput={({ currentTarget }) => change({ payload: currentTarget.value })}
+            onKeyDown={(event) => {
+              if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) void publish(event);
+            }}
+          />
+        </label>
+        <div class="row">
+          <label class="to">
+            To
+            <input
+              required
+              autocapitalize="none"
+              spellcheck={false}
+              value={draft.topic}
+              onInput={({ currentTarget }) => change({ topic: currentTarget.value })}
+            />
+          </label>
+          <Options draft={draft} onChange={change} />
+          {current && current.length <= EDITED_CHARACTERS_MAX && (
+            <button type="button" onClick={() => change({ payload: current })}>
+              Use current value
+            </button>
+          )}
+          <button type="submit">Publish</button>
+        </div>
+        {draft.retain && draft.payload === "" && (
+          <p class="hint">An empty payload clears the retained message.</p>
+        )}
+      </form>
+      <Commands lines={publishLines(HOME, draft, place, user)} />
+    </>
+  );
+}
+
+interface OptionsProps {
+  readonly draft: Draft;
+  readonly onChange: (part: Partial<Draft>) => void;
+}
+
+function Options({ draft, onChange }: OptionsProps): VNode {
+  const qosOf = (value: string): Draft["qos"] => (value === "0" ? 0 : value === "2" ? 2 : 1);
+  return (
+    <>
+      <label class="check">
+        <input
+          type="checkbox"
+          checked={draft.retain}
+          onInput={({ currentTarget }) => onChange({ retain: currentTarget.checked })}
+        />
+        Retain
+      </label>
+      <label class="check">
+        QoS
+        <select
+          value={draft.qos}
+          onInput={({ currentTarget }) => onChange({ qos: qosOf(currentTarget.value) })}
+        >
+          <option>0</option>
+          <option>1</option>
+          <option>2</option>
+        </select>
+      </label>
+    </>
+  );
+}

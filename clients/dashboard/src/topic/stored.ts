@@ -1,0 +1,46 @@
+/** A stored message as people read it. Pure. */
+import { hexOf, type PayloadForm, textOf } from "../payload.js";
+import type { Stored } from "./pages.js";
+
+const LINE_CHARACTERS = 240;
+const LINE_BYTES = 48;
+
+function fromBase64(base64: string): Uint8Array<ArrayBuffer> {
+  const letters = atob(base64);
+  // `Uint8Array.from` takes a second for the largest payload.
+  const bytes = new Uint8Array(letters.length);
+  for (let at = 0; at < letters.length; at += 1) bytes[at] = letters.charCodeAt(at);
+  return bytes;
+}
+
+export function bytesOf({ payload, payloadBase64 = "" }: Stored): Uint8Array<ArrayBuffer> {
+  return payload === undefined ? fromBase64(payloadBase64) : new TextEncoder().encode(payload);
+}
+
+export const clearsRetained = ({ retain, payload }: Stored): boolean => retain === true && payload === "";
+
+/** The payload's beginning on one line. */
+export function lineOf(bytes: Uint8Array, form: PayloadForm): string {
+  // As a stream, the decoder leaves out a character that was cut in half.
+  const start = new TextDecoder().decode(bytes.subarray(0, LINE_CHARACTERS), {
+    stream: bytes.length > LINE_CHARACTERS,
+  });
+  const isHex = form === "hex" || (form === "formatted" && /[^\P{Cc}\t\n\r]|\uFFFD/u.test(start));
+  const [text, shown] = isHex ? [hexOf(bytes.subarray(0, LINE_BYTES)), LINE_BYTES] : [start, LINE_CHARACTERS];
+  return `${text.replace(/\s*[\n\r]\s*/g, " ")}${bytes.length > shown ? "…" : ""}`;
+}
+
+/** The properties that the publisher gave, by name. */
+export function propertiesOf(message: Stored): readonly (readonly [name: string, value: string])[] {
+  const { contentType, responseTopic, correlationData, userProperties = [] } = message;
+  const data = correlationData === undefined ? undefined : fromBase64(correlationData);
+  const named = [
+    ["Content type", contentType],
+    ["Response topic", responseTopic],
+    ["Correlation data", data && (textOf(data) ?? `${hexOf(data)} (hex)`)],
+  ] as const;
+  return [
+    ...named.flatMap(([name, value]) => (value === undefined ? [] : [[name, value] as const])),
+    ...userProperties,
+  ];
+}

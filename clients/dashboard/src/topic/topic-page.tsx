@@ -1,0 +1,326 @@
+/** The page of a topic: its value, what changed, a chart and its history. For a filter: the messages that match. */
+import type { Topic } from "@jangada/client";
+import { type ComponentChildren, Fragment, type VNode } from "preact";
+import { useCallback, useRef, useState } from "preact/hooks";
+import { formatBytes, formatNumber, formatSpan } from "../../../format.js";
+import { HOME, node } from "../api.js";
+import { followLines, type MqttPlace } from "../command-lines.js";
+import { Commands } from "../commands.js";
+import type { PayloadForm } from "../payload.js";
+import { Prose } from "../prose.js";
+import { mayManage } from "../rights.js";
+import { hashOf } from "../route.js";
+import { usePolled } from "../use-polled.js";
+import type { ViewProps } from "../view.js";
+import { Actions, counted, retentionOf } from "./actions.js";
+import { Changes } from "./changes.js";
+import { Chart } from "./chart.js";
+import { isFilter, overlaps, topicWithin } from "./filters.js";
+import { History, receivedOf, Start, useFeed } from "./history.js";
+import { FormChoice, Moment, Payload } from "./message.js";
+import { Publish } from "./publish.js";
+import { inTurn, LOOK_EVERY_MS, type Sight, watcherOf } from "./requests.js";
+import { clearsRetained } from "./stored.js";
+
+export interface TopicPageProps extends ViewProps {
+  /** A topic or filter; that of the route unless it is given. */
+  readonly topic?: string;
+}
+
+/** What the parts of the page share. */
+interface Shown extends Required<TopicPageProps> {
+  readonly place: MqttPlace | null;
+  readonly form: PayloadForm;
+  readonly setForm: (form: PayloadForm) => void;
+  /** Changes when the list has to start again. */
+  readonly start: string;
+  readonly startAgain: () => void;
+  /** The topic for the form; `undefined` if the login may write none here. */
+  readonly writable: string | undefined;
+}
+
+const loadPlace = (): Promise<MqttPlace> => inTurn(node.mqttPlace);
+
+export function TopicPage({ route, identity, topic = route.topic }: TopicPageProps): VNode {
+  const [form, setForm] = useState<PayloadForm>("formatted");
+  const [round, setRound] = useState(0);
+  const { answer: place } = usePolled(loadPlace, 10_000);
+  const isAdmin = mayManage(identity);
+  const writable = topicWithin(topic, isAdmin ? ["#"] : identity.write);
+  const startAgain = (): void => setRound(round + 1);
+  const shown: Shown = {
+    route,
+    identity,
+    topic,
+    place,
+    form,
+    setForm,
+    writable,
+    startAgain,
+    start: `${round} ${route.from}`,
+  };
+  const mayRead = isAdmin || identity.read.some((filter) => overlaps(filter, topic));
+  const Page = !mayRead || topic.startsWith("$SYS/") ? UnreadPage : isFilter(topic) ? FilterPage : SinglePage;
+  // What was read under other rights must not stay on the page.
+  const key = JSON.stringify([topic, identity.user, isAdmin, identity.read]);
+  return (
+    <div class="topic-page">
+      <Page key={key} {...shown} />
+    </div>
+  );
+}
+
+/** Each level above the last leads to the messages of its branch. */
+function Title({ topic, route: { search } }: Shown): VNode {
+  const levels = topic.split("/");
+  const branchAt = (at: number): string => `${levels.slice(0, at + 1).join("/")}/#`;
+  return (
+    <h2>
+      {levels.map((level, at) => (
+        <Fragment key={at}>
+          {at > 0 && "/"}
+          {at > 0 && <wbr />}
+          {at === levels.length - 1 || level.trim() === "" || branchAt(at) === topic ? (
+            <bdi>{level}</bdi>
+          ) : (
+            <a href={hashOf("topics", { topic: branchAt(at), search })} title={`Follow ${branchAt(at)}`}>
+              <bdi>{level}</bdi>
+            </a>
+          )}
+        </Fragment>
+      ))}
+    </h2>
+  );
+}
+
+interface StateProps {
+  readonly hasAnswer: boolean;
+  readonly failure: string | null;
+  /** The word for a page that does not follow. */
+  readonly halt: string | null;
+  readonly children?: ComponentChildren;
+}
+
+function State({ hasAnswer, failure, halt, children }: StateProps): VNode {
+  const dot = failure !== null ? "lost" : hasAnswer && halt === null ? "open" : "";
+  return (
+    <p class="state">
+      <span class={`dot ${dot}`} aria-hidden="true" />
+      {failure === null ? (halt ?? (hasAnswer ? "live" : "connecting")) : <Prose text={failure} />}
+      {failure === null && children}
+    </p>
+  );
+}
+
+function Pause({
+  isPaused,
+  onChange,
+}: {
+  readonly isPaused: boolean;
+  readonly onChange: (is: boolean) => void;
+}): VNode {
+  return (
+    <button type="button" aria-pressed={isPaused} onClick={() => onChange(!isPaused)}>
+      Pause
+    </button>
+  );
+}
+
+function FollowCommands({ topic, route: { from }, place, identity }: Shown): VNode {
+  return <Commands lines={followLines(HOME, topic, from === "now" ? "" : from, place, identity.user)} />;
+}
+
+function UnreadPage(shown: Shown): VNode {
+  const { topic, identity, route, writable, place, startAgain } = shown;
+  const refusal =
+    identity.user === null
+      ? "Log in to read this."
+      : "You may not read this. An administrator can grant you the right.";
+  return (
+    <>
+      <section aria-label="Topic">
+        <Title {...shown} />
+        <p class="hint">
+          {topic.startsWith("$SYS/")
+            ? "$SYS topics are served over MQTT only. Use the command below."
+            : refusal}
+        </p>
+        <Start route={route} topic={topic} onAgain={startAgain} />
+        {topic.startsWith("$SYS/") && <FollowCommands {...shown} />}
+      </section>
+      {writable !== undefined && <Publish topic={writable} place={place} user={identity.user} />}
+    </>
+  );
+}
+
+function FilterPage(shown: Shown): VNode {
+  const { route, topic, startAgain, writable, place, identity } = shown;
+  return (
+    <>
+      <section aria-label="Messages">
+        <Title {...shown} />
+        <Start route={route} topic={topic} onAgain={startAgain} />
+        <Matching key={shown.start} {...shown} />
+        <FollowCommands {...shown} />
+      </section>
+      <Publish topic={writable} place={place} user={identity.user} />
+    </>
+  );
+}
+
+function Matching({ topic, route, form, setForm }: Shown): VNode {
+  const [isPaused, setIsPaused] = useState(false);
+  const followed = useFeed({ topic, from: route.from, isPaused });
+  const halt = isPaused ? "paused" : followed.state?.hasNewer ? "showing the past" : null;
+  return (
+    <>
+      <div class="bar tools">
+        <State hasAnswer={followed.state !== null} failure={followed.failure} halt={halt}>
+          {receivedOf(followed)}
+        </State>
+        <FormChoice form={form} onChoose={setForm} />
+        <Pause isPaused={isPaused} onChange={setIsPaused} />
+      </div>
+      <History followed={followed} form={form} route={route} />
+    </>
+  );
+}
+
+function figuresOf({ messages, bytes, nextOffset, retention, rates }: Topic): string {
+  const rate = rates !== undefined && rates.messagesIn >= 0.05 && `${formatNumber(rates.messagesIn)}/s`;
+  const all = nextOffset > messages && `${formatNumber(nextOffset)} published`;
+  const parts = [rate, `${counted(messages)} kept (${formatBytes(bytes)})`, all, retentionOf(retention)];
+  return parts.map((part) => (part === false ? "" : ` · ${part}`)).join("");
+}
+
+function SinglePage(shown: Shown): VNode {
+  const { topic, identity, route, writable, place, form, setForm } = shown;
+  const [isPaused, setIsPaused] = useState(false);
+  const [watch] = useState(() => watcherOf(topic));
+  const last = useRef<Sight | null>(null);
+  const look = useCallback(async () => {
+    if (!isPaused) last.current = await inTurn(watch);
+    return last.current;
+  }, [watch, isPaused]);
+  const { answer: sight, failure, refresh } = usePolled(look, LOOK_EVERY_MS);
+  const info = sight?.info;
+  const showResult = (): void => {
+    setIsPaused(false);
+    refresh();
+  };
+  const mayClear = writable !== undefined && sight?.retained !== undefined;
+  return (
+    <>
+      <section aria-label="Topic">
+        <div class="bar tools">
+          <Title {...shown} />
+          <div class="actions">
+            <Pause isPaused={isPaused} onChange={setIsPaused} />
+            {info && (
+              <Actions info={info} mayClear={mayClear} mayManage={mayManage(identity)} onDone={showResult} />
+            )}
+          </div>
+        </div>
+        <State hasAnswer={sight !== null} failure={failure} halt={isPaused ? "paused" : null}>
+          {info && figuresOf(info)}
+        </State>
+        {sight && <Value sight={sight} form={form} setForm={setForm} mayWrite={writable !== undefined} />}
+      </section>
+      {sight && info && <Chart key={sight.deletions} info={info} sight={sight} />}
+      <Publish
+        topic={writable}
+        current={sight?.current?.payload}
+        place={place}
+        user={identity.user}
+        onPublished={showResult}
+      />
+      <section aria-labelledby="history">
+        <h3 id="history">History</h3>
+        {sight && <OwnHistory key={`${sight.deletions} ${shown.start}`} shown={shown} info={info} />}
+        <Start route={route} topic={topic} onAgain={shown.startAgain} />
+        <FollowCommands {...shown} />
+      </section>
+    </>
+  );
+}
+
+/** It reads only when the topic's newest message changes, so it stands still while the page is paused. */
+function OwnHistory({ shown, info }: { readonly shown: Shown; readonly info: Topic | undefined }): VNode {
+  const { topic, route, form } = shown;
+  const messageBytes = info === undefined ? 0 : info.bytes / Math.max(1, info.messages);
+  const followed = useFeed({
+    topic,
+    from: route.from,
+    isPaused: false,
+    newestId: info?.newestId ?? null,
+    messageBytes,
+  });
+  return (
+    <>
+      {followed.failure !== null && <p class="failure">{followed.failure}</p>}
+      <History followed={followed} form={form} />
+    </>
+  );
+}
+
+interface ValueProps extends Pick<Shown, "form" | "setForm"> {
+  readonly sight: Sight;
+  readonly mayWrite: boolean;
+}
+
+function Age({ at }: { readonly at: number }): VNode {
+  const ms = Date.now() - at;
+  return (
+    <span class="age">
+      <Moment at={at} />, {ms < 1_000 ? "just now" : `${formatSpan(ms - (ms % 1_000))} ago`}
+    </span>
+  );
+}
+
+function Value({
+  sight: { info, current, previous, retained, deletions },
+  form,
+  setForm,
+  mayWrite,
+}: ValueProps): VNode {
+  if (info === undefined) {
+    const state = deletions > 0 ? "This topic was deleted." : "This topic does not exist yet.";
+    return (
+      <p class="absent">{`${state} ${mayWrite ? "Publish a message below to create it." : "A message creates it."}`}</p>
+    );
+  }
+  if (current === undefined) return <p class="absent">This topic has no message at the moment.</p>;
+  return (
+    <div class="now">
+      <div class="value">
+        <div class="bar">
+          <h3>Value</h3>
+          <Age at={current.timestamp} />
+          {current.id === retained?.id && <span class="badge alive">retained</span>}
+          {clearsRetained(current) && <span class="badge">retained message cleared</span>}
+          <FormChoice form={form} onChoose={setForm} />
+        </div>
+        <Payload message={current} form={form} />
+        {retained !== undefined && retained.id !== current.id && (
+          <details class="retained">
+            <summary>
+              New subscribers get an older, retained message from <Moment at={retained.timestamp} />
+            </summary>
+            <Payload message={retained} form={form} />
+          </details>
+        )}
+      </div>
+      {previous !== undefined && (
+        <div class="changed">
+          <div class="bar">
+            <h3>Changes</h3>
+            <span class="age">
+              since <Moment at={previous.timestamp} />
+            </span>
+          </div>
+          <Changes before={previous} after={current} />
+        </div>
+      )}
+    </div>
+  );
+}
