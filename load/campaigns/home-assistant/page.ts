@@ -22,7 +22,8 @@ export class Page {
 
   /** Runs a section's commands as in the folder of the node with this data directory. Throws when one fails. */
   async type(section: string, dataDir: string): Promise<void> {
-    for (const command of this.commands(section)) {
+    // The caller has started the node.
+    for (const command of this.commands(section).filter((line) => !line.startsWith("npx jangada serve"))) {
       const [, name, inner = command] = /^(\w+)=\$\((.*)\)$/.exec(command) ?? [];
       const env = {
         ...Object.fromEntries(this.#variables),

@@ -187,25 +187,20 @@ it("the scripts of the guide do what it says", async () => {
     expect.poll(() => page.evaluate(`look(${JSON.stringify(expression)})`), PATIENCE);
   /** Afterwards `seen` can read the script's variables, and `heard` has the data of its stream. */
   const run = async (heading: string): Promise<void> => {
-    const [, code] = new RegExp(`^## ${heading}$.*?^\`\`\`js$(.*?)^\`\`\`$`, "ms").exec(
+    const [, code] = new RegExp(`^#+ ${heading}$.*?^\`\`\`js$(.*?)^\`\`\`$`, "ms").exec(
       readText("docs/live-pages.md"),
     )!;
     await page.goto(origin);
-    await page.evaluate(`(async (node, login, user, heard) => {
+    await page.evaluate(`(async (node, heard) => {
       class EventSource extends globalThis.EventSource {
         listening = this.addEventListener("message", ({ data }) => heard.push(data));
       }
       ${code}
       globalThis.look = (expression) => eval(expression);
-    })("${url}", "", { id: "u17" }, [])`);
+    })("${url}", [])`);
   };
 
-  await run("Private streams");
-  await seen("stream.readyState").toBe(1);
-  await publish("topic=inbox/u17", "private");
-  await seen("heard.map((data) => JSON.parse(data).payload)").toContain("private");
-
-  await run("Who is online");
+  await run("Reading the list");
   await seen("online.get('online/ana')").toBe("Ana");
 
   await run("Several kinds of message");

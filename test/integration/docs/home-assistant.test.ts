@@ -48,5 +48,7 @@ it("do what the page says", { timeout: 120_000 }, async () => {
 
   await page.type("Removing a device", dataDir);
   await vi.waitFor(() => expect(heard.get(CONFIG)).toBe(""), 10_000);
-  expect(page.typed).toEqual(commandsIn(page.text).map(({ text }) => text));
+  expect(["npx jangada serve --host 0.0.0.0", ...page.typed]).toEqual(
+    commandsIn(page.text).map(({ text }) => text),
+  );
 });

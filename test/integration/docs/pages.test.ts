@@ -79,8 +79,6 @@ const CHAPTERS: readonly Chapter[] = [
   },
   { page: "docs/http.md", sections: ["History"], begins: "with one node" },
   { page: "docs/mqtt.md", sections: ["MQTT reference"], begins: "with one node" },
-  { page: "docs/live-pages.md", sections: ["Making one", "Holding one"], begins: "with one node" },
-  { page: "docs/fleet.md", sections: ["Who is online"], begins: "with one node" },
   { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
   {
     page: "docs/cluster.md",

@@ -26,7 +26,9 @@ function outerAddresses(): readonly string[] {
 
 /** The commands for one of the two programs that stand in front of nodes. */
 const inFront = (program: string): readonly string[] =>
-  commandsOf(readText("docs/deploying.md"), "Behind nginx or Caddy").filter((text) => text.startsWith(program));
+  commandsOf(readText("docs/deploying.md"), "Behind nginx or Caddy").filter((text) =>
+    text.startsWith(program),
+  );
 
 let terminal: Terminal | undefined;
 afterEach(() => terminal?.close());

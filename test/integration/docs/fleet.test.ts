@@ -1,0 +1,30 @@
+/** The commands of docs/fleet.md in their order, with mosquitto's clients as the devices. */
+import { expect, it } from "vitest";
+import { findProgram } from "../../../load/lib/paths.js";
+import { readText } from "../../tidy/source.js";
+import { commandsIn, commandsOf } from "./doc-commands.js";
+import { Shell } from "./shell.js";
+
+const PAGE = readText("docs/fleet.md");
+
+/** Each section with commands, and what they print. */
+const SECTIONS: readonly (readonly [string, RegExp])[] = [
+  ["A device with a password", /\ndevices\/dev-17\/heat 21\.5\n$/],
+  ["Grants by pattern", /announcements.*backend.*dev-99/s],
+  ["When a device does not work", /^refused: .*devices\/dev-18\/heat/],
+  ["Commands to a device that is away", /\nreboot\n/],
+  ["Wills", /^\{"interval": 60\}\n.*offline\n$/s],
+  ["Who is online", /"connected":true.*\n.*"connected":false.*"reason":"disconnected"/],
+  ["Devices with certificates", /dev-18\.pem/],
+];
+
+it("the commands do what the page says", { timeout: 120_000 }, async (context) => {
+  if (findProgram("mosquitto_pub") === null) context.skip("mosquitto_pub is not installed here");
+  expect([...new Set(commandsIn(PAGE).map(({ section }) => section))]).toEqual(
+    SECTIONS.map(([name]) => name),
+  );
+  const shell = await Shell.open();
+  for (const [section, printed] of SECTIONS)
+    expect(await shell.type(commandsOf(PAGE, section)), section).toMatch(printed);
+  expect(await shell.type(["npx jangada sub devices/dev-18/heat --retained --count 1"])).toBe("19\n");
+});

@@ -1,0 +1,94 @@
+/**
+ * A reader's two terminals for a guide, in a folder of their own: the node runs in one, and all other commands are typed into one
+ * shell, which keeps its variables and background jobs. Only the ports differ from the page, and the node stays on loopback.
+ */
+import { spawn } from "node:child_process";
+import { onTestFinished, vi } from "vitest";
+import { quoted } from "../../../clients/format.js";
+import { Child } from "../../../load/lib/children.js";
+import { builtFile } from "../../../load/lib/paths.js";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+
+const PATIENCE = { timeout: 30_000, interval: 20 } as const;
+const JANGADA = `${quoted(process.execPath)} ${quoted(builtFile("jangada.js"))}`;
+/** In the order of the free ports that stand for them. */
+const DOCUMENTED_PORTS = ["8080", "1883", "8443", "8883", "3000", "8000"];
+
+export class Shell {
+  readonly folder = temporaryDirectory("guide");
+  readonly #firstPort: number;
+  readonly #process;
+  #node: Child | undefined;
+  #printed = "";
+
+  private constructor(firstPort: number) {
+    this.#firstPort = firstPort;
+    // In a process group of its own, so that its background jobs end with it.
+    this.#process = spawn("sh", { cwd: this.folder, env: { PATH: process.env["PATH"] }, detached: true });
+    this.#process.stdin.write("exec 2>&1\n");
+    this.#process.stdout.setEncoding("utf8").on("data", (text: string) => {
+      this.#printed += text;
+    });
+  }
+
+  static async open(): Promise<Shell> {
+    const shell = new Shell(await freePort(DOCUMENTED_PORTS.length));
+    onTestFinished(() => shell.#close());
+    return shell;
+  }
+
+  /** A page's text with the ports that are used here. */
+  localised(text: string): string {
+    const ports = new RegExp(`\\b(${DOCUMENTED_PORTS.join("|")})\\b`, "g");
+    return text.replace(ports, (port) => String(this.#firstPort + DOCUMENTED_PORTS.indexOf(port)));
+  }
+
+  /** Types the commands one after the other, and gives what they printed. Throws when one fails. */
+  async type(commands: readonly string[]): Promise<string> {
+    let printed = "";
+    for (const command of commands) {
+      if (command.startsWith("npx jangada serve")) await this.#serve(command);
+      else printed += await this.#run(command);
+    }
+    return printed;
+  }
+
+  async #serve(command: string): Promise<void> {
+    await this.#node?.stop("SIGINT");
+    const tls = command.includes("--tls-cert") ? " --https-port 8443 --mqtts-port 8883" : "";
+    const line = `${command.replace("0.0.0.0", "127.0.0.1")} --http-port 8080 --mqtt-port 1883${tls}`;
+    this.#node = await Child.start("sh", ["-c", `exec ${this.#translated(line)}`], { cwd: this.folder });
+    const isReady = (said: string): true | undefined => said.includes('"msg":"ready"') || undefined;
+    await this.#node.waitForLine(isReady, PATIENCE.timeout, "the node is ready");
+  }
+
+  /** A command in the background counts as started once it has printed a line. */
+  async #run(command: string): Promise<string> {
+    this.#printed = "";
+    this.#process.stdin.write(`${this.#translated(command)}\necho "[status $?]"\n`);
+    const status = await this.#awaited(() => /\[status (\d+)\]\n/.exec(this.#printed), command);
+    const printed = (): string => this.#printed.replace(status[0], "");
+    if (status[1] !== "0") throw new Error(`this command failed: ${command}\n${printed()}`);
+    if (command.endsWith("&")) await this.#awaited(() => /\n/.exec(printed()), command);
+    return printed();
+  }
+
+  #awaited(find: () => RegExpExecArray | null, command: string): Promise<RegExpExecArray> {
+    return vi.waitFor(() => {
+      const found = find();
+      if (found === null) throw new Error(`this command is still running: ${command}\n${this.#printed}`);
+      return found;
+    }, PATIENCE);
+  }
+
+  #translated(command: string): string {
+    const withPort = command.replace(/^mosquitto_\w+\b(?!.* -p )/, "$& -p 1883");
+    return this.localised(withPort).replace("npx jangada", () => JANGADA);
+  }
+
+  async #close(): Promise<void> {
+    if (this.#process.pid !== undefined) process.kill(-this.#process.pid, "SIGKILL");
+    await this.#node?.stop("SIGKILL");
+    removeDirectory(this.folder);
+  }
+}
