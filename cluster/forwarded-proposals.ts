@@ -35,7 +35,7 @@ export class ForwardedProposals {
       warnings.warn(
         from,
         { peer: from },
-        "a peer proposed what this release cannot read: it stays out of the log",
+        "a peer sent a command that this release cannot read, so it was not added to the Raft log",
       );
       return;
     }

@@ -379,5 +379,5 @@ function isTransient(error: unknown): boolean {
 }
 
 function noLeader(): ClusterError {
-  return new ClusterError("no_leader", "the group has no leader that could do it now; retry");
+  return new ClusterError("no_leader", "the cluster has no leader that could make the change now; retry");
 }

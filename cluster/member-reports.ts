@@ -66,5 +66,5 @@ export class MemberReports {
 }
 
 function noLeader(): ClusterError {
-  return new ClusterError("no_leader", "the group has no leader now; retry, or ask for ?consistency=local");
+  return new ClusterError("no_leader", "the cluster has no leader now; retry, or ask for ?consistency=local");
 }

@@ -102,7 +102,7 @@ export class SnapshotKeeper {
   renew({ code, message }: ClusterError): void {
     const { snapshots, onWarning } = this.#options;
     if (this.#isRenewing) return;
-    onWarning({ code, reason: message }, "this node's snapshot is damaged: another one is taken");
+    onWarning({ code, reason: message }, "this node's snapshot is damaged; the node takes a new one");
     this.#isRenewing = true;
     snapshots.distrust();
   }
@@ -211,7 +211,10 @@ export class SnapshotKeeper {
       onBeyondRepair(error);
       return;
     }
-    onWarning({ error }, "a snapshot could not be taken; the log keeps growing until one can");
+    onWarning(
+      { error },
+      "a snapshot could not be taken; the Raft log keeps growing until a snapshot succeeds",
+    );
     this.#restRounds = REST_ROUNDS;
   }
 

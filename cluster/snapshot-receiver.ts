@@ -169,7 +169,10 @@ export class SnapshotReceiver {
       return true;
     } catch (error) {
       if (!isSnapshotDamage(error)) throw error;
-      onWarning({ reason: error.message }, "a snapshot on this disk is damaged: another is fetched");
+      onWarning(
+        { reason: error.message },
+        "a snapshot on this disk is damaged; the node fetches a new one from a peer",
+      );
       snapshots.distrust();
       return false;
     }

@@ -18,7 +18,8 @@ export const ERROR_CODES = {
   user_not_found: "there is no such user; `jangada user ls` lists them",
   grant_not_found: "there is no such grant; a revocation names the filter exactly as it was granted",
   issuer_not_found: "there is no such issuer; `jangada issuer ls` lists them",
-  access_full: "the ceiling of users and grants is reached; remove some, or grant to groups with %u",
+  access_full:
+    "the limit of users and grants is reached; remove some, or replace many grants by one for a group, with %u in its filter",
   upgrade_pending:
     "not every member is known to run a release that can do this; upgrade or start the others, then retry",
   quota_exceeded:
@@ -31,11 +32,12 @@ export const ERROR_CODES = {
   topic_exists: "a topic of that name exists; PATCH it to change its retention",
   session_not_found: "there is no session of that client id; GET /sessions lists them",
   session_displaced: "another connection has taken over the session; use that one",
-  too_many_sessions: "the ceiling of stored sessions is reached; let some expire or DELETE /sessions/:id",
+  too_many_sessions:
+    "the limit of stored sessions is reached; let some expire, or remove some with DELETE /sessions/:id",
   consumer_not_found: "there is no consumer of that name; `jangada consumer ls` lists them",
   consumer_changed: "the consumer was changed by another request at the same time; send this one again",
   consumer_pushed: "the cluster pushes this consumer to its address; add another consumer to pull from",
-  too_many_consumers: "the ceiling of consumers is reached; remove some with `jangada consumer rm`",
+  too_many_consumers: "the limit of consumers is reached; remove some with `jangada consumer rm`",
   retained_not_found: "the topic has no retained message",
   delayed_not_found:
     "no delayed message waits under that topic and key: it was published or cancelled; GET /delayed lists them",
@@ -45,10 +47,12 @@ export const ERROR_CODES = {
     "this path speaks MQTT over WebSocket: connect to it with a WebSocket client and the subprotocol mqtt",
   payload_too_large: "the payload is larger than --max-payload-bytes allows",
   batch_too_large: "a batch holds at most 10,000 messages; send several",
-  too_many_topics: "the node's topic ceiling is reached; delete topics or raise --max-topics",
-  too_many_connections: "the node's connection ceiling is reached; close some or raise --max-connections",
-  too_many_subscriptions: "the connection's subscription ceiling is reached; unsubscribe or use a wildcard",
-  retained_full: "the retained messages' ceiling is reached; delete some by retaining an empty payload",
+  too_many_topics: "the node has reached its limit of topics; delete topics or raise --max-topics",
+  too_many_connections:
+    "the node has reached its limit of connections; close some or raise --max-connections",
+  too_many_subscriptions:
+    "the connection has reached its limit of subscriptions; unsubscribe or use a wildcard",
+  retained_full: "the limit of retained messages is reached; delete some by retaining an empty payload",
   delayed_full:
     "the quota of delayed messages is reached; wait until some are due, or cancel some with DELETE /delayed",
   idempotency_conflict: "this Idempotency-Key was used with another request; use a new key",
@@ -59,11 +63,12 @@ export const ERROR_CODES = {
   member_removed: "a member of that id was removed; ids are never used again: choose a new one",
   change_pending: "another change of membership is under way; retry when it is done",
   quorum_at_risk: "the change would leave too few voters that are alive; start or replace members first",
-  transfer_failed: "the leadership was not taken over in time; the old leader goes on",
-  no_leader: "the group has no leader now; retry after the Retry-After seconds",
-  outcome_unknown: "whether it was committed is not known here; ask again with the same Idempotency-Key",
+  transfer_failed: "no other member took over as leader in time; the old leader stays",
+  no_leader: "the cluster has no leader now; retry after the Retry-After seconds",
+  outcome_unknown:
+    "this node does not know whether the request was committed; send it again with the same Idempotency-Key",
   not_ready: "the node cannot serve yet; retry after the Retry-After seconds",
-  overloaded: "too much is waiting to be committed; retry after the Retry-After seconds",
+  overloaded: "too many requests are waiting to be committed; retry after the Retry-After seconds",
   disk_full: "the disk is full; writes are refused until there is room",
   memory_full:
     "the memory is full: new topics, retained messages, sessions and subscriptions are refused; delete some, or give the node more memory",
@@ -106,7 +111,7 @@ export const NO_MEMORY_FOR_CLIENTS =
 
 /** The reason that a paused member gives for serving no clients. */
 export const PAUSED =
-  "this member's disk is full and it is behind its group: use another member, and there delete topics or lower their retention";
+  "this member's disk is full and it is behind the cluster: use another member, and delete topics or shorten their retention there";
 
 /** The detail of `login_failed` for a login that was right once, from an edge or from the state machine. */
 export const LOGIN_ENDED =

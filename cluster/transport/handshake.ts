@@ -78,9 +78,10 @@ const REFUSAL_TEXTS: Readonly<Record<RefusalCode, string>> = {
     "the cluster secrets differ: give all nodes the same --cluster-secret-file, and let no proxy between them end TLS",
   peer_version: "the two nodes have no version of the peer protocol in common: upgrade the older one",
   wrong_cluster:
-    "the two nodes belong to different clusters: look at the address that is dialled; founders need the same --initial-cluster, and all the same restored backup or none",
-  wrong_node_id: "at the dialled address listens a node of another id: look at --initial-cluster or --join",
-  member_unknown: "the node is no member: add it first, or wait until this node has heard of it",
+    "the two nodes belong to different clusters: check the peer's address; the nodes of a new cluster need the same --initial-cluster, and either the same restored backup or none",
+  wrong_node_id: "the node at that address has another id: check --initial-cluster or --join",
+  member_unknown:
+    "the node is not a member: add it first, or wait until this node has learned that it was added",
   member_removed:
     "the node was removed, and ids are never used again: join with a new --node-id and an empty --data-dir",
   member_wiped:

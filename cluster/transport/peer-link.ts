@@ -146,7 +146,10 @@ export class PeerLink {
     this.#address = this.#nextAddress();
     const target = parseAddress(this.#address);
     if (target === null) {
-      this.#options.onWarning({ peer, address: this.#address }, "the address of a peer is no host:port");
+      this.#options.onWarning(
+        { peer, address: this.#address },
+        "the address of a peer is not of the form host:port",
+      );
       this.#lost(false);
       return;
     }
@@ -224,7 +227,10 @@ export class PeerLink {
     if (objection !== null) {
       this.#isRefused = true;
       this.#connection?.fail(new Error(refusalText(objection)));
-      onWarning({ peer, lane, code: objection }, "the node at a peer's address is not that peer");
+      onWarning(
+        { peer, lane, code: objection },
+        "the node at a peer's address is not the expected member; check the peer addresses",
+      );
       return;
     }
     if (this.#triesPlain)
@@ -252,7 +258,10 @@ export class PeerLink {
     if (this.#isClosed) this.#onClosed?.();
     else {
       if (wasUp)
-        onWarning({ peer, lane, reason: reason.message }, "the link to a peer is lost and dialled anew");
+        onWarning(
+          { peer, lane, reason: reason.message },
+          "the link to a peer is lost; the node connects again",
+        );
       else this.#tellFailure(reason);
       this.#lost(wasUp);
     }
@@ -276,7 +285,7 @@ export class PeerLink {
     if (lane !== "control" || this.#isRefused || this.#failures !== FAILURES_TOLD) return;
     onWarning(
       { peer, address: this.#address, reason: reason.message },
-      "a peer cannot be reached: it is dialled again and again",
+      "a peer cannot be reached; the node keeps trying to connect",
     );
   }
 
@@ -322,7 +331,11 @@ export class PeerLink {
     if (this.#fullIsTold) return;
     this.#fullIsTold = true;
     const { peer, lane, onWarning, onUnreachable } = this.#options;
-    if (this.#isUp) onWarning({ peer, lane }, "a lane to a peer is full: frames are dropped");
+    if (this.#isUp)
+      onWarning(
+        { peer, lane },
+        "the send queue to a peer is full; Raft messages are dropped and sent again later",
+      );
     onUnreachable(false);
   }
 }

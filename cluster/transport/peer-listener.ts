@@ -251,7 +251,10 @@ class AcceptedConnection {
   #gone(reason: Error): void {
     if (isMalformedFrame(reason) || isTlsFailure(reason)) {
       const facts = { remote: this.#remote, peer: this.#peer, reason: reason.message };
-      this.#options.onWarning(facts, "what came in at the peer port is no frame");
+      this.#options.onWarning(
+        facts,
+        "a connection to the peer port sent data that is not the peer protocol, and was closed",
+      );
     }
   }
 }

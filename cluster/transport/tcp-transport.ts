@@ -124,7 +124,7 @@ export class TcpTransport implements Transport {
       this.#warnings.warn(
         "encoding",
         { peer: to, err: error },
-        "a frame could not be encoded and is dropped",
+        "a message to a peer could not be encoded and was dropped",
       );
       this.#tellUnreachable(to);
     }

@@ -18,9 +18,12 @@ import { logIn, nodeOptions } from "./remote/log-in.js";
 import { clientTls } from "./tls/client-tls.js";
 
 const options = {
-  clients: { kind: count(1, 1_000), help: "publishers that each wait for their answer (50)" },
-  time: { kind: duration(100, 3_600_000), help: "how long (5s)" },
-  size: { kind: count(0, limits.payloadBytesMax), help: "bytes of a message (100)" },
+  clients: {
+    kind: count(1, 1_000),
+    help: "the number of publishers; each waits for an answer before it sends again (default: 50)",
+  },
+  time: { kind: duration(100, 3_600_000), help: "how long to measure (default: 5s)" },
+  size: { kind: count(0, limits.payloadBytesMax), help: "the size of each message in bytes (default: 100)" },
   ...nodeOptions,
 };
 
@@ -36,11 +39,14 @@ const UNCHECKED = "not checked";
 export const bench: CliCommand = {
   name: "bench",
   usage: "bench [flags]",
-  summary: "measure how fast a node takes messages",
+  summary: "measure how fast a node accepts messages",
   options,
-  details: () =>
-    "Publishes over HTTP to a topic of its own, which it deletes again. What comes out is about the node, this\n" +
-    `machine and the way between them: compare runs, not numbers of others.\n\n${optionsHelp(options)}`,
+  details:
+    () => `The command publishes over HTTP to a temporary topic, which it deletes afterwards. The result
+depends on this machine and the network as well as on the node, so compare it only with your own
+runs.
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     if (positionals.length > 0) throw new ConfigError("bench takes flags alone");

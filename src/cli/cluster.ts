@@ -11,9 +11,12 @@ import { address, type Fields, fieldsOf, jsonOf, type RequestParts, request } fr
 import { logIn, nodeOptions } from "./remote/log-in.js";
 
 const options = {
-  learner: { kind: toggle(), help: "add: it never votes" },
-  local: { kind: toggle(), help: "status: as that node sees it, also without a leader" },
-  json: { kind: toggle(), help: "print what the node answers, as one JSON line" },
+  learner: { kind: toggle(), help: "add: the new member serves clients but never votes" },
+  local: {
+    kind: toggle(),
+    help: "status: use this node's own data, which works without a leader but may be out of date",
+  },
+  json: { kind: toggle(), help: "print the node's answer as one line of JSON" },
   ...nodeOptions,
 };
 
@@ -34,12 +37,17 @@ const verbs: Verbs<ClusterOptions> = { command: "cluster", words: WORDS, onlyWit
 export const cluster: CliCommand = {
   name: "cluster",
   usage: "cluster status|add|remove|promote|transfer",
-  summary: "how the cluster is doing, who belongs to it, who leads",
+  summary: "show the cluster's status, and change its members or its leader",
   options,
   verbs,
-  details: () =>
-    "cluster status [--local]\ncluster add ID HOST:PORT [--learner]\ncluster remove ID\n" +
-    `cluster promote ID\ncluster transfer [ID]\n\n${optionsHelp(options)}`,
+  details: () => `Subcommands:
+  cluster status [--local]               show the members, the leader, and who is behind
+  cluster add ID HOST:PORT [--learner]   add a member with this id and peer address
+  cluster remove ID                      remove a member; its id can never be used again
+  cluster promote ID                     make a learner a voter
+  cluster transfer [ID]                  make this member the leader; without ID, any other voter
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const { verb, args } = askedVerb(verbs, positionals, given);

@@ -20,12 +20,17 @@ const verbs: Verbs<PresenceOptions> = {
 export const presence: CliCommand = {
   name: "presence",
   usage: "presence clients [on|off]",
-  summary: "publish the comings and goings of MQTT clients",
+  summary: "publish a message whenever an MQTT client connects or disconnects",
   options,
   verbs,
-  details: () =>
-    "While it is on, the cluster keeps $clients/ID retained for each MQTT client. Without on or off it prints the setting.\n" +
-    `To follow them: jangada sub '$clients/#' --retained\n\n${optionsHelp(options)}`,
+  details:
+    () => `While this is on, the cluster keeps a retained message on $clients/ID for each MQTT client, and
+updates it when the client connects or disconnects. Without on or off, the command prints whether
+it is on. To follow the clients, run:
+
+  jangada sub '$clients/#' --retained
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const { verb, args } = askedVerb(verbs, positionals, given);

@@ -1,5 +1,6 @@
 /** The list of commands and their help. Runs the command that the arguments name, and turns an error into one line and an exit code. */
 
+import { inColumns } from "../config/columns.js";
 import { suggestion } from "../config/nearest.js";
 import { ConfigError, FatalError } from "../errors.js";
 import { version } from "../runtime/package.js";
@@ -130,21 +131,24 @@ export function help(words: readonly string[]): number {
 }
 
 function commandHelp({ usage, summary, details }: CliCommand): string {
-  return `jangada ${usage}\n\n${summary}\n\n${details()}\n`;
+  const sentence = `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`;
+  return `jangada ${usage}\n\n${sentence}\n\n${details()}\n`;
 }
 
+const COMMAND_COLUMN = 22;
+
 function programHelp(): string {
-  const width = Math.max(...COMMANDS.map(({ usage }) => usage.length)) + 2;
-  const list = COMMANDS.map(({ usage, summary }) => `  jangada ${usage.padEnd(width)}${summary}`);
+  const line = (name: string, summary: string): string =>
+    inColumns(`jangada ${name}`, summary, COMMAND_COLUMN);
   return [
-    "jangada: a Raft-replicated topic broker over MQTT and HTTP",
+    "Jangada is a replicated message broker for MQTT, HTTP and Server-Sent Events.",
     "",
-    ...list,
-    `  jangada ${"help COMMAND".padEnd(width)}flags of a command`,
-    `  jangada ${"--version".padEnd(width)}the version`,
+    ...COMMANDS.map(({ name, summary }) => line(name, summary)),
+    line("--version", "print the version"),
     "",
-    "Without a command, jangada runs a node as jangada serve does.",
-    "Exit codes: 0 done, 1 failed, 2 asked wrongly.",
+    "jangada help COMMAND shows the arguments and flags of a command.",
+    "Without a command, jangada runs a node, as jangada serve does.",
+    "The exit code is 0 for success, 1 for a failure, and 2 for wrong usage.",
     "",
   ].join("\n");
 }

@@ -11,9 +11,15 @@ import { logIn, nodeOptions } from "./remote/log-in.js";
 import { lagText } from "./top/overview-text.js";
 
 const options = {
-  sort: { kind: oneOf(["created", "lag"]), help: "ls: the oldest first, or the highest lag" },
-  local: { kind: toggle(), help: "as that node sees it, also without a leader" },
-  json: { kind: toggle(), help: "print what the node answers, one JSON line a session" },
+  sort: {
+    kind: oneOf(["created", "lag"]),
+    help: "ls: created lists the oldest session first, and lag the one that is furthest behind",
+  },
+  local: {
+    kind: toggle(),
+    help: "use this node's own data, which works without a leader but may be out of date",
+  },
+  json: { kind: toggle(), help: "print one line of JSON for each session" },
   ...nodeOptions,
 };
 
@@ -34,11 +40,15 @@ const verbs: Verbs<SessionOptions> = {
 export const sessions: CliCommand = {
   name: "sessions",
   usage: "sessions ls|show|rm [CLIENT-ID]",
-  summary: "list, show and end the MQTT sessions of the group",
+  summary: "list, show and end MQTT sessions",
   options,
   verbs,
-  details: () =>
-    `sessions ls [--sort lag] [--local]\nsessions show CLIENT-ID [--local]\nsessions rm CLIENT-ID\n\n${optionsHelp(options)}`,
+  details: () => `Subcommands:
+  sessions ls               list the sessions
+  sessions show CLIENT-ID   show one session with its subscriptions
+  sessions rm CLIENT-ID     end a session, and disconnect its client
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const { verb, args } = askedVerb(verbs, positionals, given);

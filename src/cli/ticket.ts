@@ -11,7 +11,10 @@ import { logIn, nodeOptions } from "./remote/log-in.js";
 import { presenceFlags } from "./sub/presence-flags.js";
 
 const options = {
-  expires: { kind: seconds(), help: "the ticket ends after so long, such as 90s or 1h" },
+  expires: {
+    kind: seconds(),
+    help: "how long the ticket is valid, such as 90s or 1h (default: 1d; at most 7d)",
+  },
   ...presenceFlags,
   json: jsonOption,
   ...nodeOptions,
@@ -20,12 +23,15 @@ const options = {
 export const ticket: CliCommand = {
   name: "ticket",
   usage: "ticket FILTER... [flags]",
-  summary: "make an address that streams these filters without a login",
+  summary: "make a URL that streams these topics without a login",
   options,
   takes: ["FILTER..."],
-  details: () =>
-    "Prints the address, for an EventSource, curl or jangada sub --ticket. It is a secret, and gives no other right.\n" +
-    `It ends with its time, or with the login or the right that made it.\n\n${optionsHelp(options)}`,
+  details:
+    () => `The command prints a URL that EventSource, curl or jangada sub --ticket can open. Keep it secret:
+it opens this stream for anyone who has it, though it allows nothing else. The ticket stops working
+when it expires, or when the user who made it loses the login or the right to these topics.
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals: filters } = readArguments(argv, options, [
       [["t", "topic", "topics", "filter"], "filters are arguments: jangada ticket 'room/#'"],

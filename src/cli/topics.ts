@@ -12,16 +12,22 @@ import { address, type Fields, fieldsOf, jsonOf, request, topicPath } from "./re
 import { logIn, nodeOptions } from "./remote/log-in.js";
 
 const options = {
-  prefix: { kind: text("PREFIX"), help: "ls, delete: the names that begin so" },
+  prefix: { kind: text("PREFIX"), help: "ls, delete: only the topics whose names begin with this" },
   sort: {
     kind: { ...oneOf(["name", "messagesIn", "bytesIn", "messages", "bytes"]), placeholder: "FIGURE" },
-    help: "ls: highest first: messagesIn, bytesIn, messages or bytes",
+    help: "ls: sort by messagesIn, bytesIn, messages or bytes, highest first",
   },
-  yes: { kind: toggle(), help: "delete --prefix: delete them; without it they are only counted" },
-  local: { kind: toggle(), help: "ls, show: as that node sees it, also without a leader" },
-  "retention-age": { kind: duration(1), help: "create: keep messages so long" },
-  "retention-bytes": { kind: bytes(1), help: "create: keep so many bytes of them" },
-  json: { kind: toggle(), help: "print what the node answers, one JSON line a topic" },
+  yes: { kind: toggle(), help: "delete --prefix: really delete the topics, instead of only counting them" },
+  local: {
+    kind: toggle(),
+    help: "ls, show: use this node's own data, which works without a leader but may be out of date",
+  },
+  "retention-age": { kind: duration(1), help: "create: how long the topic keeps its messages, such as 1h" },
+  "retention-bytes": {
+    kind: bytes(1),
+    help: "create: how many bytes of messages the topic keeps, such as 10MiB",
+  },
+  json: { kind: toggle(), help: "print one line of JSON for each topic" },
   ...nodeOptions,
 };
 
@@ -52,13 +58,18 @@ const verbs: Verbs<TopicOptions> = { command: "topics", words: WORDS, onlyWith: 
 export const topics: CliCommand = {
   name: "topics",
   usage: "topics ls|create|show|delete|export [NAME]",
-  summary: "list, make, show and delete topics, and copy out what they have",
+  summary: "list, create, show, delete and export topics",
   options,
   verbs,
-  details: () =>
-    `topics ls [--prefix PREFIX] [--sort bytes] [--local]\ntopics create NAME [--retention-age 1h] [--retention-bytes 10MiB]\n` +
-    `topics show NAME [--local]\ntopics delete NAME\ntopics delete --prefix PREFIX [--yes]\n` +
-    `topics export NAME    all its messages, a record a line: pub --records publishes them again\n\n${optionsHelp(options)}`,
+  details: () => `Subcommands:
+  topics ls                       list the topics
+  topics create NAME              create a topic, optionally with its own retention
+  topics show NAME                show a topic's size and retention
+  topics delete NAME              delete a topic with its messages
+  topics delete --prefix PREFIX   count the topics that begin with PREFIX; --yes deletes them
+  topics export NAME              print all its messages as JSON lines, which pub --records reads
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const { verb, args } = askedVerb(verbs, positionals, given);

@@ -1,12 +1,12 @@
 /** The table of settings in words, for `jangada serve --help`. Pure. */
+import { inColumns } from "./columns.js";
 import type { SettingKey } from "./serve-config.js";
-import { CONFIG_FILE, SETTINGS, settingKeys, variableOf } from "./settings.js";
+import { CONFIG_FILE, SETTING_SECTIONS, SETTINGS, variableOf } from "./settings.js";
 
 interface Row {
   /** `--mqtt-port PORT` */
   readonly flag: string;
   readonly variable: string;
-  readonly fileKey: string;
   readonly defaultText: string;
   readonly expected: string;
   readonly help: string;
@@ -20,7 +20,6 @@ function rowOf<Key extends SettingKey>(key: Key): Row {
   return {
     flag,
     variable: variableOf(name),
-    fileKey: name,
     defaultText: kind.format(defaultValue),
     expected: kind.expected,
     help,
@@ -30,26 +29,26 @@ function rowOf<Key extends SettingKey>(key: Key): Row {
 const configRow: Row = {
   flag: `--${CONFIG_FILE.name} ${CONFIG_FILE.placeholder}`,
   variable: variableOf(CONFIG_FILE.name),
-  fileKey: "",
   defaultText: "none",
   expected: "a path",
   help: CONFIG_FILE.help,
 };
 
-export function settingRows(): Row[] {
-  return [configRow, ...settingKeys().map(rowOf)];
+/** The titles with their rows. `--config` comes first. */
+export function settingSections(): { readonly title: string; readonly rows: readonly Row[] }[] {
+  return Object.entries(SETTING_SECTIONS).map(([title, settings], at) => {
+    const rows = (Object.keys(settings) as SettingKey[]).map(rowOf);
+    return { title, rows: at === 0 ? [configRow, ...rows] : rows };
+  });
 }
 
-const FLAG_COLUMN = 34;
+const FLAG_COLUMN = 33;
 
-/** The flags of `jangada serve`, two lines each where the flag is long. */
+/** The flags of `jangada serve`. */
 export function settingsHelp(): string {
-  return settingRows()
-    .map(({ flag, help, defaultText }) => {
-      const head = `  ${flag}`;
-      const gap =
-        head.length < FLAG_COLUMN ? head.padEnd(FLAG_COLUMN) : `${head}\n${" ".repeat(FLAG_COLUMN)}`;
-      return `${gap}${help} (${defaultText})`;
-    })
-    .join("\n");
+  const lineOf = ({ flag, help, defaultText }: Row): string =>
+    inColumns(flag, defaultText === "none" ? help : `${help} (default: ${defaultText})`, FLAG_COLUMN);
+  return settingSections()
+    .map(({ title, rows }) => [`${title}:`, ...rows.map(lineOf)].join("\n"))
+    .join("\n\n");
 }

@@ -30,7 +30,7 @@ export function readClusterSecret(path: string): ClusterSecret {
   if ((mode & WRITABLE_BY_OTHERS) !== 0) {
     throw complaint(
       path,
-      `others than its owner may write it (mode ${octal(mode)}); chmod 600 it, or move it to a disk that keeps modes`,
+      `other accounts may write it (mode ${octal(mode)}); chmod 600 it, or move it to a disk that has file permissions`,
     );
   }
   const bytes = withoutLineEnd(content);
@@ -42,7 +42,7 @@ export function readClusterSecret(path: string): ClusterSecret {
   }
   const warnings: string[] = [];
   if (isReadableByOthers(mode, isOwn))
-    warnings.push(`others than its owner may read the cluster secret (mode ${octal(mode)}); chmod 600 it`);
+    warnings.push(`other accounts may read the cluster secret (mode ${octal(mode)}); chmod 600 it`);
   const hidden = hiddenPartOf(bytes);
   if (hidden !== null)
     warnings.push(

@@ -37,7 +37,7 @@ export interface Setting<Value> {
   readonly name: string;
   readonly kind: Kind<Value>;
   readonly defaultValue: Value;
-  /** One sentence, lower case, no full stop. */
+  /** Plain sentences joined by semicolons: lower case, no full stop. */
   readonly help: string;
 }
 
@@ -59,55 +59,55 @@ const identity = {
     name: "node-id",
     kind: nodeNumber(),
     defaultValue: "1",
-    help: "this node's number, its own in the cluster",
+    help: "this node's id; each node of a cluster needs a different one",
   },
   singleNode: {
     name: "single-node",
     kind: toggle(),
     defaultValue: true,
-    help: "run a group of this node alone; so unless --initial-cluster or --join is given",
+    help: "run one node without a cluster; this is turned off when --initial-cluster or --join is given",
   },
   dataDir: {
     name: "data-dir",
     kind: path(),
     defaultValue: "data",
-    help: "where the log, the messages and the state are kept; made when missing, one node at a time",
+    help: "the directory for all of the node's data; it is created if it is missing, and only one node can use it at a time",
   },
   host: {
     name: "host",
     kind: listenAddress(),
     defaultValue: "127.0.0.1",
-    help: "address that MQTT and HTTP listen on (127.0.0.1 and localhost: ::1 as well); on any but loopback, clients must log in",
+    help: "the address on which MQTT and HTTP listen; 0.0.0.0 lets other machines connect; on any address other than loopback, clients must log in; 127.0.0.1 and localhost also listen on ::1",
   },
   mqttPort: {
     name: "mqtt-port",
     kind: count(0, PORT_MAX, "PORT"),
     defaultValue: 1883,
-    help: "MQTT port; 0 picks a free one",
+    help: "the port for MQTT; 0 picks a free port",
   },
   httpPort: {
     name: "http-port",
     kind: count(0, PORT_MAX, "PORT"),
     defaultValue: 8080,
-    help: "HTTP port; 0 picks a free one",
+    help: "the port for HTTP, the dashboard and MQTT over WebSocket; 0 picks a free port",
   },
   allowAnonymous: {
     name: "allow-anonymous",
     kind: toggle(),
     defaultValue: false,
-    help: "on a non-loopback address, allow every client everything until the first user is added",
+    help: "let clients do everything without a login even if --host is not loopback, until the first user is added",
   },
   corsOrigins: {
     name: "cors-origins",
     kind: origins(),
     defaultValue: [],
-    help: "web origins that browsers and apps may call from, separated by commas; one * for names or :* for ports; * alone for any",
+    help: "the origins of web pages and apps that may call this node, separated by commas; wildcards work as in https://*.example.com and http://localhost:*, and * alone allows every origin",
   },
   httpHosts: {
     name: "http-hosts",
     kind: hostNames(),
     defaultValue: [],
-    help: "names that HTTP answers to besides addresses, localhost, the machine's own and those in --tls-cert and --cors-origins; * for any: so unless --host is loopback",
+    help: "more host names that HTTP requests may use, separated by commas, or * for any name; IP addresses, localhost, this machine's name and the names in --tls-cert and --cors-origins always work; without this setting, a node whose --host is not loopback accepts any name",
   },
 } satisfies Partial<Settings>;
 
@@ -117,43 +117,43 @@ const transport = {
     name: "tls-cert",
     kind: optional(path("FILE")),
     defaultValue: null,
-    help: "certificate with its chain, read again when it changes; opens the TLS ports and keeps the plain ones on loopback",
+    help: "the server's certificate with its chain; with it the node opens the TLS ports, and the plain ports listen only on loopback; the node reloads the file when it changes",
   },
   tlsKey: {
     name: "tls-key",
     kind: optional(path("FILE")),
     defaultValue: null,
-    help: "the certificate's private key, unless it is in the same file",
+    help: "the certificate's private key; leave it out if the key is in the file of --tls-cert",
   },
   tlsClientCa: {
     name: "tls-client-ca",
     kind: optional(path("FILE")),
     defaultValue: null,
-    help: "authorities whose client certificates count as logins: CN is the user, each O a group",
+    help: "let clients log in with a certificate from one of the CAs in this file; the certificate's CN is the user's name, and each O is a group",
   },
   allowPlainMqtt: {
     name: "allow-plain-mqtt",
     kind: toggle(),
     defaultValue: false,
-    help: "with --tls-cert: also serve MQTT without TLS on --host, for devices that have no TLS; their passwords are not protected",
+    help: "with --tls-cert, keep the plain MQTT port open on --host for devices that have no TLS; their passwords travel unencrypted",
   },
   mqttsPort: {
     name: "mqtts-port",
     kind: count(0, PORT_MAX, "PORT"),
     defaultValue: 8883,
-    help: "with --tls-cert: port of MQTT over TLS; 0 picks a free one",
+    help: "the port for MQTT over TLS, which opens with --tls-cert; 0 picks a free port",
   },
   httpsPort: {
     name: "https-port",
     kind: count(0, PORT_MAX, "PORT"),
     defaultValue: 8443,
-    help: "with --tls-cert: port of HTTPS and WSS; 0 picks a free one",
+    help: "the port for HTTPS and secure WebSockets, which opens with --tls-cert; 0 picks a free port",
   },
   proxyProtocolFrom: {
     name: "proxy-protocol-from",
     kind: networks(),
     defaultValue: [],
-    help: "balancers whose PROXY header (version 1 or 2) gives the client's address, separated by commas",
+    help: "the addresses or networks of load balancers that may send the client's address in a PROXY header (version 1 or 2), separated by commas",
   },
 } satisfies Partial<Settings>;
 
@@ -163,184 +163,197 @@ const cluster = {
     name: "initial-cluster",
     kind: founders(),
     defaultValue: [],
-    help: "the nodes that found a cluster together, with their peer addresses; the same text on each of them",
+    help: "the ids and peer addresses of the nodes that start a new cluster together; give each of them the same list",
   },
   joinUrl: {
     name: "join",
     kind: optional(httpUrl()),
     defaultValue: null,
-    help: "join the cluster of the node at this HTTP address, as a voter when it has caught up",
+    help: "join the cluster of the node at this HTTP address; the new node becomes a voter once it has caught up",
   },
   isLearner: {
     name: "learner",
     kind: toggle(),
     defaultValue: false,
-    help: "with --join: take publishes and serve streams, never vote",
+    help: "with --join, join as a learner, which serves clients but never votes",
   },
   peerHost: {
     name: "peer-host",
     kind: optional(listenAddress()),
     defaultValue: null,
-    help: "address that other nodes are listened for; else the one they dial, 0.0.0.0 where that is a name",
+    help: "the address on which this node listens for other nodes; by default it is the host in --peer-advertise or --initial-cluster (0.0.0.0 if that is a host name), or 127.0.0.1 without those",
   },
   peerPort: {
     name: "peer-port",
     kind: optional(count(0, PORT_MAX, "PORT")),
     defaultValue: null,
-    help: "port that other nodes are listened for, else the one in --initial-cluster; 0 picks a free one",
+    help: "the port on which this node listens for other nodes; by default it is this node's port in --initial-cluster; 0 picks a free port",
   },
   peerAdvertise: {
     name: "peer-advertise",
     kind: optional(peerAddress()),
     defaultValue: null,
-    help: "what other nodes dial, where it is not the address listened on",
+    help: "the address at which other nodes reach this one, if it differs from the address that this node listens on",
   },
   electionTimeoutMs: {
     name: "election-timeout",
     kind: duration(250, 10_000),
     defaultValue: limits.electionTimeoutMs,
-    help: "how long the leader may be silent before another is elected; more bears longer pauses of a node, less resumes writes sooner",
+    help: "how long the leader may be silent before the others elect a new one; a longer time tolerates longer pauses of a node, and a shorter time resumes writes sooner after a failure",
   },
   clusterSecretFile: {
     name: "cluster-secret-file",
     kind: optional(path("PATH")),
     defaultValue: null,
-    help: "file with the secret that all nodes of the cluster share; needed where a peer address is not loopback",
+    help: "the file with the secret that all nodes of the cluster share; it is required if any peer address is not loopback",
   },
 } satisfies Partial<Settings>;
 
-/** Durability, limits and retention. */
-const behaviour = {
+/** Durability, logging, and what clients may do. */
+const operation = {
   autoCreate: {
     name: "auto-create",
     kind: toggle(),
     defaultValue: true,
-    help: "make a topic on its first publish",
+    help: "create a topic when the first message is published to it",
   },
   durability: {
     name: "durability",
     kind: oneOf(["fsync", "os"]),
     defaultValue: "fsync",
-    help: "fsync: on disk before it is acknowledged; os: in the page cache: when the power fails, what was acknowledged last is lost, and mostly the node's whole directory",
+    help: "fsync acknowledges a message once it is on disk; os acknowledges it once it is in the page cache, so a power failure loses the latest messages and usually makes the node's data directory unusable",
   },
   logLevel: {
     name: "log-level",
     kind: oneOf(["debug", "info", "warn", "error", "fatal", "silent"], { warning: "warn" }),
     defaultValue: "info",
-    help: "the least severe lines that are logged; audit lines come at every level but silent",
+    help: "log lines of this level and of more severe ones; audit lines are logged at every level except silent",
   },
   payloadBytesMax: {
     name: "max-payload-bytes",
     kind: bytes(1, limits.batchBytesMax),
     defaultValue: limits.payloadBytesMax,
-    help: "the largest payload of one message",
+    help: "the largest payload that a message may have",
   },
   connectionsMax: {
     name: "max-connections",
     kind: count(1, CONNECTIONS_MAX),
     defaultValue: limits.connectionsMax,
-    help: "connections taken at most, by edge",
+    help: "the most connections that the node accepts; MQTT and HTTP each get this many",
   },
   subscriptionsMax: {
     name: "max-subscriptions",
     kind: count(1, limits.packetFiltersMax),
     defaultValue: limits.subscriptionsMax,
-    help: "topic filters that one MQTT client may subscribe to",
+    help: "the most topic filters that one MQTT client may subscribe to",
   },
   admissionsPerSecond: {
     name: "admission-rate",
     kind: optional(count(1, 1_000_000)),
     defaultValue: null,
-    help: "the most MQTT connections let in each second, on the plain and on the TLS port each; the others wait",
+    help: "the most new connections that each MQTT port (plain and TLS) accepts in a second; further clients wait their turn",
   },
   mqttAdvertise: {
     name: "mqtt-advertise",
     kind: optional(peerAddress()),
     defaultValue: null,
-    help: "where MQTT clients reach this node (with --tls-cert: over TLS), for the dashboard's commands and for other nodes that stop; else the address listened on, unless that is every one",
+    help: "the address at which MQTT clients reach this node (its TLS port, with --tls-cert); the dashboard shows it, and other nodes send their clients to it when they stop; by default it is the address that the node listens on, unless that is 0.0.0.0 or ::",
   },
   sessionExpirySecondsMax: {
     name: "max-session-expiry",
     kind: seconds(SESSION_NEVER_EXPIRES),
     defaultValue: SESSION_NEVER_EXPIRES,
-    help: "the longest that a session outlives its connection; 4294967295s for ever",
+    help: "the longest time for which an MQTT session is kept after its client disconnects; 4294967295s means for ever",
   },
   keepAliveSecondsMax: {
     name: "max-keep-alive",
     kind: seconds(KEEP_ALIVE_SECONDS_MAX),
     defaultValue: KEEP_ALIVE_SECONDS_MAX,
-    help: "the longest keep-alive that an MQTT client may have; clients of 5.0 that ask for more or for none are told, those of 3.1.1 disconnected when they are silent for longer",
+    help: "the longest keep-alive that an MQTT client may have; an MQTT 5.0 client that asks for more, or for none, is told to use this one; an MQTT 3.1.1 client cannot be told, and is disconnected if it stays silent for longer",
   },
   sessionBacklogBytes: {
     name: "session-backlog-bytes",
     kind: bytes(0),
     defaultValue: limits.sessionBacklogBytes,
-    help: "what kept sessions that are behind may hold back from retention, beyond --retention-bytes",
+    help: "the disk space, on top of --retention-bytes, for messages that are past their retention but that a kept session or a consumer has not received yet",
   },
   denySubscribe: {
     name: "deny-subscribe",
     kind: topicFilters(),
     defaultValue: [],
-    help: "topic filters that no client may subscribe to over MQTT, as they are written, separated by commas",
+    help: "topic filters that no MQTT client may subscribe to, separated by commas; only these exact filters are refused, so # does not forbid room/#",
   },
   pushNetworks: {
     name: "push-networks",
     kind: networksOrClasses(),
     defaultValue: ADDRESS_CLASSES,
-    help: "where consumers may push to: public, private, loopback and networks, separated by commas, or none; never to link-local or cloud metadata addresses",
+    help: "the addresses to which consumers may push: public, private, loopback or networks such as 10.0.0.0/24, separated by commas, or none; link-local and cloud metadata addresses are always refused",
   },
   sysIntervalMs: {
     name: "sys-interval",
     kind: duration(0, TIMER_MS_MAX),
     defaultValue: limits.sysIntervalMs,
-    help: "how often the $SYS topics are published; 0 for never",
+    help: "how often the node publishes its $SYS topics; 0 turns them off",
   },
   topicsMax: {
     name: "max-topics",
     kind: count(1, limits.topicsInStateMax),
     defaultValue: limits.topicsMax,
-    help: "topics at most; each counts about 1 KiB against the node's memory",
+    help: "the most topics that may exist; each takes about 1 KiB of the node's memory",
   },
+} satisfies Partial<Settings>;
+
+/** Retention, and the sizes of files. */
+const storage = {
   retentionAgeMs: {
     name: "retention-age",
     kind: duration(RETENTION_AGE_MS_MIN),
     defaultValue: limits.retentionAgeMs,
-    help: "how long messages are kept in topics that do not say so themselves",
+    help: "how long messages are kept, unless their topic has its own retention",
   },
   retentionBytes: {
     name: "retention-bytes",
     kind: bytes(2 * SEGMENT_BYTES_MIN),
     defaultValue: limits.retentionBytes,
-    help: "what all messages together may take on disk; more than two message segments",
+    help: "the disk space for the messages of all topics together; it must be more than twice --message-segment-bytes",
   },
   logSegmentBytes: {
     name: "log-segment-bytes",
     kind: bytes(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX),
     defaultValue: limits.logSegmentBytes,
-    help: "size of one file of the Raft log",
+    help: "the size of one file of the Raft log",
   },
   messageSegmentBytes: {
     name: "message-segment-bytes",
     kind: bytes(SEGMENT_BYTES_MIN, SEGMENT_BYTES_MAX),
     defaultValue: limits.messageSegmentBytes,
-    help: "size of one file of messages, the step in which the oldest are dropped",
+    help: "the size of one file of messages; the oldest messages are removed in steps of this size",
   },
   snapshotLogBytes: {
     name: "snapshot-log-bytes",
     kind: bytes(SNAPSHOT_LOG_BYTES_MIN),
     defaultValue: limits.snapshotLogBytes,
-    help: "how much the log grows between two snapshots",
+    help: "the node takes a snapshot each time the Raft log has grown by this much",
   },
 } satisfies Partial<Settings>;
 
 /** Every setting of `jangada serve`, in the order of help and documentation. */
-export const SETTINGS: Settings = { ...identity, ...transport, ...cluster, ...behaviour };
+export const SETTINGS: Settings = { ...identity, ...transport, ...cluster, ...operation, ...storage };
+
+/** The same settings under the titles that help and documentation give them. */
+export const SETTING_SECTIONS: Readonly<Record<string, Partial<Settings>>> = {
+  "Node and addresses": identity,
+  "TLS and load balancers": transport,
+  Cluster: cluster,
+  "Operation and limits": operation,
+  Storage: storage,
+};
 
 /** Names the file: a flag and a variable, and no key, since a file does not name another. */
 export const CONFIG_FILE = {
   name: "config",
   placeholder: "FILE",
-  help: "read settings from a YAML or JSON file",
+  help: "read settings from this YAML or JSON file",
 } as const;
 
 /** Variables that the client commands read; `serve` leaves them alone. */

@@ -66,7 +66,7 @@ export class Keeper {
       this.#log.warn(
         name,
         { consumer: name, err: error },
-        "a consumer's backlog or dead letters are held up",
+        "a consumer's backlog could not be read, or its dead letters could not be stored; the node tries again",
       );
     }
     const again = (): void => {

@@ -42,7 +42,7 @@ export async function joinCluster(
     if (attempt % 10 === 1)
       logger.warn(
         { url, reason: outcome.reason },
-        `cannot join yet; trying again: waiting since ${since} for the member at ${target.origin}, ${PATIENCE_MS / 1_000} s at most`,
+        `cannot join yet: waiting since ${since} for the member at ${target.origin}; the node tries for ${PATIENCE_MS / 1_000} s in all`,
       );
     await wait(RETRY_MS);
   }

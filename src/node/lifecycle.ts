@@ -86,7 +86,7 @@ export class Lifecycle {
     if (this.phase === "starting") return not("the node is starting");
     if (this.phase === "leaving" || this.phase === "stopping") return not("the node is stopping");
     if (this.#isPaused) return not(PAUSED);
-    return this.#isLeaderless() ? not("the group has no leader", true) : { ready: true };
+    return this.#isLeaderless() ? not("the cluster has no leader", true) : { ready: true };
   }
 
   /** The code with which commands are refused now, or `null`. */

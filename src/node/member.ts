@@ -133,7 +133,10 @@ export class Member {
       onLeader: (leaderId) => {
         this.upkeep.catchUp.wake();
         metrics.leaderChanges.inc();
-        logger.info({ leaderId, term: this.raft.status().term }, leaderId === "" ? "no leader" : "leader");
+        logger.info(
+          { leaderId, term: this.raft.status().term },
+          leaderId === "" ? "the cluster has no leader" : "a leader was elected",
+        );
         this.#listener.onLeader(leaderId);
       },
       onAppended: (seconds) => {
@@ -146,7 +149,7 @@ export class Member {
       },
       onInstalled: (index) => {
         metrics.snapshotsInstalled.inc();
-        logger.info({ index }, "a snapshot from a peer took the place of this node's state");
+        logger.info({ index }, "this node replaced its state with a snapshot from a peer");
       },
       ...(crashPoint && { crashPoint }),
     });
@@ -210,7 +213,10 @@ export class Member {
     await timekeeper.start();
     const refusal = await liveness.announce("");
     if (refusal !== null)
-      logger.warn({ code: refusal }, "clients of this node's last life still count as connected");
+      logger.warn(
+        { code: refusal },
+        "the node could not tell the cluster that it restarted, so its clients from before the restart still count as connected",
+      );
     await timekeeper.settled();
     liveness.start();
   }

@@ -40,7 +40,8 @@ import { type NodeParts, systemPorts } from "./ports.js";
 
 const FIRST_BEHAVIOUR_MS = 500;
 const FIRST_BEHAVIOUR_POLL_MS = 2;
-const OPEN_TO_ALL = "everybody who reaches this address may publish, subscribe and delete topics";
+const OPEN_TO_ALL =
+  "no login is required: every client that reaches this address may publish, subscribe and delete topics";
 const NO_USER_YET =
   "clients must log in, and there is no user yet: run `jangada user add NAME` on this machine (in a container with `docker exec`; " +
   "with the node's --data-dir, if it has one), or start with --allow-anonymous to let every client in";
@@ -323,7 +324,7 @@ function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
     const isDefault = config.connectionsMax === limits.connectionsMax;
     logger[isDefault ? "info" : "warn"](
       { filesMax, socketsMax },
-      "fewer connections than --max-connections: the limit of open files (ulimit -n) leaves room for socketsMax",
+      "the limit of open files (ulimit -n) allows fewer connections than --max-connections; raise it if you expect that many clients",
     );
   }
   return new SocketBudget(socketsMax);

@@ -238,7 +238,7 @@ export function awaitedMembers(
   const silent = peers.filter(({ id, isAlive }) => !isAlive && (voters.length === 0 || voters.includes(id)));
   const founders = silent.filter(({ id }) => unmet.includes(id));
   if (founders.length > 0)
-    return `${named(founders)} (a new cluster needs all its founders once, later a majority)`;
+    return `${named(founders)} (a new cluster needs all nodes of --initial-cluster for its first start; later a majority is enough)`;
   const leader = peers.filter(({ id }) => id === leaderId);
   if (leader.length > 0) return `the leader, ${named(leader)}, to bring this node up to date`;
   if (silent.length > 0)

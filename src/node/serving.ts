@@ -116,7 +116,10 @@ function createLogClock({ clock, uptimeMs, logger, metrics }: ServingPorts, { re
     appliedMs: () => replica.machine.timeMs,
     onJump: (jumpMs) => {
       metrics.wallClockJumps.inc();
-      logger.warn({ jumpMs }, "this node's wall clock was set: the log's time does not jump with it");
+      logger.warn(
+        { jumpMs },
+        "this node's wall clock was set to another time; the cluster's time, which decides timestamps and expiry, does not jump with it",
+      );
     },
   });
 }

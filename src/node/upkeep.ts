@@ -120,21 +120,27 @@ function createHousekeeping(
     isTight: () => space.leftBytes() !== null,
     onSessionLoss: (loss) => {
       metrics.sessionMessagesLost.inc(loss.messages);
-      logger.warn(loss, "sessions or consumers lost messages: retention could hold them back no longer");
+      logger.warn(
+        loss,
+        "sessions or consumers lost messages, because their backlog exceeded --session-backlog-bytes",
+      );
     },
     onEarlyLoss: (loss) => {
       if (loss.retention === "node")
-        logger.info(loss, "--retention-bytes removed messages before --retention-age");
+        logger.info(
+          loss,
+          "messages were removed before their --retention-age, because all messages together exceeded --retention-bytes",
+        );
       else
         logger.warn(
           loss,
-          "topics with their own retention exceed --retention-bytes, and the largest lost messages: raise it, or shorten their retention",
+          "topics with their own retention exceed --retention-bytes, so the largest of them lost messages; raise --retention-bytes, or shorten their retention",
         );
     },
     onDamaged: ({ message }) =>
       logger.error(
         { code: "store_corrupt", reason: message },
-        "a damaged file of messages cannot be rewritten",
+        "a file of messages is damaged, so the space of its removed messages cannot be freed",
       ),
     onFailed: lifecycle.fail,
   });

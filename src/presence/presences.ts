@@ -146,7 +146,7 @@ export class Presences {
       this.#log.warn(
         code,
         { code, topic },
-        "a presence was refused; it is tried again while its connection lasts",
+        "a presence was refused; the node tries again for as long as the client is connected",
       );
       this.#retry(hold, code === "upgrade_pending" ? RETRY_MS : REFUSED_RETRY_MS);
     }

@@ -5,6 +5,7 @@
 import type { Command } from "../commands/command.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
+import { FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import type { Done } from "./submitter.js";
 
 export interface BehaviourKeeperOptions {
@@ -55,10 +56,15 @@ export class BehaviourKeeper {
 
   #adopt(behaviour: number): Promise<void> {
     const { submit, logger } = this.#options;
+    // Every new cluster begins at the first behaviour and adopts the newest at once, which is no news to its operator.
+    const level = this.#options.behaviour() === FIRST_BEHAVIOUR ? "debug" : "info";
     return new Promise((resolve) => {
       submit({ kind: "adopt-behaviour", behaviour }, (result) => {
         if (result.kind === "done")
-          logger.info({ behaviour }, "all members know it: the group works by this behaviour now");
+          logger[level](
+            { behaviour },
+            "the upgrade is complete: all members run a release with the new features",
+          );
         resolve();
       });
     });

@@ -25,7 +25,7 @@ export async function settleCopy(parts: CopiedDirectoryParts): Promise<void> {
   if (Object.keys(raft.status().roster.members).length > 1) {
     logger.warn(
       {},
-      "the data directory was copied: if this member has run since the copy was made, remove it and let it join with an empty one",
+      "the data directory was copied: if this member has run since the copy was made, remove it from the cluster and join again with an empty directory",
     );
   } else {
     const { streamTag } = replica.machine;
@@ -33,7 +33,10 @@ export async function settleCopy(parts: CopiedDirectoryParts): Promise<void> {
       if (!isStarting()) return;
       await renew(streamTag);
     }
-    logger.info({}, "the data directory was copied: new event ids are told apart from those of before");
+    logger.info(
+      {},
+      "the data directory was copied: new messages get event ids with a new tag, so that no id is used twice",
+    );
   }
   await directory.keepSettled();
 }

@@ -143,7 +143,7 @@ export class DiskWatch {
       logger.error({ code: "disk_full", freeBytes, path }, "the disk is almost full: writes are refused");
     } else if (this.#full && freeBytes > this.#bounds.resume) {
       this.#full = false;
-      logger.info({ freeBytes, path }, "there is room on the disk again: writes are taken");
+      logger.info({ freeBytes, path }, "there is room on the disk again: writes are accepted");
     }
   }
 

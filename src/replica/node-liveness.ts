@@ -145,7 +145,10 @@ export class NodeLiveness {
   #end(node: string, incarnation: number): void {
     if (this.#ending.has(node)) return;
     this.#ending.add(node);
-    this.#options.logger.info({ node }, "a node is away: clients that it still had count as lost");
+    this.#options.logger.info(
+      { node },
+      "a node does not answer, so the cluster treats its clients as disconnected",
+    );
     this.#options.submit({ kind: "node-down", node, incarnation }, () => this.#ending.delete(node));
   }
 

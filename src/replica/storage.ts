@@ -139,14 +139,20 @@ export function spaceOf(
     snapshotBytes: () => space.snapshotBytes(),
     sheddableBytes: () => space.sheddableBytes(),
     shed() {
-      logger.warn({ bytes: store.bytes() }, "this member drops its messages to make room for the leader's");
+      logger.warn(
+        { bytes: store.bytes() },
+        "this member deletes its copy of the messages, to make room for a snapshot from the leader",
+      );
       return replica.shed();
     },
     needsSnapshot: () => replica.needsSnapshot,
     onPaused(isPaused) {
       const facts = { freeBytes: space.disk().freeBytes };
       if (isPaused)
-        logger.error({ code: "disk_full", ...facts }, "no room for the group's entries: this member pauses");
+        logger.error(
+          { code: "disk_full", ...facts },
+          "the disk has no room for new entries of the Raft log: this member pauses until there is room",
+        );
       else logger.info(facts, "this member has caught up and serves again");
       lifecycle.pausedIs(isPaused);
     },

@@ -97,7 +97,10 @@ export class Timekeeper {
     this.#askAtMs = clock.monotonicMs() + ASK_MS;
     const stepMs = clock.agreed(agreed);
     if (stepMs === 0) return;
-    logger.info({ stepMs: Math.round(stepMs) }, "the log's time goes on where a majority's clocks are");
+    logger.info(
+      { stepMs: Math.round(stepMs) },
+      "the cluster's time was corrected to match the clocks of a majority of its members",
+    );
     this.#tick();
   }
 

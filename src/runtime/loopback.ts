@@ -33,7 +33,7 @@ export function listenOnSecondLoopback(
       if (!NO_SUCH_ADDRESS.has(error.code)) {
         logger?.warn(
           { address: other, port, code: error.code },
-          "cannot listen on this loopback address as well: programs that take localhost for it do not reach this node",
+          "the node cannot listen on this second loopback address, so programs that resolve localhost to it will not reach the node",
         );
       }
       resolve();

@@ -63,7 +63,7 @@ export class LocalSecretFile {
       if (((await stat(file)).mode & 0o044) !== 0) {
         this.#logger.warn(
           { file },
-          "the file system keeps no modes: every account that can read this file is an administrator",
+          "the file system ignores file permissions: every account that can read this file is an administrator",
         );
       }
     } catch (error) {

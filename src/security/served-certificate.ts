@@ -160,7 +160,7 @@ function clientAuthoritiesIn(file: TlsFile, logger: Logger): X509Certificate[] {
   if (above.length > 0)
     logger.info(
       { authorities: above },
-      "these authorities of --tls-client-ca admit clients only through the intermediates that the file lists; to admit all their clients, take the intermediates out",
+      "--tls-client-ca lists these authorities together with intermediates of theirs, so only certificates from those intermediates can log in; to accept all certificates under these authorities, remove the intermediates from the file",
     );
   for (const { subject } of rootsInDoubt(listed))
     logger.warn({ authority: subject }, `this root ${ROOT_IN_DOUBT}`);

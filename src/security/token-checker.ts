@@ -186,7 +186,7 @@ export class TokenChecker {
     const { groupsClaim: claim, jwksUrl } = settings;
     if (claim !== undefined && bearer.groups.length === 0) {
       const facts = { issuer, user: bearer.user, claim, reason: whyNoGroups(claims, claim) };
-      this.#log.warn(`groups ${issuer}`, facts, "the groups claim of a token gives no groups");
+      this.#log.warn(`groups ${issuer}`, facts, "no groups were found in the groups claim of a token");
     }
     // Stored keys change only with the issuer's settings, which ends its logins anyway.
     return jwksUrl === undefined ? bearer : { ...bearer, keyId: key.id };

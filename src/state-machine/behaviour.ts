@@ -32,6 +32,6 @@ export const TICKETS_SINCE = 6;
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(
     code,
-    `the group works by behaviour ${behaviour}, this node knows up to ${NEWEST_BEHAVIOUR}: start a newer release`,
+    `the cluster was upgraded to a newer release than this node's (it uses behaviour ${behaviour}, and this node supports up to ${NEWEST_BEHAVIOUR}): start a newer release`,
   );
 }

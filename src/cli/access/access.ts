@@ -20,10 +20,10 @@ const options = {
     kind: toggle(),
     help: "export: leave out the password hashes; apply then keeps the stored ones",
   },
-  "dry-run": { kind: toggle(), help: "apply, import: change nothing, only say what would change" },
+  "dry-run": { kind: toggle(), help: "apply, import: change nothing, and print what would change" },
   passwords: { kind: path("FILE"), help: "import: mosquitto's password_file" },
   acl: { kind: path("FILE"), help: "import: mosquitto's acl_file" },
-  anonymous: { kind: toggle(), help: "import: mosquitto ran with allow_anonymous true" },
+  anonymous: { kind: toggle(), help: "import: give this if mosquitto ran with allow_anonymous true" },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -52,15 +52,19 @@ const verbs: Verbs<AccessOptions> = {
 export const access: CliCommand = {
   name: "access",
   usage: "access why|export|apply|import",
-  summary: "explain a decision, keep the rules in a file, import mosquitto's",
+  summary: "explain, export and import the access rules",
   options,
   verbs,
-  details: () => `access why USER read|write TOPIC            @anonymous as USER is a client without a login
-access export                               all users, grants, limits and issuers as YAML
-access apply FILE|-                         makes the rules equal to the file: also removes what it lacks
-access import --passwords FILE --acl FILE   adds mosquitto's users and rules
+  details: () => `Subcommands:
+  access why USER read|write TOPIC            explain why this is allowed or refused; give
+                                              @anonymous as USER for a client without a login
+  access export                               print all users, grants, limits and issuers as YAML
+  access apply FILE|-                         make the rules equal to this file; whatever the file
+                                              does not list is removed
+  access import --passwords FILE --acl FILE   add the users and rules of mosquitto's files
 
-apply and import change everything or nothing. import lists the lines that work differently here, such as those that a deny limits.
+apply and import make either all of their changes or none. import lists the lines that work
+differently in Jangada than in mosquitto, such as rules that a deny line restricts.
 
 ${optionsHelp(options)}`,
   async run(argv) {

@@ -9,7 +9,7 @@ import { ClientFailure } from "../base/failure.js";
 import { note, oneLine, print } from "../base/output.js";
 import { address, jsonOf, request } from "../remote/http.js";
 
-export const jsonOption = { kind: toggle(), help: "print JSON lines for programs" };
+export const jsonOption = { kind: toggle(), help: "print lines of JSON, for use in programs" };
 
 const texts = z.array(z.string());
 const grants = z.array(z.object({ to: z.string(), right: z.enum(["read", "write"]), filter: z.string() }));

@@ -25,10 +25,19 @@ export const grant: CliCommand = {
   summary: "let a user or a group read or write topics",
   options,
   takes,
-  details: () =>
-    "WHO is a user or a @group. Built in: @everyone, @users (with a login), @anonymous (without one), @admins.\n" +
-    "RIGHTS is read, write or read,write. FILTER, in single quotes, may have + and #, %u for the user and %c for the client id.\n" +
-    `Grants only add up. jangada access export lists them all.\n\n  jangada grant @devices read,write 'devices/%u/#'\n\n${optionsHelp(options)}`,
+  details: () => `Arguments:
+  WHO      a user or a @group. The built-in groups are @everyone, @users (clients that logged in),
+           @anonymous (clients that did not) and @admins.
+  RIGHTS   read, write or read,write
+  FILTER   a topic filter, in single quotes. Besides + and #, it may have %u for the user's name and
+           %c for the client id.
+
+A client may do whatever any of its grants allows; no grant forbids anything. jangada access export
+lists all grants. This one lets each device use the topics under its own name:
+
+  jangada grant @devices read,write 'devices/%u/#'
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const asked = grantOf("grant", positionals);
@@ -43,11 +52,14 @@ export const grant: CliCommand = {
 export const revoke: CliCommand = {
   name: "revoke",
   usage: "revoke WHO RIGHTS FILTER",
-  summary: "take a grant back, also from connected clients",
+  summary: "remove a grant; this also applies to clients that are connected",
   options,
   takes,
-  details: () =>
-    `Takes the arguments that jangada grant was given. Warns when another grant still allows the same.\n\n${optionsHelp(options)}`,
+  details:
+    () => `Give the same arguments that you gave to jangada grant. The command warns you if another grant still
+allows the same thing.
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const asked = grantOf("revoke", positionals);

@@ -13,20 +13,29 @@ import { listOf } from "./names.js";
 const settings = {
   audience: {
     kind: printable("AUD"),
-    help: "must be in a token's aud claim, or its client_id if it has no aud",
+    help: "the value that a token must have in its aud claim, or in client_id if it has no aud",
   },
   algorithms: {
     kind: printable("A,B"),
-    help: "the only ones accepted, such as RS256, ES256, EdDSA or HS256",
+    help: "the signature algorithms to accept, such as RS256, ES256, EdDSA or HS256",
   },
   keys: {
     kind: path("FILE"),
-    help: "PEM keys or a certificate, a JWK, a JWKS or an HMAC secret; - is standard input",
+    help: "the file with the keys: PEM keys, a certificate, a JWK, a JWKS or an HMAC secret; - reads standard input",
   },
-  "jwks-url": { kind: printable("URL"), help: "where the nodes fetch the keys, also after a rotation" },
-  "user-claim": { kind: printable("CLAIM"), help: "holds the user's name (sub)" },
-  "groups-claim": { kind: printable("CLAIM"), help: "holds the user's groups (none)" },
-  "user-prefix": { kind: printable("TEXT"), help: "is put before the names, to keep issuers apart" },
+  "jwks-url": {
+    kind: printable("URL"),
+    help: "the URL from which the nodes fetch the keys; they follow key rotations",
+  },
+  "user-claim": { kind: printable("CLAIM"), help: "the claim that holds the user's name (default: sub)" },
+  "groups-claim": {
+    kind: printable("CLAIM"),
+    help: "the claim that holds the user's groups (default: none)",
+  },
+  "user-prefix": {
+    kind: printable("TEXT"),
+    help: "put this text before each user's name, so that users of different issuers cannot be confused",
+  },
 };
 const options = { ...settings, json: jsonOption, ...nodeOptions };
 
@@ -48,9 +57,15 @@ export const issuer: CliCommand = {
   summary: "accept the tokens (JWT) of a login service",
   options,
   verbs,
-  details: () =>
-    "issuer add ISSUER --audience AUD --algorithms RS256 --keys FILE|--jwks-url URL\nissuer ls\nissuer rm ISSUER\n\n" +
-    `ISSUER is exactly the tokens' iss claim. Adding it again replaces its settings. The first issuer closes the cluster.\n\n${optionsHelp(options)}`,
+  details: () => `Subcommands:
+  issuer add ISSUER   accept its tokens; needs --audience, --algorithms, and --keys or --jwks-url
+  issuer ls           list the issuers
+  issuer rm ISSUER    stop accepting its tokens
+
+ISSUER must equal the iss claim of the tokens. Adding an issuer again replaces its settings. Once
+the first issuer is added, clients must log in.
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const { verb, args } = askedVerb(verbs, positionals, given);

@@ -27,14 +27,23 @@ import { ofGroupWithoutGrants, ofOpenNode, ofUnknownName, warn } from "./warning
 
 const ceiling = count(0, Number.MAX_SAFE_INTEGER);
 const options = {
-  ask: { kind: toggle(), help: "add, passwd: ask for the password, or read it from a pipe" },
-  "no-password": { kind: toggle(), help: "add, passwd: the user logs in with tokens" },
+  ask: {
+    kind: toggle(),
+    help: "add, passwd: ask for the password, or read it from a pipe, instead of generating one",
+  },
+  "no-password": {
+    kind: toggle(),
+    help: "add, passwd: give the user no password, for logins by token or certificate",
+  },
   groups: { kind: text("@A,@B"), help: "add: the user's groups" },
-  prefix: { kind: text("PREFIX"), help: "ls: only names that begin so" },
-  connections: { kind: ceiling, help: "limit: MQTT connections and event streams" },
-  subscriptions: { kind: ceiling, help: "limit: filters of all of them" },
-  "publishes-per-second": { kind: ceiling, help: "limit: messages" },
-  "bytes-per-second": { kind: bytes(0), help: "limit: their size" },
+  prefix: { kind: text("PREFIX"), help: "ls: only the users whose names begin with this" },
+  connections: { kind: ceiling, help: "limit: the most MQTT connections and event streams" },
+  subscriptions: { kind: ceiling, help: "limit: the most topic filters, on all connections together" },
+  "publishes-per-second": {
+    kind: ceiling,
+    help: "limit: the most messages that the user may publish in a second",
+  },
+  "bytes-per-second": { kind: bytes(0), help: "limit: the most bytes that the user may publish in a second" },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -81,15 +90,17 @@ export const user: CliCommand = {
   summary: "manage users, their passwords, groups and limits",
   options,
   verbs,
-  details:
-    () => `user add USER                 prints a generated password once; the first user joins @admins and closes the cluster
-user ls
-user show USER                with all grants and limits that apply
-user rm USER                  with the user's grants, limits and sessions
-user passwd USER              a new password; ends the logins with the old one
-user block|unblock USER       a block ends and refuses every login, also with tokens
-user join|leave USER @GROUP
-user limit USER|@GROUP        for each user on each node; 0 removes a limit; without flags it shows them
+  details: () => `Subcommands:
+  user add USER                 add a user, and print a generated password once; the first user
+                                joins @admins, and from then on clients must log in
+  user ls                       list the users
+  user show USER                show a user with all grants and limits that apply
+  user rm USER                  remove a user with the user's grants, limits and sessions
+  user passwd USER              set a new password, and end the logins that used the old one
+  user block|unblock USER       end and refuse all logins of a user, also by token, or allow them
+  user join|leave USER @GROUP   add a user to a group, or remove the user from it
+  user limit USER|@GROUP        set limits, or show them if no flag is given; a limit counts for
+                                each user on each node, and 0 removes it
 
 ${optionsHelp(options)}`,
   async run(argv) {

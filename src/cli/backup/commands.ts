@@ -13,13 +13,13 @@ import { logIn, nodeOptions } from "../remote/log-in.js";
 const directoryOptions = {
   "data-dir": {
     kind: path(),
-    help: `the node's data directory (JANGADA_DATA_DIR, else ${DEFAULT_DIRECTORY})`,
+    help: `the node's data directory (default: JANGADA_DATA_DIR, or ./${DEFAULT_DIRECTORY})`,
   },
   config: nodeOptions.config,
 };
 
 const recoverOptions = {
-  "dry-run": { kind: toggle(), help: "only show how far this node's data goes" },
+  "dry-run": { kind: toggle(), help: "change nothing, and show how new this node's log is" },
   yes: { kind: toggle(), help: "do not ask for confirmation" },
   ...directoryOptions,
 };
@@ -30,9 +30,13 @@ export const backup: CliCommand = {
   summary: "save a running cluster in one file, or check such a file",
   options: nodeOptions,
   takes: ["FILE", "FILE"],
-  details: () =>
-    "backup FILE           all topics, messages, sessions and users, from any node; - is standard output\n" +
-    `backup verify FILE    checks every byte, without a node; - is standard input\n\n${optionsHelp(nodeOptions)}`,
+  details: () => `Subcommands:
+  backup FILE          save all topics, messages, sessions and users; any node can be asked
+  backup verify FILE   check every byte of a backup; this needs no node
+
+Give - as FILE to write to standard output, or to verify standard input.
+
+${optionsHelp(nodeOptions)}`,
   async run(argv) {
     const { options, positionals } = readArguments(argv, nodeOptions);
     const { save, verify } = await import("./files.js");
@@ -48,9 +52,10 @@ export const restore: CliCommand = {
   summary: "fill a new data directory from a backup",
   options: directoryOptions,
   takes: ["FILE"],
-  details: () =>
-    "Restore the same file for a single node, or for every node of --initial-cluster; then start as usual.\n" +
-    `- is standard input.\n\n${optionsHelp(directoryOptions)}`,
+  details: () => `Run this once for a single node. For a cluster, restore the same file for every node of
+--initial-cluster. Then start the nodes as usual. Give - as FILE to read standard input.
+
+${optionsHelp(directoryOptions)}`,
   async run(argv) {
     const { options, positionals } = readArguments(argv, directoryOptions);
     const file = fileOf("restore", positionals);
@@ -63,11 +68,14 @@ export const restore: CliCommand = {
 export const recover: CliCommand = {
   name: "recover",
   usage: "recover [--dry-run]",
-  summary: "make a new cluster of a survivor, when the majority is lost for good",
+  summary: "make a new cluster from one surviving node, after a majority is lost for good",
   options: recoverOptions,
-  details: () =>
-    "Stop all nodes that are left, compare them with --dry-run, and recover only the one that is furthest.\n" +
-    `Then start it as before. See docs/backup.md.\n\n${optionsHelp(recoverOptions)}`,
+  details:
+    () => `Stop all nodes that are left, and run recover --dry-run for each. Recover only the node whose log is
+the newest, and then start it as before. Writes that had reached only the lost nodes are gone.
+Read docs/backup.md first.
+
+${optionsHelp(recoverOptions)}`,
   async run(argv) {
     const { options, positionals } = readArguments(argv, recoverOptions);
     checkCount("recover", [], positionals);

@@ -1,5 +1,6 @@
 /** The interface of a command, and the parsing of its flags. */
 
+import { inColumns } from "../../config/columns.js";
 import { type Advice, type FlagShape, parseFlags } from "../../config/flags.js";
 import type { Kind } from "../../config/kinds.js";
 import { checkValue, warningOf } from "../../config/kinds.js";
@@ -26,6 +27,8 @@ export interface CliCommand {
 export interface Option<Value> {
   readonly kind: Kind<Value>;
   readonly help: string;
+  /** Help begins a section with this title at this flag. */
+  readonly heading?: string;
   /** The value is a list, to which each use of the flag adds. Otherwise the last use counts. */
   readonly isRepeatable?: true;
 }
@@ -90,11 +93,15 @@ export function readArguments<const Table extends Options>(
   return { options: options as Given<Table>, positionals };
 }
 
-const FLAG_COLUMN = 26;
+const FLAG_COLUMN = 27;
 
 /** The flags as help shows them. */
 export function optionsHelp(table: Options): string {
   return Object.entries(table)
-    .map(([name, { kind, help }]) => `  --${name} ${kind.placeholder} `.padEnd(FLAG_COLUMN) + help)
+    .map(([name, { kind, help, heading }], at) => {
+      const line = inColumns(`--${name} ${kind.placeholder}`.trimEnd(), help, FLAG_COLUMN);
+      if (at === 0) return `${heading ?? "Flags"}:\n${line}`;
+      return heading === undefined ? line : `\n${heading}:\n${line}`;
+    })
     .join("\n");
 }

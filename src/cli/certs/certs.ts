@@ -27,15 +27,18 @@ const SERVER_DAYS_MAX = 823;
 const options = {
   names: {
     kind: text("A,B"),
-    help: `host names and IP addresses that clients connect to (${DEFAULTS.names})`,
+    help: `the host names and IP addresses that clients connect to (default: ${DEFAULTS.names})`,
   },
   groups: { kind: printable("A,B"), help: "the client's groups" },
   days: {
     kind: count(1, 36_500),
-    help: `how long it is valid (${DEFAULTS.days}; the server's at most ${SERVER_DAYS_MAX})`,
+    help: `for how many days the certificate is valid (default: ${DEFAULTS.days}; at most ${SERVER_DAYS_MAX} for the nodes' certificate)`,
   },
-  rsa: { kind: toggle(), help: "RSA keys for this CA and all that it issues, for devices without ECDSA" },
-  dir: { kind: path(), help: `the CA's folder (${DEFAULTS.dir})` },
+  rsa: {
+    kind: toggle(),
+    help: "use RSA keys for this CA and all its certificates, for devices that do not support ECDSA",
+  },
+  dir: { kind: path(), help: `the CA's folder (default: ${DEFAULTS.dir})` },
 };
 
 type CertsOptions = Given<typeof options>;
@@ -56,11 +59,16 @@ export const certs: CliCommand = {
   summary: "make a private CA, and certificates for nodes and clients",
   options,
   verbs,
-  details: () =>
-    "certs init [--names A,B] [--rsa]    a CA (ca.pem, ca.key) and the nodes' pair (server.pem, server.key)\n" +
-    "certs client CLIENT [--groups A,B]  clients/CLIENT.pem and .key, which log in as the user CLIENT\n" +
-    "certs renew [CLIENT]                the nodes' or a client's certificate anew, with the same CA and key\n\n" +
-    `Renewing keeps the names or groups unless they are given. A CA or a key is never overwritten.\n\n${optionsHelp(options)}`,
+  details: () => `Subcommands:
+  certs init             create a CA (ca.pem, ca.key) and a certificate for the nodes (server.pem,
+                         server.key)
+  certs client CLIENT    create clients/CLIENT.pem and its key, which log in as the user CLIENT
+  certs renew [CLIENT]   renew the nodes' certificate, or a client's, with the same CA and key
+
+A renewed certificate keeps its names or groups unless you give new ones. The command never
+overwrites a CA or a key.
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options, [
       [["host", "hosts", "hostname", "san", "domain", "ip", "address"], "did you mean --names?"],

@@ -18,13 +18,16 @@ import type { ChatRoom, RoomOptions } from "./chat-room.js";
 
 const DEFAULT_MQTT = "mqtt://127.0.0.1:1883";
 const options = {
-  name: { kind: text("NAME"), help: "the name that others see (of --user, else of the account)" },
+  name: {
+    kind: text("NAME"),
+    help: "the name that others see (default: that of --user, or of your account on this machine)",
+  },
   mqtt: {
     kind: text("URL,..."),
-    help: `mqtt:// or mqtts:// nodes, any of them (JANGADA_MQTT_URL, else ${DEFAULT_MQTT})`,
+    help: `the mqtt:// or mqtts:// addresses of one or more nodes (default: JANGADA_MQTT_URL, or ${DEFAULT_MQTT})`,
   },
   ...nodeOptions,
-  url: { ...urlOption, help: "where what was said before is asked for (JANGADA_URL)" },
+  url: { ...urlOption, help: "the HTTP address from which earlier messages are loaded (or set JANGADA_URL)" },
 };
 
 /** Some of the messages may be repeats, or no chat messages. */
@@ -42,11 +45,14 @@ const ONE_LEVEL = /^[^/+#\p{Cc}]{1,64}$/u;
 export const chat: CliCommand = {
   name: "chat",
   usage: "chat ROOM [flags]",
-  summary: "talk in a room, with others who join by terminal, web page or program",
+  summary: "join a chat room from the terminal",
   options,
   takes: ["ROOM"],
-  details: () =>
-    `Lines are said; /who tells who is here, /quit and Ctrl-C leave. Goes on at another node when one dies.\n\n${optionsHelp(options)}`,
+  details:
+    () => `Each line that you type is sent to the room. /who lists who is in the room, and /quit or Ctrl-C
+leaves it. If a node fails, the chat continues at another node of --mqtt.
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     const [room, extra] = positionals;

@@ -76,10 +76,14 @@ export function completionOf(commands: () => readonly CliCommand[]): CliCommand 
   return {
     name: "completion",
     usage: `completion ${names.join("|")}`,
-    summary: "print a script that completes commands, flags and topics",
+    summary: "print a script for tab completion of commands, flags and topics",
     takes: [names.join("|")],
     details: () =>
-      'bash: eval "$(jangada completion bash)"\nzsh:  eval "$(jangada completion zsh)"\nfish: jangada completion fish | source',
+      `Add one of these lines to your shell's start-up file:
+
+  eval "$(jangada completion bash)"   # ~/.bashrc
+  eval "$(jangada completion zsh)"    # ~/.zshrc
+  jangada completion fish | source    # ~/.config/fish/config.fish`,
     async run([shell = "", dashes, line = "", replaced = ""]) {
       const script = SCRIPTS.get(shell);
       if (script === undefined) {

@@ -42,29 +42,47 @@ function mapping(): Kind<object> {
 }
 
 export const bridgeSettings = {
-  prefix: { kind: printable("PREFIX"), help: "bridge: the topics at the other broker begin with this" },
-  "local-prefix": { kind: printable("PREFIX"), help: "bridge: the topics here begin with this instead" },
-  in: repeatable(text("FILTER"), "bridge: fetch these topics, named as they are here (repeatable)"),
+  prefix: { kind: printable("PREFIX"), help: "bridge: the prefix that the topics have at the other broker" },
+  "local-prefix": {
+    kind: printable("PREFIX"),
+    help: "bridge: the prefix that the topics have here, in place of --prefix",
+  },
+  in: repeatable(
+    text("FILTER"),
+    "bridge: fetch these topics from the other broker; write the filter with the names that they have here; may be repeated",
+  ),
   map: repeatable(
     mapping(),
-    "bridge: 'PATTERN out|in|both LOCAL REMOTE', with its own prefixes (repeatable)",
+    "bridge: a rule with its own direction and prefixes, written 'PATTERN out|in|both LOCAL REMOTE'; may be repeated",
   ),
   "client-id": {
     kind: printable("ID"),
-    help: "bridge: its client id (jangada-CONSUMER- and 8 random digits)",
+    help: "bridge: the client id at the other broker (default: jangada-CONSUMER- followed by 8 random digits)",
   },
   "remote-user": { kind: printable("USER"), help: "bridge: log in to the other broker as this user" },
   "remote-password-file": { kind: path("FILE"), help: "bridge: the file with that user's password" },
-  "remote-ca": { kind: path("FILE"), help: "bridge: trust this authority instead of the public ones" },
-  "remote-cert": { kind: path("FILE"), help: "bridge: the client certificate" },
-  "remote-key": { kind: path("FILE"), help: "bridge: its key, unless that is in the same file" },
-  "no-verify-hostname": { kind: toggle(), help: "bridge: accept a trusted certificate for another name" },
+  "remote-ca": { kind: path("FILE"), help: "bridge: trust this CA instead of the public ones" },
+  "remote-cert": {
+    kind: path("FILE"),
+    help: "bridge: log in to the other broker with this client certificate",
+  },
+  "remote-key": {
+    kind: path("FILE"),
+    help: "bridge: the private key of --remote-cert, unless it is in the same file",
+  },
+  "no-verify-hostname": {
+    kind: toggle(),
+    help: "bridge: accept a trusted certificate even if it is for another host name",
+  },
   alpn: { kind: printable("NAME"), help: "bridge: the ALPN protocol that the other broker asks for" },
   protocol: {
     kind: oneOf(["auto", "5.0", "3.1.1"], { "5": "5.0", mqttv50: "5.0", mqttv311: "3.1.1" }),
-    help: "bridge: the version of MQTT; auto tries 5.0, then 3.1.1 (auto)",
+    help: "bridge: the version of MQTT; auto tries 5.0, then 3.1.1 (default: auto)",
   },
-  "keep-alive": { kind: seconds(65_535), help: "bridge: the time between pings on a quiet link (30s)" },
+  "keep-alive": {
+    kind: seconds(65_535),
+    help: "bridge: the time between pings on an idle connection (default: 30s)",
+  },
 };
 
 /** The field of each flag. */

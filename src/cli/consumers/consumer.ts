@@ -32,14 +32,17 @@ type Removable = keyof typeof REMOVABLE;
 const options = {
   from: {
     kind: text("earliest|latest|ID"),
-    help: "add: begin with all that is kept, now, or after this event id (latest)",
+    help: "add: start with the oldest stored message (earliest), with new messages (latest), or after this event id (default: latest)",
   },
   ...settings,
   unset: repeatable(
     { ...oneOf(Object.keys(REMOVABLE) as Removable[]), placeholder: "FLAG" },
-    "set: remove to (so that workers pull), as, a bridge's filters, or one of its flags",
+    "set: remove a setting, named like its flag: to (workers then pull), as, or a flag of a bridge; filters removes a bridge's outgoing filters",
   ),
-  grace: { kind: time(), help: "rotate: the old secret signs too for so long (1d); 0 ends it now" },
+  grace: {
+    kind: time(),
+    help: "rotate: how long pushes are also signed with the old secret; 0 stops that at once (default: 1d)",
+  },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -86,23 +89,29 @@ const verbs: Verbs<ConsumerOptions> = {
   },
 };
 
-const USAGE = `consumer add CONSUMER FILTER... [flags]     a new one; one that exists gets these settings and keeps its place
-consumer set CONSUMER [FILTER...] [flags]   change the given settings and keep the others
-consumer ls
-consumer show CONSUMER
-consumer pause|resume CONSUMER              while it is paused, its messages wait
-consumer seek CONSUMER earliest|latest|ID   repeat messages, or skip them
-consumer redrive CONSUMER                   offer its dead letters again
-consumer rotate CONSUMER [--grace TIME]     make a new secret for its pushes
-consumer rm CONSUMER
+const USAGE = `A consumer hands each message that matches its filters to one worker, and retries it until it is
+acknowledged. Start a worker with jangada sub --consumer CONSUMER --exec COMMAND.
 
-A worker is jangada sub --consumer CONSUMER --exec COMMAND. The secret that signs pushes is printed once, when it is made.
-With a broker's address in --to, the consumer is a bridge: the filters go out, and those of --in come in.`;
+With an HTTP address in --to, the cluster pushes the messages to that webhook. The secret that signs
+the pushes is printed only once, when it is made. With an MQTT address in --to, the consumer is a
+bridge: it sends the topics of its filters to that broker, and fetches those of --in from it.
+
+Subcommands:
+  consumer add CONSUMER FILTER...             create a consumer; if it exists, replace its settings
+                                              and keep its position
+  consumer set CONSUMER [FILTER...]           change the given settings and keep the others
+  consumer ls                                 list the consumers
+  consumer show CONSUMER                      show its settings and its progress
+  consumer pause|resume CONSUMER              stop or continue delivery; messages wait meanwhile
+  consumer seek CONSUMER earliest|latest|ID   move its position, to repeat or to skip messages
+  consumer redrive CONSUMER                   deliver its dead letters again
+  consumer rotate CONSUMER [--grace TIME]     make a new secret for signing its pushes
+  consumer rm CONSUMER                        remove it`;
 
 export const consumer: CliCommand = {
   name: "consumer",
   usage: "consumer add|ls|show|rm|... [CONSUMER]",
-  summary: "share messages between workers, or push them to a webhook or a broker",
+  summary: "manage consumers: queues for workers, webhooks, and bridges to other brokers",
   options,
   verbs,
   details: () => `${USAGE}\n\n${optionsHelp(options)}`,

@@ -24,11 +24,14 @@ const verbs: Verbs<DelayedOptions> = {
 export const delayed: CliCommand = {
   name: "delayed",
   usage: "delayed ls|rm [TOPIC KEY]",
-  summary: "list and cancel the messages of pub --delay and --at",
+  summary: "list and cancel delayed messages",
   options,
   verbs,
-  details: () =>
-    `delayed ls [FILTER]     topic, key, due time and size; the next due comes first\ndelayed rm TOPIC KEY\n\n${optionsHelp(options)}`,
+  details: () => `Subcommands:
+  delayed ls [FILTER]    list the waiting messages with topic, key, due time and size, soonest first
+  delayed rm TOPIC KEY   cancel a waiting message
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options, [
       [["key", "topic"], "topic and key are arguments: jangada delayed rm lamp/off hall"],

@@ -33,30 +33,36 @@ function destination(): Kind<string> {
 export const settings = {
   to: repeatable(
     destination(),
-    "push to this webhook or broker (repeat for fallbacks); without it, workers pull",
+    "push to this webhook or MQTT broker; repeat the flag to add fallback addresses; without it, workers pull the messages",
   ),
   body: {
     kind: oneOf(["record", "payload"]),
-    help: "a push has the JSON record, or the bare payload (record)",
+    help: "whether a webhook gets the message as a JSON record, or only its payload (default: record)",
   },
-  as: { kind: printable("USER"), help: "read with this user's grants; the user may pull (reads everything)" },
+  as: {
+    kind: printable("USER"),
+    help: "deliver only what this user may read, and let this user pull (default: all topics are delivered)",
+  },
   order: {
     kind: oneOf(["none", "topic"]),
-    help: "topic: one open message for each topic (none; topic for a webhook)",
+    help: "with topic, a message waits until the one before it in its topic is done (default: topic for a webhook, otherwise none)",
   },
   "max-open": {
     kind: count(1, limits.consumerOpenMax),
-    help: "messages that are being worked on at a time (1000; webhook 16, bridge 2000)",
+    help: "the most messages that may be delivered but not yet acknowledged (default: 1000; 16 for a webhook, 2000 for a bridge)",
   },
   "ack-wait": {
     kind: seconds(WAIT_SECONDS_MAX),
-    help: "a message without an answer comes again after (30s)",
+    help: "how long to wait for an acknowledgement before the message is delivered again (default: 30s)",
   },
   "max-attempts": {
     kind: count(1, Number.MAX_SAFE_INTEGER),
-    help: "attempts before a message becomes a dead letter (5)",
+    help: "how often a message is tried before it becomes a dead letter (default: 5)",
   },
-  backoff: { kind: times(), help: "the waits before retries; the last one repeats (1s,5s,30s,2m)" },
+  backoff: {
+    kind: times(),
+    help: "the waits before each retry; the last one is used for all further retries (default: 1s,5s,30s,2m)",
+  },
   ...bridgeSettings,
 };
 

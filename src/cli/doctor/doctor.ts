@@ -26,7 +26,8 @@ const PROBE_MS_MAX = 3_000;
 const options = {
   url: {
     ...urlOption,
-    help: "examine only the node at this HTTP address; takes the flags below, --data-dir and --config",
+    heading: "Flags besides those of jangada serve",
+    help: "check only the node at this HTTP address, and not this machine; it can be combined with the flags below, --data-dir and --config",
   },
   user: nodeOptions.user,
   ...tlsOptions,
@@ -35,14 +36,20 @@ const options = {
 export const doctor: CliCommand = {
   name: "doctor",
   usage: "doctor [--url URL | flags of serve]",
-  summary: "examine this machine, and a node that is running",
+  summary: "check this machine and a running node for problems",
   options: { ...serve.options, ...options },
-  details: () =>
-    "Looks at ports, memory, open files, room and speed of the disk, and the clock, for the settings that\n" +
-    "jangada serve would have: the same flags, variables and file. A node that answers at JANGADA_URL, or at the\n" +
-    "HTTP port of these settings, is examined too: leader, members, logins, disk, clients and load.\n" +
-    "Of --tls-cert or an https address it shows names, chain and days left, as a client with --ca sees them.\n" +
-    `ok: good; hm: worth a thought; bad: in the way. Ends with 1 when something is in the way.\n\n${optionsHelp(options)}`,
+  details:
+    () => `The command checks whether this machine can run a node: its ports, memory, limit of open files,
+disk space, disk speed and clock. It reads the same flags, variables and file as jangada serve.
+
+If a node answers at JANGADA_URL, or at the HTTP port of these settings, it also checks that node's
+leader, members, logins, disk, clients and load. With --tls-cert or an https address, it checks the
+certificate's names, chain and expiry as a client would.
+
+Each line begins with ok, hm (a warning) or bad (a problem to fix). The exit code is 1 if any line
+is bad.
+
+${optionsHelp(options)}`,
   async run(argv) {
     let isWell = true;
     for await (const { verdict, text } of findingsFor(argv)) {

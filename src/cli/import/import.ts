@@ -15,15 +15,19 @@ const verbs: Verbs<ImportOptions, { code: number }> = {
 export const importCommand: CliCommand = {
   name: "import",
   usage: "import mosquitto FILE",
-  summary: "take over the settings, users, bridges and retained messages of a mosquitto",
+  summary: "import the settings, users, bridges and retained messages of mosquitto",
   options: importOptions,
   verbs,
-  details:
-    () => `Reads mosquitto.conf with its include_dir, and writes a settings file for jangada serve --config.
-A running node also gets the users, the ACL and the bridges, and with --from the retained messages.
-With --from and no running node, all these go into the data directory.
-Bridges stay paused while mosquitto runs; the same command without --from starts them.
-A second run changes nothing, and a settings file that you have changed is never overwritten.
+  details: () => `The command reads mosquitto.conf, with its include_dir, and writes a settings file for
+jangada serve --config.
+
+If a node is running, the command also adds the users, the ACL and the bridges to it, and with
+--from the retained messages. If you give --from and no node is running, it writes all of these into
+the data directory.
+
+Imported bridges stay paused while mosquitto runs. To start them, stop mosquitto and run the command
+again without --from. It is safe to repeat the command: it adds nothing twice, and never overwrites
+a settings file that you have edited.
 
 ${optionsHelp(importOptions)}`,
   async run(argv) {

@@ -4,32 +4,41 @@ import type { Given } from "../base/command.js";
 import { nodeOptions } from "../remote/log-in.js";
 
 export const importOptions = {
-  "dry-run": { kind: toggle(), help: "change nothing, and print each line with what becomes of it" },
-  out: { kind: path("FILE"), help: "the settings file to write (that of --config, else jangada.yaml)" },
+  "dry-run": { kind: toggle(), help: "change nothing, and print what would become of each line of the file" },
+  out: {
+    kind: path("FILE"),
+    help: "the settings file to write (default: the file of --config, or jangada.yaml)",
+  },
   from: {
     kind: text("URL"),
-    help: "bring the retained messages of the running mosquitto: mqtt://USER@HOST:PORT, or mqtts, ws, wss",
+    help: "copy the retained messages from the mosquitto at this address: mqtt://USER@HOST:PORT, or the same with mqtts, ws or wss",
   },
   "from-password-file": {
     kind: path("FILE"),
-    help: "that user's password, else a prompt; - is standard input",
+    help: "the file with the password for --from; - reads standard input (default: a prompt)",
   },
   "from-ca": {
     kind: path("FILE"),
-    help: "trust this CA there, instead of the file's cafile and the public ones",
+    help: "for --from, trust this CA instead of mosquitto's cafile and the public CAs",
   },
-  "from-cert": { kind: path("FILE"), help: "log in there with this certificate" },
-  "from-key": { kind: path("FILE"), help: "its key, else in that file, else NAME.key beside it" },
+  "from-cert": { kind: path("FILE"), help: "for --from, log in with this client certificate" },
+  "from-key": {
+    kind: path("FILE"),
+    help: "the private key of --from-cert; not needed if the key is in the certificate's file or in NAME.key beside it",
+  },
   replace: {
     kind: toggle(),
-    help: "replace the node's passwords, bridges and retained messages where mosquitto has others",
+    help: "overwrite passwords, bridges and retained messages on the node if mosquitto's differ",
   },
   "mosquitto-version": {
     kind: oneOf(["1.6", "2.0", "2.1"]),
-    help: "whose defaults hold (2.0); 1.6 is open to the network and to clients without a name",
+    help: "the version whose defaults apply to settings that the file leaves out; 1.6 listens on the network and allows anonymous clients (default: 2.0)",
   },
   ...nodeOptions,
-  url: { ...nodeOptions.url, help: "the node's HTTP address (JANGADA_URL, else the data directory's)" },
+  url: {
+    ...nodeOptions.url,
+    help: "the node's HTTP address (default: JANGADA_URL, or the address stored in the data directory)",
+  },
 };
 
 export type ImportOptions = Given<typeof importOptions>;

@@ -20,36 +20,48 @@ import { field, Publisher } from "./publisher.js";
 import { NDJSON, type Post } from "./records.js";
 
 const options = {
-  qos: { kind: count(0, 2), help: "the QoS that MQTT subscribers see at most (1)" },
-  retain: { kind: toggle(), help: "keep it as the topic's retained message; an empty one deletes that" },
-  expires: { kind: seconds(), help: "do not deliver it after so long, such as 90s or 1h" },
-  event: { kind: printable("NAME"), help: "the message's name, by which an EventSource can listen" },
+  qos: { kind: count(0, 2), help: "the highest QoS at which MQTT subscribers receive it (default: 1)" },
+  retain: {
+    kind: toggle(),
+    help: "keep it as the topic's retained message; an empty payload deletes the retained message",
+  },
+  expires: { kind: seconds(), help: "stop delivering the message after this time, such as 90s or 1h" },
+  event: {
+    kind: printable("NAME"),
+    help: "give the message an event name, which an EventSource can listen for",
+  },
   end: {
     kind: toggle(),
-    help: "mark it as the last, which ends sub --until-end; lines are followed by an empty one",
+    help: "mark the message as the last one, which ends sub --until-end; with --ndjson, an empty message is added as the last",
   },
-  "content-type": { kind: printable("TYPE"), help: "media type of the payload" },
+  "content-type": {
+    kind: printable("TYPE"),
+    help: "the media type of the payload, such as application/json",
+  },
   file: { kind: path("PATH"), help: "read this file instead of standard input" },
-  ndjson: { kind: toggle(), help: "every line of the input is a message; sent in batches, with progress" },
+  ndjson: {
+    kind: toggle(),
+    help: "publish each line of the input as a message, in batches, and show the progress",
+  },
   records: {
     kind: toggle(),
-    help: "every line is a record of topics export; it keeps its type and properties",
+    help: "publish the output of topics export; each message keeps its content type and properties",
   },
   skip: {
     kind: count(0, Number.MAX_SAFE_INTEGER),
-    help: "with --ndjson or --records: leave out the first N lines",
+    help: "with --ndjson or --records, skip the first N lines",
   },
-  delay: { kind: printable("TIME"), help: "publish it after so long, such as 90s or 10m" },
-  at: { kind: printable("TIME"), help: "publish it at this time, such as 2030-01-31T18:00:00Z" },
+  delay: { kind: printable("TIME"), help: "publish the message after this time, such as 90s or 10m" },
+  at: { kind: printable("TIME"), help: "publish the message at this time, such as 2030-01-31T18:00:00Z" },
   key: {
     kind: printable("KEY"),
-    help: "with --delay or --at: replace the waiting message of this key; else the same as --idempotency-key",
+    help: "with --delay or --at, name the waiting message, and replace an earlier one of that name; without them, this is short for --idempotency-key",
   },
   "idempotency-key": {
     kind: printable("KEY"),
-    help: "the same one again publishes nothing new (a fresh one)",
+    help: "makes the command safe to repeat: a second publish with the same key stores nothing (default: a new key each time)",
   },
-  json: { kind: toggle(), help: "print the node's whole answer" },
+  json: { kind: toggle(), help: "print the node's whole answer as JSON" },
   ...nodeOptions,
 };
 
@@ -71,13 +83,19 @@ const KEY_LENGTH = 24;
 export const pub: CliCommand = {
   name: "pub",
   usage: "pub TOPIC [MESSAGE|-] [flags]",
-  summary: "publish a message, a file, or lines",
+  summary: "publish a message, a file, or each line of a file",
   options,
   takes: ["TOPIC"],
-  details: () =>
-    `Without MESSAGE, or with -, the payload is standard input or the file, byte for byte. Prints the event id once it is committed.\n` +
-    `With --delay or --at it prints the key and the due time; jangada delayed lists and cancels such messages.\n` +
-    `A message that begins with - goes after --. With --ndjson or --records it waits for a node that restarts, once that node has answered.\n\n${optionsHelp(options)}`,
+  details:
+    () => `Without MESSAGE, or with -, the payload is read unchanged from standard input or from --file. Put --
+before a message that begins with -. The command prints the event id once the message is committed.
+
+With --delay or --at, it prints the message's key and due time instead. jangada delayed lists and
+cancels such messages.
+
+With --ndjson or --records, it waits for a node that restarts, if that node has answered before.
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options, ADVICE);
     const [topic, message, extra] = positionals;

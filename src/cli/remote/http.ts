@@ -21,7 +21,8 @@ export const ATTEMPTS_MAX = 5;
 
 export const urlOption: Option<string> = {
   kind: httpUrl(),
-  help: `the node's HTTP address (JANGADA_URL, else the data directory's, else ${DEFAULT_URL})`,
+  heading: "Connection and login",
+  help: `the node's HTTP address (default: JANGADA_URL, or the address stored in the data directory, or ${DEFAULT_URL})`,
 };
 
 /** The node to talk to: flag, then `JANGADA_URL`, then this machine. Throws `ConfigError`. */

@@ -15,13 +15,16 @@ export const nodeOptions = {
   url: urlOption,
   user: {
     kind: printable("USER"),
-    help: "log in as this user (JANGADA_USER), with JANGADA_PASSWORD or a prompt; or set JANGADA_TOKEN",
+    help: "log in as this user (or set JANGADA_USER); the password comes from JANGADA_PASSWORD or a prompt; to log in with a token instead, set JANGADA_TOKEN",
   },
   "data-dir": {
     kind: path(),
-    help: `else act as administrator of the node with this directory (JANGADA_DATA_DIR, else ${DEFAULT_DIRECTORY})`,
+    help: `without another login, act as administrator by using the secret in this data directory (default: JANGADA_DATA_DIR, or ./${DEFAULT_DIRECTORY})`,
   },
-  config: { kind: path("FILE"), help: "take the data directory from the node's file (JANGADA_CONFIG)" },
+  config: {
+    kind: path("FILE"),
+    help: "find the data directory in this settings file of the node (or set JANGADA_CONFIG)",
+  },
   ...tlsOptions,
 };
 

@@ -59,7 +59,7 @@ export async function runNode(config: ServeConfig, warnings: readonly string[] =
   } catch (error) {
     if (error instanceof ConfigError) throw error;
     if (!(error instanceof StoppedEarly)) return fatal(loud, error, "the node cannot start");
-    log.info({}, "stopped before it served");
+    log.info({}, "the node was stopped before it was ready");
     return 0;
   }
   const { nodeId, mqtt, http, tls, peer } = node;
@@ -81,7 +81,10 @@ export async function runNode(config: ServeConfig, warnings: readonly string[] =
 /** Warns of unsafe settings. */
 function warnOfChoices(config: ServeConfig, log: Logger): void {
   if (config.durability === "os") {
-    log.warn({ durability: "os" }, "acknowledged messages are lost when the power fails");
+    log.warn(
+      { durability: "os" },
+      "with --durability os, acknowledged messages are lost when the power fails",
+    );
   }
 }
 
@@ -130,7 +133,7 @@ function firstStopSignal(loud: Logger, reload: () => void): Promise<NodeJS.Signa
 
 function dieLate(loud: Logger): void {
   const late = new FatalError("stop_timeout", `not stopped after ${limits.shutdownMs} ms`);
-  process.exit(fatal(loud, late, "the node does not wait any longer"));
+  process.exit(fatal(loud, late, "the node exits without finishing its shutdown"));
 }
 
 /** Rejects with an uncaught error, after which the process's state is unknown and it must end. */
@@ -138,7 +141,7 @@ function dieOnUncaught(loud: Logger): Promise<never> {
   return new Promise((_resolve, reject) => {
     let dying = false;
     const die = (thrown: unknown): void => {
-      if (dying) process.exit(fatal(loud, thrown, "the node failed twice"));
+      if (dying) process.exit(fatal(loud, thrown, "the node failed again while it was stopping"));
       dying = true;
       reject(asError(thrown));
     };
@@ -192,7 +195,7 @@ async function reloadTls(certificate: ServedCertificate | null, log: Logger): Pr
       { ...facts, reason: failures.join("; ") },
       "TLS files cannot be reloaded; the old ones stay in use",
     );
-  else say(changed ? "the TLS files were reloaded" : "the TLS files were reloaded, and were in use already");
+  else say(changed ? "the TLS files were reloaded" : "the TLS files were reloaded, and had not changed");
 }
 
 /** Scripts written for mosquitto send these. By default Node opens its debugger at the first, and dies at the second. */

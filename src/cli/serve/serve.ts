@@ -15,11 +15,14 @@ const options: Options = {
 export const serve: CliCommand = {
   name: "serve",
   usage: "serve [flags]",
-  summary: "run a node until SIGTERM or Ctrl-C",
+  summary: "run a node; Ctrl-C or SIGTERM stops it",
   options,
-  details: () =>
-    "Every flag is also a variable (JANGADA_MQTT_PORT) and a key in the file of --config (mqtt-port);\n" +
-    `flag beats variable beats file. Defaults are in parentheses.\n\n${settingsHelp()}`,
+  details:
+    () => `Every flag can also be set as an environment variable or in the file of --config: --mqtt-port is
+JANGADA_MQTT_PORT, and mqtt-port in the file. A flag overrides a variable, and a variable overrides
+the file.
+
+${settingsHelp()}`,
   async run(argv) {
     const warnings: string[] = [];
     const config = await nodeConfig(argv, (warning) => warnings.push(warning));

@@ -2,7 +2,16 @@
 import { printable, text } from "../../config/kinds.js";
 
 export const presenceFlags = {
-  presence: { kind: printable("TOPIC"), help: "keep a retained message on this topic while connected" },
-  info: { kind: text("TEXT"), help: "with --presence: text for its readers, up to 1 KiB" },
-  grace: { kind: printable("TIME"), help: "with --presence: how long it outlasts the connection (10s)" },
+  presence: {
+    kind: printable("TOPIC"),
+    help: "announce the reader as online: keep a retained message on this topic for as long as the stream is open",
+  },
+  info: {
+    kind: text("TEXT"),
+    help: "with --presence, a text of up to 1 KiB to put in that message, such as a name",
+  },
+  grace: {
+    kind: printable("TIME"),
+    help: "with --presence, how long that message stays after the stream closes (default: 10s)",
+  },
 };

@@ -19,9 +19,11 @@ const LETTERS: Readonly<Record<string, readonly [what: string, of: (record: Prin
   C: ["content type", ({ contentType }) => contentType ?? ""],
 };
 
-export const LETTERS_HELP = `  ${Object.entries(LETTERS)
-  .map(([letter, [what]]) => `%${letter} ${what}`)
-  .join(", ")}, %% a percent sign`;
+export const LETTERS_HELP = [
+  "Placeholders in --format:",
+  ...Object.entries(LETTERS).map(([letter, [what]]) => `  %${letter}  ${what}`),
+  "  %%  a percent sign",
+].join("\n");
 
 /**
  * Throws `ConfigError` for an invalid format. Payloads are untrusted, so their control characters never reach

@@ -23,45 +23,47 @@ import { LETTERS_HELP, type LineOf, linesAs } from "./sub-lines.js";
 const CONCURRENCY_MAX = 1_000;
 
 const options = {
-  from: { kind: text("earliest|ID"), help: "start after this event id, or with all that is kept (live)" },
-  last: { kind: count(0, limits.lastMax), help: "start with the last so many messages" },
+  from: {
+    kind: text("earliest|ID"),
+    help: "start with the oldest stored message, or after this event id (default: only new messages)",
+  },
+  last: { kind: count(0, limits.lastMax), help: "start with the last N messages" },
   since: {
     kind: printable("TIME"),
-    help: "start with the messages since then, such as 10m or 2030-01-31T18:00:00Z",
+    help: "start with the messages since this time, such as 10m (ago) or 2030-01-31T18:00:00Z",
   },
-  retained: { kind: toggle(), help: "start with the retained messages, such as those of who is present" },
-  "until-end": { kind: toggle(), help: "end after a message of pub --end" },
+  retained: { kind: toggle(), help: "start with the retained messages" },
+  "until-end": { kind: toggle(), help: "exit after a message that was published with pub --end" },
   ...presenceFlags,
   ticket: {
     kind: text("URL"),
-    help: "in place of filters and a login: follow this address of jangada ticket",
+    help: "open this URL from jangada ticket; it needs no filters and no login",
   },
   format: {
     kind: text("payload|json|TEXT"),
-    help: "payload: the bytes and a line feed; json: a record a line; or a text with the letters below",
+    help: "how to print a message: payload prints its bytes and a line feed, json prints one JSON record a line, and any other text is a template with the placeholders below",
   },
-  count: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "end after so many messages" },
+  count: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "exit after N messages" },
   consumer: {
     kind: text("CONSUMER"),
-    help: "in place of filters: share this consumer's messages with its other workers",
+    help: "work on this consumer's messages, instead of subscribing to filters",
   },
   exec: {
     kind: text("COMMAND"),
-    help: "with --consumer: run this shell command for each message; exit 0 is done",
+    help: "with --consumer, run this shell command for each message",
   },
-  concurrency: { kind: count(1, CONCURRENCY_MAX), help: "with --exec: commands that run at a time (1)" },
+  concurrency: {
+    kind: count(1, CONCURRENCY_MAX),
+    help: "with --exec, how many commands may run at a time (default: 1)",
+  },
   "pass-login": {
     kind: toggle(),
-    help: "with --exec: the command gets JANGADA_PASSWORD, JANGADA_TOKEN and their kin",
+    help: "with --exec, pass JANGADA_PASSWORD, JANGADA_TOKEN and the other JANGADA_ variables on to the command",
   },
   ...nodeOptions,
 };
 
 type SubOptions = Given<typeof options>;
-
-const CONSUMER_HELP =
-  "With --consumer, a message is acknowledged once it is printed, or once the command of --exec has ended with 0; any other\n" +
-  "status asks for a retry. The command has the payload on standard input, and JANGADA_TOPIC, JANGADA_ID and JANGADA_ATTEMPT.";
 
 const ADVICE: Advice = [
   [["t", "topic", "filter"], "the topic is an argument: jangada sub 'room/#'"],
@@ -85,11 +87,25 @@ export const sub: CliCommand = {
   summary: "print messages as they are published",
   options,
   takes: ["FILTER..."],
-  details: () =>
-    "FILTER is a topic, or has the wildcards + (one level) and # (all below). After a drop it goes on where it stopped.\n" +
-    "On a terminal a named message begins with [NAME]; for a program, --format json and %e give the name.\n" +
-    "'$SYS/#', in single quotes, gives the node's own figures.\n" +
-    `Gaps and drops are told on standard error. Ends on Ctrl-C, after --count or --until-end, or when the topic is deleted.\n\n${CONSUMER_HELP}\n\n${optionsHelp(options)}\n\n${LETTERS_HELP}`,
+  details:
+    () => `FILTER is a topic name, in which + stands for one level and # for all remaining levels. The filter
+'$SYS/#', in single quotes, gives the node's statistics.
+
+If the connection breaks, the command reconnects and continues where it stopped. It reports broken
+connections and missed messages on standard error. It ends at Ctrl-C, with --count or --until-end,
+or when the topic is deleted.
+
+On a terminal, a message that has an event name begins with [NAME]. A program gets the name with
+--format json, or with %e in --format.
+
+With --consumer, the command is a worker, and acknowledges each message once it is printed. With
+--exec, it runs a command for each message instead: exit code 0 acknowledges the message, and any
+other has it retried. That command gets the payload on standard input, and the variables
+JANGADA_TOPIC, JANGADA_ID and JANGADA_ATTEMPT.
+
+${optionsHelp(options)}
+
+${LETTERS_HELP}`,
   async run(argv) {
     const { options: given, positionals: filters } = readArguments(argv, options, ADVICE);
     checkCompany(given);

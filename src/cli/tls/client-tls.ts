@@ -7,11 +7,11 @@ import { ConfigError } from "../../errors.js";
 import type { Given } from "../base/command.js";
 
 export const tlsOptions = {
-  ca: { kind: path("FILE"), help: "over TLS, trust this CA instead of the public ones (JANGADA_CA)" },
-  cert: { kind: path("FILE"), help: "over TLS, log in with this certificate (JANGADA_CERT)" },
+  ca: { kind: path("FILE"), help: "trust this CA instead of the public ones (or set JANGADA_CA)" },
+  cert: { kind: path("FILE"), help: "log in with this client certificate (or set JANGADA_CERT)" },
   "cert-key": {
     kind: path("FILE"),
-    help: "its key (JANGADA_CERT_KEY, else in that file, else NAME.key beside it)",
+    help: "the private key of --cert (or set JANGADA_CERT_KEY); not needed if the key is in the certificate's file or in NAME.key beside it",
   },
 };
 

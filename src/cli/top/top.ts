@@ -15,10 +15,13 @@ import { logIn, nodeOptions } from "../remote/log-in.js";
 import { clientTable, consumerTable, problemsText, topicTable } from "./overview-text.js";
 
 const options = {
-  every: { kind: duration(100, 3_600_000), help: "how often it looks (2s)" },
-  count: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "end after so many looks" },
-  sort: { kind: oneOf(["in", "out", "lag"]), help: "rank clients by publishes, deliveries or lag (in)" },
-  rows: { kind: count(0, 10), help: "show so many clients, topics and consumers (5)" },
+  every: { kind: duration(100, 3_600_000), help: "the time between updates (default: 2s)" },
+  count: { kind: count(1, Number.MAX_SAFE_INTEGER), help: "exit after N updates" },
+  sort: {
+    kind: oneOf(["in", "out", "lag"]),
+    help: "sort the clients by messages published (in), messages received (out) or lag (default: in)",
+  },
+  rows: { kind: count(0, 10), help: "how many clients, topics and consumers to show (default: 5)" },
   ...nodeOptions,
 };
 
@@ -30,10 +33,12 @@ const HOME_AND_CLEAR = "\u001b[H\u001b[J";
 export const top: CliCommand = {
   name: "top",
   usage: "top [flags]",
-  summary: "watch problems, rates, the busiest clients and topics, live",
+  summary: "watch problems, rates, and the busiest clients and topics",
   options,
-  details: () =>
-    `On a terminal it stays in place; into a file or a pipe it writes one look after the other.\n\n${optionsHelp(options)}`,
+  details:
+    () => `On a terminal, the display is updated in place. A file or a pipe gets one report after another.
+
+${optionsHelp(options)}`,
   async run(argv) {
     const { options: given, positionals } = readArguments(argv, options);
     if (positionals.length > 0) throw new ConfigError("top takes flags alone");

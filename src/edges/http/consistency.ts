@@ -19,7 +19,7 @@ export const positionHeaderSchema = {
 export const consistency = z
   .enum(["linearizable", "local"], "?consistency= is either local or linearizable")
   .default("linearizable")
-  .describe("`local`: what this node knows now, which may be a moment behind the group.");
+  .describe("`local`: what this node knows now, which may be a moment behind the cluster.");
 
 /** Resolves when everything acknowledged before the request can be read here. Rejects with `no_leader`. */
 export async function awaitConsistency(

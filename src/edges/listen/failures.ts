@@ -5,9 +5,9 @@ export const FAILURES = {
   tls_expected:
     "plain text on a TLS port: the client needs https://, wss:// or mqtts:// (mosquitto_pub: --cafile)",
   tls_unexpected: "TLS on a plain port: use --mqtts-port or --https-port, which open with --tls-cert",
-  tls_timeout: "a TLS handshake was not finished in time: the client is silent or its line too slow",
+  tls_timeout: "a TLS handshake was not finished in time: the client is silent, or its network is too slow",
   tls_abandoned:
-    "a client left during the TLS handshake: check that it trusts the CA and dials a name in the certificate, or raise its connect timeout if it waited",
+    "a client left during the TLS handshake: check that it trusts the CA and connects to a name in the certificate, or raise its connect timeout",
   tls_certificate_rejected:
     "a client rejected this node's certificate: give it the CA, and check names, chain and dates with `jangada doctor`",
   tls_incompatible:

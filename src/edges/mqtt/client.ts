@@ -56,7 +56,7 @@ export interface ClientOptions {
 const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]>> = {
   taken_over: ["taken_over", "another connection has the same client id"],
   administrative: ["kicked", "disconnected by an operator"],
-  node_down: ["node_down", "the group had not heard of this node"],
+  node_down: ["node_down", "the cluster lost contact with this node"],
   revoked: ["not_authorized", "the login or a right in use has ended: connect again"],
 };
 

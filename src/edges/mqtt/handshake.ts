@@ -193,7 +193,7 @@ export class Handshake implements PacketHandler {
       return;
     }
     this.#context.lostOpens.add(this.#clientId);
-    this.#connection.refuse(code, "the group did not answer in time", Reason.ServerUnavailable);
+    this.#connection.refuse(code, "the cluster did not answer in time", Reason.ServerUnavailable);
   }
 }
 

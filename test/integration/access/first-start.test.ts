@@ -48,7 +48,7 @@ it("starts closed to all but the local secret, and open with --allow-anonymous",
 
   writeFileSync(join(dataDir, "admin.json.tmp"), "left by a crash");
   const open = await start({ dataDir, host: "0.0.0.0", allowAnonymous: true });
-  expect(open.warnings).toContain("everybody who reaches this address");
+  expect(open.warnings).toContain("every client that reaches this address");
   const next = readLocalSecret(dataDir)!;
   expect(next.secret).not.toBe(local.secret);
   await connect(next.mqtt);

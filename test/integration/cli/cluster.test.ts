@@ -181,9 +181,7 @@ describe("asked wrongly", () => {
 });
 
 it("is in the help", async () => {
-  expect((await run(["--help"])).stdout.toString()).toContain(
-    "jangada cluster status|add|remove|promote|transfer",
-  );
+  expect((await run(["--help"])).stdout.toString()).toMatch(/^ {2}jangada cluster +show /m);
   expect((await run(["help", "cluster"])).stdout.toString()).toContain(
     "cluster add ID HOST:PORT [--learner]",
   );

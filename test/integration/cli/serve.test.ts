@@ -96,7 +96,7 @@ describe("the cluster's secret", () => {
     const { child, end } = await serve(["--data-dir", join(directory, "d"), "--cluster-secret-file", path]);
     child.kill("SIGTERM");
     const { stdout } = await end;
-    expect(stdout.toString()).toContain("others than its owner may read the cluster secret (mode 0644)");
+    expect(stdout.toString()).toContain("other accounts may read the cluster secret (mode 0644)");
     expect(stdout.toString()).not.toContain("a secret of");
   });
 });

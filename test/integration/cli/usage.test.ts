@@ -117,8 +117,16 @@ describe("help", () => {
 
   it("on pub promises to wait only for a node that was there", async () => {
     expect((await run(["help", "pub"])).stdout.toString()).toContain(
-      "With --ndjson or --records it waits for a node that restarts, once that node has answered.",
+      "With --ndjson or --records, it waits for a node that restarts, if that node has answered before.",
     );
+  });
+
+  it("fits a terminal of 100 columns", async () => {
+    const list = (await run(["help"])).stdout.toString();
+    const names = [...list.matchAll(/^ {2}jangada ([a-z]+) /gm)].map(([, name = ""]) => name);
+    expect(names.length).toBeGreaterThan(20);
+    const lines = [list, ...names.map((name) => commandNamed(name).details())].join("\n").split("\n");
+    expect(lines.filter((line) => line.length > 100)).toEqual([]);
   });
 
   it("says its version", async () => {

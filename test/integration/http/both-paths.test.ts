@@ -168,7 +168,7 @@ afterAll(() => Promise.all([short.close(), long.close()]));
 
 it("the shortcut steps aside where Node's listeners are not as it expects, and says so", async () => {
   const said = ({ lines }: TlsNode): number =>
-    lines.filter(({ msg }) => /slower way/.test(String(msg))).length;
+    lines.filter(({ msg }) => /slower than usual/.test(String(msg))).length;
   expect([said(short), said(long)]).toEqual([0, 1]);
   onTestFinished(addListenerBehindNodes());
   const patched = await start();

@@ -41,7 +41,7 @@ describe("health and readiness", () => {
 
   it("a node without a leader is not ready, and serves streams: a browser that is refused one gives up", async () => {
     const { url, broker } = await host();
-    broker.ready = { ready: false, reason: "the group has no leader", canRead: true };
+    broker.ready = { ready: false, reason: "the cluster has no leader", canRead: true };
     expect((await fetch(`${url}/readyz`)).status).toBe(503);
     const leaving = new AbortController();
     const stream = await fetch(`${url}/stream?topic=%23`, { signal: leaving.signal });

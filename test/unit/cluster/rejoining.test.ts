@@ -170,7 +170,7 @@ describe("a follower that was away", () => {
       "it has everything that the leader has",
     );
     expect(back.machine.applied).toEqual(leader.machine.applied);
-    expect(leader.warnings).toContain("this node's snapshot is damaged: another one is taken");
+    expect(leader.warnings).toContain("this node's snapshot is damaged; the node takes a new one");
     expect([...others, back].flatMap(({ failures }) => failures)).toEqual([]);
   });
 

@@ -8,7 +8,7 @@ import {
   loadConfig,
   type ServeConfig,
 } from "../../../src/config/config.js";
-import { settingRows, settingsHelp } from "../../../src/config/help.js";
+import { settingSections, settingsHelp } from "../../../src/config/help.js";
 import { isLoopback } from "../../../src/config/hosts.js";
 import { nearestWord } from "../../../src/config/nearest.js";
 import { SETTINGS, settingKeys, variableOf } from "../../../src/config/settings.js";
@@ -334,15 +334,23 @@ describe("the nearest word", () => {
 
 describe("the table", () => {
   it("writes docs/configuration.md (vitest -u writes it anew)", async () => {
-    const code = (text: string): string => text && `\`${text}\``;
-    const table = settingRows().map(({ flag, variable, fileKey, defaultText, expected, help }) => {
-      const cells = [...[flag, variable, fileKey, defaultText].map(code), expected, help];
-      return `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |\n`;
+    const tables = settingSections().map(({ title, rows }) => {
+      const lines = rows.map(({ flag, variable, defaultText, expected, help }) => {
+        const cells = [
+          `\`${flag}\`<br>\`${variable}\``,
+          help.replaceAll("*", "\\*"),
+          `\`${defaultText}\``,
+          expected,
+        ];
+        return `| ${cells.map((cell) => cell.replaceAll("|", "\\|")).join(" | ")} |\n`;
+      });
+      const head = "| flag and variable | what it does | default | must be |\n| --- | --- | --- | --- |";
+      return `### ${title}\n\n${head}\n${lines.join("")}\n`;
     });
     const page = readFileSync("docs/configuration.md", "utf8");
-    const rows = /(^\| `--.*\n)+/m;
-    expect(page).toMatch(rows);
-    await expect(page.replace(rows, () => table.join(""))).toMatchFileSnapshot(
+    const generated = /(^### .*\n\n\| flag and variable .*\n(\|.*\n)+\n)+/m;
+    expect(page).toMatch(generated);
+    await expect(page.replace(generated, () => tables.join(""))).toMatchFileSnapshot(
       "../../../docs/configuration.md",
     );
   });

@@ -31,7 +31,7 @@ test("an election is waited for; a group without a majority is not", () => {
   expect([lifecycle.refusal(), lifecycle.readiness()]).toEqual([null, { ready: true }]);
   clock.advance(1);
   expect(lifecycle.refusal()).toBe("no_leader");
-  expect(lifecycle.readiness()).toEqual({ ready: false, reason: "the group has no leader", canRead: true });
+  expect(lifecycle.readiness()).toEqual({ ready: false, reason: "the cluster has no leader", canRead: true });
   lifecycle.leaderIs("3");
   expect([lifecycle.refusal(), lifecycle.readiness()]).toEqual([null, { ready: true }]);
 });

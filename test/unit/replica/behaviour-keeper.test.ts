@@ -1,8 +1,8 @@
 /** The leader lets the group adopt what every member knows, once. */
-import { beforeEach, expect, it } from "vitest";
+import { beforeEach, expect, it, vi } from "vitest";
 import type { Command } from "../../../src/commands/command.js";
 import { BehaviourKeeper } from "../../../src/replica/behaviour-keeper.js";
-import { silentLogger } from "../../../src/runtime/logger.js";
+import { type Logger, silentLogger } from "../../../src/runtime/logger.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 let clock: ManualClock;
@@ -26,7 +26,7 @@ beforeEach(() => {
   behaviour = 1;
 });
 
-function start(): void {
+function start(logger: Logger = silentLogger): void {
   new BehaviourKeeper({
     clock,
     submit: (command, done) => {
@@ -36,10 +36,10 @@ function start(): void {
     },
     isLeader: () => isLeader,
     behaviour: () => behaviour,
-    newest: 2,
+    newest: behaviour + 1,
     common: async () => known,
     periodMs: 1_000,
-    logger: silentLogger,
+    logger,
   }).start();
 }
 
@@ -66,4 +66,16 @@ it("no other node does", async () => {
   start();
   await pass(3);
   expect(submitted).toEqual([]);
+});
+
+it.each([
+  ["a new cluster", 1, []],
+  ["an upgraded cluster", 5, [[{ behaviour: 6 }, expect.stringContaining("the upgrade is complete")]]],
+])("only an upgrade is logged at level info: %s", async (_what, from, lines) => {
+  [behaviour, known] = [from, from + 1];
+  const info = vi.fn();
+  start({ ...silentLogger, info });
+  await pass(1);
+  expect(behaviour).toBe(from + 1);
+  expect(info.mock.calls).toEqual(lines);
 });

@@ -49,6 +49,6 @@ describe("a node that starts", () => {
   it("as a member on a copy says what to do", async () => {
     const { settled, renewed, warned } = await started(["1", "2", "3"]);
     expect([settled, renewed]).toEqual([true, []]);
-    expect(warned).toEqual([expect.stringContaining("remove it and let it join")]);
+    expect(warned).toEqual([expect.stringContaining("remove it from the cluster and join again")]);
   });
 });

@@ -66,7 +66,7 @@ async function sendBackup(
     reply.raw.end();
   } catch (error) {
     if (reply.sent) {
-      logger.warn({ reason: asError(error).message }, "a backup was broken off");
+      logger.warn({ reason: asError(error).message }, "a backup was interrupted before it was complete");
       reply.raw.destroy();
     }
     throw error;

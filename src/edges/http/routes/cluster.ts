@@ -50,7 +50,7 @@ export const clusterRoutes: readonly Route[] = [
     method: "GET",
     path: "/cluster",
     tag: "cluster",
-    summary: "How the group is doing, as its leader sees it",
+    summary: "How the cluster is doing, as its leader sees it",
     requires: "monitor",
     query: { consistency },
     answer: {

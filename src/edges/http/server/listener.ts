@@ -58,7 +58,7 @@ const STARTING = problemOf(
 );
 const NEEDS_TLS = problemOf("invalid_request", "this port speaks TLS: use https:// or wss://");
 const NO_SHORTCUT =
-  "publishes over HTTP take the slower way through Node's server, because this release of Node, or an agent that patches it, reads connections in an unknown way";
+  "publishes over HTTP work, but are slower than usual: the fast path does not support this release of Node, or a monitoring agent has patched Node's HTTP server";
 const ALIVE = JSON.stringify({ status: "ok" });
 
 export class HttpListener {

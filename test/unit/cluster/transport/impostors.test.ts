@@ -143,7 +143,7 @@ describe("at a peer's address", () => {
     await one.transport.start();
     await until(() => one.warnings.length > 0);
     await pause(300);
-    expect(one.warnings).toEqual(["a peer cannot be reached: it is dialled again and again"]);
+    expect(one.warnings).toEqual(["a peer cannot be reached; the node keeps trying to connect"]);
   });
 
   test("nobody at all, and at another's neither: the operator is told of both", async () => {

@@ -66,7 +66,7 @@ test("a name is looked up once at a time, however often it is dialled", async ()
   const one = makePeer("1", { resolve: names.resolve, timings: { connectMs: 20, tickMs: 10 } });
   one.transport.setPeers(new Map([["3", ["gone:7000"]]]));
   await started(one);
-  await until(() => one.warnings.includes("a peer cannot be reached: it is dialled again and again"));
+  await until(() => one.warnings.includes("a peer cannot be reached; the node keeps trying to connect"));
   expect(names.asked).toEqual(["gone"]);
 });
 

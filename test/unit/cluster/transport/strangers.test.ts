@@ -115,7 +115,9 @@ describe("a stranger at the peer port", () => {
     const guest = await stranger();
     guest.socket.write(bytes());
     await until(guest.isClosed);
-    expect(two.warnings).toEqual(["what came in at the peer port is no frame"]);
+    expect(two.warnings).toEqual([
+      "a connection to the peer port sent data that is not the peer protocol, and was closed",
+    ]);
     await expectIntact();
   });
 
@@ -191,7 +193,9 @@ describe("a peer that has proved who it is", () => {
     const guest = await intruder();
     guest.socket.write(bytes());
     await until(guest.isClosed);
-    expect(two.warnings).toEqual(["what came in at the peer port is no frame"]);
+    expect(two.warnings).toEqual([
+      "a connection to the peer port sent data that is not the peer protocol, and was closed",
+    ]);
     await expectIntact();
   });
 });

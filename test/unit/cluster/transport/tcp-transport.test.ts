@@ -290,7 +290,9 @@ describe("a peer that is not what it should be", () => {
     await until(() => one.refused.length > 0);
     expect(one.refused[0]).toMatchObject({ peer: "2", code });
     expect(two.warnings).toContain("a node was refused at the peer port");
-    expect(two.warnings).toContain("the node at a peer's address is not that peer");
+    expect(two.warnings).toContain(
+      "the node at a peer's address is not the expected member; check the peer addresses",
+    );
     expect(two.refused).toEqual([]);
   });
 
@@ -324,7 +326,9 @@ describe("a peer that is not what it should be", () => {
     await msUntilHeard(one, two);
     one.transport.send("2", lie);
     await until(() => one.unreachable.includes("2"));
-    expect(two.warnings).toEqual(["what came in at the peer port is no frame"]);
+    expect(two.warnings).toEqual([
+      "a connection to the peer port sent data that is not the peer protocol, and was closed",
+    ]);
     await msUntilHeard(one, two);
     const indexes = two.received.map(({ frame }) => (frame.kind === "raft" ? frame.message.index : 0));
     expect(new Set(indexes)).toEqual(new Set([1]));
