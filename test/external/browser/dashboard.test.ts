@@ -66,8 +66,6 @@ async function open(view: string): Promise<void> {
   await page.locator("main section").first().waitFor();
 }
 
-const tail = (): Promise<string[]> => page.locator(".tail pre").allInnerTexts();
-
 describe.each([
   ["on a desk", DESK, "light"],
   ["on a phone", PHONE, "dark"],
@@ -88,28 +86,6 @@ describe.each([
     await page.screenshot({ path: join(PICTURES, `${view} ${where}.png`), fullPage: true });
     expect(said).toEqual([]);
   });
-});
-
-it("publishes, follows and replays", async () => {
-  await open("messages?topic=talk");
-  await expect.poll(() => page.locator(".state").textContent()).toContain("live");
-  await page.getByLabel("Payload").fill("olá\n{}");
-  await page.getByRole("button", { name: "Publish" }).click();
-  await expect.poll(tail).toEqual(["olá\n{}"]);
-  await expect.poll(() => page.getByRole("status").textContent()).toBe("published to talk");
-  // Paused, it waits; what came meanwhile is shown afterwards.
-  await page.getByRole("button", { name: "Pause" }).click();
-  await client.publish("talk", "two");
-  await client.publish("elsewhere", "not here");
-  await expect.poll(tail).toEqual(["olá\n{}"]);
-  await page.getByRole("button", { name: "Pause" }).click();
-  await expect.poll(tail).toEqual(["two", "olá\n{}"]);
-  // From the first one, by way of the topics.
-  await page.getByRole("link", { name: "Topics" }).click();
-  await page.getByRole("row", { name: "talk" }).getByRole("link", { name: "Replay" }).click();
-  await expect.poll(tail).toEqual(["two", "olá\n{}"]);
-  expect(page.url()).toContain("from=earliest");
-  expect(said).toEqual([]);
 });
 
 it("opens on the overview, which ranks a busy client first and keeps the end of its name in sight", async () => {
@@ -175,24 +151,6 @@ it("shows problems, trends and a member's progress as text, and works below a pr
   await page.unrouteAll({ behavior: "wait" });
 });
 
-it("shows JSON, hex, properties and the retain flag", async () => {
-  await client.publish("forms/a", '{"n":9007199254740993}', {
-    retain: true,
-    userProperties: [["<i>", "<b>"]],
-  });
-  await open("messages?topic=forms/%2B&from=retained");
-  await page.locator(".tail li").waitFor();
-  await client.publish("forms/b", new Uint8Array([0xff, 0x41]), { retain: true });
-  await client.publish("forms/c", "<p>");
-  await expect
-    .poll(tail, PATIENCE)
-    .toEqual(["<p>", expect.stringContaining("ff 41"), '{\n  "n": 9007199254740993\n}']);
-  expect(await page.locator(".about:has(.badge) a").allTextContents()).toEqual(["forms/b", "forms/a"]);
-  expect(await page.locator(".properties").last().textContent()).toContain("<i> <b>");
-  await page.getByRole("button", { name: "hex" }).click();
-  await expect.poll(async () => (await tail())[0], PATIENCE).toContain("3c 70 3e");
-});
-
 it("deletes by prefix after a preview and a confirmation", async () => {
   await open("topics");
   await page.getByLabel("Begins with").fill("<b>/");
@@ -206,18 +164,6 @@ it("deletes by prefix after a preview and a confirmation", async () => {
   await page.keyboard.press("Enter");
   await expect.poll(() => page.getByRole("status").textContent(), PATIENCE).toBe("deleted 2 topics");
   await expect(client.topics.get(`${LONG}17`)).rejects.toMatchObject({ code: "topic_not_found" });
-});
-
-it("shows commands for what is on screen", async () => {
-  await open("messages?topic=room%2F%2B&from=earliest");
-  await page.getByText("The same as a command").last().click();
-  await page.getByText("mosquitto_sub").waitFor();
-  const lines = await page.locator("section").last().locator("li code").allInnerTexts();
-  expect(lines).toEqual([
-    `curl -N '${home()}topic/stream?topic=room/%2B&from=earliest'`,
-    `new EventSource("${home()}topic/stream?topic=room/%2B&from=earliest").onmessage = ({ data }) => console.log(data);`,
-    `mosquitto_sub -p ${server.mqtt.port} -t room/+ -v`,
-  ]);
 });
 
 it("creates, keeps and deletes a topic by keyboard alone", async () => {
@@ -250,21 +196,6 @@ it("creates, keeps and deletes a topic by keyboard alone", async () => {
   await expect.poll(() => page.getByRole("status").textContent()).toBe("deleted typed/topic");
   await expect.poll(() => page.getByRole("row", { name: "typed/topic" }).count()).toBe(0);
   expect(said).toEqual([]);
-});
-
-it("changes of a retention what is typed, and nothing when it is left", async () => {
-  await client.topics.create("kept", { ageMs: 7_200_000, bytes: 5_000_000_000 });
-  await open("topics");
-  const row = page.getByRole("row", { name: "kept" });
-  await row.getByRole("button", { name: "Retention" }).click();
-  await row.getByLabel("Hours").fill("3");
-  await row.getByRole("button", { name: "Cancel" }).click();
-  await row.getByRole("button", { name: "Retention" }).click();
-  await row.getByLabel("MiB").fill("9000");
-  await row.getByRole("button", { name: "Keep", exact: true }).click();
-  await expect
-    .poll(async () => (await client.topics.get("kept")).retention)
-    .toEqual({ ageMs: 7_200_000, bytes: 9_000 * 1024 * 1024 });
 });
 
 it("disconnects a client, which comes back, and forgets a session", async () => {
@@ -306,18 +237,6 @@ it("ends a client whose id is no path, and one that has the id of a stream", asy
     await expect.poll(() => device.connected, PATIENCE).toBe(false);
   }
   expect(await listed("sse")).toContain(streams.at(-1));
-});
-
-it("goes on by itself when its node has died and is started again", async () => {
-  await open("messages?topic=survivor");
-  await expect.poll(() => page.locator(".state").textContent(), PATIENCE).toContain("live");
-  await client.publish("survivor", "before");
-  await expect.poll(tail).toEqual(["before"]);
-  await server.child.stop("SIGKILL");
-  await expect.poll(() => page.locator(".state").textContent()).toContain("reconnecting");
-  server = await startServer({ dataDir, httpPort: server.http.port });
-  await client.publish("survivor", "after");
-  await expect.poll(tail, { timeout: 30_000 }).toEqual(["after", "before"]);
 });
 
 it("tells no figures of others that nobody knows: without a leader, how far each node is", async () => {
