@@ -34,9 +34,7 @@ export function ConsumerPage({
       <section class="consumer" aria-labelledby="consumer">
         <div class="bar">
           <div class="consumer-title">
-            <a href={hashOf("work")} aria-label="Back to the lists">
-              Work
-            </a>
+            <a href={hashOf("work")}>Work</a>
             <span aria-hidden="true">/</span>
             <h2 id="consumer">
               <Prose text={name} />

@@ -1,0 +1,250 @@
+/** The dashboard's Work tab, at an open node and at one with users. */
+import { join } from "node:path";
+import type { BrowserContext, Locator, Page } from "playwright-core";
+import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
+import type { Pulled } from "../../../load/lib/consumer-api.js";
+import { type Server, startServer } from "../../../load/lib/server.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import {
+  brokenRules,
+  DESK,
+  launchBrowser,
+  newPage,
+  PATIENCE,
+  PHONE,
+  pixelsTooWide,
+  wrappedCells,
+} from "./support.js";
+
+const MARKUP = "<img src=x onerror=alert(1)>&amp;";
+const LONG = "reports".padEnd(60, "assembly");
+const directory = temporaryDirectory("work");
+
+let open: Server;
+/** The other end of the bridge, until it gets users in the last test. */
+let other: Server;
+let browser: BrowserContext;
+let client: Jangada;
+const homeOf = ({ http }: Server): string => `http://${http.host}:${http.port}`;
+
+beforeAll(async () => {
+  [open, other, browser] = await Promise.all([
+    startServer({ dataDir: join(directory, "open") }),
+    startServer({ dataDir: join(directory, "other") }),
+    launchBrowser(join(directory, "profile")),
+  ]);
+  client = new Jangada(homeOf(open));
+});
+afterAll(async () => {
+  await browser.close();
+  await Promise.all([open, other].map(({ child }) => child.stop("SIGKILL")));
+  removeDirectory(directory);
+});
+
+let page: Page;
+let said: readonly string[];
+beforeEach(async () => {
+  ({ page, said } = await newPage(browser));
+});
+
+type Ask = <Answer>(method: string, path: string, body?: object) => Promise<Answer>;
+
+function askerOf(server: () => Server, account?: Account): Ask {
+  return async <Answer>(method: string, path: string, body: object = {}) => {
+    const headers = { "content-type": "application/json", ...(account && { authorization: basic(account) }) };
+    const answer = await fetch(homeOf(server()) + path, { method, headers, body: JSON.stringify(body) });
+    expect(answer.status, `${method} ${path}`).toBeLessThan(300);
+    return (await answer.json()) as Answer;
+  };
+}
+const ask = askerOf(() => open);
+
+/** Publishes a message and fails its only attempt. */
+async function bury(name: string, topic: string, payload: object, reason: string, by = ask): Promise<void> {
+  await by("PUT", `/consumers/${name}`, { filters: [topic], maxAttempts: 1 });
+  await by("POST", `/topic/messages?topic=${encodeURIComponent(topic)}`, payload);
+  const { messages } = await by<Pulled>("POST", `/consumers/${name}/pull?wait=10`);
+  await by("POST", `/consumers/${name}/ack`, { retry: messages.map(({ receipt }) => ({ receipt, reason })) });
+}
+
+const pulled = async (name: string, wait: number): Promise<unknown> =>
+  (await ask<Pulled>("POST", `/consumers/${name}/pull?wait=${wait}`)).messages.map(({ payload }) => payload);
+const visit = (query = "", server = open): Promise<unknown> => page.goto(`${homeOf(server)}/#/work${query}`);
+const button = (name: string): Locator => page.getByRole("button", { name });
+const row = (name: string): Locator => page.getByRole("row", { name });
+const shows = (place: Locator, text: string): Promise<void> =>
+  expect.poll(() => place.textContent(), PATIENCE).toContain(text);
+const main = (): Locator => page.locator("main");
+
+async function judge(): Promise<void> {
+  for (const [size, colorScheme] of [
+    [PHONE, "dark"],
+    [DESK, "light"],
+  ] as const) {
+    await page.setViewportSize(size);
+    await page.emulateMedia({ colorScheme });
+    expect(await brokenRules(page)).toEqual([]);
+    expect(await pixelsTooWide(page)).toBe(0);
+    expect(await wrappedCells(page)).toEqual([]);
+  }
+}
+
+it("shows the first commands, for this node, while there is no work", async () => {
+  await visit();
+  await shows(main(), `npx jangada consumer add jobs 'jobs/#' --url ${homeOf(open)}`);
+  await shows(main(), `npx jangada pub room/1 hello --delay 10m --url ${homeOf(open)}`);
+  await judge();
+  expect(said).toEqual([]);
+});
+
+it("redrives a dead letter, which then reaches a worker, and shows only the letters since", async () => {
+  await bury("mailer", "jobs/mail", { to: "rui" }, "550 mailbox is full");
+  await visit();
+  await shows(row("mailer"), "550 mailbox is full");
+  await page.getByRole("link", { name: "mailer", exact: true }).click();
+  const letters = page.locator(".letters");
+  for (const text of ["jobs/mail", "1 attempt", "550 mailbox is full", '"to": "rui"'])
+    await shows(letters, text);
+  expect(await pulled("mailer", 0)).toEqual([]);
+  await button("Redrive it").click();
+  expect(await pulled("mailer", 10)).toEqual(['{"to":"rui"}']);
+  await shows(main(), "There are none");
+  await shows(page.locator(".facts"), "Open jobs1");
+
+  await bury("mailer", "jobs/mail", { to: "ana" }, "no such user");
+  await shows(letters, "no such user");
+  expect(await letters.locator("li").count()).toBe(1);
+  await button("Discard").click();
+  await page.getByRole("dialog").getByRole("button", { name: "Discard" }).click();
+  await shows(main(), "There are none");
+  expect(said).toEqual([]);
+});
+
+it("pauses a consumer, whose messages wait until it is resumed", async () => {
+  await ask("PUT", "/consumers/printer", { filters: ["print"] });
+  await visit();
+  await button("Pause printer").click();
+  await shows(row("printer"), "paused");
+  await client.publish("print", "page");
+  await shows(row("printer").locator("[data-name=Lag]"), "1");
+  expect(await pulled("printer", 0)).toEqual([]);
+  await visit("?consumer=printer");
+  await shows(main(), "This consumer is paused");
+  await button("Resume printer").click();
+  expect(await pulled("printer", 10)).toEqual(["page"]);
+});
+
+it("lists delayed messages by their due time, finds them by a filter, and cancels one", async () => {
+  await client.publish("lamp/off", "now", { delay: "3h", key: "hall" });
+  await client.publish("report", "now", { delay: "2h", key: "daily" });
+  await visit();
+  const cells = (name: string): Promise<string[]> => page.locator(`td[data-name=${name}]`).allTextContents();
+  await expect.poll(() => cells("Due"), PATIENCE).toEqual(["in 2 h", "in 3 h"]);
+  await page.getByLabel("Topic or filter").fill("lamp/#");
+  await page.keyboard.press("Enter");
+  await expect.poll(() => cells("Key"), PATIENCE).toEqual(["hall"]);
+  expect(page.url()).toContain("search=lamp%2F%23");
+  await row("lamp/off").getByRole("button").click();
+  await button("Cancel the message").last().click();
+  await shows(main(), "No waiting message matches");
+  expect(await client.cancelDelayed("lamp/off", "hall")).toBe(false);
+  expect(await client.cancelDelayed("report", "daily")).toBe(true);
+});
+
+it("turns the pages of a long list", async () => {
+  const keys = Array.from({ length: 51 }, (_, at) => `key-${at}`);
+  await Promise.all(keys.map((key, at) => client.publish("many", "x", { delay: `${at + 1}d`, key })));
+  await visit("?search=many");
+  const shown = (): Promise<string[]> => page.locator("td[data-name=Key]").allTextContents();
+  await button("Next").click();
+  await expect.poll(shown, PATIENCE).toEqual(["key-50"]);
+  await button("Previous").click();
+  await expect.poll(shown, PATIENCE).toEqual(keys.slice(0, 50));
+  await Promise.all(keys.map((key) => client.cancelDelayed("many", key)));
+});
+
+it("shows a bridge's link, and why a webhook is down", async () => {
+  const to = `mqtt://${other.mqtt.host}:${other.mqtt.port}`;
+  await ask("PUT", "/consumers/cloud", { filters: ["up/#"], to, prefix: "site-7/", in: ["down/#"] });
+  await ask("PUT", "/consumers/hook", { filters: ["up/#"], to: `${homeOf(other)}/nowhere` });
+  await client.publish("up/1", "x");
+  await visit();
+  await shows(row("cloud"), "connected");
+  await shows(row("hook"), "404");
+  await shows(row("hook").locator(".badge"), "down");
+  await visit("?consumer=cloud");
+  for (const text of ["over MQTT 5.0", "Sent1", "Topics indown/#", "Prefix theresite-7/"])
+    await shows(main(), text);
+  await button("Pause cloud").click();
+  await shows(main(), "This bridge is paused");
+  expect(said).toEqual([]);
+});
+
+it("keeps markup as text, and long names within the window", async () => {
+  const topic = `${MARKUP}/${LONG}`;
+  await bury(LONG, topic, { note: MARKUP + LONG }, MARKUP + LONG);
+  await client.publish(topic, "x", { delay: "1h", key: MARKUP });
+  await visit();
+  await shows(page.locator("td[data-name=Key]"), MARKUP);
+  await shows(page.locator(".last-error").last(), MARKUP);
+  expect(await page.locator("main img").count()).toBe(0);
+  await judge();
+  await visit(`?consumer=${LONG}`);
+  for (const place of [".letters a", ".letters p", ".letters pre", ".settings", ".consumer-error"])
+    await shows(page.locator(place), MARKUP);
+  expect(await page.locator("main img").count()).toBe(0);
+  await judge();
+  expect(said).toEqual([]);
+});
+
+it.each([
+  ["gone", "there is no consumer"],
+  ["..", "begins with a letter or a digit"],
+  [MARKUP, "1 to 128 letters"],
+])("says what is wrong with the address of a consumer %j", async (name, text) => {
+  await visit(`?consumer=${encodeURIComponent(name)}`);
+  await shows(main(), text);
+  expect(await page.locator("main h2").textContent()).toBe(name);
+});
+
+it("shows a worker and a reader of $SYS what their grants allow, without an administrator's buttons", async () => {
+  const admin = await Administrator.first(other.http);
+  const asAdmin = askerOf(() => other, admin.account);
+  const [worker, watcher] = [await admin.addUser("worker"), await admin.addUser("watcher")];
+  await admin.grant("worker", ["read"], "jobs/#");
+  await admin.grant("worker", ["write"], "lamp/+");
+  await admin.grant("watcher", ["read"], "$SYS/#");
+  await bury("mailer", "jobs/mail", { to: "rui" }, "mailbox is full", asAdmin);
+  for (const topic of ["jobs/later", "lamp/off", "secret"])
+    await asAdmin("POST", `/topic/messages?topic=${topic}&delay=1h`);
+  const logIn = async ({ name, password }: Account): Promise<void> => {
+    await page.getByLabel("User").fill(name);
+    await page.getByLabel("Password").fill(password);
+    await page.keyboard.press("Enter");
+  };
+
+  await visit("", other);
+  await logIn(worker);
+  await expect
+    .poll(() => page.locator("td[data-name=Topic]").allTextContents(), PATIENCE)
+    .toEqual(["jobs/later", "lamp/off"]);
+  expect(await row("jobs/later").getByRole("button", { name: "Cancel" }).count()).toBe(0);
+  expect(await row("lamp/off").getByRole("button", { name: "Cancel" }).count()).toBe(1);
+  expect(await main().textContent()).not.toContain("mailer");
+  await page.getByLabel("Name of a consumer").fill("mailer");
+  await page.keyboard.press("Enter");
+  await shows(main(), "you need the right to read $dead/mailer");
+  await admin.grant("worker", ["read"], "$dead/mailer");
+  await shows(page.locator(".letters"), '"to": "rui"');
+  expect(await main().getByRole("button").count()).toBe(0);
+
+  await button("Log out").click();
+  await logIn(watcher);
+  await shows(main(), "Only administrators see the text");
+  expect(await main().textContent()).not.toMatch(/mailbox|rui|jobs\//);
+  await visit("", other);
+  await shows(row("mailer"), "active");
+  expect(await main().getByRole("button").count()).toBe(0);
+});
