@@ -4,14 +4,13 @@ import { useEffect, useState } from "preact/hooks";
 import { Access } from "../access/access.js";
 import { Connections } from "../connections.js";
 import { Admitted } from "../login.js";
-import { Messages } from "../messages.js";
 import { Notice } from "../notice.js";
 import { ClusterView } from "../overview/overview.js";
 import { type Report, useReport } from "../overview/use-report.js";
 import { mayManage, mayView } from "../rights.js";
 import { hashOf, type Route, routeOf } from "../route.js";
 import { Sessions } from "../sessions.js";
-import { Topics } from "../topics.js";
+import { TopicsView } from "../topics/topics-view.js";
 import { useLogin } from "../use-login.js";
 import type { Polled } from "../use-polled.js";
 import type { ViewProps } from "../view.js";
@@ -63,11 +62,7 @@ function viewOf({ route, identity }: ViewProps, report: Polled<Report | null>): 
   switch (view) {
     // The tree of topics, and the page of the one that is open.
     case "topics":
-      return route.topic === "" ? (
-        <Topics sort={route.sort} mayAct={mayManage(identity)} />
-      ) : (
-        <Messages topic={route.topic} from={route.from} identity={identity} />
-      );
+      return <TopicsView route={route} identity={identity} />;
     // Connections, sessions and refused clients.
     case "clients":
       return (

@@ -1,13 +1,13 @@
 /** Deletes all topics with a prefix, after a preview of the loss. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../format.js";
-import { jangada } from "./api.js";
-import { Dialog } from "./dialog.js";
-import { Field, Form, type Values } from "./form.js";
-import { Name } from "./name.js";
-import { Prose } from "./prose.js";
-import { usePolled } from "./use-polled.js";
+import { formatBytes, formatNumber } from "../../../format.js";
+import { jangada } from "../api.js";
+import { Dialog } from "../dialog.js";
+import { Field, Form, type Values } from "../form.js";
+import { Name } from "../name.js";
+import { Prose } from "../prose.js";
+import { usePolled } from "../use-polled.js";
 
 interface DeleteProps {
   readonly prefix: string;

@@ -1,0 +1,46 @@
+/** The line above the tree and the list: their search box, the choice between the two, and a new topic. */
+import type { ComponentChildren, VNode } from "preact";
+import { jangada } from "../api.js";
+import { FormButton } from "../dialog.js";
+import { Field, type Values } from "../form.js";
+import { useRunAction } from "../notice.js";
+import { hashOf, type Route } from "../route.js";
+
+interface ToolbarProps {
+  readonly route: Route;
+  readonly mayAct: boolean;
+  readonly children: ComponentChildren;
+}
+
+export function Toolbar({ route, mayAct, children }: ToolbarProps): VNode {
+  const runAction = useRunAction();
+  const isList = route.sort !== undefined && route.topic === "";
+  const create = async (value: Values): Promise<void> => {
+    const topic = value("name");
+    await jangada.topics.create(topic);
+    await runAction(async () => location.assign(hashOf("topics", { topic })), `created ${topic}`);
+  };
+  return (
+    <div class="topics-toolbar">
+      {children}
+      <div class="modes">
+        <a href={hashOf("topics", { topic: route.topic })} aria-current={isList ? undefined : "true"}>
+          Tree
+        </a>
+        <a href={hashOf("topics", { sort: "messagesIn" })} aria-current={isList ? "true" : undefined}>
+          List
+        </a>
+      </div>
+      {mayAct && (
+        <FormButton label="New" title="New topic" action="Create" onSubmit={create}>
+          <Field
+            label="Name"
+            name="name"
+            required
+            hint="A publish creates its topic too. One made here stays until you delete it."
+          />
+        </FormButton>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,81 @@
+/** The topics as a table, with their rates, sizes and retention, and links to their history. */
+import type { VNode } from "preact";
+import { useCallback, useState } from "preact/hooks";
+import { formatBytes, formatNumber } from "../../../format.js";
+import { jangada, node, type RatedTopic, ROWS_MAX } from "../api.js";
+import { rateColumn, TOPIC } from "../columns.js";
+import { ConfirmButton } from "../confirm-button.js";
+import { type Column, Grid } from "../grid.js";
+import { useRunAction } from "../notice.js";
+import { mayManage } from "../rights.js";
+import { hashOf } from "../route.js";
+import { retentionOf } from "../topic/actions.js";
+import { usePolled } from "../use-polled.js";
+import type { ViewProps } from "../view.js";
+import { DeleteByPrefix } from "./delete-by-prefix.js";
+import { Toolbar } from "./toolbar.js";
+
+const COLUMNS: readonly Column<RatedTopic>[] = [
+  TOPIC,
+  rateColumn("In/s", "messagesIn"),
+  rateColumn("Bytes/s", "bytesIn"),
+  { name: "Messages", sort: "messages", isNumber: true, cell: ({ messages }) => formatNumber(messages) },
+  { name: "Size", sort: "bytes", isNumber: true, cell: ({ bytes }) => formatBytes(bytes) },
+  { name: "Published", isNumber: true, cell: ({ nextOffset }) => formatNumber(nextOffset) },
+  { name: "Kept", cell: ({ retention }) => retentionOf(retention) || "default" },
+];
+
+export function TopicList({ route, identity }: ViewProps): VNode {
+  const { sort = "name" } = route;
+  const mayAct = mayManage(identity);
+  const runAction = useRunAction();
+  const [prefix, setPrefix] = useState("");
+  const load = useCallback(() => node.topics(sort, prefix), [sort, prefix]);
+  const { answer, failure, refresh } = usePolled(load, 5_000);
+  const act = async (task: () => Promise<unknown>, done: string): Promise<void> => {
+    if (await runAction(task, done)) refresh();
+  };
+  const all = mayAct ? "All topics" : "Topics that you may read";
+  const columns: readonly Column<RatedTopic>[] = [
+    ...COLUMNS,
+    {
+      name: "Actions",
+      cell: ({ name, messages }) => (
+        <div class="line">
+          <a href={hashOf("topics", { topic: name, from: "earliest" })}>Replay</a>
+          {mayAct && (
+            <ConfirmButton
+              label="Delete"
+              question={`Delete ${name} with its ${formatNumber(messages)} messages?`}
+              onSure={() => act(() => jangada.topics.delete(name), `deleted ${name}`)}
+            />
+          )}
+        </div>
+      ),
+    },
+  ];
+  return (
+    <section class="topic-list" aria-label="Topics">
+      <Toolbar route={route} mayAct={mayAct}>
+        <input
+          type="search"
+          aria-label="Begins with"
+          placeholder="Begins with"
+          autocapitalize="none"
+          value={prefix}
+          onInput={({ currentTarget }) => setPrefix(currentTarget.value)}
+        />
+        {mayAct && <DeleteByPrefix prefix={prefix} onDeleted={(done) => act(async () => undefined, done)} />}
+      </Toolbar>
+      {failure === null ? null : <p class="failure">{failure}</p>}
+      <Grid
+        caption={answer?.length === ROWS_MAX ? `The first ${ROWS_MAX} topics` : all}
+        columns={columns}
+        sorting={{ view: "topics", by: sort }}
+        rows={answer ?? []}
+        keyOf={({ name }) => name}
+        empty={answer === null ? "…" : "No topic was found. The first publish creates one."}
+      />
+    </section>
+  );
+}

@@ -1,0 +1,92 @@
+/** The Topics tab: the live tree beside the page of the open topic, or a list that sorts by rate and size. */
+import type { VNode } from "preact";
+import { useEffect, useRef } from "preact/hooks";
+import { mayManage } from "../rights.js";
+import { hashOf, type Route } from "../route.js";
+import { TopicPage } from "../topic/topic-page.js";
+import { replaceHash, type ViewProps } from "../view.js";
+import { FirstSteps } from "./first-steps.js";
+import { Toolbar } from "./toolbar.js";
+import { TopicList } from "./topic-list.js";
+import { Tree } from "./tree.js";
+import { topicCount } from "./tree-row.js";
+import { useOutline } from "./use-outline.js";
+import type { TreePage } from "./use-tree.js";
+
+export function TopicsView(props: ViewProps): VNode {
+  const { sort, topic } = props.route;
+  return sort !== undefined && topic === "" ? <TopicList {...props} /> : <Explorer {...props} />;
+}
+
+function Explorer({ route, identity }: ViewProps): VNode {
+  const { topic } = route;
+  const outline = useOutline(topic, route.search.trim());
+  const { page, failure, viewport } = outline;
+  const isEmpty = page?.total === 0 && page.wanted.search === "";
+  const addressOf = (name: string): string => hashOf("topics", { topic: name, search: route.search });
+  const back = useRef<HTMLAnchorElement>(null);
+  const hadTopic = useRef(topic !== "");
+  // On a phone the tree and the page take each other's place, and the focus must not stay on the hidden one.
+  useEffect(() => {
+    if (hadTopic.current !== (topic !== "")) (topic === "" ? viewport.ref : back).current?.focus();
+    hadTopic.current = topic !== "";
+  }, [topic]);
+  return (
+    <div class={`explorer${topic === "" ? "" : " has-topic"}${isEmpty ? " is-empty" : ""}`}>
+      <section class="tree-pane" aria-label="Topics">
+        <Toolbar route={route} mayAct={mayManage(identity)}>
+          <input
+            type="search"
+            aria-label="Search topics"
+            placeholder="Search topics"
+            autocapitalize="none"
+            spellcheck={false}
+            value={route.search}
+            onInput={({ currentTarget }) =>
+              replaceHash(hashOf("topics", { ...route, search: currentTarget.value }))
+            }
+            onKeyDown={(event) => {
+              if (event.key !== "ArrowDown" && event.key !== "Enter") return;
+              event.preventDefault();
+              viewport.ref.current?.focus();
+            }}
+          />
+        </Toolbar>
+        <Tree outline={outline} topic={topic} onOpen={(name) => location.assign(addressOf(name))} />
+        <p class="tree-foot">
+          {failure === null ? <Summary page={page} route={route} /> : <span class="failure">{failure}</span>}
+        </p>
+      </section>
+      <div class="topic-pane">
+        {topic === "" ? (
+          page !== null && <FirstSteps identity={identity} isEmpty={isEmpty} />
+        ) : (
+          <>
+            <a ref={back} class="back-to-tree" href={addressOf("")}>
+              All topics
+            </a>
+            <TopicPage route={route} identity={identity} />
+          </>
+        )}
+      </div>
+    </div>
+  );
+}
+
+function Summary({ page, route }: { readonly page: TreePage | null; readonly route: Route }): VNode {
+  if (page === null) return <span>Loading…</span>;
+  const { search } = page.wanted;
+  const count = topicCount(page.topics);
+  const found = page.topics === 0 ? "No topic matches" : `${count} found`;
+  const isFilter = /(^|\/)[+#](\/|$)/.test(search);
+  const link = isFilter ? "Follow this filter" : page.topics === 0 ? "Open it as a topic" : "";
+  return (
+    <>
+      <span aria-live={search === "" ? "off" : "polite"}>{search === "" ? count : found}</span>
+      {search === "" && <a href={hashOf("topics", { topic: "#" })}>All messages</a>}
+      {search !== "" && link !== "" && (
+        <a href={hashOf("topics", { topic: search, search: route.search })}>{link}</a>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,125 @@
+/** One row of the tree: a level's name, its last value and age, and what is beneath it. */
+import type { ComponentChildren, VNode } from "preact";
+import { useRef } from "preact/hooks";
+import { formatBytes, formatNumber } from "../../../format.js";
+import type { Preview, TreeRow } from "./use-tree.js";
+import { ROW_PX } from "./viewport.js";
+
+const AGES = [
+  ["d", 86_400_000],
+  ["h", 3_600_000],
+  ["min", 60_000],
+  ["s", 1_000],
+] as const;
+/** Deeper rows are not indented further, so that their names stay in sight. */
+const INDENTS_MAX = 10;
+const EMPTY_LEVEL = "(empty)";
+
+function ageOf(ms: number): string {
+  const step = AGES.find(([, size]) => ms >= size);
+  return step === undefined ? "now" : `${Math.floor(ms / step[1])} ${step[0]}`;
+}
+
+export const topicCount = (count: number): string =>
+  `${formatNumber(count)} ${count === 1 ? "topic" : "topics"}`;
+
+function textOf({ text, hex = "", bytes, truncated }: Preview): string {
+  if (bytes === 0) return "empty message";
+  const more = truncated ? "…" : "";
+  return text === undefined ? `${formatBytes(bytes)}: ${hex.replace(/..(?!$)/g, "$& ")}${more}` : text + more;
+}
+
+/** The age is left out, or a screen reader would repeat the row each second. */
+function spoken({ label, value, retained, topics }: TreeRow): string {
+  const parts = [
+    label || EMPTY_LEVEL,
+    value && textOf(value),
+    retained && "retained",
+    topics > 0 && topicCount(topics),
+  ];
+  return parts.filter(Boolean).join(", ");
+}
+
+/** Marks the words of the search in a name. */
+function marked(label: string, search: string): ComponentChildren {
+  const words = search.split(" ").filter((word) => word !== "");
+  if (words.length === 0) return label;
+  const any = words.map((word) => word.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&")).join("|");
+  return label
+    .split(new RegExp(`(${any})`, "i"))
+    .map((part, at) => (at % 2 === 0 ? part : <mark key={at}>{part}</mark>));
+}
+
+interface RowProps {
+  readonly id: string;
+  readonly row: TreeRow;
+  readonly top: number;
+  readonly nowMs: number;
+  readonly search: string;
+  readonly hasChanged: boolean;
+  readonly isSelected: boolean;
+  readonly isActive: boolean;
+  readonly onClick: (isOnArrow: boolean) => void;
+}
+
+export function Row({
+  id,
+  row,
+  top,
+  nowMs,
+  search,
+  hasChanged,
+  isSelected,
+  isActive,
+  onClick,
+}: RowProps): VNode {
+  const { name, label, depth, topics, open, value } = row;
+  const flashedAt = useRef(0);
+  // In an unfolded branch the child lights up.
+  if (hasChanged && (!open || row.isTopic))
+    flashedAt.current = open ? (value?.timestamp ?? 0) : row.published;
+  return (
+    // biome-ignore lint/a11y/useKeyWithClickEvents lint/a11y/useFocusableInteractive: the tree has the focus and takes the keys
+    <div
+      id={id}
+      role="treeitem"
+      class={isActive ? "tree-row active" : "tree-row"}
+      aria-label={spoken(row)}
+      aria-level={depth + 1}
+      aria-posinset={row.index + 1}
+      aria-setsize={row.siblings}
+      aria-expanded={topics > 0 ? open : undefined}
+      aria-selected={isSelected}
+      data-name={name}
+      style={{ top, height: ROW_PX, "--depth": Math.min(depth, INDENTS_MAX) }}
+      onClick={({ target }) => onClick(target instanceof Element && target.matches(".tree-arrow"))}
+    >
+      {flashedAt.current > 0 && <span key={flashedAt.current} class="tree-flash" />}
+      {search === "" && <span class="tree-arrow" />}
+      <span class={label === "" ? "tree-label faint" : "tree-label"} title={name}>
+        <bdi dir="ltr">{label === "" ? EMPTY_LEVEL : marked(label, search)}</bdi>
+      </span>
+      {topics > 0 && <span class="tree-count">{topicCount(topics)}</span>}
+      {value !== null && (
+        <bdi
+          dir="ltr"
+          class={value.text ? "tree-value" : "tree-value faint"}
+          title={formatBytes(value.bytes)}
+        >
+          {textOf(value)}
+        </bdi>
+      )}
+      {value === null && row.isTopic && <span class="tree-value faint">no message</span>}
+      {row.retained && (
+        <span class="tree-retained" title="Has a retained message">
+          R
+        </span>
+      )}
+      {value !== null && (
+        <span class="tree-age" title={new Date(value.timestamp).toLocaleString()}>
+          {ageOf(nowMs - value.timestamp)}
+        </span>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,124 @@
+/** Asks the node for the rows that are in sight: once a second, at once when they change, and one request at a time. */
+import { JangadaError } from "@jangada/client";
+import { useEffect, useRef, useState } from "preact/hooks";
+import { read } from "../api.js";
+import { messageOf, untilVisible } from "../use-polled.js";
+import type { Folding } from "./folding.js";
+
+const EVERY_MS = 1_000;
+/** Scrolling and typing ask no more often than this. */
+const PAUSE_MS = 30;
+/** A house of this many topics opens with all its values in sight. */
+const UNFOLD_TOPICS = 200;
+
+export interface Preview {
+  readonly timestamp: number;
+  readonly bytes: number;
+  readonly text?: string;
+  readonly hex?: string;
+  readonly truncated: boolean;
+}
+
+/** A row of GET /tree. */
+export interface TreeRow {
+  readonly name: string;
+  readonly label: string;
+  readonly depth: number;
+  readonly index: number;
+  readonly siblings: number;
+  readonly isTopic: boolean;
+  readonly topics: number;
+  readonly open: boolean;
+  readonly published: number;
+  readonly retained: boolean;
+  readonly value: Preview | null;
+}
+
+interface Answer {
+  readonly rows: readonly TreeRow[];
+  readonly offset: number;
+  readonly total: number;
+  readonly topics: number;
+  readonly now: number;
+}
+
+export interface Wanted {
+  readonly search: string;
+  readonly folding: Folding;
+  readonly offset: number;
+  readonly limit: number;
+  /** A name to find, in place of `offset`. */
+  readonly around: string | null;
+}
+
+export interface TreePage extends Answer {
+  readonly wanted: Wanted;
+  /** The names of the rows that got a message since the page before. */
+  readonly changed: ReadonlySet<string>;
+}
+
+function pathOf({ search, folding, offset, limit, around }: Wanted): string {
+  const query = new URLSearchParams({ consistency: "local", limit: String(limit) });
+  if (around === null) query.set("offset", String(offset));
+  else query.set("around", around);
+  if (search !== "") query.set("search", search);
+  else {
+    query.set("unfold", String(UNFOLD_TOPICS));
+    for (const name of folding.open) query.append("open", name);
+    for (const name of folding.closed) query.append("closed", name);
+  }
+  return `tree?${query}`;
+}
+
+function changedRows(before: Answer | null, { rows }: Answer): ReadonlySet<string> {
+  const published = new Map(before?.rows.map((row) => [row.name, row.published]));
+  return new Set(
+    rows.filter((row) => row.published > (published.get(row.name) ?? row.published)).map(({ name }) => name),
+  );
+}
+
+export interface Tree {
+  readonly page: TreePage | null;
+  readonly failure: string | null;
+}
+
+/** Asks for nothing while `wanted` is `null`. */
+export function useTree(wanted: Wanted | null): Tree {
+  const [tree, setTree] = useState<Tree>({ page: null, failure: null });
+  const latest = useRef(wanted);
+  latest.current = wanted;
+  const wake = useRef(() => {});
+  const path = wanted === null ? null : pathOf(wanted);
+  useEffect(() => wake.current(), [path]);
+  useEffect(() => {
+    const over = new AbortController();
+    const look = async (asked: Wanted): Promise<void> => {
+      try {
+        const answer = await read<Answer>(pathOf(asked));
+        setTree(({ page }) => ({
+          page: { ...answer, wanted: asked, changed: changedRows(page, answer) },
+          failure: null,
+        }));
+      } catch (error) {
+        // The login form follows.
+        if (error instanceof JangadaError && error.code === "login_required") return;
+        setTree(({ page }) => ({ page, failure: messageOf(error) }));
+      }
+    };
+    const poll = async (): Promise<void> => {
+      for (await untilVisible(over.signal); !over.signal.aborted; await untilVisible(over.signal)) {
+        const woken = new Promise<void>((resolve) => {
+          wake.current = resolve;
+        });
+        const pause = sleep(PAUSE_MS);
+        if (latest.current !== null) await look(latest.current);
+        await Promise.all([pause, Promise.race([woken, sleep(EVERY_MS)])]);
+      }
+    };
+    void poll();
+    return () => over.abort();
+  }, []);
+  return tree;
+}
+
+const sleep = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
