@@ -1,4 +1,7 @@
-/** One log line for each client that arrives or leaves, on every edge. In a crowd the lines past a limit are only counted. */
+/**
+ * One log line and one event for each client that arrives or leaves, on every edge. In a crowd the lines past a limit are only counted.
+ */
+import type { ClientEvents, Happening } from "../overview/clients/events.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
 import type { ClientView } from "./edge.js";
@@ -29,6 +32,7 @@ export class ConnectionLog {
   readonly #logger: Logger;
   readonly #clock: Clock;
   readonly #edge: ClientView["edge"];
+  readonly #events: ClientEvents | undefined;
   #periodEndsMs = Number.NEGATIVE_INFINITY;
   #lines = 0;
   #arrivalsLeftOut = 0;
@@ -37,7 +41,8 @@ export class ConnectionLog {
   /** Set while there are lines that were left out and not yet reported. */
   #cancelReport: Cancel | null = null;
 
-  constructor(logger: Logger, clock: Clock, edge: ClientView["edge"]) {
+  constructor(logger: Logger, clock: Clock, edge: ClientView["edge"], events?: ClientEvents) {
+    this.#events = events;
     this.#logger = logger;
     this.#clock = clock;
     this.#edge = edge;
@@ -45,11 +50,13 @@ export class ConnectionLog {
 
   /** `facts` are those that only this edge knows. */
   arrived(client: LoggedClient, facts: object): void {
+    this.#note(client, { kind: "connected" });
     if (this.#takeLine()) this.#write(client, facts, "client connected");
     else this.#arrivalsLeftOut += 1;
   }
 
   left(client: LoggedClient, { code, detail }: Departure): void {
+    this.#note(client, { kind: "disconnected", code, detail });
     if (this.#takeLine()) this.#write(client, { code, detail }, "client disconnected");
     else this.#departuresLeftOut[code] = (this.#departuresLeftOut[code] ?? 0) + 1;
   }
@@ -65,6 +72,10 @@ export class ConnectionLog {
     );
     this.#arrivalsLeftOut = 0;
     this.#departuresLeftOut = {};
+  }
+
+  #note({ id, user, address }: LoggedClient, happening: Happening): void {
+    this.#events?.note({ id, edge: this.#edge, user, address }, happening);
   }
 
   #write({ id: clientId, user, address }: LoggedClient, facts: object, text: string): void {

@@ -1,4 +1,5 @@
 /** Port: an edge is a listener that turns bytes into commands and batches into bytes. */
+import type { MqttFacts } from "../overview/clients/own-clients.js";
 import type { Subscriber } from "../overview/lags.js";
 
 /** A connected client, as GET /clients shows it. */
@@ -18,6 +19,7 @@ export interface ClientView {
 /** A connected client, cheap to list: its details are computed on demand. */
 export interface ConnectedClient extends Subscriber {
   view(): ClientView;
+  mqttFacts?(): MqttFacts;
 }
 
 export interface Edge {

@@ -5,12 +5,14 @@ import type { TlsService } from "../edges/listen/tls-service.js";
 import type { SocketBudget } from "../edges/socket-budget.js";
 import { clientBytesOf, limits } from "../limits/limits.js";
 import { nodeCeiling, stateCeilings } from "../overview/ceilings.js";
+import { ClientFinder } from "../overview/clients/finder.js";
 import { registerConsumerMetrics } from "../overview/consumer-metrics.js";
+import { Inquiry, type NodeLinks } from "../overview/inquiry.js";
 import { registerLagGauge } from "../overview/lags.js";
 import { Meters, STEP_MS } from "../overview/meters.js";
 import { Overview } from "../overview/overview.js";
 import { ceilingProblems, certificateProblem, removalProblems, userProblems } from "../overview/problems.js";
-import { type Problem, shapes } from "../overview/report.js";
+import { overviewQuestions, type Problem } from "../overview/report.js";
 import { type Cancel, systemClock as clock } from "../runtime/clock.js";
 import { expiresSoon } from "../security/served-certificate.js";
 import type { Usage } from "../security/usage.js";
@@ -31,12 +33,22 @@ export function startMonitoring(
   parts: NodeParts,
   core: Core,
   front: Front,
-): { readonly meters: Meters; readonly overview: Overview; readonly stop: Cancel } {
+): {
+  readonly meters: Meters;
+  readonly overview: Overview;
+  readonly clientFinder: ClientFinder;
+  readonly stop: Cancel;
+} {
   const { metrics } = parts;
   const { member, serving } = core;
   serving.memory.clientBytes = () => clientBytes(front);
   const meters = new Meters(clock);
-  const lagsAt = question(core, "lags", shapes.lags, async () => [...(await overview.lags.ofConnections())]);
+  const links = memberLinks(core);
+  const lags = new Inquiry(links, overviewQuestions.lags, async () => [
+    ...(await overview.lags.ofConnections()),
+  ]);
+  const reports = new Inquiry(links, overviewQuestions.report, () => overview.nodeReport());
+  const clients = () => front.edges.flatMap((edge) => edge.clients());
   const overview: Overview = new Overview({
     clock,
     meters,
@@ -47,16 +59,26 @@ export function startMonitoring(
     status: () => serving.broker.status(),
     disks: () => member.raft.diskPressure.disks(),
     memories: () => serving.memory.uses(),
-    clients: () => front.edges.flatMap((edge) => edge.clients()),
+    clients,
     clientCount: () => front.edges.reduce((sum, edge) => sum + edge.clientCount, 0),
     ownProblems: ({ lost }) => ownProblems(parts, core, front, lost),
-    connectionsAt: (node) => lagsAt(node).then((lags) => lags && new Map(lags)),
-    reportAt: question(core, "overview", shapes.nodeReport, () => overview.nodeReport()),
+    connectionsAt: (node) => lags.at(node, undefined).then((table) => table && new Map(table)),
+    reportAt: (node) => reports.at(node, undefined),
+  });
+  const clientFinder = new ClientFinder({
+    clock,
+    links,
+    meters,
+    clients,
+    events: parts.clientEvents,
+    lags: overview.lags,
+    sessions: () => serving.broker.sessions(0, Number.POSITIVE_INFINITY),
+    sessionOf: (clientId) => serving.broker.sessionOf(clientId),
   });
   serving.brokers.onPublish = (messages) => meters.applied(messages);
   registerLagGauge(metrics, overview.lags, clock);
   registerConsumerMetrics(metrics, () => member.replica.machine.consumers.all(), overview.lags, clock);
-  return { meters, overview, stop: clock.every(STEP_MS, () => void overview.step()) };
+  return { meters, overview, clientFinder, stop: clock.every(STEP_MS, () => void overview.step()) };
 }
 
 function clientBytes({ sockets, usage, tls }: Front): number {
@@ -68,25 +90,26 @@ function clientBytes({ sockets, usage, tls }: Front): number {
   });
 }
 
-/**
- * Answers a question of the peers, and returns the function that puts it to any member. That gives `null` for a member
- * that is dead, late, still starting, or of a release without the call.
- */
-function question<Answer>(
-  { member: { raft }, serving: { broker } }: Core,
-  method: string,
-  shape: { parse(value: unknown): Answer },
-  answer: () => Promise<Answer>,
-): (node: string) => Promise<Answer | null> {
-  raft.calls.handle(method, async () => ({ bytes: Buffer.from(JSON.stringify(await answer())) }));
-  return async (node) => {
-    const { nodeId, members } = broker.status();
-    if (node === nodeId) return answer();
-    if (!members.some(({ id, alive }) => id === node && alive)) return null;
-    return raft.calls
-      .call(node, method, {}, { timeoutMs: PEER_PATIENCE_MS, isBulk: true })
-      .then(({ bytes }) => shape.parse(JSON.parse(new TextDecoder().decode(bytes))))
-      .catch(() => null);
+/** Questions travel as calls between the members. */
+function memberLinks({ member: { raft }, serving: { broker } }: Core): NodeLinks {
+  return {
+    self: () => broker.status().nodeId,
+    nodes: () => {
+      // A node that joins is not yet among the members that it knows.
+      const { nodeId, members } = broker.status();
+      return [...new Set([nodeId, ...members.map(({ id }) => id)])];
+    },
+    serve: (name, answer) =>
+      raft.calls.handle(name, async (_from, { question }) => ({
+        bytes: Buffer.from(JSON.stringify(await answer(question))),
+      })),
+    ask: async (node, name, question) => {
+      if (!broker.status().members.some(({ id, alive }) => id === node && alive))
+        throw new Error(`node ${node} is down`);
+      const options = { timeoutMs: PEER_PATIENCE_MS, isBulk: true };
+      const { bytes } = await raft.calls.call(node, name, { question }, options);
+      return JSON.parse(new TextDecoder().decode(bytes));
+    },
   };
 }
 

@@ -15,11 +15,13 @@ import { SocketBudget } from "../edges/socket-budget.js";
 import { checkDestination, systemAddresses } from "../edges/webhook/addresses.js";
 import { PAUSED } from "../errors.js";
 import { limits } from "../limits/limits.js";
+import { ClientEvents, eventBytesWithin } from "../overview/clients/events.js";
 import { type DataDirectory, GROUP, openDataDirectory } from "../replica/data-directory.js";
 import { registerGauges } from "../replica/gauges.js";
 import { createStorage, diskNotice, type FileStorage } from "../replica/storage.js";
 import { keepAlive, systemClock } from "../runtime/clock.js";
 import { everyStep } from "../runtime/every-step.js";
+import { givenMemory } from "../runtime/given-memory.js";
 import type { Logger } from "../runtime/logger.js";
 import { createMetrics, type EdgeMetrics } from "../runtime/metrics.js";
 import { openFilesMax, socketsWithin } from "../runtime/open-files.js";
@@ -111,7 +113,8 @@ async function startInDirectory(
   tls?.register(metrics);
   const sockets = socketBudget(config, logger);
   const httpMetrics = metrics.edge("http");
-  const parts = { config, logger, directory, metrics, lifecycle, sockets };
+  const clientEvents = new ClientEvents(systemClock, eventBytesWithin(givenMemory().heapBytes));
+  const parts = { config, logger, directory, metrics, lifecycle, sockets, clientEvents };
   const listener = createListener(parts, sockets, httpMetrics, tls);
   const logins = createLogins(parts, local, () => core.serving.broker.access);
   const clusterSecret = clusterSecretOf(config);
@@ -123,7 +126,7 @@ async function startInDirectory(
   const options = edgeOptions(parts, core, storage, logins);
   const front = { edges, sockets, tls, usage: options.gate.usage };
   const { stop: stopMonitoring, ...monitoring } = startMonitoring(parts, core, front);
-  const shared = { ...options, ...monitoring, sockets, clusterSecret };
+  const shared = { ...options, ...monitoring, clientEvents, sockets, clusterSecret };
   const mqtt = createMqttEdge({
     ...config,
     ...shared,
@@ -232,7 +235,7 @@ function createGate(
 }
 
 function createListener(
-  { config, logger, lifecycle }: NodeParts,
+  { config, logger, lifecycle, clientEvents }: NodeParts,
   sockets: SocketBudget,
   metrics: EdgeMetrics,
   tls: TlsService | null,
@@ -246,6 +249,7 @@ function createListener(
     logger,
     sockets,
     metrics,
+    clientEvents,
     waiting,
   });
 }

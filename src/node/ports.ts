@@ -15,6 +15,7 @@ import { systemAddresses } from "../edges/webhook/addresses.js";
 import { systemDial } from "../edges/webhook/connect.js";
 import { createWebhookSender } from "../edges/webhook/sender.js";
 import { type GivenMemory, limits } from "../limits/limits.js";
+import type { ClientEvents } from "../overview/clients/events.js";
 import type { DataDirectory } from "../replica/data-directory.js";
 import type { HousekeepingOptions } from "../replica/housekeeping.js";
 import type { FileStorage, Storage } from "../replica/storage.js";
@@ -105,6 +106,7 @@ export interface NodeParts {
   readonly directory: DataDirectory;
   readonly metrics: Metrics;
   readonly sockets: SocketBudget;
+  readonly clientEvents: ClientEvents;
   readonly lifecycle: Lifecycle;
 }
 

@@ -1,17 +1,17 @@
 /** The shapes of GET /overview. They check the answers of peers, and describe the route in /openapi.json. */
 import * as z from "zod";
 
-const rates = z
+export const rates = z
   .object({ messagesIn: z.number(), bytesIn: z.number(), messagesOut: z.number(), bytesOut: z.number() })
   .describe("Per second, over the last 5 to 10 seconds. `In` is published, `Out` is delivered.");
 
-const lag = z.object({
+export const lag = z.object({
   lag: z.number().describe("Kept messages that match and are not yet sent or acknowledged."),
   lagExact: z.boolean().describe("False for an estimate."),
   lagTrend: z.number().nullable().describe("The lag's growth in messages a second; null while unknown."),
 });
 
-const clientName = z.object({
+export const clientName = z.object({
   id: z.string(),
   edge: z.enum(["mqtt", "sse", "http"]),
   user: z.string(),
@@ -93,7 +93,13 @@ const overview = z.object({
   topics: z.array(z.object({ name: z.string(), rates: rates.pick({ messagesIn: true, bytesIn: true }) })),
 });
 
-export const shapes = { overview, nodeReport, lags: z.array(z.tuple([z.string(), lag])) };
+export const shapes = { overview };
+
+/** What nodes ask each other for the overview. The questions have no content. */
+export const overviewQuestions = {
+  report: { name: "overview", question: z.undefined(), answer: nodeReport },
+  lags: { name: "lags", question: z.undefined(), answer: z.array(z.tuple([z.string(), lag])) },
+};
 
 export type Rates = z.infer<typeof rates>;
 export type Lag = z.infer<typeof lag>;

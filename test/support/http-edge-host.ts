@@ -5,6 +5,8 @@
 
 import { createHttpEdge, type HttpEdge, type HttpEdgeOptions } from "../../src/edges/http/server/server.js";
 import { SocketBudget } from "../../src/edges/socket-budget.js";
+import { ClientEvents } from "../../src/overview/clients/events.js";
+import { ClientFinder } from "../../src/overview/clients/finder.js";
 import { Meters } from "../../src/overview/meters.js";
 import { Overview } from "../../src/overview/overview.js";
 import { Presences } from "../../src/presence/presences.js";
@@ -62,7 +64,20 @@ export async function startHttpHost(
     connectionsAt: async () => null,
     reportAt: async () => null,
   });
+  const clientEvents = new ClientEvents(clock, 1024 * 1024);
+  const clientFinder = new ClientFinder({
+    clock,
+    meters,
+    links: { self: () => "1", nodes: () => ["1"], serve: () => undefined, ask: async () => null },
+    clients: () => edge.clients(),
+    events: clientEvents,
+    lags: overview.lags,
+    sessions: () => broker.sessions(0, Number.POSITIVE_INFINITY),
+    sessionOf: (clientId) => broker.sessionOf(clientId),
+  });
   const edge: HttpEdge = createHttpEdge({
+    clientEvents,
+    clientFinder,
     meters,
     overview,
     consumers: NO_CONSUMERS,

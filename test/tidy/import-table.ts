@@ -214,6 +214,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/access/",
       "src/topic-names/topic-name.ts",
       "src/broker.ts",
+      "src/commands/command.ts",
       "src/consumers/bridge/bridge-settings.ts",
       "src/replica/housekeeping.ts",
       "src/state-machine/",
@@ -226,8 +227,11 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
 
   // Bytes to commands, batches to bytes. One edge knows nothing of another, but some things are the same for all.
-  { files: "src/edges/edge.ts", may: ["src/overview/lags.ts"] },
-  { files: "src/edges/connection-log.ts", may: [RUNTIME, "src/edges/edge.ts"] },
+  { files: "src/edges/edge.ts", may: ["src/overview/"] },
+  {
+    files: "src/edges/connection-log.ts",
+    may: [RUNTIME, "src/edges/edge.ts", "src/overview/clients/events.ts"],
+  },
   // A delay is written as the times of the settings are.
   {
     files: "src/edges/delay-rules.ts",

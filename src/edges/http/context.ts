@@ -7,6 +7,8 @@ import type { ClusterControl } from "../../cluster-control.js";
 import type { Command } from "../../commands/command.js";
 import type { Consumers } from "../../consumers/consumers.js";
 import { JangadaError } from "../../errors.js";
+import type { ClientEvents } from "../../overview/clients/events.js";
+import type { ClientFinder } from "../../overview/clients/finder.js";
 import type { Meters } from "../../overview/meters.js";
 import type { Overview } from "../../overview/overview.js";
 import type { Presences } from "../../presence/presences.js";
@@ -17,6 +19,7 @@ import type { Gate } from "../../security/gate.js";
 import type { CommandResult } from "../../state-machine/effects.js";
 import type { ConnectedClient } from "../edge.js";
 import type { Audit } from "./access/audit.js";
+import { noteDenial } from "./access/denials.js";
 import type { Guard } from "./access/guard.js";
 import { challengeFor } from "./access/headers.js";
 import { assertMet } from "./access/requirement.js";
@@ -54,6 +57,8 @@ export interface NodeServices {
   readonly metrics: EdgeMetrics;
   readonly meters: Meters;
   readonly overview: Overview;
+  readonly clientEvents?: ClientEvents;
+  readonly clientFinder: ClientFinder;
   readonly expose: Metrics["expose"];
   readonly logger: Logger;
   readonly clock: Clock;
@@ -123,6 +128,7 @@ export function refusalHeaders(cors: Cors, request: RequestHead, { status }: Pro
 /** Refuses a request: counts it and sends the problem. */
 export function refuse(context: HttpContext, response: WholeResponse, problem: Problem): void {
   context.metrics.refused(problem.code);
+  noteDenial(context, response.req, problem);
   sendProblem(response, problem, refusalHeaders(context.cors, response.req, problem));
 }
 

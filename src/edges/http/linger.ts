@@ -6,6 +6,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { limits } from "../../limits/limits.js";
 import type { Clock } from "../../runtime/clock.js";
+import { type DenialContext, noteDenial } from "./access/denials.js";
 import { type HttpContext, refusalHeaders } from "./context.js";
 import { type Problem, sendProblem } from "./problem.js";
 import { announcedLength, expectsContinue } from "./request/body.js";
@@ -47,12 +48,14 @@ function isSmall(request: IncomingMessage): boolean {
  * it answers at once, and closes the connection when the client has stopped sending, or after a second.
  */
 export function refuseUnread(
-  { clock, cors, metrics }: Pick<HttpContext, "clock" | "cors" | "metrics">,
+  context: Pick<HttpContext, "clock" | "cors" | "metrics"> & DenialContext,
   request: IncomingMessage,
   response: ServerResponse,
   problem: Problem,
 ): void {
+  const { clock, cors, metrics } = context;
   metrics.refused(problem.code);
+  noteDenial(context, request, problem);
   if (response.headersSent || response.destroyed) return;
   const extra = refusalHeaders(cors, request, problem);
   if (shouldReconnect(request, problem)) {

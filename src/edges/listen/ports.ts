@@ -7,6 +7,7 @@ import { plainHost } from "../../config/hosts.js";
 import { inNetworks } from "../../config/networks.js";
 import { FatalError } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
+import type { ClientEvents } from "../../overview/clients/events.js";
 import { type Clock, systemClock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import { listenOnSecondLoopback } from "../../runtime/loopback.js";
@@ -25,6 +26,7 @@ export interface TransportOptions {
     readonly allowsPlain?: boolean;
   } | null;
   readonly proxyProtocolFrom?: readonly string[];
+  readonly clientEvents?: ClientEvents;
 }
 
 export interface PortsOptions
@@ -126,6 +128,15 @@ export class Ports {
   /** One line a minute for each code, whatever the address: a public port is scanned from many. */
   #warn(code: Failure, address: string | undefined, cause?: string): void {
     this.#log.warn(code, { edge: this.#options.name.toLowerCase(), code, address, cause }, FAILURES[code]);
+    this.#note(code, address, cause);
+  }
+
+  #note(code: string, address = "?", detail?: string): void {
+    const edge = this.#options.name === "MQTT" ? "mqtt" : "http";
+    this.#options.clientEvents?.noteNameless(
+      { edge, user: "", address },
+      { kind: "connect_refused", code, detail },
+    );
   }
 
   async #listen(host: string, port: number, tls: TlsService | null): Promise<Bound> {
@@ -154,6 +165,7 @@ export class Ports {
       metrics.refused(code);
       const facts = { edge: this.#options.name.toLowerCase(), code, address: socket.remoteAddress };
       this.#log.warn(code, facts, "connection refused");
+      this.#note(code, socket.remoteAddress);
       socket.destroy();
       return;
     }

@@ -3,6 +3,7 @@
  * outlives the connection is in the replicated session.
  */
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../errors.js";
+import type { MqttFacts } from "../../overview/clients/own-clients.js";
 import type { Backlog } from "../../overview/lags.js";
 import type { Meter } from "../../overview/meters.js";
 import { hasRates } from "../../security/usage.js";
@@ -80,6 +81,7 @@ export class Client
   #publisher: Publisher | null = null;
   #delivery: Delivery | null = null;
   readonly #keepAlive: KeepAlive | null;
+  readonly #keepAliveSeconds: number;
   readonly #connectedAtMs: number;
   /** Made for the first publish of a user with rate limits. */
   #pacer: Pacer | null = null;
@@ -101,6 +103,7 @@ export class Client
     const { number, epoch, isKept } = session;
     this.session = { number, epoch, isKept };
     this.#connectedAtMs = context.clock.nowMs();
+    this.#keepAliveSeconds = keepAliveSeconds;
     this.#keepAlive = keepAliveSeconds === 0 ? null : new KeepAlive(context.clock, keepAliveSeconds, this);
   }
 
@@ -171,6 +174,14 @@ export class Client
       connectedAtMs: this.#connectedAtMs,
       subscriptions: this.subscriptions.all().map(nameOf).sort(),
       behind: this.#delivery?.isBehind ?? false,
+    };
+  }
+
+  mqttFacts(): MqttFacts {
+    return {
+      keepAliveSeconds: this.#keepAliveSeconds,
+      encrypted: this.connection.channel.isEncrypted,
+      subscriptions: this.subscriptions.all().map((one) => ({ filter: nameOf(one), qos: one.qos })),
     };
   }
 

@@ -10,10 +10,11 @@ import type { Cancel, Clock } from "../../runtime/clock.js";
 import { ACCESS_SINCE } from "../../state-machine/behaviour.js";
 import type { CommandResult, Opened } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
+import type { Departure } from "../connection-log.js";
 import { Client, type ClientContext } from "./client.js";
 import { type Connection, Hold, type PacketHandler } from "./connection.js";
 import { lostMessages } from "./delivery/lost.js";
-import { admit, allowedWill, type ClientAccess, logIn } from "./login.js";
+import { admit, allowedWill, type ClientAccess, causeOfFailedLogin, logDroppedWill, logIn } from "./login.js";
 import { type Connack, encodeConnack, unsupportedVersionConnack } from "./packets/connack.js";
 import {
   type ConnectPacket,
@@ -85,17 +86,35 @@ export class Handshake implements PacketHandler {
 
   lastPacket(refusal: Refusal): Buffer | null {
     const { broker, refusedConnects } = this.#context;
-    // An unknown name is left out: it may be a password in the wrong field.
-    const user = this.#provedUser || broker.access.user(this.#connect?.userName ?? "")?.name;
-    refusedConnects.log(this.#connection, this.#sentClientId, user, refusal);
+    refusedConnects.log(this.#connection, this.#sentClientId, this.#knownUser(), refusal);
     return this.#level === null
       ? null
       : refusalConnack(broker, this.#connection, this.#level, this.#connect, refusal);
   }
 
-  ended(): void {
+  ended(departure: Departure): void {
     this.#deadline.cancel();
     this.#access?.end();
+    this.#noteRefusal(departure);
+  }
+
+  /** An unknown name is left out: it may be a password in the wrong field. */
+  #knownUser(): string | undefined {
+    return this.#provedUser || this.#context.broker.access.user(this.#connect?.userName ?? "")?.name;
+  }
+
+  /** Keeps the reason for the client's page. Port scanners and health checks get none. */
+  #noteRefusal({ code, detail }: Departure): void {
+    const { broker, clientEvents } = this.#context;
+    const [id, connect, connection] = [this.#sentClientId, this.#connect, this.#connection];
+    if (id === null) return;
+    let cause = code === "connection_lost" ? "left_early" : undefined;
+    if (code === "login_failed" && connect !== null)
+      cause = causeOfFailedLogin(broker, connect, connection, this.#provedUser);
+    const user = this.#knownUser() ?? "";
+    const happening = { kind: "connect_refused", code, cause, detail } as const;
+    if (id === "") clientEvents?.noteNameless({ edge: "mqtt", user, address: connection.host }, happening);
+    else clientEvents?.note({ id, edge: "mqtt", user, address: connection.address }, happening);
   }
 
   /** Throws `PacketRefused` for a malformed or unsupported CONNECT. */
@@ -150,7 +169,7 @@ export class Handshake implements PacketHandler {
     this.#isOpening = true;
     connection.hold(Hold.Opening);
     const { cleanStart } = connect;
-    const will = allowedWill(context, connect, this.#clientId, access);
+    const will = allowedWill(connect, this.#clientId, access);
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
     // Before behaviour 4 there are no users, and only the local administrator has a login.
     const proved = login.by === "open" || context.broker.behaviour < ACCESS_SINCE ? {} : { login };
@@ -223,6 +242,7 @@ function accept(accepted: Accepted): void {
   connection.setHandler(client);
   const { cleanStart } = connect;
   context.connectionLog.arrived(client, { protocol: protocolOf(known), cleanStart, keepAliveSeconds });
+  if (connect.will !== null && session.will === null) logDroppedWill(client, connect.will);
   if (connack === null) {
     connection.refuse("packet_too_large", "CONNACK is longer than the client takes", null);
     return;

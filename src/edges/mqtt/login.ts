@@ -61,6 +61,21 @@ function credentialsOf(broker: Broker, connect: ConnectPacket, { channel }: Conn
   return password.length > 0 && broker.access.user(user)?.password ? given : channel.certificate;
 }
 
+/** Why a login has failed, for the operator alone: the client must not learn which users exist. */
+export function causeOfFailedLogin(
+  broker: Broker,
+  connect: ConnectPacket,
+  connection: Connection,
+  provedUser: string,
+): string | undefined {
+  if (provedUser !== "") return broker.access.user(provedUser)?.blocked ? "user_blocked" : undefined;
+  const given = credentialsOf(broker, connect, connection);
+  if (given?.kind !== "password" || needsNoName(given.password)) return undefined;
+  const user = broker.access.user(given.user);
+  if (user === undefined) return "unknown_user";
+  return user.password === "" ? "user_without_password" : "wrong_password";
+}
+
 function refusalOf(error: unknown): unknown {
   return error instanceof JangadaError ? new PacketRefused(error.code, error.message) : error;
 }
@@ -112,25 +127,20 @@ function assertRoomToKeep(broker: Broker, account: Account, clientId: string): v
   );
 }
 
-/** A will that could not be published is dropped and logged. The client is let in, as by mosquitto: much firmware always sets a will. */
-export function allowedWill(
-  context: EdgeContext,
-  { will }: ConnectPacket,
-  id: string,
-  access: ClientAccess,
-): Will | null {
-  if (will === null) return null;
-  const { topic } = will;
+/** A will that could not be published is dropped. The client is let in, as by mosquitto: much firmware always sets a will. */
+export function allowedWill({ will }: ConnectPacket, id: string, access: ClientAccess): Will | null {
+  return will !== null && isTopicName(will.topic) && access.rights.mayWrite(will.topic, id) ? will : null;
+}
+
+export function logDroppedWill(client: Parameters<typeof logRefused>[0], { topic }: Will): void {
   const isValid = isTopicName(topic);
-  if (isValid && access.rights.mayWrite(topic, id)) return will;
   const code = isValid ? "not_authorized" : "invalid_topic";
   const detail = isValid
     ? "no grant allows the client to write the will's topic"
     : topic.startsWith(DELAYED_PREFIX)
       ? "a will is delayed by the Will Delay Interval of MQTT 5, not by a topic under $delayed/"
       : "topics under $ are the broker's own";
-  logRefused({ context, id, access }, code, { detail, topic }, "a will was dropped");
-  return null;
+  logRefused(client, code, { detail, topic }, "will_refused");
 }
 
 function assertRoom(account: Account, kind: "connections" | "subscriptions", more: number): void {

@@ -276,7 +276,7 @@ export class Publisher {
     if (this.#isCommitted(message)) return RECEIVED;
     const { type, packetId, topic, payloadBytes } = message;
     const { context, level, connect } = this.#client;
-    logRefused(this.#client, code, { detail, topic, payloadBytes }, "a message was refused");
+    logRefused(this.#client, code, { detail, topic, payloadBytes }, "publish_refused");
     if (type === PacketType.Pubrec) this.#receipts?.delete(packetId);
     if (type === 0 || level === LEVEL_3_1_1) {
       context.metrics.dropped(code, 1);

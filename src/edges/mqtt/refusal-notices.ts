@@ -5,6 +5,7 @@
 
 import { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import type { Broker } from "../../broker.js";
+import type { ClientEvents } from "../../overview/clients/events.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import type { Connection } from "./connection.js";
@@ -76,22 +77,41 @@ const DENIALS: ReadonlySet<RefusalCode> = new Set([
 
 interface RefusedClient {
   readonly id: string;
+  readonly connection: Pick<Connection, "address">;
   readonly access: { readonly login: { readonly user: string } };
-  readonly context: { readonly refusalLog: RateLimitedLog };
+  readonly context: { readonly refusalLog: RateLimitedLog; readonly clientEvents?: ClientEvents };
 }
 
-/** Logs a refused message, will or subscription. */
+interface RefusedFacts {
+  readonly detail?: string | undefined;
+  readonly topic?: string;
+  readonly filter?: string;
+  readonly payloadBytes?: number;
+}
+
+const REFUSED = {
+  publish_refused: "a message was refused",
+  subscribe_refused: "a subscription was refused",
+  will_refused: "a will was dropped",
+} as const;
+
+/** Logs a refused message, will or subscription, and keeps it for the client's page. */
 export function logRefused(
-  { context, id: clientId, access }: RefusedClient,
+  { context, connection, id: clientId, access }: RefusedClient,
   code: RefusalCode,
-  facts: object,
-  text: string,
+  facts: RefusedFacts,
+  kind: keyof typeof REFUSED,
 ): void {
   const { user } = access.login;
+  const text = REFUSED[kind];
   context.refusalLog.warn(
     `${code} ${text} ${clientId}`,
     { clientId, ...(user !== "" && { user }), code, ...facts },
     text,
+  );
+  context.clientEvents?.note(
+    { id: clientId, edge: "mqtt", user, address: connection.address },
+    { kind, code, detail: facts.detail, topic: facts.topic ?? facts.filter },
   );
 }
 

@@ -100,7 +100,7 @@ class MqttServer implements MqttEdge, SessionListener {
       closer,
       refusalLog: new RateLimitedLog(logger, clock),
       refusedConnects: new RefusedConnects(logger, clock),
-      connectionLog: new ConnectionLog(logger, clock, "mqtt"),
+      connectionLog: new ConnectionLog(logger, clock, "mqtt", options.clientEvents),
       lostOpens: new LostOpens({ broker, clock, clients, closer }),
     };
     this.#pending = new PendingConnects(clock);

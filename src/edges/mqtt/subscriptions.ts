@@ -344,7 +344,7 @@ function refusalOf(result: CommandResult, index: number): RefusalCode | null {
 /** `filter` is as the client wrote it; "" for an invalid one. */
 function refused(client: SubscribingClient, code: RefusalCode, filter: string, detail?: string): Reason {
   client.context.metrics.refused(code);
-  logRefused(client, code, { filter, detail }, "a subscription was refused");
+  logRefused(client, code, { filter, detail }, "subscribe_refused");
   return reasonFor("suback", code);
 }
 

@@ -120,6 +120,8 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /sessions/{id}": ["metrics", 404],
   "GET /session": ["metrics", 404, "id=unknown"],
   "GET /clients": ["metrics", 200],
+  "GET /clients/{id}": ["metrics", 200],
+  "GET /cluster/clients": ["metrics", 200],
   "GET /cluster": ["metrics", 200],
   "DELETE /sessions/{id}": ["manage", 404],
   "DELETE /clients/{id}": ["manage", 404],

@@ -56,6 +56,7 @@ describe("numbers in queries", () => {
     expect(numbers.map(([method, path, name]) => `${method} ${path}?${name}`).sort()).toEqual([
       "GET /access/users?limit",
       "GET /clients?limit",
+      "GET /cluster/clients?limit",
       "GET /consumers?limit",
       "GET /delayed?limit",
       "GET /messages?last",

@@ -82,6 +82,8 @@ it("has every route of the contract", () => {
       "DELETE /topic",
       "DELETE /topics/{topic}",
       "GET /clients",
+      "GET /clients/{id}",
+      "GET /cluster/clients",
       "GET /cluster",
       "GET /healthz",
       "GET /messages",

@@ -4,6 +4,7 @@ import { SESSION_NEVER_EXPIRES } from "../../../commands/command.js";
 import { JangadaError } from "../../../errors.js";
 import { type LagTable, NO_LAG } from "../../../overview/lags.js";
 import { inTurns } from "../../../overview/pacing.js";
+import { inFlightOf, isStanding } from "../../../overview/sessions.js";
 import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
 import { mayName } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
@@ -54,16 +55,8 @@ const filterSchema = z
   })
   .meta({ id: "SessionFilter" });
 
-const isStanding = ({ until }: SessionSubscription): boolean => until === Number.POSITIVE_INFINITY;
-
-function receivedOf({ live, passes, inflight }: Session): number {
-  const own = new Set([0, ...passes.map(({ source }) => source)]);
-  const persisted = inflight?.filter(({ source, received }) => received && own.has(source)).length ?? 0;
-  return [live, ...passes].reduce((sum, { received }) => sum + received.length, persisted);
-}
-
 function sessionJson(lags: LagTable, session: Session): Json<typeof sessionSchema> {
-  const { clientId, owner, isKept, expirySeconds, endsAtMs, createdAtMs, sinceMs, shared } = session;
+  const { clientId, owner, isKept, expirySeconds, endsAtMs, createdAtMs, sinceMs } = session;
   const subscriptions = session.subscriptions.filter(isStanding).length;
   return {
     clientId,
@@ -77,7 +70,7 @@ function sessionJson(lags: LagTable, session: Session): Json<typeof sessionSchem
     since: sinceMs,
     subscriptions,
     ...(lags.get(clientId) ?? NO_LAG),
-    inFlight: shared.length + receivedOf(session),
+    inFlight: inFlightOf(session),
     will: session.will !== null,
   };
 }

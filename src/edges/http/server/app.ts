@@ -21,6 +21,7 @@ import { pathOf, topicSpellings, withIdInPath, withTopicInPath } from "../reques
 import { UNKNOWN_PARAMETERS_HEADER, unknownHeader } from "../request/unknown-parameters.js";
 import { accessRoutes } from "../routes/access.js";
 import { backupRoute } from "../routes/backup.js";
+import { clientSearchRoutes } from "../routes/client-search.js";
 import { clientRoutes } from "../routes/clients.js";
 import { clusterRoutes } from "../routes/cluster.js";
 import { consumerRoutes } from "../routes/consumers.js";
@@ -70,6 +71,7 @@ const ROUTES: readonly Route[] = [
   ...operatorRoutes,
   ...sessionRoutes,
   ...clientRoutes,
+  ...clientSearchRoutes,
   ...clusterRoutes,
   backupRoute,
   ...loginRoutes,

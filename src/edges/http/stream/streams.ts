@@ -52,7 +52,7 @@ export class EventStreams {
 
   constructor(context: HttpContext) {
     this.#context = context;
-    this.#log = new ConnectionLog(context.logger, context.clock, "sse");
+    this.#log = new ConnectionLog(context.logger, context.clock, "sse", context.clientEvents);
     this.#cancelHeartbeat = context.clock.every(limits.sseCommentPeriodMs / HEARTBEATS_PER_PERIOD, () => {
       for (const stream of this.#open.values()) stream.heartbeat();
     });
