@@ -81,6 +81,7 @@ it("has every route of the contract", () => {
       "DELETE /cluster/members/{id}",
       "DELETE /topic",
       "DELETE /topics/{topic}",
+      "GET /client",
       "GET /clients",
       "GET /clients/{id}",
       "GET /cluster/clients",
