@@ -67,6 +67,8 @@ export function translated(text: string, ports: Ports, dist: string): string {
     .replace(/^(mosquitto_\w+ -p) (\d+)/, (_, before, port) => `${before} ${portFor(ports, Number(port))}`)
     .replace(/^(mosquitto_\w+\b)(?! -p)/, (program) => `${program} -p ${ports.mqtt}`)
     .replace(/^cp data\/.*/, (copying) => copying.replaceAll("data/", "machine-1/"))
+    // The tutorial counts slowly only to give its reader time to kill a node.
+    .replace("; sleep 0.1;", ";")
     // In the foreground and with its own files beside the others: so it ends with the rest.
     .replace(/^nginx -p \/tmp/, "nginx -p . -g 'daemon off; pid nginx.pid; error_log stderr notice;'")
     .replace(
