@@ -120,6 +120,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "GET /sessions/{id}": ["metrics", 404],
   "GET /session": ["metrics", 404, "id=unknown"],
   "GET /clients": ["metrics", 200],
+  "GET /client": ["metrics", 200, "id=unknown"],
   "GET /clients/{id}": ["metrics", 200],
   "GET /cluster/clients": ["metrics", 200],
   "GET /cluster": ["metrics", 200],

@@ -2,14 +2,13 @@
 import type { VNode } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { Access } from "../access/access.js";
-import { Connections } from "../connections.js";
+import { ClientsView } from "../clients/clients-view.js";
 import { Admitted } from "../login.js";
 import { Notice } from "../notice.js";
 import { ClusterView } from "../overview/overview.js";
 import { type Report, useReport } from "../overview/use-report.js";
 import { mayManage, mayView } from "../rights.js";
 import { hashOf, type Route, routeOf } from "../route.js";
-import { Sessions } from "../sessions.js";
 import { TopicsView } from "../topics/topics-view.js";
 import { useLogin } from "../use-login.js";
 import type { Polled } from "../use-polled.js";
@@ -65,12 +64,7 @@ function viewOf({ route, identity }: ViewProps, report: Polled<Report | null>): 
       return <TopicsView route={route} identity={identity} />;
     // Connections, sessions and refused clients.
     case "clients":
-      return (
-        <div class="stack">
-          <Connections sort={route.sort} mayAct={mayManage(identity)} />
-          <Sessions mayAct={mayManage(identity)} />
-        </div>
-      );
+      return <ClientsView route={route} identity={identity} />;
     // Consumers, bridges and delayed messages.
     case "work":
       return <WorkView route={route} identity={identity} />;

@@ -1,0 +1,125 @@
+/** The clients of the whole cluster in one list: connected, refused, away and gone. */
+import type { VNode } from "preact";
+import { useCallback, useEffect, useState } from "preact/hooks";
+import { formatNumber } from "../../../format.js";
+import { ROWS_MAX } from "../api.js";
+import { type Column, columnsFor, Grid } from "../grid.js";
+import { hashOf, type Route, routeOf } from "../route.js";
+import { usePolled } from "../use-polled.js";
+import { replaceHash } from "../view.js";
+import { type FoundClient, findClients, type Search, STATES, searchOf, writeSearch } from "./api.js";
+import { FIGURE_COLUMNS, keyOf, leadingColumns, PLACE_COLUMNS } from "./columns.js";
+import { Disconnect, Forget, mayDisconnect, Unanswered } from "./parts.js";
+
+const ROWS_FIRST = 100;
+/** Every node looks through all its clients for a search, so it waits for a pause in the typing. */
+const TYPING_PAUSE_MS = 200;
+const ORDERS: ReadonlySet<string | undefined> = new Set([
+  "id",
+  "messagesIn",
+  "bytesIn",
+  "messagesOut",
+  "bytesOut",
+]);
+const FILTERS = { refused: "Refused", connected: "Connected", away: "Away", left: "Left" } as const;
+const NONE = {
+  refused: "No client was refused.",
+  connected: "No client is connected.",
+  away: "No session waits for its client.",
+  left: "No client has left.",
+} as const;
+
+function useSettled(text: string): string {
+  const [settled, setSettled] = useState(text);
+  useEffect(() => {
+    const timer = setTimeout(() => setSettled(text), TYPING_PAUSE_MS);
+    return () => clearTimeout(timer);
+  }, [text]);
+  return settled;
+}
+
+export function ClientList({ route, mayAct }: { readonly route: Route; readonly mayAct: boolean }): VNode {
+  const { text: typed, state } = searchOf(route.search);
+  const text = useSettled(typed);
+  const sort = ORDERS.has(route.sort) ? String(route.sort) : "lag";
+  const [limit, setLimit] = useState(ROWS_FIRST);
+  const { answer, failure, refresh } = usePolled(
+    useCallback(() => findClients({ text, state }, sort, limit), [text, state, sort, limit]),
+  );
+  const actions: Column<FoundClient> = {
+    name: "Actions",
+    cell: (client) =>
+      client.state === "connected"
+        ? mayDisconnect(client, answer?.nodeId ?? "") && <Disconnect client={client} onDone={refresh} />
+        : client.hasSession && <Forget client={client} onDone={refresh} />,
+  };
+  // The link of a heading holds the order alone, and would drop the search.
+  const keepSearch = ({ target }: Event): void => {
+    const link = (target as Element).closest<HTMLAnchorElement>("th a");
+    if (link !== null) link.hash = hashOf("clients", { ...route, sort: routeOf(link.hash).sort });
+  };
+  const rows = answer?.clients ?? [];
+  const none = state === undefined ? "No client has connected yet." : NONE[state];
+  return (
+    <section class="client-list" aria-labelledby="clients" onClickCapture={keepSearch}>
+      <h2 id="clients">Clients</h2>
+      <SearchBar route={route} search={{ text: typed, state }} />
+      {failure !== null && <p class="failure">{failure}</p>}
+      {answer !== null && <Unanswered {...answer} />}
+      <Grid
+        caption={
+          answer?.more
+            ? `The first ${formatNumber(rows.length)} clients of all nodes`
+            : "Clients of all nodes"
+        }
+        columns={columnsFor(mayAct, [...leadingColumns(route), ...FIGURE_COLUMNS, ...PLACE_COLUMNS, actions])}
+        rows={rows}
+        keyOf={keyOf}
+        sorting={{ view: "clients", by: sort }}
+        empty={answer === null ? "…" : text === "" ? none : "No client id, user or address has this text."}
+      />
+      {answer !== null && rows.length === 0 && text.trim() !== "" && (
+        <p>
+          <a href={hashOf("clients", { ...route, client: text.trim() })}>
+            Why is <bdi>{text.trim()}</bdi> not connecting?
+          </a>
+        </p>
+      )}
+      {answer?.more && limit < ROWS_MAX && (
+        <button type="button" onClick={() => setLimit(ROWS_MAX)}>
+          Show up to {formatNumber(ROWS_MAX)}
+        </button>
+      )}
+    </section>
+  );
+}
+
+function SearchBar({ route, search }: { readonly route: Route; readonly search: Search }): VNode {
+  const addressOf = (change: Partial<Search>): string =>
+    hashOf("clients", { ...route, search: writeSearch({ ...search, ...change }) });
+  return (
+    <div class="client-search">
+      <input
+        type="search"
+        aria-label="Search clients"
+        placeholder="Client id, user or address"
+        autocapitalize="off"
+        spellcheck={false}
+        maxLength={512}
+        value={search.text}
+        onInput={({ currentTarget }) => replaceHash(addressOf({ text: currentTarget.value }))}
+      />
+      <nav aria-label="States">
+        {[undefined, ...STATES].map((state) => (
+          <a
+            key={state}
+            href={addressOf({ state })}
+            aria-current={state === search.state ? "true" : undefined}
+          >
+            {state === undefined ? "All" : FILTERS[state]}
+          </a>
+        ))}
+      </nav>
+    </div>
+  );
+}

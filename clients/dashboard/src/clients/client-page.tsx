@@ -1,0 +1,247 @@
+/** One client: first why it is or is not connected, then its connection, its subscriptions and its last events. */
+import type { ComponentChildren, VNode } from "preact";
+import { useCallback } from "preact/hooks";
+import { formatBytes, formatNumber, formatSpan } from "../../../format.js";
+import { formatRate, LAG } from "../columns.js";
+import { Grid } from "../grid.js";
+import { Prose } from "../prose.js";
+import { hashOf, type Route } from "../route.js";
+import { usePolled } from "../use-polled.js";
+import {
+  type ClientEvent,
+  type ClientReport,
+  type Connection,
+  type FoundClient,
+  findClients,
+  nameOf,
+  reportOn,
+  type Session,
+  type Will,
+} from "./api.js";
+import { keyOf, leadingColumns, PLACE_COLUMNS } from "./columns.js";
+import {
+  ageOf,
+  Disconnect,
+  EDGES,
+  Forget,
+  isRefusal,
+  mayDisconnect,
+  Sentences,
+  StateMark,
+  Unanswered,
+} from "./parts.js";
+
+const REFUSED_ROWS = 10;
+
+/** A device that was never seen under its id may be among the refused clients, by its address or with a misspelt id. */
+async function load(written: string): Promise<{ report: ClientReport; refused: readonly FoundClient[] }> {
+  const report = await reportOn(nameOf(written));
+  if (report.state !== "unknown") return { report, refused: [] };
+  return {
+    report,
+    refused: (await findClients({ text: "", state: "refused" }, "lag", REFUSED_ROWS)).clients,
+  };
+}
+
+export function ClientPage({ route, mayAct }: { readonly route: Route; readonly mayAct: boolean }): VNode {
+  const client = nameOf(route.client);
+  const { answer, failure, refresh } = usePolled(useCallback(() => load(route.client), [route.client]));
+  const report = answer?.report;
+  return (
+    <div class="client-page">
+      <section aria-labelledby="client">
+        <a href={hashOf("clients", { ...route, client: "" })}>← All clients</a>
+        <div class="client-title">
+          <h2 id="client">
+            <bdi>{client.id}</bdi>
+          </h2>
+          {report && <StateMark state={report.state} />}
+          {mayAct && report && (
+            <div class="row">
+              {report.state === "connected" && mayDisconnect(client, report.nodeId) && (
+                <Disconnect client={client} onDone={refresh} />
+              )}
+              {report.session !== null && <Forget client={client} onDone={refresh} />}
+            </div>
+          )}
+        </div>
+        {failure !== null && <p class="failure">{failure}</p>}
+        {report && <Diagnosis {...report} />}
+        {report && <Unanswered {...report} />}
+        {report && <Facts {...report} />}
+      </section>
+      {report && report.subscriptionCount > 0 && <Subscriptions {...report} />}
+      {report && report.events.length > 0 && <Events events={report.events} />}
+      {answer !== null && answer.refused.length > 0 && (
+        <section aria-labelledby="refused">
+          <h2 id="refused">Is it one of these?</h2>
+          <Grid
+            caption="Clients that were refused"
+            columns={[...leadingColumns(route), ...PLACE_COLUMNS]}
+            rows={answer.refused}
+            keyOf={keyOf}
+            empty=""
+          />
+        </section>
+      )}
+    </div>
+  );
+}
+
+function Diagnosis({ diagnosis: { reason, remedy, isProblem }, state, events }: ClientReport): VNode {
+  const tone = isProblem ? (state === "refused" ? "bad" : "doubtful") : state === "connected" ? "good" : "";
+  const topic = isProblem
+    ? events.find((event) => event.topic !== "" && reason.endsWith(event.reason))?.topic
+    : undefined;
+  return (
+    <div class={`diagnosis ${tone}`}>
+      <p>
+        <Sentences text={reason} />
+      </p>
+      {topic !== undefined && (
+        <p>
+          The topic is <code>{topic}</code>.
+        </p>
+      )}
+      {remedy !== "" && (
+        <p>
+          <Sentences text={remedy} />
+        </p>
+      )}
+    </div>
+  );
+}
+
+type Fact = readonly [name: string, value: ComponentChildren];
+
+const searchLink = (text: string, search = text): VNode => (
+  <a href={hashOf("clients", { search })}>
+    <bdi>{text}</bdi>
+  </a>
+);
+
+const topicLink = (filter: string): VNode => (
+  <a href={hashOf("topics", { topic: filter.replace(/^\$share\/[^/]*\//, "") })}>
+    <bdi>
+      <Prose text={filter} />
+    </bdi>
+  </a>
+);
+
+function connectionFacts(edge: ClientReport["edge"], connection: Connection): Fact[] {
+  const { protocol, encrypted, keepAliveSeconds, connectedAt, rates } = connection;
+  const rate = (messages: number, bytes: number): string =>
+    `${formatRate(messages)}/s, ${formatBytes(Math.ceil(bytes))}/s`;
+  const version = protocol === null ? "" : edge === "mqtt" ? ` ${protocol}` : ` over ${protocol}`;
+  return [
+    ["Protocol", `${EDGES[edge]}${version}${encrypted ? " with TLS" : ""}`],
+    [
+      "Keep-alive",
+      keepAliveSeconds === null ? null : keepAliveSeconds === 0 ? "off" : `${keepAliveSeconds} s`,
+    ],
+    ["Connected for", ageOf(connectedAt)],
+    ["Publishes", rate(rates.messagesIn, rates.bytesIn)],
+    ["Receives", rate(rates.messagesOut, rates.bytesOut)],
+  ];
+}
+
+function lifeOf({ kept, expirySeconds, endsAt }: Session): string {
+  if (endsAt !== null) return `ends in ${formatSpan(Math.max(0, endsAt - Date.now()))}`;
+  if (!kept) return "ends with the connection";
+  return expirySeconds === null ? "kept for ever" : `kept for ${formatSpan(expirySeconds * 1_000)}`;
+}
+
+function WillText({ topic, payload, qos, retain, delaySeconds }: Will): VNode {
+  const delay = delaySeconds > 0 ? `, after ${formatSpan(delaySeconds * 1_000)}` : "";
+  return (
+    <>
+      {payload && <code>{payload}</code>} to{" "}
+      {topic === null ? "a topic that you may not read" : topicLink(topic)}, QoS {qos}
+      {retain ? ", retained" : ""}
+      {delay}
+    </>
+  );
+}
+
+function Facts({ edge, connection, session, will, events: [last] }: ClientReport): VNode | null {
+  const user = connection?.user ?? (last?.user || session?.user);
+  const address = connection?.address ?? last?.address;
+  const lagging = connection ?? session;
+  const all: readonly Fact[] = [
+    ["User", user ? searchLink(user) : connection && "none"],
+    ["Address", address && searchLink(address, address.replace(/(?<=\.\d+):\d+$/, ""))],
+    ["Node", connection?.node ?? session?.node ?? last?.node],
+    ["Last seen", connection === null && last ? `${ageOf(last.lastAt)} ago` : null],
+    ...(connection === null ? [] : connectionFacts(edge, connection)),
+    ["Lag", lagging && LAG.cell(lagging)],
+    ["In flight", session && formatNumber(session.inFlight)],
+    ["Session", session && lifeOf(session)],
+    ["Will", will ? <WillText key="will" {...will} /> : connection && edge === "mqtt" ? "none" : null],
+  ];
+  const facts = all.filter(([, value]) => value);
+  if (facts.length === 0) return null;
+  return (
+    <dl class="client-facts">
+      {facts.map(([name, value]) => (
+        <div key={name} data-name={name}>
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+function Subscriptions({ subscriptions, subscriptionCount }: ClientReport): VNode {
+  const others = subscriptionCount - subscriptions.length;
+  return (
+    <section aria-labelledby="subscriptions">
+      <h2 id="subscriptions">Subscriptions</h2>
+      <ol class="client-filters">
+        {subscriptions.map(({ filter, qos }) => (
+          <li key={filter}>
+            {topicLink(filter)}
+            {qos !== null && <small>QoS {qos}</small>}
+          </li>
+        ))}
+      </ol>
+      {others > 0 && (
+        <p class="hint">
+          Not shown: {formatNumber(others)} that you may not read, or that come after the first 1,000.
+        </p>
+      )}
+    </section>
+  );
+}
+
+const timeOf = (atMs: number): string =>
+  new Date(atMs).toLocaleString("en-GB", { dateStyle: "medium", timeStyle: "medium" });
+
+function Events({ events }: { readonly events: readonly ClientEvent[] }): VNode {
+  return (
+    <section aria-labelledby="events">
+      <h2 id="events">Last events</h2>
+      <ol class="client-events">
+        {events.map((event) => {
+          const { kind, cause, topic, user, address, node, count, firstAt, lastAt, detail, reason } = event;
+          return (
+            <li key={[node, kind, cause, topic, user, firstAt, address].join("\n")}>
+              <time dateTime={new Date(lastAt).toISOString()} title={timeOf(lastAt)}>
+                {ageOf(lastAt)} ago
+              </time>
+              <p class={isRefusal(event) ? "failure" : undefined} title={detail}>
+                <Sentences text={reason} /> {topic !== "" && <code>{topic}</code>}
+              </p>
+              <small>
+                {count > 1 && `${formatNumber(count)} times since ${timeOf(firstAt)} · `}
+                node {node} · from {address}
+                {user !== "" && " · as "}
+                <bdi>{user}</bdi>
+              </small>
+            </li>
+          );
+        })}
+      </ol>
+    </section>
+  );
+}

@@ -1,0 +1,11 @@
+/** The tab Clients: the list, or the page of the client that the address names. */
+import type { VNode } from "preact";
+import { mayManage } from "../rights.js";
+import type { ViewProps } from "../view.js";
+import { ClientList } from "./client-list.js";
+import { ClientPage } from "./client-page.js";
+
+export function ClientsView({ route, identity }: ViewProps): VNode {
+  const props = { route, mayAct: mayManage(identity) };
+  return route.client === "" ? <ClientList {...props} /> : <ClientPage key={route.client} {...props} />;
+}

@@ -1,0 +1,86 @@
+/** The columns of a list of found clients. */
+import type { VNode } from "preact";
+import { formatNumber } from "../../../format.js";
+import { LAG, rateColumn, USER } from "../columns.js";
+import type { Column } from "../grid.js";
+import { Name } from "../name.js";
+import { hashOf, type Route } from "../route.js";
+import { type ClientEvent, type FoundClient, writeName } from "./api.js";
+import { ageOf, EDGES, isRefusal, StateMark } from "./parts.js";
+
+/** Where the cause, read as words, would not be plain. */
+const CAUSES: Readonly<Record<string, string>> = {
+  disconnected: "said goodbye",
+  ended: "complete",
+  identifier_rejected: "bad client id",
+  keep_alive_timeout: "keep-alive ran out",
+  kicked: "by an operator",
+  login_required: "no login",
+  not_authorized: "no right",
+  shutting_down: "node stopped",
+  taken_over: "same id elsewhere",
+  tls_expected: "plain text at TLS port",
+  tls_unexpected: "TLS at plain port",
+};
+
+const SUBJECTS: Readonly<Record<string, string>> = {
+  publish_refused: "publish: ",
+  subscribe_refused: "subscribe: ",
+  will_refused: "will: ",
+};
+
+function inShort({ kind, cause, count }: ClientEvent): string {
+  const words = CAUSES[cause] ?? cause.replaceAll("_", " ").replace(/^tls/, "TLS");
+  return `${SUBJECTS[kind] ?? ""}${words}${count > 1 ? ` ×${formatNumber(count)}` : ""}`;
+}
+
+function Details({ event, subscriptions }: FoundClient): VNode {
+  const filters = subscriptions.join(", ");
+  return event === null ? (
+    <span class="client-details" title={filters}>
+      <bdi>{filters}</bdi>
+    </span>
+  ) : (
+    <span class={isRefusal(event) ? "client-details failure" : "client-details"} title={event.reason}>
+      {inShort(event)}
+    </span>
+  );
+}
+
+/** The link keeps the search, so that the way back leads to the same list. */
+export function leadingColumns(route: Route): readonly Column<FoundClient>[] {
+  return [
+    {
+      name: "Client",
+      sort: "id",
+      cell: (client) => (
+        <Name text={client.id} href={hashOf("clients", { ...route, client: writeName(client) })} />
+      ),
+    },
+    { name: "State", cell: ({ state }) => <StateMark state={state} /> },
+    { name: "Reason or filters", cell: (client) => <Details {...client} /> },
+    { name: "Since", cell: ({ since }) => ageOf(since) },
+  ];
+}
+
+export const PLACE_COLUMNS: readonly Column<FoundClient>[] = [
+  USER,
+  { name: "By", cell: ({ edge }) => EDGES[edge] },
+  { name: "From", cell: ({ address }) => <Name text={address || "-"} /> },
+  { name: "Node", cell: ({ node }) => <Name text={node ?? "-"} /> },
+];
+
+/** A client that is not connected has no rates, and zeros would only hide those that have. */
+function whileConnected(column: Column<FoundClient>): Column<FoundClient> {
+  return { ...column, cell: (client) => (client.state === "connected" ? column.cell(client) : "") };
+}
+
+export const FIGURE_COLUMNS: readonly Column<FoundClient>[] = [
+  { ...LAG, cell: (client) => (client.state === "connected" || client.hasSession ? LAG.cell(client) : "") },
+  whileConnected(rateColumn("In/s", "messagesIn")),
+  whileConnected(rateColumn("Out/s", "messagesOut")),
+  whileConnected(rateColumn("B/s in", "bytesIn")),
+  whileConnected(rateColumn("B/s out", "bytesOut")),
+];
+
+export const keyOf = (client: FoundClient): string => writeName(client);

@@ -1,0 +1,72 @@
+/** What the list of clients and the page of one have in common. */
+import type { VNode } from "preact";
+import { formatSpan } from "../../../format.js";
+import { ConfirmButton } from "../confirm-button.js";
+import { useRunAction } from "../notice.js";
+import { Prose } from "../prose.js";
+import { type Answered, type ClientEvent, type ClientName, disconnect, forget, type State } from "./api.js";
+
+export const EDGES = { mqtt: "MQTT", sse: "SSE", http: "HTTP" } as const;
+
+/** The browser's clock may be behind that of the node. */
+export function ageOf(atMs: number): string {
+  const ms = Math.max(0, Date.now() - atMs);
+  return ms < 60_000 ? `${Math.floor(ms / 1_000)} s` : formatSpan(ms);
+}
+
+export const isRefusal = (event: ClientEvent | null): boolean => event?.kind.endsWith("_refused") === true;
+
+export function StateMark({ state }: { readonly state: State | "unknown" }): VNode {
+  return <span class={`client-state ${state}`}>{state === "unknown" ? "never seen" : state}</span>;
+}
+
+/** The node puts commands and flags between backticks. */
+export function Sentences({ text }: { readonly text: string }): VNode {
+  const parts = text
+    .split("`")
+    .map((part, at) => (at % 2 === 1 ? <code key={at}>{part}</code> : <Prose key={at} text={part} />));
+  return <>{parts}</>;
+}
+
+export function Unanswered({ unanswered }: Answered): VNode | null {
+  if (unanswered.length === 0) return null;
+  return (
+    <p class="warning">
+      {unanswered.length === 1 ? "Node" : "Nodes"} {unanswered.join(", ")} did not answer, so streams, rates
+      and refusals from there are missing. A node that is down or runs an older release cannot answer.
+    </p>
+  );
+}
+
+interface ActionProps {
+  readonly client: ClientName;
+  readonly onDone: () => void;
+}
+
+/** A stream can be ended only by its own node. Another node would end its own stream of the same number. */
+export const mayDisconnect = ({ edge, node }: ClientName, nodeId: string): boolean =>
+  edge === "mqtt" || (edge === "sse" && node === nodeId);
+
+export function Disconnect({ client, onDone }: ActionProps): VNode {
+  const runAction = useRunAction();
+  return (
+    <ConfirmButton
+      label="Disconnect"
+      question={`Disconnect ${client.id}? It may come back.`}
+      onSure={async () =>
+        (await runAction(() => disconnect(client), `disconnected ${client.id}`)) && onDone()
+      }
+    />
+  );
+}
+
+export function Forget({ client: { id }, onDone }: ActionProps): VNode {
+  const runAction = useRunAction();
+  return (
+    <ConfirmButton
+      label="Forget"
+      question={`Forget ${id}? Its subscriptions, and the messages that wait for it, are lost.`}
+      onSure={async () => (await runAction(() => forget(id), `forgot ${id}`)) && onDone()}
+    />
+  );
+}

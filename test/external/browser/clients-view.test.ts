@@ -1,0 +1,202 @@
+/** The dashboard's tab Clients in a real browser, on a house with some devices in trouble. Pictures are left in test-output/dashboard. */
+import { join } from "node:path";
+import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
+import type { BrowserContext, Page } from "playwright-core";
+import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
+import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
+import { repositoryRoot } from "../../../load/lib/paths.js";
+import { type Server, startServer } from "../../../load/lib/server.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import {
+  brokenRules,
+  DESK,
+  launchBrowser,
+  newPage,
+  PATIENCE,
+  PHONE,
+  pixelsTooWide,
+  wrappedCells,
+} from "./support.js";
+
+const PICTURES = join(repositoryRoot(), "test-output", "dashboard");
+const HOSTILE = `<img src=x onerror="alert(1)">&search=#/`.padEnd(60, "plant_7/");
+
+let server: Server;
+let browser: BrowserContext;
+let root: Administrator;
+let sensors: Account;
+let thermometer: MqttClient;
+const devices: MqttClient[] = [];
+const directories = [temporaryDirectory("clients-data"), temporaryDirectory("clients-profile")] as const;
+
+const home = (): string => `http://${server.http.host}:${server.http.port}/`;
+
+async function device(clientId: string, options: IClientOptions = {}): Promise<MqttClient> {
+  const all = {
+    clientId,
+    username: sensors.name,
+    password: sensors.password,
+    reconnectPeriod: 0,
+    ...options,
+  };
+  const client = await mqtt.connectAsync(`mqtt://${server.mqtt.host}:${server.mqtt.port}`, all);
+  devices.push(client);
+  return client;
+}
+
+async function fillHouse(): Promise<void> {
+  const will = { topic: "house/kitchen/thermometer/online", payload: Buffer.from("false"), retain: true };
+  thermometer = await device("thermometer", { clean: false, reconnectPeriod: 100, will });
+  await thermometer.subscribeAsync(["house/kitchen/thermometer/set", "house/time"], { qos: 1 });
+  const valve = await device("garden-valve", { clean: false });
+  await valve.subscribeAsync("house/garden/#", { qos: 1 });
+  await valve.endAsync();
+  const hub = await device("zigbee2mqtt");
+  await hub.subscribeAsync("house/+/+/set");
+  for (const minutes of ["5", "10", "0"]) await hub.publishAsync("house/garden/water", minutes, { qos: 1 });
+  await (await device(HOSTILE)).publishAsync("<b>office</b>", "x", { qos: 1 });
+  for (const _ of [1, 2]) await expect(device("porch-lamp", { password: "wrong" })).rejects.toThrow();
+  await expect(device("shelly-plug-7C87CE", { username: "admin" })).rejects.toThrow();
+}
+
+beforeAll(async () => {
+  server = await startServer({ dataDir: directories[0] });
+  browser = await launchBrowser(directories[1]);
+  root = await Administrator.first(server.http);
+  sensors = await root.addUser("sensors");
+  await root.grant("sensors", ["read", "write"], "house/#");
+  await browser.setExtraHTTPHeaders({ authorization: basic(root.account) });
+  await fillHouse();
+});
+afterAll(async () => {
+  for (const client of devices) client.end(true);
+  await browser.close();
+  await server.child.stop("SIGKILL");
+  for (const directory of directories) removeDirectory(directory);
+});
+
+let said: readonly string[];
+let page: Page;
+beforeEach(async () => {
+  ({ page, said } = await newPage(browser));
+});
+
+const open = (query: Record<string, string> = {}) =>
+  page.goto(`${home()}#/clients?${new URLSearchParams(query)}`);
+const listed = (): Promise<string[]> => page.locator("td[data-name=Client]").allTextContents();
+const shows = (selector: string, text: string) =>
+  expect.poll(() => page.locator(selector).first().textContent(), PATIENCE).toContain(text);
+const rowOf = (id: string) => page.getByRole("row").filter({ has: page.getByText(id, { exact: true }) });
+
+async function confirm(within: Pick<Page, "getByRole">, name: string): Promise<void> {
+  await within.getByRole("button", { name: new RegExp(`^${name}`) }).click();
+  await page.getByRole("dialog").getByRole("button", { name }).click();
+}
+
+it("finds the reason of a refused device by a part of its name", async () => {
+  await open();
+  await page.getByRole("searchbox").pressSequentially("Porch");
+  await expect.poll(listed, PATIENCE).toEqual(["porch-lamp"]);
+  await shows("tbody", "wrong password ×2");
+  await page.getByRole("link", { name: "porch-lamp" }).click();
+  await shows(".diagnosis", "It could not connect because its password is wrong.");
+  await shows(".diagnosis code", "jangada user passwd");
+  await page.reload();
+  await page.getByRole("link", { name: "All clients" }).click();
+  expect(await page.getByRole("searchbox").inputValue()).toBe("Porch");
+});
+
+it("lists the refused clients alone, and keeps that choice when the order changes", async () => {
+  await open();
+  await page.getByRole("link", { name: "Refused" }).click();
+  await page.getByRole("link", { name: "Client", exact: true }).click();
+  await expect.poll(listed, PATIENCE).toEqual([HOSTILE, "porch-lamp", "shelly-plug-7C87CE"]);
+  expect(page.url()).toContain("search=is%3Arefused&sort=id");
+});
+
+it("says what to check for a name that was never seen", async () => {
+  await open({ search: "garage-door" });
+  await page.getByRole("link", { name: "Why is garage-door not connecting?" }).click();
+  await shows(".diagnosis", "Check the spelling of the id");
+  await shows("[aria-labelledby=refused]", "porch-lamp");
+});
+
+it("shows a hostile id and topic as text", async () => {
+  await open();
+  await page.getByRole("link", { name: HOSTILE }).click();
+  await shows("h2", HOSTILE);
+  await shows(".diagnosis", "The topic is <b>office</b>.");
+  expect([await page.locator("main img, main b").count(), said]).toEqual([0, []]);
+});
+
+it.each([
+  ["list", {}, "tbody", "garden-valve"],
+  ["connected", { client: "thermometer" }, ".client-facts", "false to house/kitchen/thermometer/online"],
+  ["refused", { client: "shelly-plug-7C87CE" }, ".diagnosis", "does not exist"],
+  ["long", { client: HOSTILE }, ".client-events", "It connected."],
+  ["unknown", { client: "garage-door" }, "tbody", "unknown user"],
+])("the view %s passes axe, and fits a desk and a phone", async (name, query, selector, text) => {
+  await open(query);
+  await shows(selector, text);
+  for (const [size, colorScheme] of [
+    [DESK, "light"],
+    [PHONE, "dark"],
+  ] as const) {
+    await page.setViewportSize(size);
+    await page.emulateMedia({ colorScheme });
+    await page.screenshot({ path: join(PICTURES, `clients-${name}-${size.width}.png`), fullPage: true });
+    expect([await brokenRules(page), await pixelsTooWide(page), await wrappedCells(page)]).toEqual([
+      [],
+      0,
+      [],
+    ]);
+  }
+  expect(said).toEqual([]);
+});
+
+it("offers a monitor no action, and no topic beyond the grants", async () => {
+  const watcher = await root.addUser("watcher");
+  for (const filter of ["$SYS/#", "house/time"]) await root.grant("watcher", ["read"], filter);
+  await page.setExtraHTTPHeaders({ authorization: basic(watcher) });
+  await open({ client: "thermometer" });
+  await shows(".client-filters", "house/time");
+  expect(await page.locator("main").textContent()).not.toContain("kitchen");
+  expect(await page.locator("main button").count()).toBe(0);
+});
+
+it("disconnects a client, which comes back, and forgets a session", async () => {
+  const isBack = new Promise((resolve) => thermometer.once("connect", resolve));
+  await open();
+  await confirm(rowOf("thermometer"), "Disconnect");
+  await isBack;
+  await confirm(rowOf("garden-valve"), "Forget");
+  await shows("[role=status]", "forgot garden-valve");
+});
+
+it("ends a client whose id is no path, and one that has the id of a stream", async () => {
+  const headers = { authorization: basic(root.account) };
+  const stream = await fetch(`${home()}topics/none/stream`, { headers });
+  onTestFinished(() => stream.body?.cancel());
+  const streams = async (): Promise<string[]> => {
+    const { clients } = (await (await fetch(`${home()}clients`, { headers })).json()) as {
+      clients: { id: string; edge: string }[];
+    };
+    return clients.filter(({ edge }) => edge === "sse").map(({ id }) => id);
+  };
+  const [streamId = ""] = await streams();
+  for (const [client, button] of [
+    [streamId, "Disconnect"],
+    ["..", "Disconnect"],
+    [".", "Forget"],
+  ] as const) {
+    const connection = await device(client);
+    await open({ client });
+    await expect.poll(() => page.locator("h2").first().textContent(), PATIENCE).toBe(client);
+    await confirm(page, button);
+    await expect.poll(() => connection.connected, PATIENCE).toBe(false);
+  }
+  expect(await streams()).toEqual([streamId]);
+  await open({ search: `is:connected ${streamId}` });
+  await page.getByRole("link", { name: streamId }).click();
+  await shows(".client-facts", "SSE over HTTP/1.1");
+});
