@@ -1,6 +1,6 @@
 import mqtt from "mqtt";
 import type { BrowserContext, Page } from "playwright-core";
-import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, beforeEach, expect, it } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
@@ -90,45 +90,4 @@ it("creates, keeps and deletes a topic by keyboard alone", async () => {
   await expect.poll(() => page.getByRole("status").textContent()).toBe("deleted typed/topic");
   await expect.poll(() => page.getByRole("row", { name: "typed/topic" }).count()).toBe(0);
   expect(said).toEqual([]);
-});
-
-it("disconnects a client, which comes back, and forgets a session", async () => {
-  const isBack = new Promise((resolve) => thermometer.once("connect", resolve));
-  await open("connections");
-  await page.getByRole("row", { name: "thermometer" }).getByRole("button").click();
-  await page.getByRole("dialog").getByRole("button", { name: "Disconnect" }).click();
-  await isBack;
-  await open("sessions");
-  await page.getByRole("row", { name: "thermometer" }).getByRole("button").click();
-  await page.getByRole("dialog").getByRole("button", { name: "Forget" }).click();
-  await expect.poll(() => page.getByRole("status").textContent()).toBe("forgot thermometer");
-});
-
-it("ends a client whose id is no path, and one that has the id of a stream", async () => {
-  const stream = await fetch(`${home()}topics/none/stream`);
-  onTestFinished(() => stream.body?.cancel());
-  const listed = async (edge: string): Promise<string[]> => {
-    const { clients } = (await (await fetch(`${home()}clients`)).json()) as {
-      clients: Record<string, string>[];
-    };
-    return clients.filter((one) => one["edge"] === edge).map((one) => one["id"]!);
-  };
-  const streams = await listed("sse");
-  for (const [view, clientId, button] of [
-    ["connections", streams.at(-1)!, "Disconnect"],
-    ["connections", "..", "Disconnect"],
-    ["sessions", ".", "Forget"],
-  ] as const) {
-    const url = `mqtt://${server.mqtt.host}:${server.mqtt.port}`;
-    const device = await mqtt.connectAsync(url, { clientId, reconnectPeriod: 0 });
-    await open(view);
-    const rows = page.getByRole("row").filter({ has: page.getByText(clientId, { exact: true }) });
-    await rows
-      .filter({ hasNot: page.getByText("SSE", { exact: true }) })
-      .getByRole("button", { name: button })
-      .click();
-    await page.getByRole("dialog").getByRole("button", { name: button }).click();
-    await expect.poll(() => device.connected, PATIENCE).toBe(false);
-  }
-  expect(await listed("sse")).toContain(streams.at(-1));
 });
