@@ -221,7 +221,7 @@ export class MemberChanges {
       if (known !== undefined && isSameNode(known, member)) return {};
       throw new ClusterError(
         "member_exists",
-        `node ${id} is a member, with another address or another data directory: choose a new id (and remove the member if its disk is lost)`,
+        `node ${id} is already a member, with another address or another data directory: choose a new id (and remove the member if its disk is lost)`,
       );
     }
     this.#checkAddress(member.peer);
@@ -280,7 +280,7 @@ export class MemberChanges {
     const to = params["id"] === "" ? this.#furthestVoter() : idOf(params);
     if (to === id) return { params: { leaderId: id } };
     if (!this.#options.membership.current.voters.includes(to)) {
-      throw new ClusterError("member_unknown", `node ${to} is no voter; GET /cluster lists the members`);
+      throw new ClusterError("member_unknown", `node ${to} is not a voter; GET /cluster lists the members`);
     }
     // A transfer blocks writes, so none begins to a silent member.
     if (!isAlive(to)) throw new ClusterError("transfer_failed", `node ${to} cannot be reached`);
@@ -291,7 +291,7 @@ export class MemberChanges {
       if (leaderId !== id && leaderId !== "") return { params: { leaderId } };
       await pause(after, PAUSE_MS);
     }
-    throw new ClusterError("transfer_failed", `node ${to} did not take the leadership over in time`);
+    throw new ClusterError("transfer_failed", `node ${to} did not take over as leader in time`);
   }
 
   #furthestVoter(): NodeId {
@@ -354,7 +354,7 @@ export class MemberChanges {
 /** Keeps a malformed id out of the log, where every node would apply it. Throws `call_failed`. */
 function idOf({ id }: CallParams): NodeId {
   if (isNodeId(id)) return id;
-  throw new ClusterError("call_failed", "a peer names a node by what is no id");
+  throw new ClusterError("call_failed", "a peer sent an invalid node id");
 }
 
 /** Keeps a malformed address or tag out of the log. Throws `call_failed`. */
@@ -362,7 +362,7 @@ function memberOf({ peer, tag, wantsVote }: CallParams): Member {
   const [address, directory] = [peer ?? "", tag ?? ""];
   if (typeof address === "string" && typeof directory === "string")
     return { peer: address, tag: directory, wantsVote: wantsVote === true };
-  throw new ClusterError("call_failed", "a peer describes a node by what is no text");
+  throw new ClusterError("call_failed", "a peer sent a node's description that is not text");
 }
 
 /** The tag identifies a data directory at any address; the address decides only while a tag is unknown. */

@@ -17,7 +17,7 @@ export function isDiskFull(error: unknown): boolean {
 
 /** A member must not return from a backup: the copy lacks votes and entries that the member acknowledged and that its peers rely on. */
 export const DAMAGE_REMEDY =
-  "in a cluster remove the member and join with a new --node-id and an empty --data-dir, alone restore the directory from a backup";
+  "in a cluster, remove the member and join again with a new --node-id and an empty --data-dir; for a single node, restore a backup";
 
 /** The node cannot go on or cannot start (port taken, directory locked, log corrupt): exit code 1 and one line. */
 export class FatalError extends Error {

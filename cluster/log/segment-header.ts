@@ -136,7 +136,7 @@ export function decodeHeader(path: string, read: (bytes: number) => Buffer): Rea
   }
   const [number, capacity, firstSequence, lastIndex] = [32, 48, 56, 64].map((at) => bytes.readDoubleLE(at));
   if (!isCount(number) || !isCount(capacity) || !isCount(firstSequence) || !isCount(lastIndex)) {
-    throw corrupt(path, "the header has numbers that cannot be");
+    throw corrupt(path, "the header has impossible numbers");
   }
   return {
     group: bytes.readUInt32LE(24),

@@ -85,7 +85,7 @@ const REFUSAL_TEXTS: Readonly<Record<RefusalCode, string>> = {
   member_removed:
     "the node was removed, and ids are never used again: join with a new --node-id and an empty --data-dir",
   member_wiped:
-    "the id belongs to another data directory: start with that very one, no older copy of it, or remove the member and join with a new --node-id and an empty --data-dir",
+    "the id belongs to another data directory: start with that directory and no older copy of it, or remove the member and join with a new --node-id and an empty --data-dir",
 };
 
 const SHUT_OUT =

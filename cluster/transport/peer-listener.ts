@@ -84,7 +84,7 @@ export class PeerListener {
   /** The peer is no member any more. */
   closePeer(id: NodeId): void {
     for (const accepted of this.#peers.values()) {
-      if (accepted.peer === id) accepted.close("the peer is no member any more");
+      if (accepted.peer === id) accepted.close("the peer is no longer a member");
     }
   }
 

@@ -54,7 +54,8 @@ function problemOfUser({ name, groups = [] }: Pick<User, "name"> & Partial<User>
     return `a user is in at most ${limits.groupsPerUserMax} groups`;
   for (const group of groups) {
     if (!isGroupName(group)) return `${quoted(group)} is not a group's name: ${NAME_RULE}, beginning with @`;
-    if (isImpliedGroup(group)) return `${group} cannot be joined: its members follow from their login`;
+    if (isImpliedGroup(group))
+      return `${group} cannot be joined: it is built in, and a client belongs to it depending on its login`;
   }
   return null;
 }

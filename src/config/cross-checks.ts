@@ -102,12 +102,12 @@ function checkMembership(checker: Checker): void {
   checker.refuse(
     singleNode && (joins || founds),
     "singleNode",
-    `a single node has no others; leave it out, or leave out ${checker.place(joins ? "joinUrl" : "initialCluster")}`,
+    `a single node cannot be part of a cluster; leave it out, or leave out ${checker.place(joins ? "joinUrl" : "initialCluster")}`,
   );
   checker.refuse(
     !singleNode && !joins && !founds,
     "singleNode",
-    "which others? name them with --initial-cluster, or a member with --join",
+    "a node that is not single needs a cluster: name its nodes with --initial-cluster, or one member with --join",
   );
   checker.refuse(
     founds && !initialCluster.some(({ id }) => id === nodeId),

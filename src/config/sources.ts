@@ -136,7 +136,7 @@ export function layerOfFile(bytes: Uint8Array, path: string): Layer {
     const isUnset = value === null || value === TILDE;
     if (isUnset && Array.isArray(SETTINGS[setting.key].defaultValue))
       throw new ConfigError(
-        `${place}: has no value; none is [], and a # of YAML's comments needs quotes: "#"`,
+        `${place}: has no value; write [] for an empty list, and put a # in quotes so that it is not read as a comment: "#"`,
       );
     if (value === TILDE && setting.key === "dataDir")
       layer.warnings.set(

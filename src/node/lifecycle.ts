@@ -22,7 +22,7 @@ export class Lifecycle {
    */
   phase: "starting" | "serving" | "leaving" | "stopping" = "starting";
   /** Ends the sentence "waiting for ..." while the node starts. */
-  awaited: () => string = () => "its data directory to be read, then for a majority of its group";
+  awaited: () => string = () => "its data directory to be read, then for a majority of its cluster";
   /** Called when the member pauses for lack of room. */
   onPause: () => void = () => undefined;
   #isPaused = false;

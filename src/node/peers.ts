@@ -168,7 +168,7 @@ async function join(
   if (directory.hasLog) {
     throw new FatalError(
       "join_refused",
-      `${directory.root} holds the data of another group: join with an empty --data-dir, or start without --join`,
+      `${directory.root} holds the data of another cluster: join with an empty --data-dir, or start without --join`,
     );
   }
   const ticket = await network.join(url, member);

@@ -173,7 +173,7 @@ async function claim(path: string, nodeId: string, nowMs: number): Promise<Ident
 function lostLog(root: string): FatalError {
   return new FatalError(
     "log_corrupt",
-    `${root} had a Raft log and has none: the node may have voted for what it lost; ${DAMAGE_REMEDY}`,
+    `the Raft log in ${root} is missing, and the node cannot rejoin safely without it; ${DAMAGE_REMEDY}`,
   );
 }
 

@@ -140,7 +140,10 @@ function refuse(secret: string, otherwise: string): never {
     );
   }
   if (secret.startsWith(TICKET_PREFIX))
-    throw new JangadaError("login_failed", "a ticket is no login: it opens only the address that it came in");
+    throw new JangadaError(
+      "login_failed",
+      "a ticket is not a login: it opens only the stream for which it was made",
+    );
   const unknownIssuer = 'the token names no known issuer: its "iss" must equal a name in `jangada issuer ls`';
   throw new JangadaError("login_failed", readToken(secret) === null ? otherwise : unknownIssuer);
 }

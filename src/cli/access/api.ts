@@ -129,6 +129,6 @@ export function report(
 export function noteClosed(answer: { readonly closed: boolean }): void {
   if (answer.closed)
     note(
-      "the cluster is closed now, for good: clients need a login and grants. Commands that can read a node's data directory need neither",
+      "the cluster is closed now: from now on, clients need a login and grants, and this cannot be undone. Commands that can read a node's data directory need neither",
     );
 }

@@ -123,7 +123,7 @@ async function existing(base: URL, name: string): Promise<UserRow> {
   if (found !== undefined) return found;
   throw new ClientFailure(
     "user_not_found",
-    `there is no user ${oneLine(name)}; jangada user ls lists them, and user add --no-password adds a user of tokens`,
+    `there is no user ${oneLine(name)}; jangada user ls lists them, and user add --no-password adds one who logs in with tokens`,
   );
 }
 
@@ -200,7 +200,9 @@ async function remove(base: URL, [name = ""]: readonly string[], given: UserOpti
   await call(base, "DELETE access/users", ANSWERS.nothing, { query: { name } });
   await report(given, { name }, [`removed ${name}`]);
   if (!hasPassword)
-    await warn([`tokens for ${name} can log in without a record; jangada user block refuses them`]);
+    await warn([
+      `tokens for ${name} can still log in, because they need no stored user; jangada user block refuses them`,
+    ]);
 }
 
 function blocking(blocked: boolean): Run {

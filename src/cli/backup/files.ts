@@ -31,7 +31,7 @@ export function described({ id, bytes }: BackupReader, { takenAt, nodeId }: Back
 /** The bytes of a file, or of standard input for `-`. */
 export async function* inputOf(file: string): AsyncIterable<Uint8Array> {
   if (file === "-" && process.stdin.isTTY)
-    throw new ConfigError("- reads the backup from a pipe, and there is none");
+    throw new ConfigError("- reads the backup from standard input, but nothing is piped into it");
   try {
     yield* file === "-" ? process.stdin : createReadStream(file, { highWaterMark: PAYLOAD_BYTES_MAX });
   } catch (error) {
@@ -83,7 +83,7 @@ async function* download(url: URL, write: WriteBytes): AsyncIterable<Uint8Array>
     if (systemCode(failure) !== "connection_lost") throw failure;
     throw new ClientFailure(
       "connection_lost",
-      "the backup was broken off: see the node's log, then try again or ask another node",
+      "the backup was interrupted: see the node's log, then try again or ask another node",
     );
   }
 }

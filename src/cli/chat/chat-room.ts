@@ -106,7 +106,7 @@ export class ChatRoom {
     this.#client.off("close", this.#lost);
     await Promise.race([this.#goodbye(), pause(LEAVE_MS_MAX)]);
     if (this.#unacknowledged.size > 0) {
-      throw new ClientFailure("no_answer", "no node has answered: what was said last may be lost");
+      throw new ClientFailure("no_answer", "no node has answered: your last lines may be lost");
     }
   }
 

@@ -55,7 +55,9 @@ export function memoryFinding(given: GivenMemory): Finding {
   const room = approximateBytes(memoryLimitOf(given));
   const text = `${approximateBytes(totalBytes)} of memory, a heap of ${approximateBytes(heapBytes)}: ${room} for state and clients`;
   if (heapBytes > totalBytes)
-    return warning(`${text}; garbage may get the node killed: lower --max-old-space-size to half the memory`);
+    return warning(
+      `${text}; the node may be killed for lack of memory before it collects garbage: lower --max-old-space-size to half the memory`,
+    );
   return totalBytes < MEMORY_BYTES_MIN
     ? warning(`${text}; a node with some thousand clients takes more`)
     : good(text);

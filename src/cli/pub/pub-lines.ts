@@ -140,7 +140,7 @@ export async function publishLines(
     if (!(failure instanceof ClientFailure) || (done.lines === skip && !failure.mayBeDone)) throw failure;
     const isRefused = underWay === 1 && !failure.mayBeDone && !failure.retryable;
     const refused = isRefused
-      ? `; line ${done.lines + 1} is what was refused, --skip ${done.lines + 1} leaves it out`
+      ? `; line ${done.lines + 1} was refused, and --skip ${done.lines + 1} leaves it out`
       : "";
     throw new ClientFailure(failure.code, `${failure.message}; ${resumeAdvice(done.lines, key)}${refused}`);
   } finally {

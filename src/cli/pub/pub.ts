@@ -107,7 +107,7 @@ ${optionsHelp(options)}`,
     const lines = linesOf(given);
     if (given["content-type"] !== undefined && (lines !== null || NDJSON.test(given["content-type"])))
       throw new ConfigError(
-        `flag --content-type: says what one message is; not with --ndjson or --records, nor for a batch`,
+        "flag --content-type: is the type of a single message; it cannot be used with --ndjson or --records, or name a batch format",
       );
     if (lines !== null && message !== undefined && message !== "-")
       throw new ConfigError(`flag --${lines.flag}: reads standard input or --file, so there is no MESSAGE`);

@@ -18,7 +18,7 @@ export async function* recordsOf(base: URL, topic: string): AsyncGenerator<Field
     const { messages, next, gap } = page;
     if (!Array.isArray(messages)) throw new ClientFailure("bad_answer", "the answer has no messages");
     if (gap !== undefined)
-      note(`gap: messages were trimmed before they could be taken: ${oneLine(JSON.stringify(gap))}`);
+      note(`gap: retention removed messages before they could be exported: ${oneLine(JSON.stringify(gap))}`);
     for (const message of messages) yield fieldsOf(message);
     after = typeof next === "string" ? next : undefined;
   } while (after !== undefined);
@@ -71,7 +71,7 @@ export function postOf(line: Uint8Array): Post | Unpublishable {
   if ((contentType ?? userProperties ?? responseTopic ?? correlationData) === undefined)
     return { body, headers: {}, wasRetained };
   if (typeof contentType === "string" && NDJSON.test(contentType))
-    return { unfit: `its type is ${oneLine(contentType)}, which nodes take for many messages` };
+    return { unfit: `its type is ${oneLine(contentType)}, which a node would read as a batch of messages` };
   const pairs = Array.isArray(userProperties) ? userProperties.map(textsOf) : [];
   if (![contentType, ...pairs.flat()].every((text) => typeof text !== "string" || isPrintable(text)))
     return { unfit: "its type, or a user property, has a control character" };
@@ -84,7 +84,7 @@ export function postOf(line: Uint8Array): Post | Unpublishable {
   if (typeof correlationData === "string") headers.push(["jangada-correlation-data", correlationData]);
   const headerBytes = headers.reduce((sum, [name, value]) => sum + name.length + value.length, 0);
   if (pairs.length > limits.userPropertiesMax || headerBytes > HEADER_BYTES_MAX)
-    return { unfit: "its properties are more than headers take" };
+    return { unfit: "its properties do not fit into HTTP headers" };
   return { body, headers: Object.fromEntries(headers), wasRetained };
 }
 

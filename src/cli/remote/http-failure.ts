@@ -45,7 +45,7 @@ export function connectionFailure(thrown: unknown, url: URL): unknown {
 
 /** The failure of a node that does not answer in time. */
 export function silenceOf({ origin }: URL): ClientFailure {
-  const said = `${origin} takes connections, but the node there says nothing; is it stopped, or overloaded?`;
+  const said = `${origin} accepts connections, but the node there does not answer; is it stopped, or overloaded?`;
   return new ClientFailure("no_answer", said, { retryable: true });
 }
 

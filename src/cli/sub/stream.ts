@@ -135,5 +135,5 @@ async function* connection(
 function gapCause({ after, resumedAt }: Gap): string {
   return positionIn(resumedAt) < positionIn(after)
     ? "the cluster was restored or recovered to an earlier state, and has lost later messages"
-    : "messages were trimmed before they could be shown";
+    : "retention removed messages before they could be shown";
 }

@@ -72,7 +72,7 @@ const ADVICE: Advice = [
   [["until", "end"], "did you mean --until-end?"],
   [["n", "tail"], "did you mean --last?"],
   [["json"], "did you mean --format json?"],
-  [["q", "qos"], "sub needs no QoS: it resumes after a drop"],
+  [["q", "qos"], "sub needs no QoS: it resumes where it stopped after a lost connection"],
 ];
 
 /** Event ids begin with a number. */

@@ -26,7 +26,10 @@ interface Waiting {
 }
 
 function noRoom(): JangadaError {
-  return new JangadaError("overloaded", "too many large answers wait to be read: ask for less, or later");
+  return new JangadaError(
+    "overloaded",
+    "too many large answers have not been read yet: ask for less, or try again later",
+  );
 }
 
 export class AnswerBudget {

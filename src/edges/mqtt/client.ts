@@ -58,7 +58,10 @@ const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]
   taken_over: ["taken_over", "another connection has the same client id"],
   administrative: ["kicked", "disconnected by an operator"],
   node_down: ["node_down", "the cluster lost contact with this node"],
-  revoked: ["not_authorized", "the login or a right in use has ended: connect again"],
+  revoked: [
+    "not_authorized",
+    "the login has ended, or a right that this client uses was revoked: connect again",
+  ],
 };
 
 /** These holds suspend the keep-alive. `Hold.Replies` does not, because the client causes it. */

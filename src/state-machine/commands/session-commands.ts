@@ -28,7 +28,7 @@ const FOREIGN_SESSION: CommandResult = Object.freeze({
   kind: "failed",
   code: "not_authorized",
   detail:
-    "the client id has a session of another user, or of topics without a grant: choose another id, grant them, or remove it with `jangada sessions rm`",
+    "the client id has a session of another user, or one with subscriptions that no grant allows: choose another id, grant those topics, or remove the session with `jangada sessions rm`",
 });
 
 /** One live connection a client id (MQTT-3.1.4-3), Session Present (MQTT-3.2.2-2, 3.2.2-3), Clean Start (MQTT-3.1.2-4 to 3.1.2-6). */

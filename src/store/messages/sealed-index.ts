@@ -181,7 +181,7 @@ export class SealedIndex implements SegmentIndex {
   #damaged(): Error {
     return corrupt(
       this.#path,
-      "the index is damaged (it is made again when it is removed and the node started)",
+      "the index is damaged (remove this index file and start the node, which makes it again)",
     );
   }
 

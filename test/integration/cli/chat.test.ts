@@ -129,7 +129,7 @@ describe("one can leave", () => {
     ana.stdin.write("anybody?\n/quit\n");
     const { code, stderr } = await outcomeOf(ana);
     expect(code).toBe(1);
-    expect(stderr).toContain("no_answer: no node has answered: what was said last may be lost");
+    expect(stderr).toContain("no_answer: no node has answered: your last lines may be lost");
   });
 });
 

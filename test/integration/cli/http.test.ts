@@ -24,7 +24,7 @@ describe("a node that is silent", () => {
     const url = await asking(() => undefined);
     await expect(request(url, {}, 100)).rejects.toMatchObject({
       code: "no_answer",
-      message: `${url.origin} takes connections, but the node there says nothing; is it stopped, or overloaded?`,
+      message: `${url.origin} accepts connections, but the node there does not answer; is it stopped, or overloaded?`,
       retryable: true,
     });
   });

@@ -62,7 +62,9 @@ describe("export", () => {
       code: 0,
       stdout: '{"id":"1"}\n{"id":"2"}\n{"id":"5"}\n',
     });
-    expect(stderr).toContain(`gap: messages were trimmed before they could be taken: ${JSON.stringify(gap)}`);
+    expect(stderr).toContain(
+      `gap: retention removed messages before they could be exported: ${JSON.stringify(gap)}`,
+    );
     expect(seen.map((request) => request.url)).toEqual([
       "/topics/t/messages?limit=1000",
       "/topics/t/messages?limit=1000&after=2-0-x",
@@ -113,7 +115,7 @@ describe("--records", () => {
       ),
     });
     expect(stderr).toContain("1 lines are done");
-    expect(stderr).toContain("line 2 is what was refused, --skip 2 leaves it out");
+    expect(stderr).toContain("line 2 was refused, and --skip 2 leaves it out");
     expect(seen).toHaveLength(1);
   });
 
@@ -126,7 +128,7 @@ describe("--records", () => {
     ],
     [
       JSON.stringify({ payload: "", userProperties: [["a", "x".repeat(13_000)]] }),
-      "its properties are more than headers take",
+      "its properties do not fit into HTTP headers",
     ],
   ])("leaves out %s, says so, and publishes the rest", async (line, why) => {
     const { url, seen } = await node((_request, response) => json(response, 201, { id: "1" }));

@@ -30,7 +30,7 @@ describe("asked wrongly", () => {
       "pub: lines by their type",
       ["pub", "a", "b", "--content-type", "application/x-ndjson"],
       {},
-      "not with --ndjson or --records",
+      "cannot be used with --ndjson or --records",
     ],
     [
       "pub: a key of two lines",

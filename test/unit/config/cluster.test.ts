@@ -134,7 +134,11 @@ describe("what contradicts", () => {
       "flag --single-node: a single node has no",
     ],
     ["alone and joining", [...JOINING, "--single-node"], "leave it out, or leave out flag --join"],
-    ["neither alone nor with others", ["--no-single-node"], "flag --no-single-node: which others?"],
+    [
+      "neither alone nor with others",
+      ["--no-single-node"],
+      "flag --no-single-node: a node that is not single needs a cluster",
+    ],
     ["a learner that joins nobody", ["--learner"], "flag --learner: only with --join"],
     [
       "a learner that founds",

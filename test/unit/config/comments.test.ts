@@ -9,7 +9,10 @@ function load(file: string): ServeConfig | "help" {
 const PLACE = 'key deny-subscribe in "f"';
 
 test.each([
-  ["#", `${PLACE}: has no value; none is [], and a # of YAML's comments needs quotes: "#"`],
+  [
+    "#",
+    `${PLACE}: has no value; write [] for an empty list, and put a # in quotes so that it is not read as a comment: "#"`,
+  ],
   ["secret/#, #", `${PLACE}: must be topic filters separated by commas, not "secret/#,"`],
 ])("deny-subscribe: %s is refused", (written, said) => {
   expect(() => load(`deny-subscribe: ${written}\n`)).toThrow(said);

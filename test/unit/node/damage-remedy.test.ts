@@ -23,7 +23,7 @@ test.each<[string, string]>([
   ["the state store", recordCorrupt("damaged").message],
 ])("of %s: only a node that is alone restores a backup", async (_what, message) => {
   const page = await readFile(new URL("../../../docs/errors.md", import.meta.url), "utf8");
-  const documented = [...page.matchAll(/look at the disk; (in a cluster .*) \|$/gm)].map(([, remedy = ""]) =>
+  const documented = [...page.matchAll(/check the disk; (in a cluster,.*) \|$/gm)].map(([, remedy = ""]) =>
     remedy.replaceAll("`", ""),
   );
   expect(new Set(documented).size).toBe(1);

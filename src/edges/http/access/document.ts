@@ -36,7 +36,7 @@ export const grantFilter = z
   .describe("A topic filter; `%u` stands for the user, `%c` for the MQTT client id.");
 export const grantRight = lenient(
   String,
-  z.enum(["read", "write"], "must be read or write; both take a grant each"),
+  z.enum(["read", "write"], "must be read or write; to allow both, write two grants"),
 );
 export const blockedFlag = lenient(
   (text) => (/^(true|false)$/.test(text) ? text === "true" : text),

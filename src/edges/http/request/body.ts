@@ -181,7 +181,12 @@ export class BodyReader {
     };
     const giveUp = (): void => {
       settle();
-      refused(new JangadaError("overloaded", "too many bodies are under way, and this one is the slowest"));
+      refused(
+        new JangadaError(
+          "overloaded",
+          "too many request bodies are being uploaded at once, and this one is the slowest",
+        ),
+      );
     };
     const take = (chunk: Buffer): void => {
       pieces.add(chunk);
@@ -291,13 +296,13 @@ function unpacked(packed: Buffer, coding: Coding, bytesMax: number): Promise<Buf
       if (error === null) {
         const { buffer, engine } = result as { buffer: Buffer; engine: { bytesWritten: number } };
         if (engine.bytesWritten === packed.length) resolve(buffer);
-        else reject(invalid(`the body goes on behind the end of its ${coding} data`));
+        else reject(invalid(`the body continues after the end of its ${coding} data`));
       } else if (systemCode(error) === "ERR_BUFFER_TOO_LARGE") {
         reject(new JangadaError("payload_too_large"));
       } else if (systemCode(error) === "Z_BUF_ERROR") {
         reject(invalid(`the ${coding} data of the body is cut off`));
       } else {
-        reject(invalid(`the body is not ${coding} data, as Content-Encoding has it`));
+        reject(invalid(`the body is not ${coding} data, although Content-Encoding says so`));
       }
     });
   });

@@ -279,7 +279,7 @@ export const consumerRoutes: readonly Route[] = [
         if (settings.destination === "")
           throw new JangadaError(
             "invalid_request",
-            "workers pull this consumer, so it has no secret: only one with `to` has",
+            "workers pull this consumer, so it has no secret: only a consumer with `to` has one",
           );
         if (isBridge(settings.destination))
           throw new JangadaError(

@@ -14,7 +14,7 @@ import { type Problem, problemBytes, problemOf } from "../problem.js";
 export const REFUSED_AT_ONCE_MAX = 256;
 export const BODY_STALLED = problemOf(
   "invalid_request",
-  "the rest of the body did not come: it may be slow, but has to go on; send the request again",
+  "the rest of the body did not come: an upload may be slow, but must not stall; send the request again",
   { status: 408 },
 );
 export const HEADERS_TOO_LARGE = problemOf(

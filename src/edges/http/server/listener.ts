@@ -54,7 +54,7 @@ export interface Service {
 
 const STARTING = problemOf(
   "not_ready",
-  "the node is starting: it waits for a majority of its group, or takes over what it has missed",
+  "the node is starting: it waits for a majority of its cluster, or is catching up",
 );
 const NEEDS_TLS = problemOf("invalid_request", "this port speaks TLS: use https:// or wss://");
 const NO_SHORTCUT =

@@ -39,7 +39,7 @@ export interface HttpEdge extends Edge {
 
 const TOO_MANY_WAIT = problemOf(
   "overloaded",
-  "too many requests wait for their answers: take some before you send more",
+  "too many requests on this connection wait for their answers: read some answers before you send more",
 );
 /** How long answers may take once the edge is told to stop. */
 const STOP_GRACE_MS = 2_000;

@@ -66,7 +66,7 @@ function refusalOf({ headers }: IncomingMessage): Problem | null {
   const offered = headers["sec-websocket-protocol"]?.split(",").map((name) => name.trim());
   if (offered !== undefined && SUBPROTOCOLS.some((name) => offered.includes(name))) return null;
   const detail =
-    "WebSockets carry MQTT here: Sec-WebSocket-Protocol has to offer mqtt; messages without it are at GET /stream";
+    "WebSockets carry MQTT here, so Sec-WebSocket-Protocol has to offer mqtt; to read messages without MQTT, use GET /stream";
   return problemOf("invalid_request", detail);
 }
 

@@ -57,7 +57,8 @@ export interface StreamPlan {
   readonly retained: "none" | "older" | "all";
 }
 
-const NO_SHARES = "streams have no shares: ask for the filter behind $share/NAME/, or subscribe over MQTT";
+const NO_SHARES =
+  "streams cannot join a shared subscription: use the filter without $share/NAME/, or subscribe over MQTT";
 
 export function filtersOf(names: readonly string[]): FilterSet {
   if (names.length > limits.streamFiltersMax) {

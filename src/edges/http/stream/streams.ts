@@ -29,7 +29,10 @@ const STREAM_HEADERS = Object.freeze({
   "X-Content-Type-Options": "nosniff",
 });
 
-const REVOKED: Departure = { code: "not_authorized", detail: "the login or a right in use has ended" };
+const REVOKED: Departure = {
+  code: "not_authorized",
+  detail: "the login has ended, or a right that this stream needs was revoked",
+};
 const EXPIRED: Departure = { code: "login_expired", detail: "the login has expired" };
 const FAILED: Departure = { code: "internal", detail: "the stream failed" };
 const COMPLETE: Departure = { code: "ended", detail: "the stream has sent its last message" };

@@ -317,7 +317,7 @@ describe("POST /tickets", () => {
       [{ topic: ["ann/a"] }, '"topic"'],
       [{ topics: ["ann/#/a"] }, "filter"],
       [{ topics: ["ann/\ud800"] }, "filter"],
-      [{ topics: ["$share/a/ann/a"] }, "no shares"],
+      [{ topics: ["$share/a/ann/a"] }, "cannot join a shared subscription"],
       [{ topics: many(65, 8) }, "at most 64 filters"],
       [{ topics: many(8, 1_000) }, "fewer or shorter filters"],
       [{ presence: "online/+" }, "presence is one topic"],
