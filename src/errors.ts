@@ -32,8 +32,7 @@ export const ERROR_CODES = {
   topic_exists: "a topic of that name exists; PATCH it to change its retention",
   session_not_found: "there is no session of that client id; GET /sessions lists them",
   session_displaced: "another connection has taken over the session; use that one",
-  too_many_sessions:
-    "the limit of stored sessions is reached; let some expire, or remove some with DELETE /sessions/:id",
+  too_many_sessions: "the limit of stored sessions is reached; let some expire or DELETE /sessions/:id",
   consumer_not_found: "there is no consumer of that name; `jangada consumer ls` lists them",
   consumer_changed: "the consumer was changed by another request at the same time; send this one again",
   consumer_pushed: "the cluster pushes this consumer to its address; add another consumer to pull from",
@@ -66,7 +65,7 @@ export const ERROR_CODES = {
   transfer_failed: "no other member took over as leader in time; the old leader stays",
   no_leader: "the cluster has no leader now; retry after the Retry-After seconds",
   outcome_unknown:
-    "this node does not know whether the request was committed; send it again with the same Idempotency-Key",
+    "this node does not know whether the request was committed; ask again with the same Idempotency-Key",
   not_ready: "the node cannot serve yet; retry after the Retry-After seconds",
   overloaded: "too many requests are waiting to be committed; retry after the Retry-After seconds",
   disk_full: "the disk is full; writes are refused until there is room",

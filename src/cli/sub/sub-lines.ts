@@ -19,11 +19,12 @@ const LETTERS: Readonly<Record<string, readonly [what: string, of: (record: Prin
   C: ["content type", ({ contentType }) => contentType ?? ""],
 };
 
-export const LETTERS_HELP = [
-  "Placeholders in --format:",
-  ...Object.entries(LETTERS).map(([letter, [what]]) => `  %${letter}  ${what}`),
-  "  %%  a percent sign",
-].join("\n");
+const PLACEHOLDERS = [
+  ...Object.entries(LETTERS).map(([letter, [what]]) => `%${letter} ${what}`),
+  "%% a percent sign",
+];
+
+export const LETTERS_HELP = ["Placeholders in --format:", ...PLACEHOLDERS].join("\n  ");
 
 /**
  * Throws `ConfigError` for an invalid format. Payloads are untrusted, so their control characters never reach
@@ -41,7 +42,7 @@ export function linesAs(format: string, isForTerminal: boolean): LineOf {
   );
   if (unknown !== undefined)
     throw new ConfigError(
-      `flag --format: ${JSON.stringify(unknown[0])} stands for nothing;${LETTERS_HELP.slice(1)}`,
+      `flag --format: ${JSON.stringify(unknown[0])} stands for nothing; the placeholders are ${PLACEHOLDERS.join(", ")}`,
     );
   return (record) => {
     const fill = (_: string, letter: string): string =>

@@ -131,7 +131,7 @@ describe("what contradicts", () => {
     [
       "alone and founding",
       [`--initial-cluster=${LOCAL}`, "--single-node"],
-      "flag --single-node: a single node has no",
+      "flag --single-node: a single node cannot be part of a cluster",
     ],
     ["alone and joining", [...JOINING, "--single-node"], "leave it out, or leave out flag --join"],
     [
