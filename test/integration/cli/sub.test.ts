@@ -67,7 +67,7 @@ describe("printing", () => {
     const { stdout, stderr } = await run(["sub", "t", "--count", "1", "--url", url]);
     expect(stdout.toString()).toBe("x\n");
     expect(stderr).toBe(
-      'jangada: gap: messages were trimmed before they could be shown: {"after":"1","resumedAt":"5"}\n',
+      'jangada: gap: retention removed messages before they could be shown: {"after":"1","resumedAt":"5"}\n',
     );
   });
 
