@@ -107,7 +107,7 @@ it.each(["/topics/%24share%2Fg%2F%23/stream", "/stream?topic=a&topic=%24share%2F
   "%s: a stream has no shares, and says so",
   async (path) => {
     const response = await opened(path, {});
-    expect(await response.clone().text()).toContain("shares");
+    expect(await response.clone().text()).toContain("cannot join a shared subscription");
     await expectProblem(response, 400, "invalid_topic");
   },
 );

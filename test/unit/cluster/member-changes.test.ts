@@ -263,7 +263,7 @@ test.each<object>([{ peer: {} }, { peer: { toString: 1 } }, { peer: 7 }, { tag: 
     const asked = peers.join("2").call("1", "member-add", params, { timeoutMs: 100 });
     await expect(asked).rejects.toMatchObject({
       code: "call_failed",
-      message: expect.stringContaining("no text"),
+      message: expect.stringContaining("not text"),
     });
     expect(leader.proposed).toEqual([]);
   },
