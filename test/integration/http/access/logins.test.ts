@@ -48,7 +48,7 @@ it("every route but the public ones refuses a client without a login or a right,
   // These are refused first for what the request lacks; the access matrix sends whole ones.
   const incomplete = ["POST /login", "POST /tickets", "DELETE /delayed", "POST /consumers/{name}/ack"];
   expect(passed[403]?.sort()).toEqual(
-    [...open, ...incomplete, "GET /node", "GET /topics", "GET /delayed"].sort(),
+    [...open, ...incomplete, "GET /node", "GET /topics", "GET /tree", "GET /delayed"].sort(),
   );
 });
 

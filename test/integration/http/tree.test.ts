@@ -1,0 +1,178 @@
+/** GET /tree: rows, last values and the search, within the reader's grants. */
+import { expect, it } from "vitest";
+import { until } from "../../support/until.js";
+import { as, closedHost, grant, type Headers, openHost, revoke } from "./access/closed-host.js";
+
+type Host = Awaited<ReturnType<typeof openHost>>;
+
+async function publish(
+  host: Host,
+  topic: string,
+  payload: string | Buffer = "x",
+  options = "",
+  login: Headers = {},
+): Promise<void> {
+  const headers = { "content-type": "application/octet-stream", ...login };
+  expect(
+    await host.outcome(`POST /topic/messages?topic=${encodeURIComponent(topic)}${options}`, headers, payload),
+  ).toBe(201);
+}
+
+async function hostWith(...topics: string[]): Promise<Host> {
+  const host = await openHost();
+  for (const topic of topics) await publish(host, topic);
+  return host;
+}
+
+const tree = async (host: Host, query = "", login: Headers = {}) =>
+  (await host.ask(`GET /tree?${query}`, login)).json;
+
+/** Each row as its indented label, with the count of a branch. */
+async function lines(host: Host, query = "", login: Headers = {}): Promise<string[]> {
+  const rows: { depth: number; label: string; topics: number }[] = (await tree(host, query, login)).rows;
+  return rows.map(
+    ({ depth, label, topics }) => `${"  ".repeat(depth)}${label}${topics > 0 ? ` (${topics})` : ""}`,
+  );
+}
+
+it("lists a branch by pages, with counts, and joins levels that have one child", async () => {
+  const host = await hostWith(
+    "home/hall/lamp",
+    "home/hall/lamp/set",
+    "home/bath/fan",
+    "home/bath/light",
+    "shed/door/state",
+  );
+  expect(await lines(host)).toEqual(["home (4)", "shed/door/state"]);
+  expect(await lines(host, "branch=home")).toEqual(["bath (2)", "hall/lamp (1)"]);
+  expect(await tree(host, "branch=home&offset=1&limit=1")).toMatchObject({
+    rows: [
+      { name: "home/hall/lamp", index: 1, siblings: 2, isTopic: true, published: 2, value: { text: "x" } },
+    ],
+    offset: 1,
+    total: 2,
+    topics: 4,
+  });
+  expect(await tree(host, "branch=nowhere")).toMatchObject({ rows: [], total: 0, topics: 0 });
+  expect(await tree(host, "offset=9")).toMatchObject({ rows: [], total: 2 });
+  await publish(host, "home/bath/fan");
+  expect((await tree(host)).rows).toMatchObject([
+    { published: 5, isTopic: false, value: null },
+    { published: 1 },
+  ]);
+  await host.ask("DELETE /topic?topic=home/bath/fan");
+  expect(await lines(host, "open=home")).toEqual([
+    "home (3)",
+    "  bath/light",
+    "  hall/lamp (1)",
+    "shed/door/state",
+  ]);
+});
+
+it("keeps empty levels apart", async () => {
+  const host = await hostWith("/a", "/b", "a", "a/", "a//b");
+  expect(await lines(host, "unfold=10")).toEqual([" (2)", "  a", "  b", "a (2)", "   (1)", "    b"]);
+  expect(await lines(host, "branch=")).toEqual(["a", "b"]);
+  expect(await lines(host, "open=")).toEqual([" (2)", "  a", "  b", "a (2)"]);
+});
+
+it("unfolds small branches but not the node's own, and finds the page of a name", async () => {
+  const many = Array.from({ length: 9 }, (_, n) => `fleet/${n}`);
+  const host = await hostWith(
+    "$SYS/broker/connection/a/state",
+    "$SYS/broker/connection/b/state",
+    "home/a",
+    "home/b",
+    ...many,
+  );
+  expect(await lines(host, "unfold=5")).toEqual([
+    "$SYS/broker/connection (2)",
+    "fleet (9)",
+    "home (2)",
+    "  a",
+    "  b",
+  ]);
+  expect(await lines(host, "unfold=5&closed=home")).toHaveLength(3);
+  expect(await lines(host, "open=fleet&around=fleet/6&limit=3")).toEqual(["  5", "  6", "  7"]);
+});
+
+it("previews text, binary, empty and large payloads", async () => {
+  const host = await openHost();
+  await publish(host, "a", `x${"é".repeat(400_000)}`);
+  await publish(host, "b", Buffer.alloc(100, 0xff));
+  await publish(host, "c", Buffer.from([0, 1]));
+  await publish(host, "d", "");
+  await host.ask("POST /topics", {}, { name: "e" });
+  const about = { id: expect.any(String), timestamp: host.broker.timeMs };
+  expect((await tree(host)).rows.map(({ value }: { value: unknown }) => value)).toEqual([
+    { ...about, bytes: 800_001, text: `x${"é".repeat(79)}`, truncated: true },
+    { ...about, bytes: 100, hex: "ff".repeat(16), truncated: true },
+    { ...about, bytes: 2, hex: "0001", truncated: false },
+    { ...about, bytes: 0, text: "", truncated: false },
+    null,
+  ]);
+});
+
+it("the value is the newest message, or the retained one when that is trimmed or has expired", async () => {
+  const host = await openHost();
+  const first = async () => (await tree(host)).rows[0];
+  await publish(host, "lamp", "on", "&retain=true");
+  await publish(host, "lamp", "blink", "&expires=5");
+  expect(await first()).toMatchObject({ retained: true, value: { text: "blink" } });
+  const { reads } = host.broker.store;
+  await first();
+  expect(host.broker.store.reads, "a value is read once").toBe(reads);
+  await host.broker.advance(6_000);
+  expect(await first()).toMatchObject({ retained: true, value: { text: "on" } });
+  await publish(host, "lamp", "dim");
+  host.broker.store.trim(host.broker.topic("lamp")!.id, host.broker.head);
+  expect(await first()).toMatchObject({ retained: true, value: { text: "on" } });
+  await publish(host, "lamp", "", "&retain=true");
+  expect(await first()).toMatchObject({ retained: false, value: { bytes: 0 } });
+});
+
+it("searches for parts of names in any case, or by a filter", async () => {
+  const host = await hostWith("home/Hall/lamp", "home/hall/door", "shed/lamp", "a.*b");
+  expect(await lines(host, "search=AMP")).toEqual(["home/Hall/lamp", "shed/lamp"]);
+  expect(await lines(host, "search=lamp+hall")).toEqual(["home/Hall/lamp"]);
+  expect(await lines(host, "search=%2B/lamp")).toEqual(["shed/lamp"]);
+  expect(await lines(host, "search=.*")).toEqual(["a.*b"]);
+  expect(await tree(host, "search=l&branch=home&offset=1")).toMatchObject({
+    rows: [{ name: "home/hall/door" }],
+    total: 2,
+  });
+});
+
+it("tells a user no name, count or value beyond the grants", async () => {
+  const host = await closedHost([grant("ann", "read", "home/+/lamp"), grant("ann", "write", "#")]);
+  for (const topic of ["home/a/lamp", "home/b/lamp"]) await publish(host, topic, "on", "", as("root"));
+  const queries = [
+    "",
+    "unfold=99",
+    "branch=home",
+    "branch=vault",
+    "search=a",
+    "search=%23",
+    "open=home/a&around=vault&limit=1",
+  ];
+  const seen = (): Promise<unknown[]> => Promise.all(queries.map((query) => tree(host, query, as("ann"))));
+  const before = await seen();
+  for (const topic of ["home", "home/a", "home/a/alarm", "home/a/lamp/key", "home/c/safe", "vault/gold"])
+    await publish(host, topic, "secret", "&retain=true", as("root"));
+  expect(await tree(host, "search=a", as("root"))).toMatchObject({ topics: 7 });
+  expect(await seen()).toEqual(before);
+  expect(await lines(host, "unfold=99", as("ann"))).toEqual(["home (2)", "  a/lamp", "  b/lamp"]);
+  expect(await tree(host, "", as("bob"))).toMatchObject({ rows: [], topics: 0 });
+  expect(await host.outcome("GET /tree")).toBe("login_required");
+});
+
+it("leaves out what was revoked while a value was read", async () => {
+  const host = await closedHost([grant("ann", "read", "a")]);
+  await publish(host, "a", "x", "", as("root"));
+  host.broker.store.recentAbove = Number.POSITIVE_INFINITY;
+  const answer = tree(host, "", as("ann"));
+  await until(() => host.broker.store.lateReads === 1);
+  host.change(revoke("ann", "read", "a"));
+  await host.broker.store.land();
+  expect(await answer).toMatchObject({ rows: [], topics: 0 });
+});

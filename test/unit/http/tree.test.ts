@@ -1,0 +1,124 @@
+/** The tree over a sorted list, compared with one that is built level by level; and the reuse of large selections. */
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { ALL_RIGHTS, Rights } from "../../../src/access/rights.js";
+import type { ListedTopic } from "../../../src/broker.js";
+import { outlineOf } from "../../../src/edges/http/tree/outline.js";
+import { Selection } from "../../../src/edges/http/tree/selection.js";
+import { Selections } from "../../../src/edges/http/tree/selections.js";
+import { type Topic, TopicList } from "../../../src/state-machine/topics/topics.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+const listed = (names: readonly string[]): ListedTopic[] =>
+  names.toSorted().map((name) => ({ name, nextOffset: 1 }));
+
+// "-", "." and the space sort before the slash, and "0" right after it.
+const level = fc.constantFrom("", "a", "a-", "a-b", "a.b", "a b", "a0", "b", "$c");
+const anyName = fc.array(level, { minLength: 1, maxLength: 4 }).map((levels) => levels.join("/"));
+
+function plainRows(
+  names: readonly string[],
+  prefix: string,
+  isOpen: (name: string) => boolean,
+  depth = 0,
+): object[] {
+  const childrenOf = (stem: string): string[] => {
+    const within = names.filter((name) => name.startsWith(stem));
+    return [...new Set(within.map((name) => stem + name.slice(stem.length).split("/")[0]))].sort();
+  };
+  return childrenOf(prefix).flatMap((child, place, { length: siblings }) => {
+    let name = child;
+    while (!names.includes(name) && childrenOf(`${name}/`).length === 1) name = childrenOf(`${name}/`)[0]!;
+    const topics = names.filter((one) => one.startsWith(`${name}/`)).length;
+    const open = topics > 0 && isOpen(name);
+    const row = { name, depth, place, siblings, topics, open, isTopic: names.includes(name) };
+    return [row, ...(open ? plainRows(names, `${name}/`, isOpen, depth + 1) : [])];
+  });
+}
+
+it("gives the rows of a plain tree, from any offset and with any folding", async () => {
+  const few = fc.array(anyName, { maxLength: 8 });
+  const all = fc.uniqueArray(anyName.filter(Boolean), { maxLength: 40, size: "max" });
+  await fc.assert(
+    fc.asyncProperty(all, few, few, fc.integer({ min: 1, max: 5 }), async (names, some, closed, limit) => {
+      const open = [...some, ...names.slice(0, 5)];
+      const isOpen = (name: string): boolean =>
+        !closed.includes(name) && open.some((one) => `${one}/`.startsWith(`${name}/`));
+      const expected = plainRows(names, "", isOpen);
+      const outline = await outlineOf(new Selection(listed(names)), "", {
+        open,
+        closed: new Set(closed),
+        unfold: 0,
+      });
+      expect(outline.rowCount).toBe(expected.length);
+      for (let offset = 0; offset <= expected.length + 1; offset += 1) {
+        const rows = outline
+          .rows(offset, limit)
+          .map(({ name, depth, place, siblings, beneath, isOpen, topic }) => {
+            return {
+              name,
+              depth,
+              place,
+              siblings,
+              topics: beneath.end - beneath.start,
+              open: isOpen,
+              isTopic: topic !== undefined,
+            };
+          });
+        expect(rows).toEqual(expected.slice(offset, offset + limit));
+        if (rows[0] !== undefined) expect(outline.offsetOf(rows[0].name)).toBe(offset);
+      }
+    }),
+    { numRuns: 200 },
+  );
+});
+
+it("sorts new topics in by parts, and never changes a list that it has given out", () => {
+  const list = new TopicList();
+  const add = (...names: string[]): void => {
+    for (const name of names) list.add({ name } as Topic);
+  };
+  add("d", "b");
+  const before = list.inOrder(2);
+  expect(list.inOrder(2)).toBe(before);
+  add("e", "a", "c");
+  expect(list.inOrder(2)).toBeNull();
+  expect(list.inOrder(2)?.map(({ name }) => name)).toEqual(["a", "b", "c", "d", "e"]);
+  expect(before?.map(({ name }) => name)).toEqual(["b", "d"]);
+});
+
+const fleet = (count: number): ListedTopic[] => listed(Array.from({ length: count }, (_, n) => `fleet/${n}`));
+
+it("a search over many topics lets other work go on", async () => {
+  const all = fleet(30_000);
+  let turns = 0;
+  let ticker = setImmediate(function tick() {
+    turns += 1;
+    ticker = setImmediate(tick);
+  });
+  const { topics } = await new Selections({ topicsInOrder: async () => all }, new ManualClock()).of(
+    ALL_RIGHTS,
+    "29999",
+    false,
+  );
+  clearImmediate(ticker);
+  expect(topics.map(({ name }) => name)).toEqual(["fleet/29999"]);
+  expect(turns).toBeGreaterThanOrEqual(5);
+});
+
+it("reuses a large selection for a short time, only where that is allowed, and never for other rights", async () => {
+  const clock = new ManualClock();
+  let all = fleet(20_000);
+  const selections = new Selections({ topicsInOrder: async () => all }, clock);
+  const count = async (rights: Rights, mayBeStale: boolean): Promise<number> =>
+    (await selections.of(rights, "fleet", mayBeStale)).topics.length;
+  expect(await count(ALL_RIGHTS, true)).toBe(20_000);
+  all = all.slice(1);
+  for (let device = 1; device < 20; device += 1)
+    expect(await count(new Rights([`fleet/1999${device % 10}`, `x${device}`], []), true)).toBe(1);
+  expect(await count(ALL_RIGHTS, true)).toBe(20_000);
+  expect(await count(ALL_RIGHTS, false)).toBe(19_999);
+  all = all.slice(1);
+  clock.advance(1_000);
+  expect(await count(ALL_RIGHTS, true)).toBe(19_998);
+});
