@@ -1,0 +1,20 @@
+/** The dashboard offers a button only where the node would allow its action. */
+import fc from "fast-check";
+import { expect, it } from "vitest";
+import { mayReadTopic, mayWriteTopic } from "../../../clients/dashboard/src/rights.js";
+import type { Identity } from "../../../clients/js/src/index.js";
+import { filterMatches, isTopicFilter, isTopicName } from "../../../src/topic-names/topic-name.js";
+
+const namesOf = (...levels: string[]): fc.Arbitrary<string> =>
+  fc.array(fc.constantFrom(...levels), { minLength: 1, maxLength: 3 }).map((chosen) => chosen.join("/"));
+
+it("matches a topic against a grant as the node does", () => {
+  const filters = namesOf("a", "$dead", "", "+", "#").filter(isTopicFilter);
+  const topics = fc.oneof(namesOf("a", "b", "").filter(isTopicName), fc.constant("$dead/a"));
+  const property = fc.property(filters, topics, (filter, topic) => {
+    const reader = { open: false, admin: false, user: "ann", groups: [], read: [filter], write: [] };
+    expect(mayReadTopic(reader as unknown as Identity, topic)).toBe(filterMatches(filter, topic));
+    expect(mayWriteTopic(reader as unknown as Identity, topic)).toBe(false);
+  });
+  fc.assert(property, { numRuns: 1_000 });
+});
