@@ -140,9 +140,7 @@ function Row({ line, before, form, href }: RowProps): VNode {
           <pre class="brief">{lineOf(bytes, form)}</pre>
           <span class="marks">
             {(message.retain === true || isRetained) && (
-              <span class="badge alive">
-                {clearsRetained(message) ? "retained message cleared" : "retained"}
-              </span>
+              <span class="badge">{clearsRetained(message) ? "retained message cleared" : "retained"}</span>
             )}
             {bytes.length >= 1024 && formatBytes(bytes.length)}
           </span>

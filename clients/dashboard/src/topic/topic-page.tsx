@@ -76,6 +76,7 @@ function Title({ topic, route: { search } }: Shown): VNode {
   const branchAt = (at: number): string => `${levels.slice(0, at + 1).join("/")}/#`;
   return (
     <h2>
+      {isFilter(topic) && <span class="kind">Messages of </span>}
       {levels.map((level, at) => (
         <Fragment key={at}>
           {at > 0 && "/"}

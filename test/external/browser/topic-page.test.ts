@@ -1,0 +1,369 @@
+/** The dashboard's page of a topic or filter, in a real browser. */
+import { readFileSync } from "node:fs";
+import type { BrowserContext, Page } from "playwright-core";
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { Jangada } from "../../../clients/js/src/index.js";
+import { type Server, startServer } from "../../../load/lib/server.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { Admin } from "../../integration/clients/closed-node.js";
+import { startTestNode } from "../../support/test-node.js";
+import { brokenRules, DESK, launchBrowser, newPage, PATIENCE, PHONE, pixelsTooWide } from "./support.js";
+
+const directories = [
+  temporaryDirectory("topic-page-data"),
+  temporaryDirectory("topic-page-profile"),
+] as const;
+const [dataDir, profileDir] = directories;
+let server: Server;
+let browser: BrowserContext;
+let client: Jangada;
+let page: Page;
+let said: readonly string[];
+
+const home = (): string => `http://${server.http.host}:${server.http.port}/`;
+
+/** Keeps the page's last uPlot where a test can see it. */
+const SPY = `{
+  let wrapped;
+  Object.defineProperty(globalThis, "uPlot", {
+    get: () => wrapped,
+    set(real) {
+      wrapped = new Proxy(real, { construct: (_, given) => (globalThis.plot = new real(...given)) });
+    },
+  });
+}`;
+
+beforeAll(async () => {
+  server = await startServer({ dataDir });
+  client = new Jangada(home());
+  browser = await launchBrowser(profileDir);
+  await browser.addInitScript(SPY);
+});
+afterAll(async () => {
+  await browser.close();
+  await server.child.stop("SIGKILL");
+  for (const directory of directories) removeDirectory(directory);
+});
+beforeEach(async () => {
+  ({ page, said } = await newPage(browser));
+});
+
+async function open(topic: string, more = "", tab = page, at = home()): Promise<void> {
+  await tab.goto(`${at}#/topics?topic=${encodeURIComponent(topic)}${more}`);
+  await tab.locator(".topic-page section").first().waitFor();
+}
+
+const texts = (selector: string, tab = page): Promise<string[]> =>
+  tab.locator(`.topic-page ${selector}`).allTextContents();
+const shows = (selector: string, text: string, tab = page): Promise<void> =>
+  expect.poll(async () => (await texts(selector, tab)).join("\n"), PATIENCE).toContain(text);
+const lists = (selector: string, all: readonly unknown[]): Promise<void> =>
+  expect.poll(() => texts(selector), PATIENCE).toEqual(all);
+const click = (name: string | RegExp): Promise<void> =>
+  page.locator(".topic-page").getByRole("button", { name, exact: true }).last().click();
+const draws = (values: readonly unknown[], tab = page): Promise<void> =>
+  expect.poll(() => tab.evaluate("globalThis.plot?.data[1]"), PATIENCE).toEqual(values);
+const countdown = (from: number, to: number): string[] =>
+  Array.from({ length: from - to + 1 }, (_, at) => String(from - at));
+
+const VALUE = ".value > .payload pre";
+const LINES = ".tail .brief";
+
+describe("the chart", () => {
+  it("shows a sensor's stored history, and goes on live", async () => {
+    for (const reading of ["20.5", "21", "unavailable", '"19.25"'])
+      await client.publish("hall/temp", reading);
+    await open("hall/temp");
+    await draws([20.5, 21, 19.25]);
+    await client.publish("hall/temp", "22");
+    await draws([20.5, 21, 19.25, 22]);
+    const times: number[] = [];
+    for await (const one of client.history("hall/temp")) times.push(one.publishedAt.getTime() / 1_000);
+    expect(await page.evaluate("plot.data[0]")).toEqual(times.toSpliced(2, 1));
+    // The grid and the labels are grey, so a pixel with colour is of the line.
+    const isPainted = `(() => {
+      const [x, y] = [plot.valToPos(plot.data[0][2], "x", true), plot.valToPos(19.25, "y", true)];
+      const { data } = plot.ctx.getImageData(x - 3, y - 3, 7, 7);
+      return data.some((red, at) => at % 4 === 0 && data[at + 1] - red > 50);
+    })()`;
+    await expect.poll(() => page.evaluate(isPainted), PATIENCE).toBe(true);
+    await shows("figcaption", "4 values from 19.25 to 22");
+    expect(said).toEqual([]);
+  });
+
+  it("shows any field of JSON, which a shared address keeps", async () => {
+    for (const [watts, state] of [
+      [5, "ON"],
+      [0, "OFF"],
+      [7, "ON"],
+    ] as const) {
+      await client.publish("plug", { volts: 230, state, phases: [{ "a&b": watts }] });
+    }
+    await open("plug");
+    await draws([230, 230, 230]);
+    await page.getByLabel("Field").selectOption("state");
+    await draws([1, 0, 1]);
+    await page.getByLabel("Field").selectOption('phases[0]["a&b"]');
+    await click("24 hours");
+    const { page: other } = await newPage(browser);
+    await other.goto(page.url());
+    await draws([5, 0, 7], other);
+    expect(await texts(".chart [aria-pressed=true]", other)).toEqual(["24 hours"]);
+    await client.publish("other-plug", { amperes: 3 });
+    await open("other-plug");
+    await draws([3]);
+    expect(said).toEqual([]);
+  });
+});
+
+it("shows the value with every digit, and what changed since the one before", async () => {
+  await client.publish("meter", '{"n":9007199254740992,"t":21.4,"same":1,"gone":true}');
+  await client.publish("meter", '{"n":9007199254740993,"t":21.70,"same":1,"new":{"a":[]}}', {
+    userProperties: [["unit", "°C"]],
+  });
+  await open("meter");
+  await shows(VALUE, '{\n  "n": 9007199254740993,\n  "t": 21.70,');
+  await lists(".value .properties div", ["unit °C"]);
+  await expect
+    .poll(async () => (await texts(".changed li")).map((text) => text.trim()), PATIENCE)
+    .toEqual([
+      "n 9007199254740992 → 9007199254740993",
+      "t 21.4 → 21.70 +0.30",
+      "new.a [] added",
+      "gone true removed",
+    ]);
+  for (const text of ["one\ntwo", "one\n2"]) await client.publish("meter", text);
+  await shows(".changed li", "line 2 two → 2");
+  await page.locator(".opener").nth(2).click();
+  await shows(".opened .changes", "21.4 → 21.70");
+  await client.publish("meter", new Uint8Array([0x6f, 0xff]));
+  await shows(VALUE, "0000  6f ff");
+  await shows(".changed", "The first byte that differs is at offset 1.");
+});
+
+it("creates a topic by publishing, clears its retained message, sets its retention and deletes it", async () => {
+  await open("lamp");
+  await shows(".absent", "This topic does not exist yet.");
+  await page.getByLabel("Payload").fill("olá\n{}");
+  await page.getByLabel("Retain", { exact: true }).check();
+  await click("Publish");
+  await lists(VALUE, ["olá\n{}"]);
+  await lists(".value .badge", ["retained"]);
+  expect(await page.getByRole("status").last().textContent()).toBe("published to lamp");
+  await client.publish("lamp", "passing");
+  await lists(".retained pre", ["olá\n{}"]);
+
+  await click(/^Clear retained/);
+  await click("Clear retained");
+  await lists(".value .badge", ["retained message cleared"]);
+  expect((await fetch(`${home()}topics/lamp/retained`)).status).toBe(404);
+
+  await client.topics.retain("lamp", { ageMs: 7_200_000, bytes: 5_000_000_000 });
+  await shows(".state", "retention 2 h");
+  await click("Retention of lamp");
+  await page.getByLabel("Hours").fill("3");
+  await click("Cancel");
+  await click("Retention of lamp");
+  await page.getByLabel("MiB").fill("9000");
+  // The page renders again at each look, which must not undo what is typed.
+  await client.publish("lamp", "meanwhile");
+  await lists(VALUE, ["meanwhile"]);
+  await page.keyboard.press("Enter");
+  await shows(".state", "retention 2 h, 8.8 GiB");
+  expect((await client.topics.get("lamp")).retention).toEqual({
+    ageMs: 7_200_000,
+    bytes: 9_000 * 1024 * 1024,
+  });
+
+  await click(/^Delete: Delete lamp with its 4 messages/);
+  await click("Delete");
+  await shows(".absent", "This topic was deleted.");
+  await lists(LINES, []);
+  await client.publish("lamp", "again");
+  await lists(LINES, ["again"]);
+  expect(said).toEqual([]);
+});
+
+it("shows the retained value of a topic whose history is gone", async () => {
+  await client.topics.create("door", { ageMs: 1 });
+  await client.publish("door", "closed", { retain: true });
+  // Retention runs every ten seconds, which the other tests need not wait for.
+  await page.route(/\/messages\?topic=door/, (route) =>
+    route.fulfill({ json: { messages: [], next: null }, headers: { "jangada-position": "0-0-none" } }),
+  );
+  await open("door");
+  await lists(VALUE, ["closed"]);
+  await lists(".value .badge", ["retained"]);
+});
+
+it("pages to older messages and from the earliest, and shows the newest of a flood", async () => {
+  for (const start of [0, 40, 80]) {
+    await client.publishBatch("log", countdown(start + 39, start).reverse());
+    await client.publishBatch("noise", countdown(500, 1));
+  }
+  await open("log");
+  await lists(LINES, countdown(119, 70));
+  await click("Older messages");
+  await lists(LINES, countdown(119, 20));
+  await click("Older messages");
+  await lists(LINES, countdown(119, 0));
+  await lists(".turn", []);
+  await page.getByLabel("From").fill("earliest");
+  await click("Follow");
+  await lists(LINES, countdown(49, 0));
+  await click("Newer messages");
+  await lists(LINES, countdown(99, 0));
+
+  await open("log/#", "&from=now");
+  await shows(".tail", "No messages yet");
+  await client.publishBatch("log/flood", countdown(999, 0).reverse());
+  await lists(LINES, countdown(999, 900));
+  await lists(".missing", ["Some messages were passed over here."]);
+  expect(said).toEqual([]);
+});
+
+it("follows a filter from its retained messages or an event id, pauses, and has the commands for it", async () => {
+  const { id } = await client.publish("forms/a", '{"n":9007199254740993}', { retain: true });
+  await client.publish("forms/a", "not retained");
+  await page.goto(`${home()}#/messages?topic=forms/%2B&from=retained`);
+  await lists(LINES, ['{"n":9007199254740993}']);
+  await click("Pause");
+  await client.publish("forms/b", new Uint8Array([0xff, 0x41]), { retain: true });
+  await client.publish("elsewhere", "not here");
+  await page.getByLabel("To", { exact: true }).fill("forms/c");
+  await page.getByLabel("Payload").fill("<p>");
+  await page.keyboard.press("Control+Enter");
+  await expect
+    .poll(() => page.getByRole("status").last().textContent(), PATIENCE)
+    .toBe("published to forms/c");
+  await shows(".state", "paused");
+  expect(await texts(LINES)).toHaveLength(1);
+  await click("Pause");
+  await lists(LINES, ["<p>", "ff 41", '{"n":9007199254740993}']);
+  await shows(".state", "live, 2 received");
+  expect(await texts(".message:has(.badge) a")).toEqual(["forms/b", "forms/a"]);
+  await click("hex");
+  await shows(LINES, "3c 70 3e");
+  await click("formatted");
+  await page.getByLabel("From").fill(id);
+  await click("Follow");
+  await lists(LINES, ["<p>", "ff 41", "not retained"]);
+  const stream = `${home()}topic/stream?topic=forms/%2B&from=${id}`;
+  await lists("[aria-label=Messages] .commands code", [
+    `curl -N '${stream}'`,
+    `new EventSource("${stream}").onmessage = ({ data }) => console.log(data);`,
+    `mosquitto_sub -p ${server.mqtt.port} -t forms/+ -v`,
+  ]);
+  await page.locator(".tail").getByRole("link", { name: "forms/c" }).click();
+  await lists(VALUE, ["<p>"]);
+  expect(said).toEqual([]);
+  await open("forms/#/x");
+  await shows(".state", "#");
+  await page.locator(".topic-page .dot.lost").waitFor();
+});
+
+describe.each([
+  ["on a desk", DESK, "light"],
+  ["on a phone", PHONE, "dark"],
+] as const)("%s", (_, size, colorScheme) => {
+  it("names and payloads stay text, fit the window and pass the accessibility rules", async () => {
+    const tag = "<img src=x onerror=alert(1)>";
+    const topic = `${colorScheme}/${tag}/../a b%2F?&=/`.padEnd(90, "x");
+    for (const n of [1, 2]) {
+      const options = { retain: true, userProperties: [[tag, tag.repeat(9)]] } as const;
+      await client.publish(topic, { [tag]: n, text: `</pre>${tag}`.repeat(4 * n) }, options);
+    }
+    await page.setViewportSize(size);
+    await page.emulateMedia({ colorScheme });
+    const judge = async (): Promise<void> => {
+      await page.locator(".opener").first().click();
+      await shows(".opened", `</pre>${tag}`);
+      expect(await page.locator("main img").count()).toBe(0);
+      expect(await brokenRules(page)).toEqual([]);
+      expect(await pixelsTooWide(page)).toBe(0);
+    };
+    await open(`${colorScheme}/#`);
+    await judge();
+    await page.locator(".tail a").first().click();
+    await draws([1, 2]);
+    await lists("h2", [topic]);
+    await lists(".chart option", [`["${tag}"]`]);
+    await judge();
+    expect(said).toEqual([]);
+  });
+});
+
+it("draws only the beginning of a large payload, and saves the whole", async () => {
+  const payload = JSON.stringify(Array.from({ length: 140_000 }, (_, at) => at));
+  for (let count = 0; count < 12; count += 1)
+    await client.publish("large", payload.replace("0", String(count)));
+  await open("large");
+  await shows(VALUE, "[\n  11,\n  1,");
+  await shows(".changed", "too large to compare");
+  await shows(LINES, "[11,1,2");
+  const drawn = async (): Promise<number> => (await texts("section")).join("").length;
+  expect(await drawn()).toBeLessThan(20_000);
+  await click("Show more");
+  await expect.poll(drawn, PATIENCE).toBeGreaterThan(100_000);
+  expect(await drawn()).toBeLessThan(300_000);
+  const [download] = await Promise.all([page.waitForEvent("download"), click("Save")]);
+  expect(readFileSync(await download.path(), "utf8") === payload.replace("0", "11")).toBe(true);
+  expect(said).toEqual([]);
+});
+
+it("offers a user only what the grants allow, and forgets what is revoked", async () => {
+  const node = await startTestNode();
+  onTestFinished(() => node.stop());
+  const admin = await Admin.close(node.url);
+  const ana = await admin.addUser("ana", "own/#");
+  await admin.grant("ana", "seen/#");
+  await admin.grant("ana", "inbox", ["write"]);
+  const root = new Jangada(node.url, admin.account);
+  for (const topic of ["own/a", "seen/a", "inbox", "secret/a"])
+    await root.publish(topic, `of ${topic}`, { retain: true });
+  await page.goto(node.url);
+  await page.getByLabel("User").fill(ana.user);
+  await page.getByLabel("Password").fill(ana.password);
+  await page.keyboard.press("Enter");
+  await page.getByRole("link", { name: "Topics" }).first().waitFor();
+  const look = async (topic: string, text: string, buttons: readonly string[]): Promise<void> => {
+    await open(topic, "", page, `${node.url}/`);
+    await shows("section", text);
+    await lists(":is(.actions button, .publish [type=submit])", buttons);
+  };
+  await look("own/a", "of own/a", ["Pause", "Clear retained", "Publish"]);
+  await look("inbox", "You may not read this.", ["Publish"]);
+  await look("secret/a", "You may not read this.", []);
+  await look("#", "of own/a", ["Publish"]);
+  await lists(LINES, ["of seen/a", "of own/a"]);
+  await look("seen/a", "of seen/a", ["Pause"]);
+  expect(said).toEqual([]);
+  await admin.revoke("ana", "seen/#");
+  await shows("section", "You may not read this.");
+  expect((await texts("section")).join()).not.toContain("of seen/a");
+});
+
+it("works in ten visible tabs over plain HTTP, where a browser has six connections", async () => {
+  const tabs = [page];
+  while (tabs.length < 10) tabs.push((await newPage(browser)).page);
+  await client.publish("tabs/a", "first");
+  for (const [at, tab] of tabs.entries()) await open(at % 2 === 0 ? "tabs/a" : "tabs/#", "", tab);
+  for (const tab of tabs) await shows(LINES, "first", tab);
+  await client.publish("tabs/a", "second");
+  for (const tab of tabs) {
+    await shows(LINES, "second\nfirst", tab);
+    expect(await tab.evaluate("document.visibilityState")).toBe("visible");
+  }
+}, 120_000);
+
+it("goes on by itself when its node has died and is started again", async () => {
+  await open("survivor");
+  await client.publish("survivor", "before");
+  await lists(LINES, ["before"]);
+  await server.child.stop("SIGKILL");
+  await shows(".state", "the node does not answer");
+  server = await startServer({ dataDir, httpPort: server.http.port });
+  await client.publish("survivor", "after");
+  await lists(LINES, ["after", "before"]);
+  await shows(".state", "live");
+});

@@ -1,0 +1,279 @@
+/** What the topic's page works out: fields, differences, rights, and which pages of history it reads. */
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { differenceOf, stepOf } from "../../../clients/dashboard/src/topic/diff.js";
+import { Feed } from "../../../clients/dashboard/src/topic/feed.js";
+import {
+  fieldsOf,
+  firstChoice,
+  numberOf,
+  numericFieldsOf,
+  WHOLE,
+} from "../../../clients/dashboard/src/topic/fields.js";
+import { overlaps, topicWithin } from "../../../clients/dashboard/src/topic/filters.js";
+import {
+  olderPage,
+  positionOf,
+  type ReadPage,
+  type Stored,
+} from "../../../clients/dashboard/src/topic/pages.js";
+import { Series } from "../../../clients/dashboard/src/topic/series.js";
+import { lineOf } from "../../../clients/dashboard/src/topic/stored.js";
+
+describe("the fields of a payload", () => {
+  it("have paths, and every digit as published", () => {
+    const text = '{"a":{"b":[1.10,{"c":9007199254740993}],"d":{ }},"x.y":"{[,","":null,"\\u00e9":[]}';
+    expect([...fieldsOf(text)!]).toEqual([
+      ["a.b[0]", "1.10"],
+      ["a.b[1].c", "9007199254740993"],
+      ["a.d", "{}"],
+      ['["x.y"]', '"{[,"'],
+      ['[""]', "null"],
+      ["é", "[]"],
+    ]);
+  });
+
+  it("are the leaves of any JSON, each under a path of its own", () => {
+    const leaves = (value: unknown): string[] =>
+      typeof value === "object" && value !== null && Object.keys(value).length > 0
+        ? Object.values(value).flatMap(leaves)
+        : [JSON.stringify(value)];
+    fc.assert(
+      fc.property(fc.array(fc.jsonValue(), { minLength: 1 }), (value) => {
+        expect([...fieldsOf(JSON.stringify(value, null, 1))!.values()]).toEqual(leaves(value));
+      }),
+    );
+  });
+
+  it("are not listed for other text, nor where their paths would fill the memory", () => {
+    for (const text of ["21.5", '{"a":', `{"${"k".repeat(100_000)}":[${"1,".repeat(50_000)}1]}`]) {
+      expect(fieldsOf(text)).toBeNull();
+    }
+  });
+
+  it.each([
+    ["21.5", 21.5],
+    [' "21.5"\n', 21.5],
+    ["-1e3", -1_000],
+    ["ON", 1],
+    ['"off"', 0],
+    ["true", 1],
+    ...["", '""', "null", "0x10", "1e999", "21.5 °C", "1.2.3", "constructor"].map(
+      (text) => [text, null] as const,
+    ),
+  ] as const)("%j is charted as %j", (text, number) => {
+    expect(numberOf(text)).toBe(number);
+  });
+
+  it("offer their numbers to the chart, a measurement first", () => {
+    const fields = numericFieldsOf('{"ts":1700000000,"state":"ON","name":"a","env":{"temp":"21.5"}}');
+    expect([...fields.keys()]).toEqual(["ts", "state", "env.temp"]);
+    expect(firstChoice(fields)).toBe("env.temp");
+    expect([...numericFieldsOf("21.5\n")]).toEqual([[WHOLE, "21.5"]]);
+    expect(numericFieldsOf("hello").size).toBe(0);
+  });
+});
+
+describe("the difference of two payloads", () => {
+  const changes = (before: string, after: string): unknown => {
+    const difference = differenceOf(before, after);
+    return "changes" in difference ? difference.changes.map(Object.values) : difference.kind;
+  };
+
+  it("names the JSON fields that were changed, added and removed", () => {
+    expect(
+      changes('{"a":1,"n":{"id":9007199254740992},"gone":0}', '{"n":{"id":9007199254740993},"a":1,"new":[]}'),
+    ).toEqual([
+      ["n.id", "9007199254740992", "9007199254740993"],
+      ["new", undefined, "[]"],
+      ["gone", "0", undefined],
+    ]);
+    expect(changes('{"a":1,"b":2}', '{"b":2, "a":1}')).toBe("same fields");
+  });
+
+  it("goes by line for other text", () => {
+    expect(changes("ON", "OFF")).toEqual([["", "ON", "OFF"]]);
+    expect(changes("a\nb\nc\nd\ne", "new\na\nB\nc\ne")).toEqual([
+      ["line 1", undefined, "new"],
+      ["line 3", "b", "B"],
+      ["line 4", "d", undefined],
+    ]);
+    expect(changes("a", "a")).toBe("same");
+    expect(changes("a", "b".repeat(300_000))).toBe("too large");
+  });
+
+  it("accounts for every line", () => {
+    const lines = fc.array(fc.constantFrom("a", "b", "c", ""), { minLength: 1 });
+    fc.assert(
+      fc.property(lines, lines, (old, now) => {
+        const difference = differenceOf(old.join("\n"), now.join("\n"));
+        const all = "changes" in difference ? difference.changes : [];
+        const [removed, added] = [
+          all.flatMap(({ before }) => before ?? []),
+          all.flatMap(({ after }) => after ?? []),
+        ];
+        expect([...old, ...added].sort()).toEqual([...now, ...removed].sort());
+      }),
+    );
+  });
+
+  it.each([
+    ["21.4", "21.7", "+0.3"],
+    ["1", "-0.25", "−1.25"],
+    ["1.0", "1", null],
+    ["9007199254740992", "9007199254740995", null],
+    ["ON", "1", null],
+  ])("from %s to %s is a step of %s", (before, after, step) => {
+    expect(stepOf({ place: "", before, after })).toBe(step);
+  });
+});
+
+it("a payload's line is text unless it is binary, also when it is cut within a character", () => {
+  const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
+  expect(lineOf(bytes('{\n  "a": 1\n}'), "formatted")).toBe('{ "a": 1 }');
+  expect(lineOf(bytes(`a${"é".repeat(500)}`), "formatted")).toMatch(/^aé+…$/);
+  expect(lineOf(new Uint8Array([0xff, 0x41]), "formatted")).toBe("ff 41");
+});
+
+it.each([
+  ["a/b", "a/#", "a/b"],
+  ["a", "a/#", "a"],
+  ["#", "devices/7/#", "devices/7/test"],
+  ["+/temp", "house/+", "house/temp"],
+  ["a/#", "a", "a"],
+  ["a/+", "a/b/c", undefined],
+  ["$dead/x", "#", undefined],
+])("the filter %s and the grant %s share the topic %s", (filter, grant, topic) => {
+  expect(topicWithin(filter, [grant])).toBe(topic);
+  expect(overlaps(grant, filter)).toBe(topic !== undefined);
+});
+
+/** The history of one topic among others, as a node pages it. */
+class History {
+  readonly messages: Stored[] = [];
+  head = 0;
+  /** Stands for the node's limit of bytes. */
+  pageMax = 1_000;
+  sent = 0;
+
+  publish(count: number, othersBefore = 0): void {
+    for (let made = 0; made < count; made += 1) {
+      const offset = this.messages.length;
+      this.head += othersBefore + 1;
+      this.messages.push({
+        id: `${this.head}-0-abcd`,
+        topic: "t",
+        offset,
+        timestamp: offset,
+        payload: String(offset),
+      });
+    }
+  }
+
+  get newestId(): string {
+    return this.messages.at(-1)!.id;
+  }
+
+  readonly read: ReadPage = async (_, { after, last, limit = last }) => {
+    const matching =
+      last === undefined
+        ? this.messages.filter(({ id }) => positionOf(id) > positionOf(String(after ?? 0)))
+        : this.messages.slice(Math.max(0, this.messages.length - Number(last)));
+    const messages = matching.slice(0, Math.min(Number(limit), this.pageMax));
+    this.sent += messages.length;
+    const next = messages.length < matching.length ? messages.at(-1)!.id : null;
+    return { messages, next, position: `${this.head}-0-abcd` };
+  };
+}
+
+const upTo = (end: number, start = 0): number[] => Array.from({ length: end - start }, (_, at) => start + at);
+const offsetsOf = (feed: Feed): number[] => feed.state.lines.map(({ message }) => message.offset).reverse();
+
+describe("the list of messages", () => {
+  it("pages back through bursts and silences, and has each message once", async () => {
+    const bursts = fc.array(
+      fc.tuple(fc.integer({ min: 1, max: 120 }), fc.constantFrom(0, 3, 1_000, 50_000_000)),
+      { minLength: 1, maxLength: 5 },
+    );
+    await fc.assert(
+      fc.asyncProperty(bursts, async (runs) => {
+        const history = new History();
+        for (const [count, others] of runs) history.publish(count, others);
+        let offsets: number[] = [];
+        for (let before: string | null = history.newestId; before !== null; ) {
+          const page = await olderPage(history.read, before, 50);
+          offsets = [...page.messages.map(({ offset }) => offset), ...offsets];
+          before = page.before;
+        }
+        expect(offsets).toEqual(upTo(history.messages.length - 1));
+      }),
+      { numRuns: 50 },
+    );
+  });
+
+  it("shows the newest of a flood at a bounded cost, and marks only real gaps", async () => {
+    const history = new History();
+    const feed = new Feed(history.read, "now");
+    const gaps = (): number[] =>
+      feed.state.lines.filter(({ missing }) => missing).map(({ message }) => message.offset);
+    await feed.look();
+    history.publish(100);
+    await feed.look();
+    expect([offsetsOf(feed), gaps()]).toEqual([upTo(100), []]);
+    for (const end of [5_100, 10_100]) {
+      history.publish(5_000);
+      history.sent = 0;
+      expect((await feed.look()).isFlooded).toBe(true);
+      expect([offsetsOf(feed).slice(-100), gaps()[0]]).toEqual([upTo(end, end - 100), end - 100]);
+      expect(history.sent).toBeLessThanOrEqual(200);
+    }
+    history.publish(100);
+    expect((await feed.look()).isFlooded).toBe(false);
+    expect([offsetsOf(feed), gaps()]).toEqual([upTo(10_200, 10_000), [10_000]]);
+    await feed.older();
+    expect([offsetsOf(feed), gaps()]).toEqual([upTo(10_200, 9_950), []]);
+  });
+
+  it("has the very newest message when a page holds only a few large ones", async () => {
+    const history = new History();
+    history.pageMax = 7;
+    history.publish(60);
+    const feed = new Feed(history.read, "");
+    expect((await feed.look()).hasOlder).toBe(true);
+    expect(offsetsOf(feed)).toEqual([57, 58, 59]);
+  });
+
+  it("stays in the past until its pages have reached the present, in both directions", async () => {
+    const history = new History();
+    history.publish(1_200);
+    const feed = new Feed(history.read, "earliest");
+    await feed.look();
+    await feed.look();
+    expect(offsetsOf(feed)).toEqual(upTo(50));
+    while (feed.state.hasNewer) await feed.newer();
+    history.publish(1);
+    await feed.look();
+    expect(offsetsOf(feed)).toEqual(upTo(1_201, 201));
+    while (feed.state.hasOlder) await feed.older();
+    expect([offsetsOf(feed), feed.state.hasNewer]).toEqual([upTo(1_000), true]);
+    await feed.newer();
+    expect(offsetsOf(feed)).toEqual(upTo(1_050, 50));
+  });
+});
+
+it("a chart reads all pages of its time, and breaks its line where it passes over a flood", async () => {
+  const history = new History();
+  history.publish(2_500);
+  const series = new Series(history.read, WHOLE, "24h");
+  expect(await series.look(history.newestId, 4)).toMatchObject({ values: upTo(2_500), cutAt: null });
+  history.publish(300);
+  expect((await series.look(history.newestId, 4)).values).toEqual(upTo(2_800));
+  history.publish(5_000);
+  expect((await series.look(history.newestId, 4)).values).toEqual([
+    ...upTo(3_000),
+    null,
+    ...upTo(7_800, 7_600),
+  ]);
+  const large = await new Series(history.read, WHOLE, "24h").look(history.newestId, 1024 * 1024);
+  expect(large).toMatchObject({ values: upTo(7_800, 7_792), cutAt: 8 });
+});
