@@ -233,7 +233,8 @@ describe.each(ENGINES)("in %s", (engine) => {
     await expect.poll(() => chat.text("[role=log]"), BACK).toBe("bia: oi, praça");
     await expect.poll(() => dashboard.text(".tail pre"), BACK).toContain("oi, praça");
     await dashboard.click("Topics");
-    await expect.poll(() => dashboard.text("main"), BACK).toContain(`chat/${engine}/said`);
+    const row = `[role=treeitem][data-name="chat/${engine}/said"]`;
+    await expect.poll(() => dashboard.text(row), BACK).toContain("oi, praça");
     await dashboard.close();
     await chat.close();
   });
