@@ -22,7 +22,7 @@ const COLUMNS: readonly Column<RatedTopic>[] = [
   { name: "Messages", sort: "messages", isNumber: true, cell: ({ messages }) => formatNumber(messages) },
   { name: "Size", sort: "bytes", isNumber: true, cell: ({ bytes }) => formatBytes(bytes) },
   { name: "Published", isNumber: true, cell: ({ nextOffset }) => formatNumber(nextOffset) },
-  { name: "Kept", cell: ({ retention }) => retentionOf(retention) || "default" },
+  { name: "Kept", cell: ({ retention }) => retentionOf(retention).replace(/ ?retention ?/, "") },
 ];
 
 export function TopicList({ route, identity }: ViewProps): VNode {

@@ -91,7 +91,7 @@ export function Row({
       aria-expanded={topics > 0 ? open : undefined}
       aria-selected={isSelected}
       data-name={name}
-      style={{ top, height: ROW_PX, "--depth": Math.min(depth, INDENTS_MAX) }}
+      style={{ top: `${top}px`, height: `${ROW_PX}px`, "--depth": Math.min(depth, INDENTS_MAX) }}
       onClick={({ target }) => onClick(target instanceof Element && target.matches(".tree-arrow"))}
     >
       {flashedAt.current > 0 && <span key={flashedAt.current} class="tree-flash" />}

@@ -90,7 +90,7 @@ export function Tree(props: TreeProps): VNode {
       onScroll={viewport.onScroll}
       onKeyDown={onKeyDown}
     >
-      <div role="none" class="tree-rows" style={{ height: geometry.height }}>
+      <div role="none" class="tree-rows" style={{ height: `${geometry.height}px` }}>
         {page?.rows.slice(start - page.offset, Math.max(start, end) - page.offset).map((row, index) => (
           <Row
             key={row.name}
