@@ -29,17 +29,6 @@ function textOf({ text, hex = "", bytes, truncated }: Preview): string {
   return text === undefined ? `${formatBytes(bytes)}: ${hex.replace(/..(?!$)/g, "$& ")}${more}` : text + more;
 }
 
-/** The age is left out, or a screen reader would repeat the row each second. */
-function spoken({ label, value, retained, topics }: TreeRow): string {
-  const parts = [
-    label || EMPTY_LEVEL,
-    value && textOf(value),
-    retained && "retained",
-    topics > 0 && topicCount(topics),
-  ];
-  return parts.filter(Boolean).join(", ");
-}
-
 /** Marks the words of the search in a name. */
 function marked(label: string, search: string): ComponentChildren {
   const words = search.split(" ").filter((word) => word !== "");
@@ -84,7 +73,6 @@ export function Row({
       id={id}
       role="treeitem"
       class={isActive ? "tree-row active" : "tree-row"}
-      aria-label={spoken(row)}
       aria-level={depth + 1}
       aria-posinset={row.index + 1}
       aria-setsize={row.siblings}
@@ -111,12 +99,13 @@ export function Row({
       )}
       {value === null && row.isTopic && <span class="tree-value faint">no message</span>}
       {row.retained && (
-        <span class="tree-retained" title="Has a retained message">
+        <span class="tree-retained" role="img" aria-label="retained" title="Has a retained message">
           R
         </span>
       )}
       {value !== null && (
-        <span class="tree-age" title={new Date(value.timestamp).toLocaleString()}>
+        // A screen reader would repeat the row each second for its age.
+        <span class="tree-age" aria-hidden="true" title={new Date(value.timestamp).toLocaleString()}>
           {ageOf(nowMs - value.timestamp)}
         </span>
       )}
