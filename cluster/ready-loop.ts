@@ -9,6 +9,7 @@ import {
   type Entry,
   EntryKind,
   type HardState,
+  isCommand,
   type LogIndex,
   type MembershipChange,
   MSG_APPEND,
@@ -330,10 +331,6 @@ export class ReadyLoop {
     keeper.want(entry.index);
     onMembership(entry.index, change);
   }
-}
-
-function isCommand({ kind }: Entry): boolean {
-  return kind === EntryKind.Command;
 }
 
 /**

@@ -17,7 +17,7 @@ export interface TopicView extends TopicRef {
   readonly createdAtMs: number;
   /** The topic's own settings; missing fields are the node's defaults. */
   readonly retention: Retention;
-  /** Messages and payload bytes that are kept now. */
+  /** Messages and payload bytes that are kept now. An edge does not know them, and says 0. */
   readonly messages: number;
   readonly bytes: number;
   /** Offset that the next message gets. */
@@ -63,6 +63,22 @@ export interface MembershipView {
         readonly secondsLeft: number | null;
       }
     | undefined;
+}
+
+/** An edge or a worker as GET /cluster shows it. */
+export interface EdgeView {
+  readonly name: string;
+  /** The id of the member that feeds it. */
+  readonly member: string;
+  readonly isWorker: boolean;
+  readonly version: string;
+  /** `host:port` of its listeners; "" while it starts. */
+  readonly mqtt: string;
+  readonly http: string;
+  readonly clients: number;
+  readonly appliedIndex: number;
+  /** When it connected to this member. */
+  readonly sinceMs: number;
 }
 
 /** How this node and its group are doing. */

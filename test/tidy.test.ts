@@ -44,6 +44,10 @@ const EXEMPT: readonly Exemption[] = [
   },
   { path: "cluster/transport/peer-sockets.ts", reason: "the real network behind the Transport port" },
   { path: "cluster/transport/peer-tls.ts", reason: "the encryption of that network" },
+  { path: "src/feed/net/dial-member.ts", reason: "the real network behind the FeedSocket port" },
+  { path: "src/feed/net/edge-gate.ts", reason: "the real network behind the FeedSocket port" },
+  { path: "src/feed/net/feed-socket.ts", reason: "the real network behind the FeedSocket port" },
+  { path: "src/feed/net/proof.ts", reason: "the real network behind the FeedSocket port" },
   { path: "src/replica/reserve.ts", reason: "holds room on the real disk, behind the Disk port" },
   { path: "src/replica/data-directory.ts", reason: "makes and locks the directory, before anything runs" },
 ];
@@ -130,6 +134,7 @@ describe("docs/errors.md", () => {
       ...Object.keys(FAILURES),
       ...wordsOfUnion(find("cluster/base/errors.ts"), "ClusterErrorCode"),
       ...wordsOfUnion(find("src/edges/mqtt/packets/refusal.ts"), "RefusalCode"),
+      ...wordsOfUnion(find("src/feed/protocol.ts"), "LastingRefusal"),
       ...thrownCodes(core),
     ]);
     expect(codes.size).toBeGreaterThan(Object.keys(ERROR_CODES).length);

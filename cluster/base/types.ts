@@ -154,3 +154,7 @@ export interface EngineLimits {
   readonly uncommittedBytesMax: number;
   readonly inflightMessagesMax: number;
 }
+
+export function isCommand({ kind }: Entry): boolean {
+  return kind === EntryKind.Command;
+}

@@ -40,6 +40,11 @@ export const WireKind = {
   Challenge: 17,
   Proof: 18,
   Verdict: 19,
+  /** These four are sent only between an edge and its member. */
+  Notice: 32,
+  Entries: 33,
+  Records: 34,
+  Floors: 35,
 } as const;
 export type WireKind = (typeof WireKind)[keyof typeof WireKind];
 

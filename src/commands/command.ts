@@ -285,8 +285,14 @@ export interface EndTopicsCommand {
   readonly topics: readonly EmptyTopic[];
 }
 
-/** The commands that only the leader proposes. */
-export type UpkeepCommand = AdoptBehaviourCommand | EndTopicsCommand;
+/** Gives an edge an incarnation, unless it has one. A `node-down` for an edge forgets it again. Since behaviour 6. */
+export interface AdmitEdgeCommand {
+  readonly kind: "admit-edge";
+  readonly name: string;
+}
+
+/** The commands that only members propose. */
+export type UpkeepCommand = AdoptBehaviourCommand | EndTopicsCommand | AdmitEdgeCommand;
 
 /** The commands about sessions and about the nodes that serve them. */
 export type SessionCommand =

@@ -43,6 +43,7 @@ export function needsRoom(command: Command): boolean {
     case "tick":
     case "adopt-behaviour":
     case "end-topics":
+    case "admit-edge":
       return false;
   }
 }

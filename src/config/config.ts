@@ -58,6 +58,7 @@ export function loadConfig({ argv, environment, readFile, warn }: ConfigSources)
   return Object.freeze({
     ...config,
     initialCluster: Object.freeze([...config.initialCluster]),
+    edgeOf: Object.freeze([...config.edgeOf]),
     corsOrigins: Object.freeze([...config.corsOrigins]),
     proxyProtocolFrom: Object.freeze([...config.proxyProtocolFrom]),
     httpHosts: Object.freeze([...config.httpHosts]),

@@ -38,6 +38,7 @@ export function checkTogether(config: ServeConfig, placeOf: PlaceOf): void {
   checkListeners(checker);
   checkTls(checker);
   checkSizes(checker);
+  checkEdge(checker);
   checkMembership(checker);
   checkPeers(checker);
 }
@@ -87,6 +88,22 @@ function checkSizes(checker: Checker): void {
     `must be more than two message segments (${formatBytes(above)}), not ${formatBytes(retentionBytes)}; ` +
       "raise it, or lower --message-segment-bytes",
   );
+}
+
+/** Settings of the disk are left alone, so that members and edges can share a file. */
+function checkEdge(checker: Checker): void {
+  const { edgeOf, initialCluster, joinUrl, peerPort } = checker.config;
+  const ofMembers = [
+    ["initialCluster", initialCluster.length > 0],
+    ["joinUrl", joinUrl !== null],
+    ["peerPort", peerPort !== null],
+  ] as const;
+  for (const [key, isSet] of ofMembers)
+    checker.refuse(
+      edgeOf.length > 0 && isSet,
+      key,
+      `an edge is no member of the cluster; leave this out, or leave out ${checker.place("edgeOf")}`,
+    );
 }
 
 /** How the node comes to its cluster: alone, as a founder, or by joining. */

@@ -237,6 +237,12 @@ export function printable(placeholder: string): Kind<string> {
   return { placeholder, expected, schema, format: String };
 }
 
+export function httpUrls(): Kind<readonly string[]> {
+  const { schema } = httpUrl();
+  const expected = "URLs that begin with http:// or https://, separated by commas";
+  return listOf("URLS", expected, (url) => schema.safeParse(url).success);
+}
+
 /** Where a node's HTTP edge is. */
 export function httpUrl(): Kind<string> {
   const expected = "a URL that begins with http:// or https://";

@@ -17,6 +17,8 @@ export interface ServeConfig {
   readonly initialCluster: readonly Founder[];
   /** A member's HTTP address: this node asks there to be let in. */
   readonly joinUrl: string | null;
+  /** The HTTP addresses of the members, of which one feeds this edge; empty for a member. Frozen. */
+  readonly edgeOf: readonly string[];
   /** With `joinUrl`: never votes. */
   readonly isLearner: boolean;
   /** The inputs of `peerSettings` (peer-address.ts). */

@@ -10,6 +10,7 @@ import {
   founders,
   hostNames,
   httpUrl,
+  httpUrls,
   type Kind,
   listenAddress,
   networks,
@@ -176,6 +177,12 @@ const cluster = {
     kind: toggle(),
     defaultValue: false,
     help: "with --join, join as a learner, which serves clients but never votes",
+  },
+  edgeOf: {
+    name: "edge-of",
+    kind: httpUrls(),
+    defaultValue: [],
+    help: "run as an edge of the members at these HTTP addresses: serve clients, but store nothing and never vote",
   },
   peerHost: {
     name: "peer-host",

@@ -373,6 +373,8 @@ export const limits = Object.freeze({
 
   /** A node that has been silent for an election timeout, at least a second, plus this time is declared gone, and its clients count as disconnected. */
   nodeGoneAfterMs: 1_000,
+  /** Unsent bytes on the link between an edge and its member. */
+  feedQueueBytesMax: 4 * MIB,
 
   /** Connections by edge (`--max-connections`). */
   connectionsMax: 20_000,

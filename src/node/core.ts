@@ -6,28 +6,47 @@ import type { Edge } from "../edges/edge.js";
 import { everyStep } from "../runtime/every-step.js";
 import { sleep } from "./lifecycle.js";
 import { Member } from "./member.js";
-import type { CorePorts } from "./ports.js";
+import type { CorePorts, MemberLimits } from "./ports.js";
 import { createServing, type Serving } from "./serving.js";
 
 /** Interval at which a stopping node checks for pending commands. */
 const STOP_POLL_MS = 2;
 
-export interface Core {
+export interface Core extends AnyCore {
   readonly ports: CorePorts;
   readonly member: Member;
+  readonly serving: Serving;
+}
+
+/** The half that the serving half stands on: a member, or the mirror of an edge. */
+export interface Half {
+  start(): Promise<void>;
+  /** Gives up what another node should take before this one stops. */
+  handOver(): Promise<void>;
+  /** The steps after which nothing is applied any more. */
+  stoppingSteps(hasFailed: boolean): readonly (() => unknown)[];
+  closingSteps(hasFailed: boolean): readonly (() => unknown)[];
+}
+
+/** A member's core or an edge's, as far as starting and stopping are concerned. */
+interface AnyCore {
+  readonly ports: Pick<CorePorts, "clock" | "lifecycle"> & {
+    readonly limits: Pick<MemberLimits, "stopPatienceMs" | "stopDeadlineMs">;
+  };
+  readonly half: Half;
   readonly serving: Serving;
 }
 
 /** Opens nothing, and sets no timer. */
 export function createCore(ports: CorePorts): Core {
   const member = new Member(ports, (upstream) => createServing(ports, upstream));
-  return { ports, member, serving: member.serving };
+  return { ports, member, half: member, serving: member.serving };
 }
 
 /** Resolves when the edges may use the core. When the start fails, everything that was opened is closed again. */
-export async function startCore(core: Core): Promise<void> {
+export async function startCore(core: AnyCore): Promise<void> {
   try {
-    await core.member.start();
+    await core.half.start();
     core.serving.consumers.start();
   } catch (error) {
     core.ports.lifecycle.phase = "stopping";
@@ -39,7 +58,7 @@ export async function startCore(core: Core): Promise<void> {
 
 /** Hands the lead over, answers what is pending, and closes the edges and then the core. Resolves with the errors of closing the core. */
 export async function stopCore(
-  core: Core,
+  core: AnyCore,
   edges: readonly Pick<Edge, "stopAccepting" | "stop">[],
 ): Promise<readonly unknown[]> {
   const { clock, limits, lifecycle } = core.ports;
@@ -47,7 +66,7 @@ export async function stopCore(
   const hasFailed = lifecycle.phase === "stopping";
   if (!hasFailed) lifecycle.phase = "leaving";
   for (const edge of edges) edge.stopAccepting();
-  if (!hasFailed) await core.member.raft.handOver();
+  if (!hasFailed) await core.half.handOver();
   // Without a leader nothing commits, so waiting is pointless.
   const patienceMs = (atMostMs: number): number => (lifecycle.refusal() === "no_leader" ? 0 : atMostMs);
   if (!hasFailed) await committed(core, patienceMs(limits.stopPatienceMs));
@@ -61,13 +80,17 @@ export async function stopCore(
 }
 
 /** Waits until no command is pending, with a deadline because a busy node always has some. */
-async function committed({ ports: { clock }, serving }: Core, patienceMs: number): Promise<void> {
+async function committed({ ports: { clock }, serving }: AnyCore, patienceMs: number): Promise<void> {
   const deadlineMs = clock.monotonicMs() + patienceMs;
   while (serving.submitter.pendingCommands > 0 && clock.monotonicMs() < deadlineMs)
     await sleep(clock, STOP_POLL_MS);
 }
 
 /** Takes every step, even after one has failed, and resolves with the errors. */
-function close({ member, serving }: Core, hasFailed: boolean): Promise<readonly unknown[]> {
-  return everyStep([...member.stoppingSteps(), ...serving.closingSteps, ...member.closingSteps(hasFailed)]);
+function close({ half, serving }: AnyCore, hasFailed: boolean): Promise<readonly unknown[]> {
+  return everyStep([
+    ...half.stoppingSteps(hasFailed),
+    ...serving.closingSteps,
+    ...half.closingSteps(hasFailed),
+  ]);
 }

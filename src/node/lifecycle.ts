@@ -23,6 +23,8 @@ export class Lifecycle {
   phase: "starting" | "serving" | "leaving" | "stopping" = "starting";
   /** Ends the sentence "waiting for ..." while the node starts. */
   awaited: () => string = () => "its data directory to be read, then for a majority of its cluster";
+  /** Why no leader is known, if the reason is not that the cluster has none. */
+  leaderless: () => string | null = () => null;
   /** Called when the member pauses for lack of room. */
   onPause: () => void = () => undefined;
   #isPaused = false;
@@ -86,7 +88,9 @@ export class Lifecycle {
     if (this.phase === "starting") return not("the node is starting");
     if (this.phase === "leaving" || this.phase === "stopping") return not("the node is stopping");
     if (this.#isPaused) return not(PAUSED);
-    return this.#isLeaderless() ? not("the cluster has no leader", true) : { ready: true };
+    return this.#isLeaderless()
+      ? not(this.leaderless() ?? "the cluster has no leader", true)
+      : { ready: true };
   }
 
   /** The code with which commands are refused now, or `null`. */

@@ -5,11 +5,14 @@
 import { ClusterError } from "../../cluster/base/errors.js";
 import { RaftNode } from "../../cluster/node.js";
 import type { GenesisCommand } from "../commands/command.js";
+import type { EdgeList } from "../feed/edge-list.js";
+import type { Feeds } from "../feed/feeds.js";
 import { settleCopy } from "../replica/copied-directory.js";
 import { GROUP } from "../replica/data-directory.js";
 import { GroupControl } from "../replica/group-control.js";
 import { Replica } from "../replica/replica.js";
 import { roomRefusal, spaceOf } from "../replica/storage.js";
+import { createFeeding } from "./feeding.js";
 import { sleep } from "./lifecycle.js";
 import { awaitedMembers, createPeerSide, type PeerSide } from "./peers.js";
 import type { MemberPorts } from "./ports.js";
@@ -28,6 +31,8 @@ export class Member {
   readonly peers: PeerSide;
   readonly cluster: GroupControl;
   readonly serving: Serving;
+  readonly feeds: Feeds;
+  readonly edges: EdgeList;
   readonly upkeep: Upkeep;
   readonly #ports: MemberPorts;
 
@@ -40,7 +45,16 @@ export class Member {
     this.cluster = new GroupControl(this.raft, ports.config.nodeId);
     this.serving = serve(this.#upstream());
     const { submitter, clock } = this.serving;
-    this.upkeep = createUpkeep(ports, { raft: this.raft, replica: this.replica, submitter, clock });
+    const { raft, replica, cluster, serving } = this;
+    const otherNode = (): string | null => this.upkeep.liveness.otherNode();
+    const { feeds, edges } = createFeeding(ports, { raft, replica, cluster, serving, otherNode });
+    this.feeds = feeds;
+    this.edges = edges;
+    this.upkeep = createUpkeep(ports, { raft, replica, submitter, clock, feeds, edges });
+  }
+
+  handOver(): Promise<void> {
+    return this.raft.handOver();
   }
 
   /** Opens the stores, starts Raft, and waits until this node has applied the group's committed entries. */
@@ -58,7 +72,12 @@ export class Member {
 
   /** The steps after which nothing is applied any more. */
   stoppingSteps(): readonly (() => unknown)[] {
-    return [() => this.#ports.storage.space.stop(), () => this.upkeep.stop(), () => this.raft.stop()];
+    return [
+      () => this.feeds.stop(),
+      () => this.#ports.storage.space.stop(),
+      () => this.upkeep.stop(),
+      () => this.raft.stop(),
+    ];
   }
 
   /** The steps that close the stores. With `hasFailed` there is no last checkpoint: the log suffices. */
@@ -100,7 +119,11 @@ export class Member {
         this.upkeep.applied(applied);
       },
       watched: () => this.#listener.watched(),
-      onRestored: (before) => this.#listener.onRestored(before),
+      onEntries: (entries) => this.feeds.applying(entries),
+      onRestored: (before) => {
+        this.#listener.onRestored(before);
+        this.feeds.restored();
+      },
       ceilings: limits.ceilings,
       memory,
       diskLeftBytes: () => storage.space.leftBytes(),
@@ -138,6 +161,7 @@ export class Member {
           leaderId === "" ? "the cluster has no leader" : "a leader was elected",
         );
         this.#listener.onLeader(leaderId);
+        this.feeds.tellStatus();
       },
       onAppended: (seconds) => {
         metrics.logAppends.inc();

@@ -10,14 +10,17 @@ import { registerConsumerMetrics } from "../overview/consumer-metrics.js";
 import { Inquiry, type NodeLinks } from "../overview/inquiry.js";
 import { registerLagGauge } from "../overview/lags.js";
 import { Meters, STEP_MS } from "../overview/meters.js";
-import { Overview } from "../overview/overview.js";
+import { Overview, type OverviewSources } from "../overview/overview.js";
 import { ceilingProblems, certificateProblem, removalProblems, userProblems } from "../overview/problems.js";
 import { overviewQuestions, type Problem } from "../overview/report.js";
+import type { RetentionReport } from "../replica/housekeeping.js";
 import { type Cancel, systemClock as clock } from "../runtime/clock.js";
 import { expiresSoon } from "../security/served-certificate.js";
 import type { Usage } from "../security/usage.js";
 import type { Core } from "./core.js";
-import type { NodeParts } from "./ports.js";
+import type { EdgeCore } from "./edge-core.js";
+import type { FrontParts } from "./ports.js";
+import type { Serving } from "./serving.js";
 
 interface Front {
   /** The MQTT edge, then the HTTP edge; filled after the start. */
@@ -27,11 +30,19 @@ interface Front {
   readonly tls: TlsService | null;
 }
 
+/** What monitoring reads differently at a member and at an edge. */
+export interface MonitoredSources extends Pick<OverviewSources, "store" | "machine" | "disks"> {
+  readonly links: NodeLinks;
+  /** `null` at an edge, which has no retention of its own. */
+  readonly retention: (() => RetentionReport) | null;
+}
+
 const PEER_PATIENCE_MS = 2_000;
 
 export function startMonitoring(
-  parts: NodeParts,
-  core: Core,
+  parts: FrontParts,
+  serving: Serving,
+  sources: MonitoredSources,
   front: Front,
 ): {
   readonly meters: Meters;
@@ -40,10 +51,9 @@ export function startMonitoring(
   readonly stop: Cancel;
 } {
   const { metrics } = parts;
-  const { member, serving } = core;
+  const { links, store, machine, disks } = sources;
   serving.memory.clientBytes = () => clientBytes(front);
   const meters = new Meters(clock);
-  const links = memberLinks(core);
   const lags = new Inquiry(links, overviewQuestions.lags, async () => [
     ...(await overview.lags.ofConnections()),
   ]);
@@ -53,15 +63,15 @@ export function startMonitoring(
     clock,
     meters,
     metrics,
-    store: core.ports.storage.store,
-    machine: () => member.replica.machine,
+    store,
+    machine,
     selection: (filters) => serving.brokers.selection(filters),
     status: () => serving.broker.status(),
-    disks: () => member.raft.diskPressure.disks(),
+    disks,
     memories: () => serving.memory.uses(),
     clients,
     clientCount: () => front.edges.reduce((sum, edge) => sum + edge.clientCount, 0),
-    ownProblems: ({ lost }) => ownProblems(parts, core, front, lost),
+    ownProblems: ({ lost }) => ownProblems(parts, serving, sources, front, lost),
     connectionsAt: (node) => lags.at(node, undefined).then((table) => table && new Map(table)),
     reportAt: (node) => reports.at(node, undefined),
   });
@@ -77,7 +87,7 @@ export function startMonitoring(
   });
   serving.brokers.onPublish = (messages) => meters.applied(messages);
   registerLagGauge(metrics, overview.lags, clock);
-  registerConsumerMetrics(metrics, () => member.replica.machine.consumers.all(), overview.lags, clock);
+  registerConsumerMetrics(metrics, () => machine().consumers.all(), overview.lags, clock);
   return { meters, overview, clientFinder, stop: clock.every(STEP_MS, () => void overview.step()) };
 }
 
@@ -88,6 +98,37 @@ function clientBytes({ sockets, usage, tls }: Front): number {
     clients: usage.connections,
     filters: usage.subscriptions,
   });
+}
+
+export function memberSources(core: Core): MonitoredSources {
+  const { member, ports } = core;
+  return {
+    store: ports.storage.store,
+    machine: () => member.replica.machine,
+    disks: () => member.raft.diskPressure.disks(),
+    links: memberLinks(core),
+    retention: () => member.upkeep.housekeeping.report(),
+  };
+}
+
+/** An edge answers its member's questions, and asks none: it passes on the routes that would. */
+export function edgeSources({ store, mirror, uplink, ports }: EdgeCore): MonitoredSources {
+  const { nodeId } = ports.config;
+  return {
+    store,
+    machine: () => mirror.machine,
+    disks: () => new Map(),
+    links: {
+      self: () => nodeId,
+      nodes: () => [nodeId],
+      serve: (name, answer) =>
+        uplink.handle(name, async ({ question }) => ({
+          bytes: Buffer.from(JSON.stringify(await answer(question))),
+        })),
+      ask: (node) => Promise.reject(new Error(`an edge does not ask node ${node}`)),
+    },
+    retention: null,
+  };
 }
 
 /** Questions travel as calls between the members. */
@@ -114,22 +155,27 @@ function memberLinks({ member: { raft }, serving: { broker } }: Core): NodeLinks
 }
 
 function* ownProblems(
-  { config }: NodeParts,
-  { member, serving }: Core,
+  { config }: FrontParts,
+  serving: Serving,
+  { machine, retention }: MonitoredSources,
   front: Front,
   lost: number,
 ): Iterable<Problem> {
   const { nodeId, connectionsMax } = config;
   const [mqtt, http] = front.edges;
-  const { latest, held } = member.upkeep.housekeeping.report();
-  yield* removalProblems(nodeId, { latest, lost, nowMs: serving.clock.nowMs() });
+  if (retention !== null) {
+    const { latest, held } = retention();
+    yield* removalProblems(nodeId, { latest, lost, nowMs: serving.clock.nowMs() });
+    yield* ceilingProblems(nodeId, [
+      nodeCeiling("bytes held for sessions", held.sessions, config.sessionBacklogBytes),
+    ]);
+  }
   yield* ceilingProblems(nodeId, [
-    ...stateCeilings(member.replica.machine, config.topicsMax),
+    ...stateCeilings(machine(), config.topicsMax),
     nodeCeiling("MQTT clients", mqtt?.clientCount ?? 0, connectionsMax),
     nodeCeiling("HTTP connections", http?.connectionsOpen ?? 0, connectionsMax),
     nodeCeiling("sockets", front.sockets.open, front.sockets.socketsMax),
     nodeCeiling("commands waiting for commit", serving.submitter.pendingCommands, limits.submitCommandsMax),
-    nodeCeiling("bytes held for sessions", held.sessions, config.sessionBacklogBytes),
   ]);
   yield* userProblems(nodeId, front.usage.all());
   const pair = front.tls?.certificate.pair();

@@ -14,6 +14,7 @@ import type { SocketBudget } from "../edges/socket-budget.js";
 import { systemAddresses } from "../edges/webhook/addresses.js";
 import { systemDial } from "../edges/webhook/connect.js";
 import { createWebhookSender } from "../edges/webhook/sender.js";
+import type { FeedLimits } from "../feed/link.js";
 import { type GivenMemory, limits } from "../limits/limits.js";
 import type { ClientEvents } from "../overview/clients/events.js";
 import type { DataDirectory } from "../replica/data-directory.js";
@@ -88,6 +89,9 @@ export interface MemberLimits
   readonly messageSegmentBytes: number;
   readonly checkpointSliceRecords: number;
   readonly nodeGoneAfterMs: number;
+  /** Longer than an edge takes to notice a silent member and to connect to the next. */
+  readonly edgeGoneAfterMs: number;
+  readonly feed: FeedLimits;
   readonly behaviourLookPeriodMs: number;
   readonly topicLookPeriodMs: number;
   readonly topicEmptyMs: number;
@@ -99,15 +103,18 @@ export interface MemberLimits
 
 export type CorePorts = MemberPorts & ServingPorts;
 
-/** What a real node has before it has a core. */
-export interface NodeParts {
+/** What a real member or edge has before it has a core. */
+export interface FrontParts {
   readonly config: ServeConfig;
   readonly logger: Logger;
-  readonly directory: DataDirectory;
   readonly metrics: Metrics;
   readonly sockets: SocketBudget;
   readonly clientEvents: ClientEvents;
   readonly lifecycle: Lifecycle;
+}
+
+export interface NodeParts extends FrontParts {
+  readonly directory: DataDirectory;
 }
 
 const STOP_PATIENCE_MS = 1_000;
@@ -117,33 +124,59 @@ const CLOSING_MS = 4_000;
 const HEAP_PER_APPLIED_BYTE = 200;
 /** A heartbeat leaves with every tick whatever the election timeout, so members may differ in that setting while it is changed. */
 const TICK_MS = 50;
+const EDGE_GONE_BEATS = 10;
 
-export function systemPorts(parts: NodeParts, storage: FileStorage): CorePorts {
-  const { config, directory, logger } = parts;
-  const submitPatienceMs = Math.max(limits.submitPatienceMs, 5 * config.electionTimeoutMs);
-  const outward = { ...systemAddresses(config.pushNetworks), dial: systemDial, sockets: parts.sockets };
+/** Times are in proportion to the election timeout, which an operator raises for a slow network. */
+export function feedLimits({ electionTimeoutMs }: Pick<ServeConfig, "electionTimeoutMs">): FeedLimits {
   return {
-    ...parts,
+    beatMs: Math.max(electionTimeoutMs, limits.electionTimeoutMs) / 2,
+    memberSilenceBeats: 6,
+    edgeSilenceBeats: 10,
+    queueBytesMax: limits.feedQueueBytesMax,
+    patienceMs: Math.max(limits.submitPatienceMs, 5 * electionTimeoutMs),
+    recentBytesMax: limits.recentMessageBytesMax,
+  };
+}
+
+/** The ports that a real member and a real edge have in common. */
+export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config" | "sockets">) {
+  const feed = feedLimits(config);
+  const outward = { ...systemAddresses(config.pushNetworks), dial: systemDial, sockets };
+  return {
     limits: {
       ...limits,
-      raft: raftLimits(config, storage.snapshotLogBytes),
-      submit: { ...limits, submitPatienceMs },
+      feed,
+      submit: { ...limits, submitPatienceMs: feed.patienceMs },
       fanout: limits,
-      messageSegmentBytes: storage.messageSegmentBytes,
       stopPatienceMs: STOP_PATIENCE_MS,
       stopDeadlineMs: limits.shutdownMs - CLOSING_MS,
     },
-    storage,
-    network: (gate) => systemNetwork(config, gate, logger),
-    incarnation: directory.incarnation,
     behaviour: NEWEST_BEHAVIOUR,
     clock: systemClock,
     uptimeMs: systemUptimeMs,
     sender: createWebhookSender({ ...outward, forms: { envelopeJson, propertyHeaders } }),
     dialer: createDialer(outward),
-    nextTurn,
     random: systemRandom,
     memory: givenMemory(),
+  };
+}
+
+export function systemPorts(parts: NodeParts, storage: FileStorage): CorePorts {
+  const { config, directory, logger } = parts;
+  const serving = systemServingPorts(parts);
+  return {
+    ...parts,
+    ...serving,
+    limits: {
+      ...serving.limits,
+      raft: raftLimits(config, storage.snapshotLogBytes),
+      messageSegmentBytes: storage.messageSegmentBytes,
+      edgeGoneAfterMs: EDGE_GONE_BEATS * serving.limits.feed.beatMs,
+    },
+    storage,
+    network: (gate) => systemNetwork(config, gate, logger),
+    incarnation: directory.incarnation,
+    nextTurn,
   };
 }
 

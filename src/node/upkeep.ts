@@ -4,6 +4,8 @@
  */
 import type { RaftNode } from "../../cluster/node.js";
 import type { LogClock } from "../commands/log-clock.js";
+import type { EdgeList } from "../feed/edge-list.js";
+import type { Feeds } from "../feed/feeds.js";
 import { BehaviourKeeper } from "../replica/behaviour-keeper.js";
 import { CatchUpWatch } from "../replica/catch-up-watch.js";
 import { Housekeeping } from "../replica/housekeeping.js";
@@ -12,7 +14,7 @@ import type { Replica } from "../replica/replica.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
 import { TopicKeeper } from "../replica/topic-keeper.js";
-import type { Applied } from "../state-machine/effects.js";
+import { type Applied, isEdge } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
 
 /** The parts through which the tasks read and change the replicated state. */
@@ -21,6 +23,8 @@ export interface Group {
   readonly replica: Replica;
   readonly submitter: Submitter;
   readonly clock: LogClock;
+  readonly feeds: Pick<Feeds, "retained">;
+  readonly edges: Pick<EdgeList, "isVouchedFor">;
 }
 
 export interface Upkeep {
@@ -51,10 +55,8 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     nodeId: config.nodeId,
     nodesUp: () => replica.machine.nodesUp(),
     nextDueMs: () => replica.machine.nextDueMs(),
-    // A paused member cannot report the end of its connections.
-    isAlive: (node) =>
-      raft.peers().some(({ id, isAlive }) => id === node && isAlive) &&
-      raft.diskPressure.diskOf(node)?.state !== "paused",
+    isAlive: (node) => (isEdge(node) ? group.edges.isVouchedFor(node) : isServing(raft, node)),
+    edgeGoneAfterMs: limits.edgeGoneAfterMs,
     goneAfterMs: limits.nodeGoneAfterMs,
   });
   const behaviours = new BehaviourKeeper({
@@ -97,9 +99,15 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   };
 }
 
+/** A paused member cannot report the end of its connections. */
+function isServing(raft: RaftNode, member: string): boolean {
+  const isAlive = raft.peers().some(({ id, isAlive }) => id === member && isAlive);
+  return isAlive && raft.diskPressure.diskOf(member)?.state !== "paused";
+}
+
 function createHousekeeping(
   { config, limits, storage: { store, space }, lifecycle, logger, metrics }: MemberPorts,
-  { raft, replica, clock }: Group,
+  { raft, replica, clock, feeds }: Group,
 ): Housekeeping {
   return new Housekeeping({
     replica,
@@ -142,6 +150,7 @@ function createHousekeeping(
         { code: "store_corrupt", reason: message },
         "a file of messages is damaged, so the space of its removed messages cannot be freed",
       ),
+    onRetained: () => feeds.retained(),
     onFailed: lifecycle.fail,
   });
 }

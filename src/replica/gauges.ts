@@ -27,7 +27,7 @@ export interface GaugeSources {
 }
 
 export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
-  const { raft, replica, store, brokers, submitter, log, clock } = sources;
+  const { raft, replica, store, log } = sources;
   metrics.gauge("raft_term", "Current term", () => raft.status().term);
   metrics.gauge("raft_is_leader", "1 while this node leads", () => (raft.status().role === "leader" ? 1 : 0));
   metrics.gauge("raft_has_leader", "1 while a leader is known", () =>
@@ -47,6 +47,19 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
     () => replica.durableIndex,
   );
   metrics.gauge("raft_log_bytes", "Bytes of the Raft log", () => log.bytes());
+  metrics.gauge("store_bytes", "Bytes of the message segments", () => store.bytes());
+  registerDiskGauges(metrics, sources);
+  registerServingGauges(metrics, sources);
+}
+
+/** The gauges that an edge has too. */
+export function registerServingGauges(
+  metrics: Metrics,
+  sources: Pick<GaugeSources, "memory" | "brokers" | "submitter" | "clients" | "clock"> & {
+    readonly replica: Pick<Replica, "machine">;
+  },
+): void {
+  const { replica, brokers, submitter, clock } = sources;
   metrics.gauge(
     "commands_pending",
     "Commands submitted on this node and not yet applied",
@@ -57,11 +70,9 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
     "By how much this node's wall clock is ahead of the log's time",
     () => clock.wallOffsetMs / 1000,
   );
-  metrics.gauge("store_bytes", "Bytes of the message segments", () => store.bytes());
   metrics.gauge("topics", "Topics", () => replica.machine.topicCount);
   metrics.gauge("retained_messages", "Retained messages", () => replica.machine.retainedCount);
   registerDelayGauges(metrics, () => replica.machine);
-  registerDiskGauges(metrics, sources);
   registerMemoryGauges(metrics, sources.memory);
   registerSessionGauges(metrics, () => replica.machine);
   metrics.gauge("topic_brokers", "Topic brokers at work", () => brokers.stats().brokers);

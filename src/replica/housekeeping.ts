@@ -44,6 +44,8 @@ export interface HousekeepingOptions {
   /** Whether this node's disk is short of room: a checkpoint then comes every period, so that it stays small. */
   readonly isTight?: () => boolean;
   /** A disk error: the node must stop. */
+  /** A round of retention may have trimmed messages. */
+  readonly onRetained?: () => void;
   readonly onFailed: (error: Error) => void;
 }
 
@@ -205,6 +207,7 @@ export class Housekeeping {
       },
       ...(hasHolders && { holds }),
     });
+    this.#options.onRetained?.();
     if (lostMessages === 0) return;
     onSessionLoss({ messages: lostMessages, topics: lost.size, sessions: needed.sessionsThatLose(lost) });
   }

@@ -8,6 +8,7 @@ import type { Command } from "../commands/command.js";
 import type { ErrorCode } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
+import { isEdge } from "../state-machine/effects.js";
 import type { Done } from "./submitter.js";
 
 export interface NodeUp {
@@ -24,10 +25,12 @@ export interface NodeLivenessOptions {
   /** As `Machine.nextDueMs`. */
   readonly nextDueMs: () => number;
   readonly isLeader: () => boolean;
-  /** Something was heard from the peer within the last second. */
+  /** Something was heard from the peer within the last second, or a member vouches for the edge. */
   readonly isAlive: (node: string) => boolean;
   /** A node that is silent this long is declared down. Must exceed a pause of its garbage collector or disk. */
   readonly goneAfterMs: number;
+  /** The same for an edge, which must have time to take another member. */
+  readonly edgeGoneAfterMs?: number;
   /** `nowMs` is the log's time. */
   readonly clock: Clock;
   readonly logger: Logger;
@@ -130,14 +133,14 @@ export class NodeLiveness {
   }
 
   #endSilentNodes(): void {
-    const { nodeId, nodesUp, isAlive, clock } = this.#options;
+    const { nodeId, nodesUp, isAlive, clock, goneAfterMs, edgeGoneAfterMs = goneAfterMs } = this.#options;
     const nowMs = clock.monotonicMs();
     const silent = new Map<string, number>();
     for (const { node, incarnation } of nodesUp()) {
       if (node === nodeId || isAlive(node)) continue;
       const sinceMs = this.#silentSinceMs.get(node) ?? nowMs;
       silent.set(node, sinceMs);
-      if (nowMs - sinceMs >= this.#options.goneAfterMs) this.#end(node, incarnation);
+      if (nowMs - sinceMs >= (isEdge(node) ? edgeGoneAfterMs : goneAfterMs)) this.#end(node, incarnation);
     }
     this.#silentSinceMs = silent;
   }

@@ -19,7 +19,7 @@ import {
   type StateRecord,
 } from "../state-machine/machine.js";
 import type { MessageStore, StoreMark } from "../store/message-store.js";
-import type { StateStore } from "../store/state/state-store.js";
+import type { StateStore, StateView } from "../store/state/state-store.js";
 import { AccessEvents, type Remnant, remnantOf, type Watched } from "./edge-events.js";
 import { readStateFile, STATE_FILE, writeStateFile } from "./state-file.js";
 
@@ -29,6 +29,8 @@ export interface ReplicaOptions {
   /** Called in log order, synchronously, before `onApplied` of the same entry. */
   readonly onEffect: (effect: Effect) => void;
   readonly onApplied: (applied: Applied) => void;
+  /** Called just before the entries are applied, so that edges apply them at the same time. */
+  readonly onEntries?: (entries: readonly CommittedEntry[]) => void;
   /** A snapshot replaced the state `before`. The entries in between produced no effects on this node. */
   readonly onRestored?: (before: Remnant) => void;
   /** The parts of `before` that `onRestored` asks about. */
@@ -163,6 +165,14 @@ export class Replica implements StateMachine {
     });
   }
 
+  /** The records of the applied state, for an edge. The caller releases the view. */
+  view(): Promise<{ readonly index: number; readonly records: StateView }> {
+    return this.#inTurn(async () => {
+      await this.#checkpoint();
+      return { index: this.#durableIndex, records: this.#options.stateStore.view() };
+    });
+  }
+
   pin(): Promise<PinnedState> {
     return this.#inTurn(async () => {
       await this.#checkpoint();
@@ -240,6 +250,7 @@ export class Replica implements StateMachine {
 
   #apply(entries: readonly CommittedEntry[]): void {
     const machine = this.#machine;
+    this.#options.onEntries?.(entries);
     for (const { index, data } of entries) {
       this.#replayBytes += ENTRY_BYTES + data.byteLength;
       if (data.byteLength === 0) {

@@ -19,7 +19,7 @@ interface StateRecord {
   readonly value: Uint8Array;
 }
 
-function encodeRecords(records: readonly StateRecord[]): Uint8Array {
+export function encodeRecords(records: readonly StateRecord[]): Uint8Array {
   const parts: Buffer[] = [];
   for (const { key, value } of records) {
     const keyBytes = Buffer.from(key, "utf8");
@@ -51,7 +51,11 @@ export async function* readStateFile(source: SnapshotSource): AsyncIterable<read
   if (rest.byteLength > 0) throw new ClusterError("snapshot_corrupt", `${STATE_FILE} ends inside a record`);
 }
 
-function decodeRecords(bytes: Buffer): { readonly records: readonly StateRecord[]; readonly used: number } {
+/** The whole records at the beginning of the bytes, and their length. */
+export function decodeRecords(bytes: Buffer): {
+  readonly records: readonly StateRecord[];
+  readonly used: number;
+} {
   const records: StateRecord[] = [];
   let at = 0;
   while (at + HEADER_BYTES <= bytes.byteLength) {

@@ -17,7 +17,7 @@ export type Done = (result: CommandResult) => void;
 export interface SubmitterOptions {
   /** This node's id. */
   readonly origin: string;
-  /** A number above that of every earlier start of this node, kept durably by the caller. Asked once, with the first command. */
+  /** A number above that of every earlier start of this node, kept durably by the caller. Asked with the first command. */
   readonly incarnation: () => number;
   /** Hands a batch to Raft; false when it cannot be taken now. An accepted batch may still be lost on the way to the leader. */
   readonly propose: (payload: Uint8Array) => boolean;
@@ -189,10 +189,18 @@ export class Submitter {
     this.#closed = [];
     const waiting = [...batches.flatMap((batch) => batch.waiting), ...this.#waiting];
     this.#waiting = [];
-    for (const done of waiting) done({ kind: "failed", code, detail: ERROR_CODES[code] });
+    this.#openBytes = 0;
     this.#pendingBytes = 0;
     this.#pendingCommands = 0;
+    for (const done of waiting) done({ kind: "failed", code, detail: ERROR_CODES[code] });
     this.#tellDrained();
+  }
+
+  /** An edge has a new incarnation. No batch of the former one will be applied any more, but some may have been. */
+  restart(): void {
+    this.#incarnation = 0;
+    this.#sequence = 0;
+    this.abandon("outcome_unknown");
   }
 
   #overload(): ErrorCode | null {

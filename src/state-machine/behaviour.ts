@@ -8,7 +8,7 @@
  *     3   kept sessions have an in-flight table, so that a delivery can have any packet identifier
  *     4   users, grants, limits and issuers; sessions have a login
  *     5   snapshots may have message files with very sparse groups, and ranges of dropped segments
- *     6   a command does nothing after the revocation of its right; logouts; delayed publishes; consumers; presence; a user can take the client id that is its name; a bridge's state
+ *     6   a command does nothing after the revocation of its right; logouts; delayed publishes; consumers; presence; edges; a user can take the client id that is its name; a bridge's state
  *         is a topic; a share gives a member only as many messages as its node reports room for, and takes back those that were not sent
  */
 import { FatalError } from "../errors.js";
@@ -28,6 +28,7 @@ export const SHARE_WINDOWS_SINCE = 6;
 export const CONSUMERS_SINCE = 6;
 export const PRESENCE_SINCE = 6;
 export const TICKETS_SINCE = 6;
+export const EDGES_SINCE = 6;
 
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(

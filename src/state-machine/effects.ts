@@ -157,6 +157,13 @@ export function isSameOwner(one: SessionOwner | null, other: SessionOwner): bool
   return one?.node === other.node && one.incarnation === other.incarnation;
 }
 
+const EDGE_NAME = /^(?:edge|worker)-[\w.-]{1,100}$/;
+
+/** Whether a node is an edge or a worker. The ids of members are numbers. */
+export function isEdge(node: string): boolean {
+  return EDGE_NAME.test(node);
+}
+
 /** Taken over by another connection of its client id; ended by an operator; its node was thought dead; it lost its login or a right in use. */
 export type DisplacedReason = "taken_over" | "administrative" | "node_down" | "revoked";
 

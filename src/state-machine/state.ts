@@ -66,7 +66,7 @@ export class State {
   streamTag = "";
   /** Oldest first. */
   formerTags: readonly FormerTag[] = [];
-  /** Number that the next share, pass over retained messages, presence, consumer or revision of one gets. */
+  /** Number that the next share, pass over retained messages, presence, consumer, revision of one, or incarnation of an edge gets. */
   nextSource = 1;
   /** Counted by this process, and no part of the state. */
   readonly counters = { willsPublished: 0, willsDropped: 0 };

@@ -14,7 +14,11 @@ export interface StoreMark {
 /** Which topics a read is about: a few by id, or a test on each (used when a wildcard matches many). */
 export type TopicSelection =
   | { readonly ids: readonly number[] }
-  | { readonly accepts: (topicId: number) => boolean };
+  | {
+      readonly accepts: (topicId: number) => boolean;
+      /** The filters that `accepts` tests, from which an edge's member makes the same test. */
+      readonly filters?: readonly string[];
+    };
 
 export interface ReadQuery {
   readonly topics: TopicSelection;

@@ -173,7 +173,7 @@ export class TopicBrokers {
   selection(filters: FilterSet): TopicSelection {
     const topics = this.#topics;
     const matches = matcherOf(filters);
-    return selectTopics(filters, topics, matches) ?? testedTopics(topics.directory, matches);
+    return selectTopics(filters, topics, matches) ?? testedTopics(filters, topics.directory, matches);
   }
 
   /** Flushes all queues and runs one turn of catching up, without waiting for the scheduler. */

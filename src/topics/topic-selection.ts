@@ -41,7 +41,7 @@ export function selectTopics(
     }
     const names = topics.inOrder()?.matching(filter, LOOKS_MAX - ids.size);
     if (names === undefined) return null;
-    if (names === null) return testedTopics(directory, matches);
+    if (names === null) return testedTopics(filters, directory, matches);
     for (const name of names) add(name);
   }
   return { ids: [...ids] };
@@ -49,10 +49,12 @@ export function selectTopics(
 
 /** A selection that tests each topic that the store meets. */
 export function testedTopics(
+  { filters }: FilterSet,
   directory: Pick<TopicDirectory, "byId">,
   matches: (name: string) => boolean,
 ): TopicSelection {
   return {
+    filters: filters.map(({ filter }) => filter),
     accepts: (id) => {
       const topic = directory.byId(id);
       return topic !== undefined && matches(topic.name);

@@ -183,6 +183,25 @@ export const IMPORT_TABLE: readonly Row[] = [
       "node:",
     ],
   },
+  // A replica without a disk, and the link by which a member feeds it.
+  {
+    files: "src/feed/",
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "cluster/",
+      "src/broker.ts",
+      "src/commands/",
+      "src/replica/",
+      "src/state-machine/",
+      "src/store/",
+      "src/topics/filter-set.ts",
+    ],
+  },
+  {
+    files: "src/feed/net/",
+    may: [...COMMON, RUNTIME, "cluster/", "src/config/hosts.ts", "src/feed/link.ts", "node:"],
+  },
   // A replica's state as a file, and as the beginning of a new cluster.
   {
     files: "src/backup/",
@@ -305,6 +324,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/config/",
       "src/consumers/",
       "src/edges/",
+      "src/feed/",
       "src/overview/",
       "src/replica/",
       "src/security/",

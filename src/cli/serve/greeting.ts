@@ -3,6 +3,7 @@
 import { realpathSync } from "node:fs";
 import { basename, delimiter, dirname, relative, resolve } from "node:path";
 import { quoted } from "../../../clients/format.js";
+import type { ServeConfig } from "../../config/config.js";
 import type { RunningNode } from "../../node/node.js";
 import { version } from "../../runtime/package.js";
 import { oneLine } from "../base/output.js";
@@ -26,12 +27,16 @@ export function programWords(script: string, folder: string, path: string): stri
   return `node ${quoted(inFolder.startsWith("..") ? file : inFolder)}`;
 }
 
-export function greeting({ nodeId, http, mqtt, tls, peer }: RunningNode, dataDir: string): string {
+export function greeting(
+  { nodeId, http, mqtt, tls, peer }: RunningNode,
+  { dataDir, edgeOf }: Pick<ServeConfig, "dataDir" | "edgeOf">,
+): string {
+  const isEdge = edgeOf.length > 0;
   const program = programWords(process.argv[1] ?? "", process.cwd(), process.env["PATH"] ?? "");
   const url = `http://${localAddress(http)}`;
   const urlFlag = url === DEFAULT_URL && !process.env["JANGADA_URL"] ? "" : ` --url ${quoted(url)}`;
   // A node with users takes the commands only with the secret in its directory.
-  const isDefault = resolve(dataDir) === resolve(DEFAULT_DIRECTORY);
+  const isDefault = isEdge || resolve(dataDir) === resolve(DEFAULT_DIRECTORY);
   const flag = isDefault ? urlFlag : `${urlFlag} --data-dir ${quoted(dataDir)}`;
   const lines = [
     "",
@@ -47,7 +52,7 @@ export function greeting({ nodeId, http, mqtt, tls, peer }: RunningNode, dataDir
           `  TLS names  ${tls.names.join(", ")}`,
         ]),
     ...(peer === null ? [] : [`  Peer port  ${peer}`]),
-    `  Data       ${resolve(dataDir)}`,
+    isEdge ? `  Edge of    ${edgeOf.join(", ")}` : `  Data       ${resolve(dataDir)}`,
     "",
     "Try it from another terminal in this folder:",
     "",

@@ -63,7 +63,7 @@ export async function runNode(config: ServeConfig, warnings: readonly string[] =
     return 0;
   }
   const { nodeId, mqtt, http, tls, peer } = node;
-  if (process.stdout.isTTY) process.stdout.write(greeting(node, config.dataDir));
+  if (process.stdout.isTTY) process.stdout.write(greeting(node, config));
   else loud.info({ nodeId, mqtt, http, mqtts: tls?.mqtts, https: tls?.https, peer }, "ready");
 
   const end = await Promise.race([stopping, node.failed, death.catch(asError)]);

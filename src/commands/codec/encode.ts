@@ -134,6 +134,9 @@ function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string |
     case "end-topics":
       encodeUpkeep(writer, command);
       return format.FORMAT_VERSION_UPKEEP;
+    case "admit-edge":
+      encodeUpkeep(writer, command);
+      return format.FORMAT_VERSION;
     case "change-access":
       writer.byte(format.CHANGE_ACCESS);
       writeChanges(writer, command.changes);

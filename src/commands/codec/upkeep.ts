@@ -1,9 +1,10 @@
 /**
- * The bytes of the leader's upkeep commands, since version 3. The first byte has `KIND_UPKEEP` in its low three bits and one of the commands below
+ * The bytes of the members' upkeep commands, since version 3. The first byte has `KIND_UPKEEP` in its low three bits and one of the commands below
  * above them; numbers are varints.
  *
  *     adopt   behaviour
  *     end     count (topicId newestPosition)...
+ *     admit   name, since version 6
  */
 import type { EmptyTopic, UpkeepCommand } from "../command.js";
 import type { ByteReader } from "./byte-reader.js";
@@ -13,6 +14,7 @@ import { KIND_UPKEEP } from "./format.js";
 const SHIFT = 3;
 const ADOPT = 1;
 const END = 2;
+const ADMIT = 3;
 /** The smallest encoded size of a topic to end. */
 const TOPIC_BYTES_MIN = 2;
 
@@ -21,6 +23,11 @@ export function encodeUpkeep(writer: ByteWriter, command: UpkeepCommand): void {
   if (command.kind === "adopt-behaviour") {
     writer.byte(KIND_UPKEEP | (ADOPT << SHIFT));
     writer.varint(command.behaviour);
+    return;
+  }
+  if (command.kind === "admit-edge") {
+    writer.byte(KIND_UPKEEP | (ADMIT << SHIFT));
+    writer.text(command.name);
     return;
   }
   writer.byte(KIND_UPKEEP | (END << SHIFT));
@@ -35,6 +42,7 @@ export function encodeUpkeep(writer: ByteWriter, command: UpkeepCommand): void {
 export function decodeUpkeep(reader: ByteReader, first: number): UpkeepCommand {
   const which = first >>> SHIFT;
   if (which === ADOPT) return { kind: "adopt-behaviour", behaviour: reader.varint() };
+  if (which === ADMIT) return { kind: "admit-edge", name: reader.text() };
   if (which !== END) throw reader.malformed("unknown command");
   const count = reader.varint();
   if (count * TOPIC_BYTES_MIN > reader.remaining) throw reader.malformed("count too large");

@@ -1,5 +1,6 @@
 /** The dependencies and helpers that all routes share. */
 import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
 import type { Login } from "../../access/model.js";
 import type { Rights } from "../../access/rights.js";
 import type { Broker, DiskNotice, Management } from "../../broker.js";
@@ -43,6 +44,23 @@ export interface NodeFacts {
   readonly diskFull: boolean;
 }
 
+/** What an edge needs to pass requests on. */
+export interface MemberAccess {
+  /** Rejects with the reason when no member can be reached. */
+  connect(): Promise<Socket>;
+  /** A worker passes on what speaks for the whole node too. */
+  readonly isWorker: boolean;
+}
+
+/** Where the requests for an upgrade to the protocol of edges go. */
+export interface EdgeGate {
+  /** Why the edge is turned away, with the remedy; `null` if `take` may have the request. */
+  refusalOf(request: IncomingMessage): string | null;
+  take(request: IncomingMessage): void;
+  /** Ends the connections that it has taken. */
+  close(): void;
+}
+
 /** What the node gives to the HTTP edge. */
 export interface NodeServices {
   readonly diskNotice?: () => DiskNotice | null;
@@ -69,6 +87,10 @@ export interface NodeServices {
   readonly kick: (id: string) => boolean;
   /** Streams a backup of the applied state, whose newest message has `eventId`. The state is pinned before the first `send`. */
   readonly backup: (eventId: string, send: (bytes: Uint8Array) => Promise<void>) => Promise<void>;
+  /** Only an edge or a worker has it. */
+  readonly member?: MemberAccess;
+  /** Takes the connections of edges. An edge has none. */
+  readonly edgeGate?: EdgeGate;
 }
 
 /** The node's services, and what the edge makes for its routes. */
@@ -134,7 +156,7 @@ export function refuse(context: HttpContext, response: WholeResponse, problem: P
 
 /** The login of a request that has met its route's requirement. */
 export function loginOf({ guard }: HttpContext, request: IncomingMessage): Login | Promise<Login> {
-  return guard.knownLogin(request) ?? guard.admit(request, (login) => login);
+  return guard.givenLogin(request) ?? guard.knownLogin(request) ?? guard.admit(request, (login) => login);
 }
 
 /** Gives the request's present rights at each call, since they may change while an answer is put together. */

@@ -9,7 +9,14 @@ import type { State } from "../state.js";
 import { applyChangeAccess, applyLogOut } from "./access-commands.js";
 import { applyConsumerCommand } from "./consumer-commands.js";
 import { applyCancelDelay, applyDelay } from "./delay-commands.js";
-import { applyAdopt, applyGenesis, applyNodeDown, applyNodeUp, nodeOf } from "./node-commands.js";
+import {
+  applyAdmitEdge,
+  applyAdopt,
+  applyGenesis,
+  applyNodeDown,
+  applyNodeUp,
+  nodeOf,
+} from "./node-commands.js";
 import { applyAnnounceClients, applyHold } from "./presence-commands.js";
 import { applyPublish } from "./publish.js";
 import { applyClose, applyDisplace, applyOpen, applyProgress, applyRelease } from "./session-commands.js";
@@ -62,6 +69,8 @@ function apply(state: State, command: Command, envelope: Envelope, effects: Effe
       return applyNodeUp(state, command, envelope, effects);
     case "node-down":
       return applyNodeDown(state, command, effects);
+    case "admit-edge":
+      return applyAdmitEdge(state, command);
     case "change-access":
       return applyChangeAccess(state, command, effects);
     case "log-out":

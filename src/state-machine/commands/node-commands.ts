@@ -1,5 +1,6 @@
 /** Commands that nodes propose on their own: starts and deaths of nodes, the next behaviour, the stream's tag. */
 import type {
+  AdmitEdgeCommand,
   AdoptBehaviourCommand,
   Envelope,
   GenesisCommand,
@@ -7,7 +8,7 @@ import type {
   NodeUpCommand,
 } from "../../commands/command.js";
 import { NEWEST_BEHAVIOUR, unknownBehaviour } from "../behaviour.js";
-import { type CommandResult, DONE, type EffectList } from "../effects.js";
+import { type CommandResult, DONE, type EffectList, isEdge } from "../effects.js";
 import { FORMER_TAGS_MAX } from "../records/records.js";
 import type { NodeState } from "../sessions/nodes.js";
 import type { SessionState } from "../sessions/session-state.js";
@@ -38,7 +39,20 @@ export function applyNodeDown(state: State, command: NodeDownCommand, effects: E
   loseConnections(state, sessions, effects);
   if (state.presences.releaseAll(command.node, state.timeMs))
     effects.atEnd({ kind: "holds-released", of: node.owner });
-  state.nodes.down(node);
+  if (isEdge(command.node)) {
+    state.nodes.forget(command.node);
+    state.origins.forget(command.node);
+  } else state.nodes.down(node);
+  return DONE;
+}
+
+/** An edge has no disk on which to count its starts, so its incarnation is a number that the state has never given out. */
+export function applyAdmitEdge(state: State, { name }: AdmitEdgeCommand): CommandResult {
+  if (!isEdge(name)) return { kind: "failed", code: "invalid_request", detail: "that is no name of an edge" };
+  if (state.nodes.get(name) !== undefined) return DONE;
+  const incarnation = state.takeSource();
+  state.nodes.start(name, incarnation, "");
+  state.origins.start(name, incarnation);
   return DONE;
 }
 

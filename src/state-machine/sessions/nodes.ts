@@ -1,8 +1,9 @@
 /**
  * The replicated state of each node: its current incarnation, MQTT address and connections (`Nodes`), and its last applied
- * proposal (`Origins`). A node counts as up until a command says otherwise.
+ * proposal (`Origins`). A node counts as up until a command says otherwise. Edges come and go in numbers, so they
+ * are known only from their admission until they are declared down.
  */
-import type { Applied, SessionOwner } from "../effects.js";
+import { type Applied, isEdge, type SessionOwner } from "../effects.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { encodeOrigin, type OriginRecord } from "../records/records.js";
 import { encodeNode, type NodeRecord } from "./session-records.js";
@@ -32,10 +33,10 @@ export class Nodes {
     return this.#byName.get(node);
   }
 
-  /** Whether a process counts as up. One that has not announced itself does. */
+  /** Whether a process counts as up. A member that has not announced itself does. */
   readonly isUp = ({ node, incarnation }: SessionOwner): boolean => {
     const known = this.#byName.get(node);
-    return known === undefined || (known.isUp && known.owner.incarnation === incarnation);
+    return known === undefined ? !isEdge(node) : known.isUp && known.owner.incarnation === incarnation;
   };
 
   /** Registers an incarnation. The caller has already ended the connections of the previous one. */
@@ -64,6 +65,12 @@ export class Nodes {
     this.#changed.add(state.owner.node);
   }
 
+  /** The caller has already ended its connections. */
+  forget(node: string): void {
+    this.#byName.delete(node);
+    this.#changed.add(node);
+  }
+
   /** Sorted by name. */
   up(): readonly NodeUp[] {
     return [...this.#byName.values()]
@@ -75,7 +82,8 @@ export class Nodes {
   writeChanges(out: RecordBatch): void {
     for (const node of this.#changed) {
       const state = this.#byName.get(node);
-      if (state !== undefined) writeNode(out, state);
+      if (state === undefined) out.remove(NODE_PREFIX + node);
+      else writeNode(out, state);
     }
     this.#changed.clear();
   }
@@ -107,16 +115,28 @@ export class Origins {
 
   /**
    * Decides whether a proposal is applied, and records it if so. A higher incarnation restarts at sequence 1. Proposals of a lower
-   * one count as duplicates: their process is gone, so no caller waits for them.
+   * one count as duplicates: their process is gone, so no caller waits for them. So do those of a forgotten edge,
+   * or a late copy of its first one would be applied again.
    */
   admit(origin: string, incarnation: number, sequence: number): Applied["outcome"] {
     const known = this.#byName.get(origin);
+    if (known === undefined && isEdge(origin)) return "duplicate";
     const isNewer = known === undefined || incarnation > known.incarnation;
     if (!isNewer && (incarnation < known.incarnation || sequence <= known.sequence)) return "duplicate";
     if (sequence !== (isNewer ? 1 : known.sequence + 1)) return "out-of-order";
     this.#byName.set(origin, { incarnation, sequence });
     this.#changed.add(origin);
     return "applied";
+  }
+
+  start(origin: string, incarnation: number): void {
+    this.#byName.set(origin, { incarnation, sequence: 0 });
+    this.#changed.add(origin);
+  }
+
+  forget(origin: string): void {
+    this.#byName.delete(origin);
+    this.#changed.add(origin);
   }
 
   /** Admits any incarnation of every origin again. */
@@ -135,7 +155,8 @@ export class Origins {
   writeChanges(out: RecordBatch): void {
     for (const origin of this.#changed) {
       const record = this.#byName.get(origin);
-      if (record !== undefined) writeOrigin(out, origin, record);
+      if (record === undefined) out.remove(ORIGIN_PREFIX + origin);
+      else writeOrigin(out, origin, record);
     }
     this.#changed.clear();
   }

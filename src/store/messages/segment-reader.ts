@@ -4,20 +4,18 @@
  */
 import { JangadaError } from "../../errors.js";
 import type { StoredMessage } from "../../state-machine/effects.js";
-import { PageBuilder, type ReadPage, type ReadQuery, type TopicSelection } from "../message-store.js";
+import type { ReadPage, ReadQuery } from "../message-store.js";
 import { type BlockEntry, decodeBlock, decodeBlockEntry, type Scratch } from "./block.js";
 import { openGroup, readBlocks, readBytes } from "./block-reader.js";
 import { MESSAGE_OVERHEAD_BYTES, type RecentMessages } from "./recent-messages.js";
+import { NOTHING_VISIBLE, type Reading, RecentReader, waitingTopics } from "./recent-reader.js";
 import { type Segment, type SegmentCatalog, type SegmentHandle, SegmentReplaced } from "./segment-catalog.js";
 import { diskError } from "./segment-format.js";
 import type { SegmentIndex } from "./segment-index.js";
-import type { TopicState, TopicTable } from "./topic-table.js";
+import type { TopicTable } from "./topic-table.js";
 
 /** Bytes of groups fetched in one read. */
 const GROUPS_BYTES = 512 * 1024;
-/** Following topic links beats a scan of memory for up to this many messages, and up to this fraction (1/n) of the range. */
-const TRACED_MAX = 4_096;
-const TRACED_SHARE = 4;
 /** Only a rewritten group spans more positions. Its messages are sorted instead of placed by position. */
 const SLOTS_MAX = 8_192;
 /** A predicate is tried on at least this many positions, and is replaced by a list of fewer than this many topics. */
@@ -30,19 +28,17 @@ export class SegmentReader {
   readonly #catalog: SegmentCatalog;
   readonly #table: TopicTable;
   readonly #recent: RecentMessages;
+  readonly #inMemory: RecentReader;
 
   constructor(catalog: SegmentCatalog, table: TopicTable, recent: RecentMessages) {
     this.#catalog = catalog;
     this.#table = table;
     this.#recent = recent;
+    this.#inMemory = new RecentReader(table, recent);
   }
 
-  /** A page from memory, `null` when a part of it would have to come from the disk. */
   readRecent(query: ReadQuery): ReadPage | null {
-    const reading = this.#begin(query);
-    const { start, through } = reading;
-    if (start < through && start + 1 < this.#recent.firstPosition) return null;
-    return reading.page.finish(this.#takeRecent(reading, start, through), reading.gap);
+    return this.#inMemory.read(query);
   }
 
   pageBytes({ topics, after, bytesMax }: ReadQuery): number {
@@ -73,7 +69,7 @@ export class SegmentReader {
 
   async #readOnce(query: ReadQuery): Promise<ReadPage> {
     const { topics } = query;
-    let reading = this.#begin(query);
+    let reading = this.#inMemory.begin(query);
     const { through, page } = reading;
     let next = reading.start;
     // A predicate is tried on the messages for about as long as it would take to try it on every topic. If the page is not full
@@ -84,7 +80,7 @@ export class SegmentReader {
       const waiting = await this.#table.accepted(topics.accepts, next, LISTED_MAX);
       if (waiting.length === LISTED_MAX) continue;
       reading = { ...reading, waiting };
-      next = this.#skip(waiting, next, through);
+      next = this.#inMemory.skip(waiting, next, through);
       break;
     }
     return page.finish(await this.#take(reading, next, through), reading.gap);
@@ -93,73 +89,10 @@ export class SegmentReader {
   async #take(reading: Reading, after: number, through: number): Promise<number> {
     let next = after;
     while (next < through && !reading.page.full) {
-      if (next + 1 >= this.#recent.firstPosition) next = this.#takeRecent(reading, next, through);
+      if (next + 1 >= this.#recent.firstPosition) next = this.#inMemory.take(reading, next, through);
       else next = await this.#takeDisk(reading, next, Math.min(through, this.#recent.firstPosition - 1));
     }
     return next;
-  }
-
-  #begin(query: ReadQuery): Reading {
-    const { topics, after } = query;
-    const through = Math.max(after, Math.min(query.through, this.#recent.lastPosition));
-    const gap = Math.min(this.#table.trimmedThrough(topics, after), through);
-    const waiting = waitingTopics(topics, this.#table, after);
-    const start = waiting === null ? after : this.#skip(waiting, after, through);
-    const visible = visibleAbove(topics, this.#table);
-    return { waiting, start, through, gap, page: new PageBuilder(query), visibleAbove: visible };
-  }
-
-  /** The position just before the first possible message of these topics; `through` when they have none. */
-  #skip(waiting: readonly TopicState[], after: number, through: number): number {
-    let first = through + 1;
-    for (const { firstPosition } of waiting) first = Math.min(first, Math.max(after + 1, firstPosition));
-    const start = Math.max(after, first - 1);
-    const inMemory = this.#recent.firstPosition - 1;
-    if (start >= inMemory || start >= through) return start;
-    return this.#trace(waiting, start, through)?.isAll === true ? Math.min(inMemory, through) : start;
-  }
-
-  /** The positions of these topics' messages in memory, and whether the disk has no others; `null` when a scan is as fast. */
-  #trace(
-    waiting: readonly TopicState[],
-    after: number,
-    through: number,
-  ): { readonly positions: number[]; readonly isAll: boolean } | null {
-    const foundMax = Math.min(TRACED_MAX, (through - after) / TRACED_SHARE);
-    const positions: number[] = [];
-    let isAll = true;
-    for (const { ref, floor, lastPosition } of waiting) {
-      // Deleted since the read began.
-      if (this.#table.get(ref.id) === undefined) continue;
-      const above = Math.max(after, floor);
-      const older = this.#recent.trace(lastPosition, above, positions, foundMax);
-      if (older === null) return null;
-      if (older > above) isAll = false;
-    }
-    return { positions, isAll };
-  }
-
-  #takeRecent(reading: Reading, after: number, through: number): number {
-    const { page, waiting, visibleAbove: visible } = reading;
-    const traced = waiting === null ? null : this.#trace(waiting, after, through);
-    if (traced !== null) {
-      for (const position of traced.positions.sort((a, b) => a - b)) {
-        if (position > through) break;
-        if (!page.add(this.#recent.at(position))) return position;
-      }
-      return through;
-    }
-    let topicId = -1;
-    let floor = NOTHING_VISIBLE;
-    for (let position = after + 1; position <= through; position += 1) {
-      const message = this.#recent.at(position);
-      if (message.topic.id !== topicId) {
-        topicId = message.topic.id;
-        floor = visible(topicId);
-      }
-      if (position > floor && !page.add(message)) return position;
-    }
-    return through;
   }
 
   async #takeDisk(reading: Reading, after: number, through: number): Promise<number> {
@@ -321,19 +254,6 @@ const TOPICS_TRIED_MAX = 2_048;
 /** One read by index costs about as much as scanning this many messages. */
 const OTHERS_PER_READ = 64;
 
-/** A read in progress. */
-interface Reading {
-  /** The selected topics that have messages to read; `null` for a selection by predicate. */
-  readonly waiting: readonly TopicState[] | null;
-  /** The read covers the positions above `start`, up to `through`. */
-  readonly start: number;
-  readonly through: number;
-  /** Something was trimmed up to here; at or below the query's `after` there is no gap. */
-  readonly gap: number;
-  readonly page: PageBuilder;
-  readonly visibleAbove: (topicId: number) => number;
-}
-
 /** The topics to read by index; `null` when there are so many that reading everything is quicker. */
 function topicsByIndex(
   { waiting, visibleAbove: visible }: Reading,
@@ -402,34 +322,4 @@ async function pick(
   }
   const blocks = found.slice(0, count).sort((a, b) => a.offset - b.offset);
   return { blocks, horizon };
-}
-
-/** The floor of a topic that is deleted or not selected. */
-const NOTHING_VISIBLE = Number.POSITIVE_INFINITY;
-
-/** Maps a topic to the position above which this reader sees its messages. Caches `accepts`, which may match wildcards. */
-function visibleAbove(topics: TopicSelection, table: TopicTable): (topicId: number) => number {
-  const floorOf = (topicId: number): number => table.get(topicId)?.floor ?? NOTHING_VISIBLE;
-  if ("ids" in topics) {
-    const ids = new Set(topics.ids);
-    return (topicId) => (ids.has(topicId) ? floorOf(topicId) : NOTHING_VISIBLE);
-  }
-  const known = new Map<number, number>();
-  return (topicId) => {
-    let floor = known.get(topicId);
-    if (floor === undefined) {
-      floor = topics.accepts(topicId) ? floorOf(topicId) : NOTHING_VISIBLE;
-      known.set(topicId, floor);
-    }
-    return floor;
-  };
-}
-
-/** The distinct selected topics with messages above `after`; `null` for a selection by predicate. */
-function waitingTopics(
-  topics: TopicSelection,
-  table: TopicTable,
-  after: number,
-): readonly TopicState[] | null {
-  return "ids" in topics ? table.above(topics.ids, after) : null;
 }

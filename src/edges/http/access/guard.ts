@@ -38,8 +38,8 @@ const CERTIFICATE_ONLY = "\n";
 export class Guard {
   readonly tickets: Tickets;
   readonly #context: GuardOptions;
-  /** By request, never by connection: the next request on it has no ticket. */
-  readonly #byTicket = new WeakMap<Request, Login>();
+  /** The logins of tickets, and those that edges have proved. By request: the next one on a connection has no ticket. */
+  readonly #given = new WeakMap<Request, Login>();
   readonly #proved = new WeakMap<Socket, Proved>();
 
   constructor(context: GuardOptions) {
@@ -83,9 +83,18 @@ export class Guard {
           "login_failed",
           "the login that made the ticket has ended; ask for a new ticket",
         );
-      this.#byTicket.set(request, ticket.login);
+      this.#given.set(request, ticket.login);
       return ticket;
     });
+  }
+
+  /** From here on `admit` judges the request by the login that an edge has proved. */
+  takeLogin(request: Request, login: Login): void {
+    if (!this.#context.gate.isOpen) this.#given.set(request, login);
+  }
+
+  givenLogin(request: Request): Login | undefined {
+    return this.#given.get(request);
   }
 
   /** Whether the request is the local administrator's. For an open node, whose gate looks at no credentials. */
@@ -140,8 +149,8 @@ export class Guard {
 
   async #logIn(request: Request): Promise<Login> {
     const { gate } = this.#context;
-    const ofTicket = this.#byTicket.get(request);
-    if (ofTicket !== undefined) return ofTicket;
+    const given = this.#given.get(request);
+    if (given !== undefined) return given;
     const known = this.knownLogin(request);
     if (known !== undefined && (known === NO_LOGIN || gate.admits(known))) return known;
     const { headers, socket } = request;

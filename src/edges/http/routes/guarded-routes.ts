@@ -18,6 +18,8 @@ declare module "fastify" {
     readonly requires?: Requirement;
     /** The route takes the request away from fastify and asks the guard itself. */
     readonly guardsItself?: boolean;
+    /** An edge passes the request on to its member. */
+    readonly isPassedOn?: boolean;
   }
 }
 
@@ -100,13 +102,22 @@ function reading(context: HttpContext, { handler }: RouteOptions, requirement: R
   };
 }
 
+/** The member checks again and writes the audit line. It may be open while this edge is not, so the edge must check too. */
+function passing(context: HttpContext, { handler }: RouteOptions, requirement: Requirement): Handler {
+  return async function (request, reply) {
+    if (!context.gate.isOpen) await check(context, request, requirement);
+    return handler.call(this, request, reply);
+  };
+}
+
 /** Guards all routes that are added from here on. Adding one without a requirement throws `FatalError`. */
 export function guardRoutes(app: FastifyInstance, context: HttpContext): void {
   app.addHook("onRoute", (route) => {
-    const { requires, guardsItself = false } = route.config ?? {};
+    const { requires, guardsItself = false, isPassedOn = false } = route.config ?? {};
     assertInvariant(requires !== undefined, `the route ${route.method} ${route.url} declares no requirement`);
     if (requires === "nothing" || guardsItself) return;
-    route.handler = (isManagement(requires) ? managing : reading)(context, route, requires);
+    const guarded = isManagement(requires) ? managing : reading;
+    route.handler = (isPassedOn ? passing : guarded)(context, route, requires);
     route.onRequest = [
       (request, reply, done) => {
         const hasTicket = isTicketAddress(request.raw);

@@ -51,8 +51,9 @@ async function history(
   const filters = new FilterSet([{ filter: topic.name, qos: 0 }]);
   const start =
     asked.past === null ? after : await startOfPast(context, call.reply.raw, filters, asked.past, through);
-  // Pages that are read at the same time are all in memory.
-  return context.answers.make(call.reply.raw, pageBytes(context, asked.limit, topic.bytes), async () => {
+  // Pages that are read at the same time are all in memory. An edge counts no messages, so it must expect a full page.
+  const storedBytes = topic.messages === 0 && topic.newestPosition > 0 ? undefined : topic.bytes;
+  return context.answers.make(call.reply.raw, pageBytes(context, asked.limit, storedBytes), async () => {
     const page = await broker.history(topic, start, asked.limit, through);
     const range = { place: placeOf(call.request), newest: topic.newestPosition, through };
     return answerWith(context, call.reply, asked, page, range);

@@ -54,6 +54,7 @@ export const operatorRoutes: readonly Route[] = [
     tag: "operations",
     summary: "Alive",
     requires: "nothing",
+    isAnsweredByEdges: true,
     answer: {
       status: 200,
       description: "The process answers.",
@@ -69,6 +70,7 @@ export const operatorRoutes: readonly Route[] = [
     tag: "operations",
     summary: "Serving",
     requires: "nothing",
+    isAnsweredByEdges: true,
     answer: {
       status: 200,
       description: "The node serves. `disk` is present when room is short, or a topic lost messages early.",
@@ -116,6 +118,7 @@ export const operatorRoutes: readonly Route[] = [
     tag: "operations",
     summary: "This document",
     requires: "nothing",
+    isAnsweredByEdges: true,
     answer: { status: 200, description: "OpenAPI 3.1.", body: { "application/json": z.looseObject({}) } },
     handle({ reply }, context) {
       reply.type("application/json");

@@ -71,6 +71,8 @@ export interface Operation {
     | "operations";
   readonly summary: string;
   readonly requires: Requirement;
+  /** The route needs only what an edge has. An edge passes the others on to its member. */
+  readonly isAnsweredByEdges?: boolean;
   readonly params?: Fields;
   readonly query?: Fields;
   /** Request headers are only described; the handler reads them. */

@@ -47,6 +47,7 @@ import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
 import { LastValues } from "../tree/last-values.js";
 import { Selections } from "../tree/selections.js";
+import { isPassedOn, passOn } from "./passing-on.js";
 import { webSocketRoute } from "./websocket.js";
 
 declare module "fastify" {
@@ -56,29 +57,31 @@ declare module "fastify" {
   }
 }
 
+const atEdgesToo = (route: Route): Route => ({ ...route, isAnsweredByEdges: true });
+
 /** All routes but those that publish and the pages, in the order of /openapi.json. */
 const ROUTES: readonly Route[] = [
-  ...streamRoutes,
+  ...streamRoutes.map(atEdgesToo),
   ...topicRoutes,
   ...treeRoutes,
   deleteTopicsRoute,
-  ...historyRoutes,
-  ...filterRoutes,
+  ...historyRoutes.map(atEdgesToo),
+  ...filterRoutes.map(atEdgesToo),
   ...delayedRoutes,
   ...consumerRoutes,
   ...presenceRoutes,
-  ...pullRoutes,
+  ...pullRoutes.map(atEdgesToo),
   ...operatorRoutes,
   ...sessionRoutes,
   ...clientRoutes,
   ...clientSearchRoutes,
   ...clusterRoutes,
   backupRoute,
-  ...loginRoutes,
-  ticketRoute,
+  ...loginRoutes.map(atEdgesToo),
+  atEdgesToo(ticketRoute),
   ...userRoutes,
   ...accessRoutes,
-  webSocketRoute,
+  atEdgesToo(webSocketRoute),
 ];
 
 /** The methods of each path, to tell 404 from 405 with `Allow`. */
@@ -312,11 +315,13 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
     openApi: () => (openApi ??= openApiText([PUBLISH, PUBLISH_RECORDS, ...ROUTES])),
   };
   for (const route of ROUTES) {
+    const member = isPassedOn(route, edge.member) ? edge.member : undefined;
     app.route({
       method: route.method,
       url: route.path,
-      config: { operation: route, requires: route.requires },
-      handler: (request, reply) => route.serve(request, reply, context),
+      config: { operation: route, requires: route.requires, isPassedOn: member !== undefined },
+      handler: (request, reply) =>
+        member ? passOn(context, member, request, reply) : route.serve(request, reply, context),
     });
   }
 }

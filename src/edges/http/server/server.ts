@@ -2,6 +2,8 @@
  * The HTTP edge: a listener, fastify as the router, and the routes. Publishes and streams leave fastify once they are
  * routed, and work on Node's own request and response.
  */
+import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import { isLoopback } from "../../../config/hosts.js";
 import type { Edge } from "../../edge.js";
@@ -18,8 +20,9 @@ import { UnknownParameters } from "../request/unknown-parameters.js";
 import { EventStreams } from "../stream/streams.js";
 import { buildApp } from "./app.js";
 import { HttpListener, type HttpListenerOptions, type Service } from "./listener.js";
+import { passedOnServer } from "./passing-on.js";
 import { Pipeline } from "./pipeline.js";
-import { type ServeMqtt, WebSockets } from "./websocket.js";
+import { isFromEdge, refuseUpgrade, type ServeMqtt, WebSockets } from "./websocket.js";
 
 export type { ServeMqtt } from "./websocket.js";
 
@@ -35,12 +38,15 @@ export interface HttpEdge extends Edge {
   readonly connectionsOpen: number;
   /** Answers the pulls that wait, without messages, and sends GOAWAY to the clients of HTTP/2. */
   endPulls(): void;
+  /** Serves a request that an edge passes on, over a connection that has proved the cluster's secret. */
+  servePassedOn(socket: Socket): void;
 }
 
 const TOO_MANY_WAIT = problemOf(
   "overloaded",
   "too many requests on this connection wait for their answers: read some answers before you send more",
 );
+const IS_AN_EDGE = "this is an edge, and only a member feeds edges: name members in --edge-of";
 /** How long answers may take once the edge is told to stop. */
 const STOP_GRACE_MS = 2_000;
 const STOP_POLL_MS = 20;
@@ -53,6 +59,7 @@ class NodeHttpEdge implements HttpEdge {
   readonly #webSockets: WebSockets;
   readonly #context: HttpContext;
   #isStopping = false;
+  servePassedOn: HttpEdge["servePassedOn"] = (socket) => socket.destroy();
 
   constructor(options: HttpEdgeOptions, listener: HttpListener) {
     const cors = new Cors(options.corsOrigins);
@@ -99,10 +106,12 @@ class NodeHttpEdge implements HttpEdge {
         refuseWaiting(clock, response, TOO_MANY_WAIT, cors.headersFor(request.headers.origin));
       }
     };
+    this.servePassedOn = passedOnServer(this.#context, route);
     this.#listener.handOver({
       answer,
       take,
-      upgrade: (request, head) => this.#webSockets.upgrade(request, head),
+      upgrade: (request, head) =>
+        isFromEdge(request) ? this.#takeEdge(request) : this.#webSockets.upgrade(request, head),
     });
     return this.#listener.open();
   }
@@ -122,6 +131,7 @@ class NodeHttpEdge implements HttpEdge {
     this.stopAccepting();
     this.#streams.close();
     this.#webSockets.close();
+    this.#context.edgeGate?.close();
     const { clock } = this.#context;
     const closeUnused = (): void => this.#listener.closeIdle();
     const cancelPoll = clock.every(STOP_POLL_MS, closeUnused);
@@ -145,6 +155,15 @@ class NodeHttpEdge implements HttpEdge {
 
   kick(id: string): boolean {
     return this.#streams.kick(id);
+  }
+
+  #takeEdge(request: IncomingMessage): void {
+    const context = this.#context;
+    const { edgeGate } = context;
+    const refusal = edgeGate === undefined ? IS_AN_EDGE : edgeGate.refusalOf(request);
+    if (this.#isStopping) refuseUpgrade(context, request, problemOf("shutting_down"));
+    else if (refusal !== null) refuseUpgrade(context, request, problemOf("forbidden", refusal));
+    else edgeGate?.take(request);
   }
 }
 

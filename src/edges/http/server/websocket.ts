@@ -33,6 +33,11 @@ const UPGRADE_HEADERS = {
 /** Detects vanished clients that use no MQTT keep-alive. */
 const TCP_KEEP_ALIVE_MS = 60_000;
 
+/** Whether an edge asks for a connection to this member (src/feed/net/proof.ts). */
+export function isFromEdge({ method, headers }: IncomingMessage): boolean {
+  return method === "GET" && headers.upgrade === "jangada-edge";
+}
+
 function isAskedFor({ method, url = "", headers, httpVersionMinor }: IncomingMessage): boolean {
   if (method !== "GET" || httpVersionMinor < 1 || headers.upgrade?.toLowerCase() !== "websocket")
     return false;
@@ -44,12 +49,12 @@ const asking = new WeakSet<IncomingMessage>();
 
 /**
  * Node gives every request with `Upgrade` to the listener of that event, once there is one, and takes its connection away from HTTP. Clients
- * that offer HTTP/2 send that header with everything (RFC 9110, 7.8: a server may ignore it). So only a WebSocket counts
+ * that offer HTTP/2 send that header with everything (RFC 9110, 7.8: a server may ignore it). So only a WebSocket and an edge count
  * as one; all else stays an ordinary request.
  */
 export class ServerRequest extends IncomingMessage {
   get upgrade(): boolean {
-    return asking.has(this) && (this.method === "CONNECT" || isAskedFor(this));
+    return asking.has(this) && (this.method === "CONNECT" || isAskedFor(this) || isFromEdge(this));
   }
 
   /** Set by Node's parser. */

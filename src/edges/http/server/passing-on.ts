@@ -1,0 +1,131 @@
+/**
+ * An edge passes management on to a member, which has the disk and the peers. The edge checks the request and says whose it is; the
+ * member judges that login by its own rules, does the work and writes the audit line. The connection between them has proved the
+ * cluster's secret, and carries one request.
+ */
+import { once } from "node:events";
+import {
+  createServer,
+  request as httpRequest,
+  type IncomingHttpHeaders,
+  type IncomingMessage,
+  type ServerResponse,
+} from "node:http";
+import type { Socket } from "node:net";
+import { pipeline } from "node:stream/promises";
+import type { FastifyReply, FastifyRequest } from "fastify";
+import { asError } from "../../../../common/errors.js";
+import type { Login } from "../../../access/model.js";
+import { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import { type HttpContext, isReading, loginOf, type MemberAccess } from "../context.js";
+import type { Operation } from "../routes/route.js";
+
+const CLIENT_HEADER = "jangada-client";
+
+/** By `operationId`. They are about the process that answers. */
+const OF_THIS_PROCESS: ReadonlySet<string> = new Set(["node", "metrics", "clients"]);
+
+/** The edge has dealt with these: they are about the connection, the body's coding, or the page that asks. */
+const NOT_PASSED =
+  /^(?:connection|keep-alive|te|upgrade|expect|transfer-encoding|content-(?:length|encoding)|host|origin|cookie|sec-.*)$/;
+const NOT_RETURNED = /^(?:connection|keep-alive|transfer-encoding|date|vary|access-control-.*)$/;
+
+/** A member that does not begin to answer for so long is frozen. Deleting many topics takes a while. */
+const ANSWER_MS_MAX = 120_000;
+/** A login may have kilobytes of groups. */
+const HEADER_BYTES_MAX = 4 * limits.headerBytesMax;
+
+export function isPassedOn(
+  { operationId, isAnsweredByEdges }: Operation,
+  member: MemberAccess | undefined,
+): boolean {
+  if (member === undefined || isAnsweredByEdges === true) return false;
+  return member.isWorker || !OF_THIS_PROCESS.has(operationId);
+}
+
+export async function passOn(
+  context: HttpContext,
+  member: MemberAccess,
+  request: FastifyRequest,
+  reply: FastifyReply,
+): Promise<void> {
+  const answer = await ask(context, member, request, reply.raw);
+  // The client's next request to this edge must see the change.
+  if (!isReading(request.method) && (answer.statusCode ?? 0) < 300)
+    await context.cluster.readBarrier().catch(() => undefined);
+  const headers = { ...without(answer.headers, NOT_RETURNED), ...context.cors.headersOf(request.raw) };
+  const response = reply.hijack().raw;
+  response.writeHead(answer.statusCode ?? 502, headers);
+  // An error destroys the response, so that a backup that broke off does not look whole.
+  await pipeline(answer, response).catch(() => undefined);
+}
+
+async function ask(
+  context: HttpContext,
+  member: MemberAccess,
+  { raw, body }: FastifyRequest,
+  response: ServerResponse,
+): Promise<IncomingMessage> {
+  const client = { login: await loginOf(context, raw), address: raw.socket.remoteAddress };
+  const socket = await member.connect().catch((error: unknown) => {
+    throw new JangadaError(
+      "not_ready",
+      `this edge reaches no member to pass the request on to: ${asError(error).message}`,
+    );
+  });
+  const bytes = Buffer.isBuffer(body) ? body : undefined;
+  const headers = {
+    ...without(raw.headers, NOT_PASSED),
+    host: "localhost",
+    ...(bytes && { "content-length": bytes.length }),
+    [CLIENT_HEADER]: Buffer.from(JSON.stringify(client)).toString("base64url"),
+  };
+  const passed = httpRequest({ method: raw.method, path: raw.url, headers, createConnection: () => socket });
+  const cancel = context.clock.after(ANSWER_MS_MAX, () => passed.destroy());
+  response.once("close", () => socket.destroy());
+  passed.on("error", () => undefined).end(bytes);
+  try {
+    const [answer] = await once(passed, "response");
+    return answer;
+  } catch {
+    throw new JangadaError(
+      isReading(raw.method) ? "not_ready" : "outcome_unknown",
+      "the edge lost its member before the answer came; ask again",
+    );
+  } finally {
+    cancel();
+  }
+}
+
+function without(headers: IncomingHttpHeaders, names: RegExp): IncomingHttpHeaders {
+  return Object.fromEntries(
+    Object.entries(headers).filter(([name]) => !name.startsWith(":") && !names.test(name)),
+  );
+}
+
+/** The member's side: gives the function that serves one proved connection. */
+export function passedOnServer(
+  { guard }: HttpContext,
+  route: (request: IncomingMessage, response: ServerResponse) => void,
+): (socket: Socket) => void {
+  const server = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (request, response) => {
+    const client = clientOf(request);
+    if (client === null) return void request.socket.destroy();
+    Object.defineProperty(request.socket, "remoteAddress", { value: client.address, configurable: true });
+    guard.takeLogin(request, client.login);
+    route(request, response);
+  });
+  return (socket) => {
+    server.emit("connection", socket);
+    socket.resume();
+  };
+}
+
+function clientOf({ headers }: IncomingMessage): { readonly login: Login; readonly address: string } | null {
+  try {
+    return JSON.parse(Buffer.from(String(headers[CLIENT_HEADER]), "base64url").toString());
+  } catch {
+    return null;
+  }
+}

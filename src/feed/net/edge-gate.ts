@@ -1,0 +1,124 @@
+/** A member's side of proof.ts. An edge gets the whole state and may propose any command, so it is as trusted as a member. */
+import type { IncomingMessage } from "node:http";
+import type { Socket } from "node:net";
+import { TLSSocket } from "node:tls";
+import { acceptTls } from "../../../cluster/transport/peer-tls.js";
+import { RateLimitedLog } from "../../../common/rate-limited-log.js";
+import { isLoopback } from "../../config/hosts.js";
+import type { Clock } from "../../runtime/clock.js";
+import type { Logger } from "../../runtime/logger.js";
+import {
+  EDGE_PROTOCOL,
+  isSameProof,
+  PROOF_BYTES,
+  PURPOSE_HEADER,
+  type Purpose,
+  proofOf,
+  readProof,
+  SECRET_HEADER,
+} from "./proof.js";
+
+export interface EdgeGateOptions {
+  readonly secret: Uint8Array | null;
+  /** Without a secret, a program on this machine may be an edge only while it may do everything anyway. */
+  readonly isOpen: () => boolean;
+  readonly onProved: (purpose: Purpose, socket: Socket) => void;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+const SWITCHING = `HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: ${EDGE_PROTOCOL}\r\n\r\n`;
+const MAKE_SECRET =
+  "make one (openssl rand -hex 32), and start every member and edge with it in --cluster-secret-file";
+/** A real edge proves itself in milliseconds, so the oldest connection makes room for a new one. */
+const UNPROVED_MAX = 64;
+const UNPROVED_MS_MAX = 5_000;
+
+export class EdgeGate {
+  readonly #options: EdgeGateOptions;
+  readonly #log: RateLimitedLog;
+  /** Oldest first. */
+  readonly #unproved = new Set<Socket>();
+  readonly #sockets = new Set<Socket>();
+
+  constructor(options: EdgeGateOptions) {
+    this.#options = options;
+    this.#log = new RateLimitedLog(options.logger, options.clock);
+  }
+
+  /** Why the edge is turned away, with the remedy; `null` if `take` may have the request. */
+  refusalOf({ headers, socket }: IncomingMessage): string | null {
+    const { secret, isOpen } = this.#options;
+    const hasSecret = headers[SECRET_HEADER] === "yes";
+    if (secret !== null)
+      return hasSecret
+        ? null
+        : "the member has a cluster secret and this edge has none: give it the members' --cluster-secret-file";
+    if (hasSecret)
+      return "this edge has a cluster secret and the member has none: start the members with the same --cluster-secret-file";
+    if (!isOpen())
+      return `a cluster that requires logins takes only edges that have its secret, and it has none: ${MAKE_SECRET}`;
+    const isLocal =
+      isLoopback(socket.remoteAddress?.replace(/^::ffff:/, "") ?? "") &&
+      !headers["x-forwarded-for"] &&
+      !headers.forwarded;
+    return isLocal
+      ? null
+      : `an edge on another machine needs the cluster's secret, and the member has none: ${MAKE_SECRET}`;
+  }
+
+  take({ headers, socket }: IncomingMessage): void {
+    const { secret, onProved } = this.#options;
+    const purpose = headers[PURPOSE_HEADER] === "request" ? "request" : "feed";
+    this.#sockets.add(socket);
+    socket.on("error", () => undefined).on("close", () => this.#sockets.delete(socket));
+    socket.write(SWITCHING);
+    if (secret === null) onProved(purpose, socket);
+    else this.#demandProof(socket, purpose, secret);
+  }
+
+  /** To be called when the rules of access change: the first user shuts out the edges without a secret. */
+  lookAgain(): void {
+    if (this.#options.secret === null && !this.#options.isOpen()) this.close();
+  }
+
+  close(): void {
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #demandProof(plain: Socket, purpose: Purpose, secret: Uint8Array): void {
+    const { clock, onProved } = this.#options;
+    const address = plain.remoteAddress;
+    const [oldest] = this.#unproved;
+    if (this.#unproved.size >= UNPROVED_MAX) oldest?.destroy();
+    this.#unproved.add(plain);
+    const cancel = clock.after(UNPROVED_MS_MAX, () => plain.destroy());
+    const settle = (): void => {
+      cancel();
+      this.#unproved.delete(plain);
+    };
+    plain.on("close", settle);
+    const judge = async (socket: Socket): Promise<void> => {
+      socket.on("error", () => plain.destroy());
+      const proof = await readProof(socket);
+      // A plain connection has no binding, so a proof for it could be repeated.
+      if (
+        socket !== plain &&
+        socket instanceof TLSSocket &&
+        isSameProof(proof, proofOf("edge", purpose, secret, socket))
+      ) {
+        settle();
+        socket.write(proofOf("member", purpose, secret, socket));
+        onProved(purpose, socket);
+        return;
+      }
+      this.#log.warn(
+        "secret",
+        { code: "edge_refused", address },
+        "an edge was refused, because it has another cluster secret",
+      );
+      socket.end(Buffer.alloc(PROOF_BYTES), () => plain.destroy());
+    };
+    acceptTls(plain, (socket) => void judge(socket).catch(() => plain.destroy()));
+  }
+}

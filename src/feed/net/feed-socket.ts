@@ -1,0 +1,32 @@
+/** A real connection as a `FeedSocket`. */
+import type { Duplex } from "node:stream";
+import type { FeedSocket } from "../link.js";
+
+/** The other side may be frozen, and never read the last bytes. */
+const LINGER_MS = 1_000;
+
+export function feedSocketOf(socket: Duplex): FeedSocket {
+  let reason = "the connection was closed";
+  socket.on("error", ({ code, message }: NodeJS.ErrnoException) => {
+    reason = `the connection broke (${code ?? message})`;
+  });
+  return {
+    listen({ onData, onDrain, onClose }): void {
+      socket.on("data", onData).on("drain", onDrain);
+      socket.on("end", () => socket.destroy()).on("close", () => onClose(reason));
+      socket.resume();
+    },
+    write(parts): void {
+      socket.cork();
+      for (const part of parts) socket.write(part);
+      socket.uncork();
+    },
+    get queuedBytes(): number {
+      return socket.writableLength;
+    },
+    close(): void {
+      socket.end(() => socket.destroy());
+      setTimeout(() => socket.destroy(), LINGER_MS).unref();
+    },
+  };
+}

@@ -1,0 +1,238 @@
+/**
+ * Everything behind the protocols of an edge: the serving half (serving.ts) on a mirror of the state, which a member feeds.
+ * Real edges, workers and the simulator all run this.
+ */
+import type { NodeStatus } from "../broker.js";
+import type { Command } from "../commands/command.js";
+import { freesRoom, needsRoom } from "../commands/disk-space.js";
+import { type ErrorCode, JangadaError, PAUSED } from "../errors.js";
+import type { FeedLimits } from "../feed/link.js";
+import { Mirror } from "../feed/mirror.js";
+import { MirrorStore } from "../feed/mirror-store.js";
+import type { MemberStatus } from "../feed/protocol.js";
+import { noMember, Uplink, type UplinkOptions } from "../feed/uplink.js";
+import { GROUP } from "../replica/data-directory.js";
+import type { Cancel } from "../runtime/clock.js";
+import type { Random } from "../runtime/random.js";
+import type { MachineOptions } from "../state-machine/machine.js";
+import type { Half } from "./core.js";
+import { sleep } from "./lifecycle.js";
+import type { MemberLimits, ServingPorts } from "./ports.js";
+import { createServing, type Serving, type Upstream } from "./serving.js";
+
+/** `config.nodeId` is the edge's name, which no other process has had (`isEdge`). */
+export interface EdgePorts
+  extends Omit<ServingPorts, "incarnation">,
+    Pick<UplinkOptions, "members" | "dial" | "isWorker" | "behaviour" | "facts"> {
+  readonly limits: ServingPorts["limits"] &
+    Pick<MemberLimits, "stopPatienceMs" | "stopDeadlineMs"> & {
+      readonly feed: FeedLimits;
+      readonly ceilings?: MachineOptions;
+    };
+  readonly random: Pick<Random, "unit">;
+}
+
+const START_POLL_MS = 5;
+/** Raft refuses a proposal during an election, and then refuses the next too. */
+const PROPOSE_AGAIN_MS = 50;
+/** A barrier outlasts an election and a change of member, but not a lost majority. */
+const BARRIER_BEATS = 10;
+/** Dropping a change costs as much as storing it, and a record that changes often is dropped once. */
+const STATUSES_PER_DROP = 6;
+
+/** Started and stopped by `startCore` and `stopCore`. */
+export class EdgeCore implements Half {
+  readonly half: Half = this;
+  readonly ports: EdgePorts;
+  readonly mirror: Mirror;
+  readonly store: MirrorStore;
+  readonly uplink: Uplink;
+  readonly serving: Serving;
+  /** As the last member said it; it stays while there is none. */
+  #status: MemberStatus | null = null;
+  #leaderId = "";
+  /** 0 while the state does not know this edge. */
+  #incarnation = 0;
+  #isAsking = false;
+  #statuses = 0;
+  #cancelAgain: Cancel | null = null;
+
+  /** Opens nothing, and sets no timer. */
+  constructor(ports: EdgePorts) {
+    const { limits, memory, lifecycle, config } = ports;
+    this.ports = ports;
+    this.store = new MirrorStore({
+      machine: () => this.mirror.machine,
+      ask: (method, params) => this.uplink.ask(method, params),
+      recentBytesMax: limits.feed.recentBytesMax,
+    });
+    this.mirror = new Mirror({
+      store: this.store,
+      ceilings: limits.ceilings,
+      memory,
+      watched: () => this.serving.listener.watched(),
+      onEffect: (effect) => this.serving.listener.onEffect(effect),
+      onApplied: (applied) => {
+        this.serving.listener.onApplied(applied);
+        this.#followState();
+      },
+      onRestored: (before) => {
+        this.serving.listener.onRestored(before);
+        this.#followState();
+      },
+    });
+    this.uplink = new Uplink({
+      ...ports,
+      name: config.nodeId,
+      mirror: this.mirror,
+      store: this.store,
+      limits: limits.feed,
+      onStatus: (status) => this.#heard(status),
+      onProposeAgain: () => this.#proposeAgain(),
+      onFailed: lifecycle.fail,
+    });
+    const incarnation = (): number => this.#incarnation;
+    const servingPorts = {
+      ...ports,
+      get incarnation(): number {
+        return incarnation();
+      },
+    };
+    this.serving = createServing(servingPorts, this.#upstream());
+  }
+
+  /** Waits until a member has sent the state, and the state knows this edge. It may wait for ever. */
+  async start(): Promise<void> {
+    const { lifecycle, clock, random } = this.ports;
+    const { uplink } = this;
+    lifecycle.awaited = () => {
+      if (uplink.trouble !== null) return `a member (${uplink.trouble})`;
+      return this.#leaderId === "" ? "the cluster to have a leader" : "its member to send the state";
+    };
+    lifecycle.leaderless = () => (uplink.trouble === null ? null : noMember(uplink.trouble));
+    uplink.start(random.unit());
+    const admitted = async (): Promise<void> => {
+      while (this.#incarnation === 0 && lifecycle.phase === "starting") await sleep(clock, START_POLL_MS);
+    };
+    await lifecycle.unlessFailed(admitted());
+    if (lifecycle.phase === "starting") lifecycle.phase = "serving";
+  }
+
+  /** See `ClusterControl.readBarrier`. */
+  async readBarrier(): Promise<void> {
+    const { lifecycle, limits } = this.ports;
+    if (lifecycle.isPaused) throw new JangadaError("not_ready", PAUSED);
+    const refusal = lifecycle.refusal();
+    if (refusal !== null) throw new JangadaError(refusal, lifecycle.leaderless() ?? undefined);
+    await this.uplink.ask("barrier", {}, BARRIER_BEATS * limits.feed.beatMs).catch((error: JangadaError) => {
+      throw error.code === "not_ready" ? new JangadaError("no_leader", error.message) : error;
+    });
+  }
+
+  get isDiskFull(): boolean {
+    return (this.#status?.refuses ?? "nothing") !== "nothing";
+  }
+
+  async handOver(): Promise<void> {
+    // An edge leads nothing.
+  }
+
+  stoppingSteps(hasFailed: boolean): readonly (() => unknown)[] {
+    return [() => this.#cancelAgain?.(), () => this.uplink.stop(!hasFailed)];
+  }
+
+  closingSteps(): readonly (() => unknown)[] {
+    return [];
+  }
+
+  #upstream(): Upstream {
+    return {
+      group: GROUP,
+      replica: this.mirror,
+      store: this.store,
+      propose: (payload) => this.uplink.propose(payload),
+      leads: () => false,
+      refusal: (command) => this.#refusal(command),
+      memories: () => new Map(this.#status?.memories),
+      // An edge's clients come through a balancer, and must not be sent to the members behind it.
+      liveness: { otherNode: () => (this.ports.isWorker ? (this.#status?.otherNode ?? null) : null) },
+      status: () => this.#nodeStatus(),
+    };
+  }
+
+  #refusal(command: Command): ErrorCode | null {
+    if (this.#incarnation === 0) return "not_ready";
+    const refuses = this.#status?.refuses ?? "nothing";
+    if (refuses === "nothing") return null;
+    const isRefused =
+      this.ports.lifecycle.isPaused || (refuses === "all" ? !freesRoom(command) : needsRoom(command));
+    return isRefused ? "disk_full" : null;
+  }
+
+  #nodeStatus(): NodeStatus {
+    const { term = 0, commitIndex = 0, members = [] } = this.#status?.cluster ?? {};
+    const { appliedIndex } = this.mirror.machine;
+    const { nodeId } = this.ports.config;
+    return {
+      nodeId,
+      leaderId: this.#leaderId,
+      term,
+      commitIndex: Math.max(commitIndex, appliedIndex),
+      appliedIndex,
+      members,
+    };
+  }
+
+  #heard(status: MemberStatus | null): void {
+    const { lifecycle, isWorker } = this.ports;
+    const leaderId = status === null || (status.isPaused && !isWorker) ? "" : status.cluster.leaderId;
+    if (status !== null) this.#status = status;
+    if (isWorker && status !== null && status.isPaused !== lifecycle.isPaused)
+      lifecycle.pausedIs(status.isPaused);
+    if (leaderId !== this.#leaderId) {
+      this.#leaderId = leaderId;
+      this.serving.listener.onLeader(leaderId);
+    }
+    this.#statuses += 1;
+    if (this.#statuses % STATUSES_PER_DROP === 0) this.mirror.dropChanges();
+    this.#askForAdmission();
+  }
+
+  #proposeAgain(): void {
+    this.#cancelAgain ??= this.ports.clock.after(PROPOSE_AGAIN_MS, () => {
+      this.#cancelAgain = null;
+      this.serving.submitter.proposeAgain();
+    });
+  }
+
+  /**
+   * The state says which incarnation this edge is. After a long silence the leader has ended the edge's connections and forgotten
+   * it, and the edge is then admitted as a new one.
+   */
+  #followState(): void {
+    const { submitter, presences, clock } = this.serving;
+    // The log's clock learns the time when it is read.
+    clock.nowMs();
+    const { incarnation } = this.mirror.machine.lastProposalOf(this.ports.config.nodeId);
+    if (incarnation !== this.#incarnation) {
+      if (this.#incarnation !== 0)
+        this.ports.logger.warn(
+          {},
+          "the cluster missed this edge for too long, and has ended its MQTT connections",
+        );
+      this.#incarnation = incarnation;
+      submitter.restart();
+      if (incarnation !== 0) presences.holdAgain();
+    }
+    this.#askForAdmission();
+  }
+
+  #askForAdmission(): void {
+    if (this.#incarnation !== 0 || this.#isAsking || this.mirror.machine.streamTag === "") return;
+    this.#isAsking = true;
+    const asked = (): void => {
+      this.#isAsking = false;
+    };
+    this.uplink.ask("admit").then(asked, asked);
+  }
+}

@@ -1,0 +1,140 @@
+/** Wires an edge together: a node without a disk, which a member feeds. Nothing is decided here. */
+import type { Socket } from "node:net";
+import { hostname } from "node:os";
+import type { ClusterControl } from "../cluster-control.js";
+import type { ServeConfig } from "../config/config.js";
+import { assertInvariant } from "../errors.js";
+import { dialMember } from "../feed/net/dial-member.js";
+import { feedSocketOf } from "../feed/net/feed-socket.js";
+import type { Purpose } from "../feed/net/proof.js";
+import { registerServingGauges } from "../replica/gauges.js";
+import { everyStep } from "../runtime/every-step.js";
+import { version } from "../runtime/package.js";
+import { systemRandom } from "../runtime/random.js";
+import { newLocalSecret } from "../security/local-secret.js";
+import { startCore, stopCore } from "./core.js";
+import { EdgeCore } from "./edge-core.js";
+import {
+  clusterSecretOf,
+  Front,
+  keptAlive,
+  once,
+  openTls,
+  type RunningNode,
+  type StartOptions,
+} from "./front.js";
+import { edgeSources } from "./monitoring.js";
+import { feedLimits, systemServingPorts } from "./ports.js";
+
+/** How an edge or a worker reaches its members. */
+export interface Attachment {
+  /** See `isEdge`. No other process may have had it. */
+  readonly name: string;
+  readonly isWorker: boolean;
+  readonly members: readonly string[];
+  readonly connect: (member: string, purpose: Purpose) => Promise<Socket>;
+  /** The secret of the local administrator. An edge writes no file, so no program knows its one. */
+  readonly localSecret: string;
+}
+
+const HOST_LENGTH_MAX = 63;
+const START_NOTICE_MS = 5_000;
+
+/** The attachment of `--edge-of`. */
+export function attachmentOf(config: ServeConfig): Attachment {
+  const secret = clusterSecretOf(config);
+  const host = hostname()
+    .replace(/\..*/, "")
+    .replace(/[^\w-]/g, "-")
+    .slice(0, HOST_LENGTH_MAX);
+  const patienceMs = 4 * feedLimits(config).beatMs;
+  return {
+    name: `edge-${host}-${systemRandom.tag(6)}`,
+    isWorker: false,
+    members: config.edgeOf,
+    connect: (member, purpose) => dialMember(member, purpose, secret, patienceMs),
+    localSecret: newLocalSecret(),
+  };
+}
+
+/** Resolves when the edge serves; it waits for a member without a limit. Rejects as `startNode` does, and when a member refuses it. */
+export async function startEdge(
+  given: ServeConfig,
+  options: StartOptions,
+  attachment = attachmentOf(given),
+): Promise<RunningNode> {
+  const config = { ...given, nodeId: attachment.name };
+  const tls = await openTls(config, options);
+  const front = new Front(config, options, tls, attachment.localSecret);
+  const core = createEdgeCore(front, attachment);
+  const stop = once(async () => {
+    const errors = [
+      ...(await keptAlive(stopCore(core, front.edges))),
+      ...(await everyStep([() => front.close()])),
+    ];
+    if (errors.length > 0) throw errors[0];
+  });
+  try {
+    await front.listener.open();
+    await startTellingOfWaits(core);
+  } catch (error) {
+    front.abandon();
+    throw error;
+  }
+  const { mirror, serving, uplink } = core;
+  const { isWorker } = attachment;
+  front.wire({
+    serving,
+    cluster: clusterOf(core),
+    sources: edgeSources(core),
+    isDiskFull: () => core.isDiskFull,
+    backup: passedOn,
+    member: { isWorker, connect: () => attachment.connect(uplink.member, "request") },
+  });
+  const { metrics } = front.parts;
+  registerServingGauges(metrics, { ...serving, replica: mirror, clients: front.clients });
+  metrics.gauge("edge_has_member", "1 while a member feeds this edge", () => Number(uplink.trouble === null));
+  try {
+    return { ...(await front.start()), peer: null, failed: front.parts.lifecycle.failed, stop };
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+}
+
+function createEdgeCore(front: Front, { isWorker, members, connect }: Attachment): EdgeCore {
+  return new EdgeCore({
+    ...front.parts,
+    ...systemServingPorts(front.parts),
+    isWorker,
+    members,
+    dial: async (member) => feedSocketOf(await connect(member, "feed")),
+    facts: () => ({ version: version(), ...front.addresses, clients: front.clientCount }),
+  });
+}
+
+async function startTellingOfWaits(core: EdgeCore): Promise<void> {
+  const { clock, logger, lifecycle, isWorker } = core.ports;
+  // A worker's node says itself what it waits for.
+  const cancel = clock.every(
+    START_NOTICE_MS,
+    () => isWorker || logger.warn({}, `still starting: ${lifecycle.waiting()}`),
+  );
+  await keptAlive(startCore(core)).finally(cancel);
+}
+
+function clusterOf(core: EdgeCore): ClusterControl {
+  return {
+    readBarrier: () => core.readBarrier(),
+    status: passedOn,
+    addMember: passedOn,
+    promoteMember: passedOn,
+    removeMember: passedOn,
+    transferLeadership: passedOn,
+  };
+}
+
+/** The routes that would ask for this go to the member (edges/http/server/passing-on.ts). */
+function passedOn(): never {
+  assertInvariant(false, "an edge passes management on");
+}

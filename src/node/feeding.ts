@@ -1,0 +1,60 @@
+/** Wires the feeds of a member's edges to its log, its stores and its peers. Nothing is decided here. */
+import type { RaftNode } from "../../cluster/node.js";
+import { EdgeList } from "../feed/edge-list.js";
+import { Feeds } from "../feed/feeds.js";
+import type { MemberStatus } from "../feed/protocol.js";
+import type { GroupControl } from "../replica/group-control.js";
+import type { Replica } from "../replica/replica.js";
+import { roomRefusal } from "../replica/storage.js";
+import type { MemberPorts } from "./ports.js";
+import type { Serving } from "./serving.js";
+
+interface Parts {
+  readonly raft: RaftNode;
+  readonly replica: Replica;
+  readonly cluster: GroupControl;
+  readonly serving: Serving;
+  readonly otherNode: () => string | null;
+}
+
+/** Two commands that stand for their kinds: one adds no data, and one does. */
+const HARMLESS = { kind: "tick" } as const;
+const GROWING = { kind: "create-topic", topic: "", retention: {}, ifMissing: true } as const;
+
+export function createFeeding(
+  { config: { nodeId }, storage: { log, store, space }, clock, logger, limits }: MemberPorts,
+  { raft, replica, cluster, serving, otherNode }: Parts,
+): { readonly feeds: Feeds; readonly edges: EdgeList } {
+  const { diskPressure } = raft;
+  const refuses = (): MemberStatus["refuses"] => {
+    if (roomRefusal(space, diskPressure, GROWING, 0) === null) return "nothing";
+    return roomRefusal(space, diskPressure, HARMLESS, 0) === null ? "growth" : "all";
+  };
+  const feeds = new Feeds({
+    nodeId,
+    replica,
+    log,
+    store,
+    clock,
+    logger,
+    limits: limits.feed,
+    selection: (filters) => serving.brokers.selection(filters),
+    // A leader has room for an edge's batch when it has room for a follower's.
+    propose: (payload) => (!raft.isLeader || diskPressure.admitsProposal(payload)) && raft.propose(payload),
+    submit: (command, done) => serving.submitter.submit(command, done),
+    barrier: () => cluster.readBarrier(),
+    refuses,
+    status: () => ({
+      cluster: cluster.localStatus(),
+      isPaused: diskPressure.isPaused,
+      refuses: refuses(),
+      memories: [[nodeId, serving.memory.report()], ...diskPressure.memories],
+      otherNode: otherNode(),
+    }),
+  });
+  const peers = (): readonly string[] => raft.peers().flatMap(({ id, isAlive }) => (isAlive ? [id] : []));
+  return {
+    feeds,
+    edges: new EdgeList({ feeds, calls: raft.calls, peers, clock, beatMs: limits.feed.beatMs }),
+  };
+}

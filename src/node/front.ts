@@ -1,0 +1,315 @@
+/** Wires what a member, an edge and a worker have in common: ports, TLS, logins, MQTT and HTTP. Nothing is decided here. */
+import type { Broker } from "../broker.js";
+import type { ServeConfig } from "../config/config.js";
+import { isLoopback } from "../config/hosts.js";
+import { readClusterSecret } from "../config/secret-file.js";
+import type { ConnectedClient, Edge } from "../edges/edge.js";
+import type { NodeFacts, NodeServices } from "../edges/http/context.js";
+import { HttpListener } from "../edges/http/server/listener.js";
+import { createHttpEdge, type HttpEdge } from "../edges/http/server/server.js";
+import { TlsService } from "../edges/listen/tls-service.js";
+import { createMqttEdge, type MqttEdge } from "../edges/mqtt/server.js";
+import { SocketBudget } from "../edges/socket-budget.js";
+import { checkDestination, systemAddresses } from "../edges/webhook/addresses.js";
+import { assertInvariant, PAUSED } from "../errors.js";
+import { limits } from "../limits/limits.js";
+import { ClientEvents, eventBytesWithin } from "../overview/clients/events.js";
+import { keepAlive, systemClock } from "../runtime/clock.js";
+import { givenMemory } from "../runtime/given-memory.js";
+import type { Logger } from "../runtime/logger.js";
+import { createMetrics, type EdgeMetrics } from "../runtime/metrics.js";
+import { openFilesMax, socketsWithin } from "../runtime/open-files.js";
+import { version } from "../runtime/package.js";
+import { systemRandom } from "../runtime/random.js";
+import { createAuthenticator } from "../security/authenticator.js";
+import type { Authenticator } from "../security/credentials.js";
+import { Gate } from "../security/gate.js";
+import { loadCertificate, type ServedCertificate } from "../security/served-certificate.js";
+import { registerUsage } from "../security/usage.js";
+import { Lifecycle } from "./lifecycle.js";
+import { type MonitoredSources, startMonitoring } from "./monitoring.js";
+import type { FrontParts } from "./ports.js";
+import type { Serving } from "./serving.js";
+
+const OPEN_TO_ALL =
+  "no login is required: every client that reaches this address may publish, subscribe and delete topics";
+const NO_USER_YET =
+  "clients must log in, and there is no user yet: run `jangada user add NAME` on this machine (in a container with `docker exec`; " +
+  "with the node's --data-dir, if it has one), or start with --allow-anonymous to let every client in";
+
+export interface RunningNode {
+  readonly nodeId: string;
+  /** `host:port` */
+  readonly mqtt: string;
+  readonly http: string;
+  /** `null` without a certificate. */
+  readonly tls: { readonly mqtts: string; readonly https: string; readonly names: readonly string[] } | null;
+  /** Where it listens for its peers; `null` when it does not. */
+  readonly peer: string | null;
+  /** Resolves when the node must stop: its disk failed, or an invariant was violated. */
+  readonly failed: Promise<Error>;
+  /** Stops accepting, answers pending commands, closes connections and stores. */
+  stop(): Promise<void>;
+}
+
+export interface StartOptions {
+  readonly logger: Logger;
+  /** Resolves when the node is told to stop while it may still be starting. */
+  readonly stopAsked?: Promise<unknown>;
+  /** Called once the TLS files are read, which may be long before the node is ready; with `null` if it has none. */
+  readonly onCertificate?: (certificate: ServedCertificate | null) => void;
+}
+
+/** What stands behind the protocols: a member's core, or an edge's. */
+export interface Backing
+  extends Pick<NodeServices, "cluster" | "diskNotice" | "backup" | "member" | "edgeGate"> {
+  readonly serving: Serving;
+  readonly sources: MonitoredSources;
+  readonly isDiskFull: () => boolean;
+}
+
+interface Wired {
+  readonly mqtt: MqttEdge;
+  readonly http: HttpEdge;
+  readonly gate: Gate;
+}
+
+/** Used in three steps: `listener.open` answers health checks while the core starts, then come `wire` and `start`. */
+export class Front {
+  readonly parts: FrontParts;
+  readonly listener: HttpListener;
+  readonly tls: TlsService | null;
+  /** MQTT, then HTTP; empty before `wire`. */
+  readonly edges: Edge[] = [];
+  /** `host:port` of the plain ports; "" before `start`. */
+  readonly addresses = { mqtt: "", http: "" };
+  readonly #localSecret: string;
+  readonly #httpMetrics: EdgeMetrics;
+  readonly #closers: (() => void)[] = [];
+  #wired: Wired | null = null;
+
+  constructor(
+    config: ServeConfig,
+    { logger, stopAsked }: StartOptions,
+    tls: TlsService | null,
+    localSecret: string,
+  ) {
+    const lifecycle = new Lifecycle(systemClock, config.electionTimeoutMs);
+    void stopAsked?.then(() => lifecycle.stopAsked());
+    const metrics = createMetrics();
+    tls?.register(metrics);
+    const sockets = socketBudget(config, logger);
+    const clientEvents = new ClientEvents(systemClock, eventBytesWithin(givenMemory().heapBytes));
+    this.parts = { config, logger, metrics, lifecycle, sockets, clientEvents };
+    this.tls = tls;
+    this.#localSecret = localSecret;
+    this.#httpMetrics = metrics.edge("http");
+    this.listener = new HttpListener({
+      ...config,
+      port: config.httpPort,
+      tls: tls && { service: tls, port: config.httpsPort },
+      clock: systemClock,
+      logger,
+      sockets,
+      metrics: this.#httpMetrics,
+      clientEvents,
+      waiting: () => lifecycle.waiting(),
+    });
+  }
+
+  readonly clients = (): readonly ConnectedClient[] => this.edges.flatMap((edge) => edge.clients());
+
+  get clientCount(): number {
+    return this.edges.reduce((sum, edge) => sum + edge.clientCount, 0);
+  }
+
+  get wired(): Wired {
+    assertInvariant(this.#wired !== null, "the front is wired");
+    return this.#wired;
+  }
+
+  /** Makes both protocols, once the core has started. */
+  wire(backing: Backing): Wired {
+    const { parts, tls, edges } = this;
+    const { config, metrics } = parts;
+    const shared = this.#sharedOptions(backing);
+    const mqtt = createMqttEdge({
+      ...shared,
+      port: config.mqttPort,
+      tls: tls && { service: tls, port: config.mqttsPort, allowsPlain: config.allowPlainMqtt },
+      metrics: metrics.edge("mqtt"),
+      random: systemRandom,
+      sys: { intervalMs: config.sysIntervalMs, version: version() },
+    });
+    const http = createHttpEdge(
+      {
+        ...shared,
+        port: config.httpPort,
+        tls: tls && { service: tls, port: config.httpsPort },
+        metrics: this.#httpMetrics,
+        expose: metrics.expose,
+        node: () => this.#facts(backing),
+        clients: this.clients,
+        kick: (id) => edges.some((edge) => edge.kick(id)),
+        serveMqtt: (stream, address, channel) => mqtt.attach(stream, address, channel),
+      },
+      this.listener,
+    );
+    edges.push(mqtt, http);
+    parts.lifecycle.onPause = () => sendAway(mqtt, http);
+    this.#wired = { mqtt, http, gate: shared.gate };
+    return this.#wired;
+  }
+
+  /** `beforeReady` runs when all addresses are known, and before /readyz succeeds. */
+  async start(
+    beforeReady?: () => Promise<void>,
+  ): Promise<Pick<RunningNode, "nodeId" | "mqtt" | "http" | "tls">> {
+    const { mqtt, http } = this.wired;
+    this.addresses.mqtt = await mqtt.start();
+    this.addresses.http = await this.listener.open();
+    await beforeReady?.();
+    await http.start();
+    return { nodeId: this.parts.config.nodeId, ...this.addresses, tls: this.#secure() };
+  }
+
+  /** After the edges have stopped. */
+  close(): void {
+    for (const close of this.#closers.splice(0)) close();
+    this.tls?.close();
+  }
+
+  /** After a start that failed before `wire`. */
+  abandon(): void {
+    this.listener.abandon();
+    this.close();
+  }
+
+  #sharedOptions({ serving, sources, ...services }: Backing) {
+    const { parts, tls, edges } = this;
+    const { config, logger, metrics, sockets, clientEvents } = parts;
+    const { broker } = serving;
+    const logins = createAuthenticator({
+      rules: () => broker.access,
+      clock: systemClock,
+      logger,
+      metrics,
+      localSecret: this.#localSecret,
+    });
+    const gate = createGate(parts, broker, logins);
+    const { stop, ...monitoring } = startMonitoring(parts, serving, sources, {
+      edges,
+      sockets,
+      tls,
+      usage: gate.usage,
+    });
+    this.#closers.push(stop, () => logins.close());
+    return {
+      ...config,
+      ...services,
+      ...monitoring,
+      broker,
+      consumers: serving.consumers.pulls,
+      presences: serving.presences,
+      checkDestination: (url: string, field: string) =>
+        checkDestination(url, systemAddresses(config.pushNetworks), field),
+      gate,
+      logger,
+      clock: systemClock,
+      clientEvents,
+      sockets,
+      clusterSecret: clusterSecretOf(config),
+    };
+  }
+
+  #secure(): RunningNode["tls"] {
+    return tlsFacts(this.tls, this.wired.mqtt.secureAddress, this.listener.secureAddress);
+  }
+
+  #facts({ isDiskFull }: Backing): NodeFacts {
+    const { nodeId, mqttAdvertise, durability, sysIntervalMs } = this.parts.config;
+    const portOf = (address: string): number => Number(address.split(":").at(-1));
+    const tls = this.#secure();
+    return {
+      nodeId,
+      version: version(),
+      mqttPort: portOf(this.addresses.mqtt),
+      ...(tls && { mqttsPort: portOf(tls.mqtts), httpsPort: portOf(tls.https) }),
+      mqttAdvertise,
+      durability,
+      sysIntervalMs,
+      diskFull: isDiskFull(),
+    };
+  }
+}
+
+export async function openTls(
+  config: ServeConfig,
+  { logger, onCertificate }: StartOptions,
+): Promise<TlsService | null> {
+  const options =
+    config.tlsCert === null ? null : { ...config, tlsCert: config.tlsCert, clock: systemClock, logger };
+  const tls = options && new TlsService(await loadCertificate(options), options);
+  onCertificate?.(tls?.certificate ?? null);
+  return tls;
+}
+
+export function clusterSecretOf({ clusterSecretFile }: ServeConfig): Uint8Array | null {
+  return clusterSecretFile === null ? null : readClusterSecret(clusterSecretFile).bytes;
+}
+
+/** A paused member gets no messages, and its subscribers would not notice. */
+function sendAway(mqtt: MqttEdge, http: HttpEdge): void {
+  mqtt.sendAway(PAUSED);
+  http.endPulls();
+  for (const { id } of http.clients()) http.kick(id);
+}
+
+function createGate(
+  { config, logger, metrics }: FrontParts,
+  broker: Broker,
+  authenticator: Authenticator,
+): Gate {
+  const { host, allowAnonymous } = config;
+  const gate = new Gate({
+    broker,
+    clock: systemClock,
+    authenticator,
+    startsOpen: allowAnonymous || isLoopback(host),
+  });
+  registerUsage(metrics, gate.usage);
+  if (!isLoopback(host) && !broker.access.isClosed)
+    logger.warn({ host }, gate.isOpen ? OPEN_TO_ALL : NO_USER_YET);
+  return gate;
+}
+
+function tlsFacts(tls: TlsService | null, mqtts: string | null, https: string | null): RunningNode["tls"] {
+  return tls && mqtts && https ? { mqtts, https, names: tls.certificate.pair().names } : null;
+}
+
+/** Logs when the system allows fewer sockets than configured; as a warning only if the operator set the number. */
+function socketBudget(config: ServeConfig, logger: Logger): SocketBudget {
+  const filesMax = openFilesMax();
+  const socketsMax = socketsWithin(filesMax, config);
+  if (socketsMax < config.connectionsMax) {
+    const isDefault = config.connectionsMax === limits.connectionsMax;
+    logger[isDefault ? "info" : "warn"](
+      { filesMax, socketsMax },
+      "the limit of open files (ulimit -n) allows fewer connections than --max-connections; raise it if you expect that many clients",
+    );
+  }
+  return new SocketBudget(socketsMax);
+}
+
+/** A start or a stop may wait only for timers of `Clock`, and the process would then exit silently. */
+export function keptAlive<Result>(work: Promise<Result>): Promise<Result> {
+  return work.finally(keepAlive());
+}
+
+export function once<Result>(task: () => Promise<Result>): () => Promise<Result> {
+  let running: Promise<Result> | null = null;
+  return () => {
+    running ??= task();
+    return running;
+  };
+}

@@ -1,0 +1,103 @@
+/** An edge that cannot serve says why, and what to do. */
+import { expect, it, onTestFinished } from "vitest";
+import { freePort } from "../../../load/lib/support.js";
+import { defaultConfig } from "../../../src/config/config.js";
+import { Link } from "../../../src/feed/link.js";
+import { dialMember } from "../../../src/feed/net/dial-member.js";
+import { feedSocketOf } from "../../../src/feed/net/feed-socket.js";
+import { FEED_VERSION, type Notice } from "../../../src/feed/protocol.js";
+import { feedLimits } from "../../../src/node/ports.js";
+import { systemClock } from "../../../src/runtime/clock.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { eventually } from "../tls/support.js";
+import { asLocalAdministrator, clientAt, edgeOf, post, secretFile, started } from "./stage.js";
+
+it.each([
+  ["another secret", "a".repeat(32), "b".repeat(32), "give this edge the members' --cluster-secret-file"],
+  ["no secret", "a".repeat(32), null, "give it the members' --cluster-secret-file"],
+  ["a secret that the member lacks", null, "a".repeat(32), "start the members with the same"],
+])("an edge with %s does not start", async (_what, ofMember, ofEdge, remedy) => {
+  const member = await started({ clusterSecretFile: ofMember && secretFile(ofMember) });
+  await expect(edgeOf([member], { clusterSecretFile: ofEdge && secretFile(ofEdge) })).rejects.toMatchObject({
+    code: "edge_refused",
+    message: expect.stringContaining(remedy),
+  });
+});
+
+it("the first user shuts out the edges of a cluster without a secret", async () => {
+  const member = await started();
+  const edge = await edgeOf([member]);
+  const headers = { ...asLocalAdministrator(member), "content-type": "application/json" };
+  await fetch(`${member.url}/access/users`, { method: "POST", headers, body: '{"name":"ann"}' });
+  await eventually(() =>
+    expect(edge.lines.map(({ reason }) => reason)).toContainEqual(expect.stringContaining("openssl rand")),
+  );
+  await eventually(async () => expect((await fetch(`${edge.url}/readyz`)).status).toBe(503));
+  await expect(edgeOf([member])).rejects.toMatchObject({ code: "edge_refused" });
+});
+
+it("an edge feeds no other edge", async () => {
+  const edge = await edgeOf([await started()]);
+  await expect(edgeOf([edge])).rejects.toThrow("name members in --edge-of");
+});
+
+it("an edge waits for a member that is not there yet, and says so in /readyz", async () => {
+  const [httpPort, memberPort] = [await freePort(), await freePort()];
+  const starting = edgeOf([{ url: `http://127.0.0.1:${memberPort}` }], { httpPort });
+  await eventually(async () => {
+    const answer = await fetch(`http://127.0.0.1:${httpPort}/readyz`);
+    expect([answer.status, await answer.text()]).toEqual([503, expect.stringContaining("start the member")]);
+  });
+  await started({ httpPort: memberPort });
+  expect((await post(await starting, "a", "1")).status).toBe(201);
+});
+
+it("an edge that has lost its member acknowledges nothing until it has one again", async () => {
+  const member = await started({ httpPort: await freePort() });
+  const edge = await edgeOf([member]);
+  const client = await clientAt(edge);
+  const packets: string[] = [];
+  client.on("packetreceive", ({ cmd }) => packets.push(cmd));
+  await member.stop();
+  client.publish("a", "1", { qos: 1 });
+
+  await eventually(() => expect(packets).toEqual(["disconnect"]));
+  const answer = await fetch(`${edge.url}/readyz`);
+  expect([answer.status, await answer.text()]).toEqual([503, expect.stringContaining("has no member")]);
+  expect((await post(edge, "a", "2")).status).toBe(503);
+
+  await started({ httpPort: member.httpPort, dataDir: member.dataDir });
+  await eventually(async () => expect((await fetch(`${edge.url}/readyz`)).status).toBe(200));
+  expect((await post(edge, "a", "3")).status).toBe(201);
+});
+
+it("an edge stops when its member comes back with other data", async () => {
+  const member = await started({ httpPort: await freePort() });
+  const edge = await edgeOf([member]);
+  await member.stop();
+  await started({ httpPort: member.httpPort });
+  expect(await edge.node.failed).toMatchObject({ code: "history_differs" });
+});
+
+it.each([
+  ["edge_too_old", { behaviour: NEWEST_BEHAVIOUR - 1 }, "upgrade it to the members' release"],
+  ["member_too_old", { feedVersion: FEED_VERSION + 1 }, "upgrade the members first"],
+])("a member answers an edge of another release with %s", async (code, release, remedy) => {
+  const member = await started();
+  const notices: Notice[] = [];
+  const nothing = (): void => undefined;
+  const link = new Link({
+    socket: feedSocketOf(await dialMember(member.url, "feed", null)),
+    ...{ clock: systemClock, limits: feedLimits(defaultConfig()), silenceBeats: 100 },
+    ...{ onNotice: (notice: Notice) => void notices.push(notice), onFrame: nothing, onBeat: nothing },
+    onClose: nothing,
+  });
+  onTestFinished(() => link.close("the test ends"));
+  link.tell({
+    ...{ kind: "hello", name: "edge-other", streamTag: "", index: 0, term: 0 },
+    ...{ feedVersion: FEED_VERSION, behaviour: NEWEST_BEHAVIOUR, ...release },
+    facts: { version: "0.0.1", mqtt: "", http: "", clients: 0 },
+  });
+  await eventually(() => expect(link.isOpen).toBe(false));
+  expect(notices).toEqual([{ kind: "refusal", code, text: expect.stringContaining(remedy) }]);
+});

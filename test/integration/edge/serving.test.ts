@@ -1,0 +1,110 @@
+/** What the clients of an edge see. */
+import { readdirSync } from "node:fs";
+import { connect } from "mqtt";
+import { expect, it, onTestFinished } from "vitest";
+import { eventually, mqttAt, startTlsNode } from "../tls/support.js";
+import {
+  asLocalAdministrator,
+  clientAt,
+  edgeOf,
+  post,
+  secretFile,
+  started,
+  streamAt,
+  subscribed,
+  threeMembers,
+} from "./stage.js";
+
+const JSON_TYPE = { "content-type": "application/json" };
+
+it("serves MQTT, streams and what was stored before it came, and writes no file", async () => {
+  const member = await started();
+  await post(member, "a/1", "before");
+  await (await clientAt(member)).publishAsync("a/2", "retained", { qos: 1, retain: true });
+  const [first, second] = await Promise.all([edgeOf([member]), edgeOf([member])]);
+  const got = await subscribed(await clientAt(first), "a/#");
+  const stream = await streamAt(second, "topic=a/1&from=earliest");
+
+  await (await clientAt(second)).publishAsync("a/1", "by MQTT", { qos: 2 });
+  expect((await post(first, "a/1", "by HTTP")).status).toBe(201);
+
+  await eventually(() => expect(got).toEqual(["retained", "by MQTT", "by HTTP"]));
+  expect((await stream.count(3)).data).toEqual(["before", "by MQTT", "by HTTP"]);
+  expect(readdirSync(first.dataDir)).toEqual([]);
+});
+
+it("a stream and a session go on at another edge when theirs has stopped", async () => {
+  const member = await started();
+  const [first, second] = await Promise.all([edgeOf([member]), edgeOf([member])]);
+  const kept = { clientId: "kept", clean: false, properties: { sessionExpiryInterval: 60 } };
+  await (await clientAt(first, kept)).subscribeAsync("a", { qos: 1 });
+  const stream = await streamAt(first, "topic=a");
+  await post(member, "a", "1");
+  const last = (await stream.count(1)).events[0]?.id ?? "";
+  await first.stop();
+  await post(member, "a", "2");
+
+  const resumed = await streamAt(second, "topic=a", { "last-event-id": last });
+  expect((await resumed.count(1)).data).toEqual(["2"]);
+  const got: string[] = [];
+  const back = connect(`mqtt://${second.node.mqtt}`, { ...kept, protocolVersion: 5 });
+  onTestFinished(() => void back.end(true));
+  back.on("message", (_topic, payload) => got.push(String(payload)));
+  await eventually(() => expect(got.at(-1)).toBe("2"));
+});
+
+it("takes another member when its own stops, and its clients stay connected", async () => {
+  const members = await threeMembers({ electionTimeoutMs: 500 });
+  const edge = await edgeOf(members, { electionTimeoutMs: 500 });
+  const client = await clientAt(edge);
+  const got = await subscribed(client, "a");
+  const fedBy = () => edge.lines.findLast(({ msg }) => msg === "a member feeds this edge")?.["memberId"];
+  const first = fedBy();
+
+  const stopped = members.find(({ node }) => node.nodeId === first)?.stop();
+  const sent = Array.from({ length: 50 }, (_, at) => String(at));
+  for (const payload of sent) await client.publishAsync("a", payload, { qos: 2 });
+  await stopped;
+  await client.publishAsync("a", "last", { qos: 2 });
+
+  await eventually(() => expect(got).toEqual([...sent, "last"]));
+  expect(fedBy()).not.toBe(first);
+});
+
+it("passes management on with the client's login, and a revocation holds before the next message", async () => {
+  const clusterSecretFile = secretFile();
+  const member = await started({ clusterSecretFile });
+  const edge = await edgeOf([member], { clusterSecretFile });
+  const manage = (url: string, headers: object, method: string, path: string, body?: object) =>
+    fetch(`${url}${path}`, { method, headers: { ...headers, ...JSON_TYPE }, body: JSON.stringify(body) });
+  const basic = (name: string) => ({ authorization: `Basic ${btoa(`${name}:correct horse`)}` });
+  const password = "correct horse";
+  const local = asLocalAdministrator(member);
+  await manage(member.url, local, "POST", "/access/users", { name: "root", password, groups: ["@admins"] });
+  await eventually(async () => expect((await fetch(`${edge.url}/topics`)).status).toBe(401));
+
+  const atEdge = manage.bind(null, edge.url, basic("root"));
+  expect((await atEdge("POST", "/access/users", { name: "ann", password })).status).toBe(201);
+  await atEdge("POST", "/access/grants", { to: "ann", rights: ["read"], filter: "a" });
+  await atEdge("POST", "/access/grants", { to: "ann", rights: ["read"], filter: "b" });
+  expect((await manage(edge.url, basic("ann"), "GET", "/access/users")).status).toBe(403);
+  expect(member.lines).toContainEqual(expect.objectContaining({ act: "POST /access/grants", user: "root" }));
+
+  const stream = await streamAt(edge, "topic=a", basic("ann"));
+  await post(edge, "a", "allowed", basic("root"));
+  await stream.count(1);
+  await manage(member.url, local, "DELETE", "/access/grants?to=ann&rights=read&filter=a", {});
+  await post(member, "a", "secret", local);
+  expect((await stream.ended()).text).not.toContain("secret");
+});
+
+it("reaches a member at its HTTPS port, whose certificate it does not know", async () => {
+  const clusterSecretFile = secretFile();
+  const member = await startTlsNode({ clusterSecretFile });
+  onTestFinished(() => member.close());
+  const edge = await edgeOf([{ url: `https://${member.https}` }], { clusterSecretFile });
+  const got = await subscribed(await mqttAt(`mqtts://${member.mqtts}`), "a");
+  await post(edge, "a", "1");
+  await eventually(() => expect(got).toEqual(["1"]));
+  expect((await fetch(`${edge.url}/topics`)).status).toBe(200);
+});

@@ -1,0 +1,66 @@
+/** Whole members and edges in this process, which end with the test. */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { onTestFinished } from "vitest";
+import { freePort } from "../../../load/lib/support.js";
+import type { ServeConfig } from "../../../src/config/config.js";
+import { readLocalSecret } from "../../../src/security/local-secret.js";
+import { StreamClient } from "../../support/stream-client.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { type Line, loggerInto, mqttAt } from "../tls/support.js";
+
+const SMALL = { logSegmentBytes: 8 * 1024 ** 2, messageSegmentBytes: 8 * 1024 ** 2 };
+
+export type Settings = Partial<ServeConfig>;
+export type Logged = TestNode & { readonly lines: readonly Line[] };
+
+export function secretFile(text = "s".repeat(32)): string {
+  const folder = mkdtempSync(join(tmpdir(), "jangada-secret-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  writeFileSync(join(folder, "secret"), text, { mode: 0o600 });
+  return join(folder, "secret");
+}
+
+export async function started(settings: Settings = {}): Promise<Logged> {
+  const lines: Line[] = [];
+  const node = await startTestNode({ ...SMALL, ...settings }, loggerInto(lines));
+  onTestFinished(() => node.close());
+  return { ...node, lines };
+}
+
+export async function threeMembers(settings: Settings = {}): Promise<Logged[]> {
+  const founder = async (id: string) => ({ id, peer: `127.0.0.1:${await freePort()}` });
+  const initialCluster = await Promise.all(["1", "2", "3"].map(founder));
+  return Promise.all(initialCluster.map(({ id }) => started({ ...settings, nodeId: id, initialCluster })));
+}
+
+export function edgeOf(members: readonly { url: string }[], settings: Settings = {}): Promise<Logged> {
+  return started({ ...settings, edgeOf: members.map(({ url }) => url) });
+}
+
+export function clientAt(node: TestNode, options: Parameters<typeof mqttAt>[1] = {}) {
+  return mqttAt(`mqtt://${node.node.mqtt}`, options);
+}
+
+/** The payloads that the client gets from now on. */
+export async function subscribed(client: Awaited<ReturnType<typeof mqttAt>>, filter: string) {
+  const payloads: string[] = [];
+  client.on("message", (_topic, payload) => payloads.push(String(payload)));
+  await client.subscribeAsync(filter, { qos: 2 });
+  return payloads;
+}
+
+export async function streamAt(node: TestNode, query: string, headers = {}): Promise<StreamClient> {
+  const stream = await StreamClient.open(`${node.url}/topic/stream?${query}`, headers);
+  onTestFinished(() => stream.close());
+  return stream;
+}
+
+export function post(node: TestNode, topic: string, body: string, headers = {}): Promise<Response> {
+  return fetch(`${node.url}/topic/messages?topic=${topic}`, { method: "POST", body, headers });
+}
+
+export function asLocalAdministrator({ dataDir }: TestNode): Record<string, string> {
+  return { authorization: `Bearer ${readLocalSecret(dataDir)?.secret}` };
+}
