@@ -26,6 +26,7 @@ await launch("bench", {
   demo: comparison("live-app", "one live app, built in three ways"),
   "catch-up": here("catch-up", "elections and a publisher's waits while a member returns 400 MiB behind"),
   bridge: here("bridge", "a backlog drained by a bridge, beside the bridge of mosquitto"),
+  dashboard: here("dashboard/main", "the tree of 200,000 topics in Chromium, and what it costs a busy node"),
   past: here("past", "the last ten messages of a store, and of one ten times as large"),
   stalled: here("stalled/main", "2,000 subscribers, where stalled ones must not slow the others"),
 });
