@@ -77,7 +77,11 @@ const CHAPTERS: readonly Chapter[] = [
     ],
     begins: "with one node",
   },
-  { page: "docs/http.md", sections: ["History"], begins: "with one node" },
+  {
+    page: "docs/http.md",
+    sections: ["History", "The tree of topics", "Finding a client"],
+    begins: "with one node",
+  },
   { page: "docs/mqtt.md", sections: ["MQTT reference"], begins: "with one node" },
   { page: "docker/README.md", sections: ["Jangada in containers"], begins: "with one node" },
   {
