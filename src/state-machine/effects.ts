@@ -164,6 +164,13 @@ export function isEdge(node: string): boolean {
   return EDGE_NAME.test(node);
 }
 
+const WORKER_NAME = /^worker-(\d+)-\d+-\w+$/;
+
+/** The id of a worker's node, from the name `worker-NODE-NUMBER-TAG`; `null` for a member or an edge. */
+export function nodeOfWorker(name: string): string | null {
+  return WORKER_NAME.exec(name)?.[1] ?? null;
+}
+
 /** Taken over by another connection of its client id; ended by an operator; its node was thought dead; it lost its login or a right in use. */
 export type DisplacedReason = "taken_over" | "administrative" | "node_down" | "revoked";
 
