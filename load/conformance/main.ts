@@ -1,11 +1,11 @@
 /**
- * `npm run campaign conformance -- [--paho DIR] [--mosquitto DIR] [--mqttjs DIR] [--only paho-5,...] [--broker HOST:PORT] [--json FILE]`:
- * suites of others, from checkouts of theirs, and our own, against a node of ours or a broker that runs already. Exit code 1 when
- * something fails that we do not fail on purpose.
+ * `npm run campaign conformance -- [--paho DIR] [--mosquitto DIR] [--mqttjs DIR] [--only paho-5,...] [--broker HOST:PORT]
+ * [--through edge|workers] [--json FILE]`: suites of others, from checkouts of theirs, and our own, against a node of ours or a
+ * broker that runs already. Exit code 1 when something fails that we do not fail on purpose.
  */
 import { writeFileSync } from "node:fs";
 import { Options } from "../lib/options.js";
-import { type Address, startServer } from "../lib/server.js";
+import { type Address, startEdge, startServer } from "../lib/server.js";
 import { runMain, setDeadline, temporaryDirectory } from "../lib/support.js";
 import { renderText } from "../lib/table.js";
 import { runClientSession } from "./client-session/suite.js";
@@ -17,6 +17,11 @@ import { runSequences } from "./sequences/suite.js";
 
 const SUITES = ["paho-3.1.1", "paho-5", "sequences", "client-session", "mqttjs"] as const;
 type Suite = (typeof SUITES)[number];
+/** What stands between the clients and the log. */
+const WAYS = ["node", "edge", "workers"] as const;
+type Way = (typeof WAYS)[number];
+/** With several, the clients of one test meet at different workers. */
+const WORKERS = 3;
 const SECONDS_MAX = 1_800;
 
 interface Target {
@@ -30,13 +35,24 @@ function addressOf(text: string): Address {
 }
 
 /** Each suite gets a fresh node, so that suites cannot affect each other. */
-async function startTarget(broker: string): Promise<Target> {
+async function startTarget(broker: string, way: Way): Promise<Target> {
   if (broker !== "") return { address: addressOf(broker), stop: async () => undefined };
-  const { child, mqtt } = await startServer({
+  const node = await startServer({
     dataDir: temporaryDirectory("conformance"),
-    flags: PAHO_FLAGS,
+    flags: [...PAHO_FLAGS, ...(way === "workers" ? ["--workers", String(WORKERS)] : [])],
   });
-  return { address: mqtt, stop: () => child.stop() };
+  if (way !== "edge") return { address: node.mqtt, stop: () => node.child.stop() };
+  const edge = await startEdge([node.http], { flags: PAHO_FLAGS });
+  return { address: edge.mqtt, stop: () => edge.child.stop().then(() => node.child.stop()) };
+}
+
+function wayOf(given: Options): Way {
+  if (!given.has("through")) return "node";
+  if (given.has("broker"))
+    throw new Error("--through starts a node of its own: leave it out, or leave out --broker");
+  const [way, ...more] = given.words("through", WAYS);
+  if (way === undefined || more.length > 0) throw new Error(`--through takes one of ${WAYS.join(", ")}`);
+  return way;
 }
 
 interface Entry {
@@ -70,7 +86,7 @@ async function runSuite({ name, checkout, run }: Entry, given: Options): Promise
   const directory = checkout === null ? "" : given.text(checkout, "");
   if (checkout !== null && directory === "") return notRun(name, `no --${checkout} DIR`);
   console.log(`${name}:`);
-  const target = await startTarget(given.text("broker", ""));
+  const target = await startTarget(given.text("broker", ""), wayOf(given));
   try {
     return await run(directory, target.address);
   } finally {
@@ -79,7 +95,7 @@ async function runSuite({ name, checkout, run }: Entry, given: Options): Promise
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["paho", "mosquitto", "mqttjs", "only", "broker", "json"]);
+  const given = new Options(["paho", "mosquitto", "mqttjs", "only", "broker", "through", "json"]);
   setDeadline(SECONDS_MAX * 1000, "conformance");
   const reports: SuiteReport[] = [];
   for (const suite of given.words("only", SUITES)) reports.push(await runSuite(CATALOGUE[suite], given));

@@ -1,4 +1,4 @@
-/** One node of a cluster under test: a real process in its place, started, killed, paused and asked from outside. */
+/** One member or edge of a cluster under test: a real process in its place, started, killed, paused and asked from outside. */
 import { appendFileSync } from "node:fs";
 import type { Child } from "./children.js";
 import { askOnce, HttpConnection } from "./http-client.js";
@@ -62,6 +62,10 @@ export class ClusterNode {
     return this.#flags.includes("--join");
   }
 
+  get isEdge(): boolean {
+    return this.#flags.includes("--edge-of");
+  }
+
   /** Throws when it is not running. */
   get child(): Child {
     if (this.#server === undefined) throw new Error(`node ${this.id} is not running`);
@@ -89,16 +93,15 @@ export class ClusterNode {
   #options(): ServerOptions {
     const { http, mqtt, peer, advertised, launcher, program, dataDir, logFile } = this.place;
     const advertise = `${advertised.host}:${advertised.port}`;
-    const flags = [
+    const ofMember = [
       ...["--node-id", String(this.id)],
       ...["--peer-host", peer.host],
       ...["--peer-port", String(peer.port)],
       ...(advertised === peer ? [] : ["--peer-advertise", advertise]),
-      ...this.place.flags,
-      ...this.#flags,
     ];
+    const flags = [...(this.isEdge ? [] : ofMember), ...this.place.flags, ...this.#flags];
     return {
-      dataDir,
+      dataDir: this.isEdge ? null : dataDir,
       httpPort: http.port,
       mqttPort: mqtt.port,
       launcher,

@@ -1,6 +1,7 @@
 /** A cluster of real processes: founded, grown, shrunk, and watched from outside until all its nodes agree. */
 import { ClusterNode, type ClusterStatus } from "./cluster-node.js";
 import { type Answer, HttpConnection } from "./http-client.js";
+import { type Address, edgeFlags } from "./server.js";
 import { delay, waitUntil } from "./support.js";
 import type { Place, Terrain } from "./terrain.js";
 
@@ -23,6 +24,7 @@ export class Cluster {
   readonly #flags: readonly string[];
   readonly #nodeArgs: readonly string[];
   readonly #nodes = new Map<number, ClusterNode>();
+  readonly #edges: ClusterNode[] = [];
   #nextId = 1;
 
   private constructor({ terrain, flags = [], nodeArgs = [] }: ClusterOptions) {
@@ -62,9 +64,19 @@ export class Cluster {
     return this.nodes.filter((node) => node.running);
   }
 
-  /** A random node that runs and is not paused. */
+  /** All edges, running or not. They are not among `nodes`. */
+  get edges(): readonly ClusterNode[] {
+    return this.#edges;
+  }
+
+  /** Where clients connect: the edges, or the nodes of a cluster that has no edge. Running or not. */
+  get servers(): readonly ClusterNode[] {
+    return this.#edges.length > 0 ? this.#edges : this.nodes;
+  }
+
+  /** A random one of `servers` that runs and is not paused. */
   anyNode(random: () => number): ClusterNode | undefined {
-    const nodes = this.running.filter(({ paused }) => !paused);
+    const nodes = this.servers.filter(({ running, paused }) => running && !paused);
     return nodes[Math.floor(random() * nodes.length)];
   }
 
@@ -124,6 +136,23 @@ export class Cluster {
     this.#nodes.set(id, node);
     await this.waitForRole(id, learner ? ["learner"] : ["voter", "leader"]);
     return node;
+  }
+
+  /**
+   * Starts an edge, and resolves when it is ready. `members` are the HTTP addresses of its `--edge-of`: those of all nodes, unless given.
+   * `flags` are all that it gets beside its place's, because some flags of the nodes may not suit an edge.
+   */
+  async addEdge({
+    members = this.nodes.map(({ http }) => http) as readonly Address[],
+    flags = [] as readonly string[],
+  } = {}): Promise<ClusterNode> {
+    const id = this.#nextId;
+    this.#nextId += 1;
+    const place = await this.terrain.place(id);
+    const edge = new ClusterNode(id, place, [...edgeFlags(members), ...flags], this.#nodeArgs);
+    this.#edges.push(edge);
+    await edge.start();
+    return edge;
   }
 
   /** Takes a node out through the interface and waits until it has stopped by itself; resolves with its exit code, null for one that a signal ended. */
@@ -204,8 +233,8 @@ export class Cluster {
     return `after ${timeoutMs} ms, ${seen.length} of ${this.nodes.length} nodes answer: ${shown.join("; ")}`;
   }
 
-  /** Ends all nodes; the terrain is its owner's. */
+  /** Ends all nodes and edges; the terrain is its owner's. */
   async close(): Promise<void> {
-    await Promise.all(this.nodes.map((node) => node.kill()));
+    await Promise.all([...this.nodes, ...this.#edges].map((node) => node.kill()));
   }
 }

@@ -23,7 +23,8 @@ export interface Server {
 }
 
 export interface ServerOptions {
-  readonly dataDir: string;
+  /** Null for an edge, which has none. */
+  readonly dataDir: string | null;
   /** 0, the default, picks a free one. */
   readonly httpPort?: number;
   readonly mqttPort?: number;
@@ -81,6 +82,19 @@ export async function startServer(options: ServerOptions): Promise<Server> {
   }
 }
 
+/** The flags that make a process an edge of the members at these HTTP addresses. */
+export function edgeFlags(members: readonly Address[]): string[] {
+  return ["--edge-of", members.map(({ host, port }) => `http://${host}:${port}`).join(",")];
+}
+
+/** Starts an edge of the members at these HTTP addresses, and waits until it takes traffic. */
+export function startEdge(
+  members: readonly Address[],
+  options: Omit<ServerOptions, "dataDir"> = {},
+): Promise<Server> {
+  return startServer({ ...options, dataDir: null, flags: [...edgeFlags(members), ...(options.flags ?? [])] });
+}
+
 /** As `npm start`, the image and the systemd unit have them. */
 export const NODE_ARGS = ["--v8-pool-size=1"];
 
@@ -95,7 +109,7 @@ export async function spawnServer(options: ServerOptions): Promise<Child> {
     "serve",
     ...["--mqtt-port", String(options.mqttPort ?? 0)],
     ...["--http-port", String(options.httpPort ?? 0)],
-    ...["--data-dir", options.dataDir],
+    ...(options.dataDir === null ? [] : ["--data-dir", options.dataDir]),
     ...(options.flags ?? []),
   ];
   const child = await Child.start(program ?? process.execPath, args, { cpu: options.cpu });
