@@ -112,9 +112,9 @@ const TOLD_BY_DETAIL: ReadonlySet<string> = new Set([
 const OPENINGS: Readonly<Record<Exclude<ClientEvent["kind"], "connected">, string>> = {
   disconnected: "It was disconnected",
   connect_refused: "It could not connect",
-  publish_refused: "A message of it was refused",
-  subscribe_refused: "A subscription of it was refused",
-  request_refused: "An HTTP request of it was refused",
+  publish_refused: "One of its messages was refused",
+  subscribe_refused: "One of its subscriptions was refused",
+  request_refused: "Its HTTP request was refused",
   will_refused: "Its will was dropped",
 };
 

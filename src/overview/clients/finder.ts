@@ -120,13 +120,14 @@ export class ClientFinder {
         ? null
         : { ...sessionFacts(stored), node: isGone ? null : owner, lag, lagExact, lagTrend };
     const subscriptions = live?.subscriptions ?? (stored === undefined ? [] : standingFilters(stored));
+    const named = subscriptions.slice(0, PAGE_FILTERS_MAX).filter(({ filter }) => mayRead(filter));
     return {
       ...name,
       ...diagnose({ connection, session, events }, clock.nowMs()),
       connection,
       session,
-      subscriptions: subscriptions.slice(0, PAGE_FILTERS_MAX).filter(({ filter }) => mayRead(filter)),
-      subscriptionCount: live?.subscriptionCount ?? subscriptions.length,
+      subscriptions: named,
+      subscriptionCount: mayRead("#") ? (live?.subscriptionCount ?? subscriptions.length) : named.length,
       will: stored?.will ? willFacts(stored.will, mayRead) : null,
       events,
       nodeId: links.self(),

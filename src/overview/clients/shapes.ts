@@ -147,7 +147,7 @@ export const clientReport = z.object({
     })
     .nullable(),
   subscriptions: z.array(subscription).describe("Of the first 1,000, those that the login may read wholly."),
-  subscriptionCount: z.number(),
+  subscriptionCount: z.number().describe("Of all for a login that may read `#`, otherwise of those shown."),
   will: will.nullable(),
   events: z.array(toldEvent).describe("Of all nodes, the newest first."),
   ...asked,

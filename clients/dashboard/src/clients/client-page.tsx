@@ -37,10 +37,8 @@ const REFUSED_ROWS = 10;
 async function load(written: string): Promise<{ report: ClientReport; refused: readonly FoundClient[] }> {
   const report = await reportOn(nameOf(written));
   if (report.state !== "unknown") return { report, refused: [] };
-  return {
-    report,
-    refused: (await findClients({ text: "", state: "refused" }, "lag", REFUSED_ROWS)).clients,
-  };
+  const { clients } = await findClients({ text: "", state: "refused" }, "lag", REFUSED_ROWS);
+  return { report, refused: clients.filter(({ state }) => state === "refused") };
 }
 
 export function ClientPage({ route, mayAct }: { readonly route: Route; readonly mayAct: boolean }): VNode {
@@ -205,11 +203,7 @@ function Subscriptions({ subscriptions, subscriptionCount }: ClientReport): VNod
           </li>
         ))}
       </ol>
-      {others > 0 && (
-        <p class="hint">
-          Not shown: {formatNumber(others)} that you may not read, or that come after the first 1,000.
-        </p>
-      )}
+      {others > 0 && <p class="hint">It has {formatNumber(others)} more.</p>}
     </section>
   );
 }

@@ -10,7 +10,7 @@ import { ageOf, EDGES, isRefusal, StateMark } from "./parts.js";
 
 /** Where the cause, read as words, would not be plain. */
 const CAUSES: Readonly<Record<string, string>> = {
-  disconnected: "said goodbye",
+  disconnected: "clean disconnect",
   ended: "complete",
   identifier_rejected: "bad client id",
   keep_alive_timeout: "keep-alive ran out",
