@@ -164,10 +164,8 @@ it("sets limits, and shows usage, connections and sessions by user", async () =>
   await shows("tbody", "@devices5---");
   await shows("main", "1 of 5");
   await judge("limits");
-  for (const view of ["Connections", "Sessions"]) {
-    await page.getByRole("link", { name: view }).click();
-    await shows(`[aria-labelledby=${view.toLowerCase()}] [data-name=User]`, LONG);
-  }
+  await page.getByRole("link", { name: "Clients" }).click();
+  await shows("[aria-labelledby=clients] tbody", LONG);
 });
 
 it("adds and removes an issuer", async () => {
@@ -231,11 +229,12 @@ it("a user gets the views that are of use, and the form when the login ends", as
   await judge("login");
   await logIn(device);
   await shows("main", "This view is for administrators");
-  expect(await page.locator("nav a").allInnerTexts()).toEqual(["Messages", "Topics", "Access"]);
+  expect(await page.locator("nav a").allInnerTexts()).toEqual(["Topics", "Work", "Access"]);
   await open("#/access");
   await shows(".rights", "a b/+");
   await judge("own rights");
   await open("");
+  await page.getByRole("link", { name: "Follow all messages" }).click();
   await shows(".state", "live");
   await click("Publish");
   await shows(".tail", `devices/${LONG}/1`);
@@ -255,7 +254,7 @@ it("a visitor follows what is public, and a reader of $SYS looks without acting"
   await admin.grant("watcher", "$SYS/#");
   await click("Log in");
   await logIn(watcher);
-  await page.getByRole("link", { name: "Connections" }).click();
+  await page.getByRole("link", { name: "Clients" }).click();
   await shows("thead", "User");
   expect(await page.locator("thead").textContent()).not.toContain("Actions");
 });

@@ -6,7 +6,8 @@ import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished } from "vit
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
-import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { startTestNode } from "../../support/test-node.js";
 import {
   brokenRules,
   DESK,
@@ -104,6 +105,29 @@ it("finds the reason of a refused device by a part of its name", async () => {
   await page.reload();
   await page.getByRole("link", { name: "All clients" }).click();
   expect(await page.getByRole("searchbox").inputValue()).toBe("Porch");
+});
+
+it("finds the reason of a device that another node refused", async () => {
+  const first = await startTestNode({ peerPort: await freePort() });
+  onTestFinished(() => first.close());
+  const second = await startTestNode({ nodeId: "2", joinUrl: first.url, peerPort: await freePort() });
+  onTestFinished(() => second.close());
+  const admin = await Administrator.first({ host: "127.0.0.1", port: first.httpPort });
+  const { name: username } = await admin.addUser("pumps");
+  const headers = { authorization: basic(admin.account) };
+  const usersAtSecond = async () => (await fetch(`${second.url}/access/users`, { headers })).text();
+  await expect.poll(usersAtSecond, PATIENCE).toContain(username);
+  const login = { clientId: "cellar-pump", username, password: "wrong", reconnectPeriod: 0 };
+  await expect(mqtt.connectAsync(`mqtt://127.0.0.1:${second.mqttPort}`, login)).rejects.toThrow();
+
+  await page.setExtraHTTPHeaders(headers);
+  await page.goto(`${first.url}/#/clients`);
+  await page.getByRole("searchbox").fill("cellar");
+  await shows("tbody", "wrong password");
+  await shows("td[data-name=Node]", "2");
+  await page.getByRole("link", { name: "cellar-pump" }).click();
+  await shows(".diagnosis", "It could not connect because its password is wrong.");
+  await shows(".client-events small", "node 2");
 });
 
 it("lists the refused clients alone, and keeps that choice when the order changes", async () => {

@@ -1,0 +1,141 @@
+/** What a node remembers of its clients, what it forgets first, and what it makes of it. */
+import { beforeEach, describe, expect, it } from "vitest";
+import { FAILURES } from "../../../src/edges/listen/failures.js";
+import { adviceOn, diagnose } from "../../../src/overview/clients/advice.js";
+import { ClientEvents, EVENTS_PER_KIND_MAX, type Happening } from "../../../src/overview/clients/events.js";
+
+const BYTES_MAX = 400_000;
+const ARRIVED: Happening = { kind: "connected" };
+const WRONG: Happening = { kind: "connect_refused", code: "login_failed", cause: "wrong_password" };
+const left = (code: string): Happening => ({ kind: "disconnected", code });
+
+let nowMs: number;
+let events: ClientEvents;
+beforeEach(() => {
+  nowMs = 1_000;
+  events = new ClientEvents({ nowMs: () => nowMs }, BYTES_MAX);
+});
+
+function note(id: string, happening: Happening, host = "10.0.0.1"): void {
+  nowMs += 1;
+  events.note({ id, edge: "mqtt", user: "u", address: `${host}:${nowMs}` }, happening);
+}
+
+const eventsOf = (id: string) => events.of({ id, edge: "mqtt" })?.events ?? [];
+
+describe("the memory", () => {
+  it("counts the repeats of a reconnect loop, and does not grow", () => {
+    const loop = (): void => {
+      for (const happening of [ARRIVED, left("connection_lost")]) note("loop", happening);
+    };
+    loop();
+    const { bytes } = events;
+    for (let round = 1; round < 1_000; round += 1) loop();
+    expect(eventsOf("loop")).toMatchObject([
+      { kind: "disconnected", count: 1_000, firstAt: 1_002, lastAt: 3_000, address: "10.0.0.1:3000" },
+      { kind: "connected", count: 1_000 },
+    ]);
+    expect(events.bytes).toBe(bytes);
+  });
+
+  it("keeps a client's departure among any number of its refused messages", () => {
+    note("chatty", left("keep_alive_timeout"));
+    for (let at = 0; at < 50; at += 1)
+      note("chatty", { kind: "publish_refused", code: "not_authorized", topic: `t/${at}` });
+    expect(eventsOf("chatty").map(({ topic, code }) => topic || code)).toEqual([
+      ...Array.from({ length: EVENTS_PER_KIND_MAX }, (_, at) => `t/${49 - at}`),
+      "keep_alive_timeout",
+    ]);
+  });
+
+  it.each([
+    ["refused", WRONG],
+    ["admitted", ARRIVED],
+  ])("lets a crowd of %s ids from one address push out only itself", (_, happening) => {
+    note("neighbour", happening, "10.0.0.2");
+    for (let at = 0; at < 5_000; at += 1) note(`made-up-${at}`, happening);
+    expect(["neighbour", "made-up-0", "made-up-4999"].map((id) => eventsOf(id).length)).toEqual([1, 0, 1]);
+    expect(events.bytes).toBeLessThanOrEqual(BYTES_MAX);
+  });
+
+  it("keeps admitted clients when refused ids come from everywhere, and forgets the oldest of those", () => {
+    note("lamp", ARRIVED);
+    note("lamp", WRONG);
+    for (let at = 0; at < 5_000; at += 1) note(`made-up-${at}`, WRONG, `10.1.${at >> 8}.${at & 255}`);
+    expect(["lamp", "made-up-0", "made-up-4999"].map((id) => eventsOf(id).length)).toEqual([2, 0, 1]);
+  });
+
+  it("is bounded in bytes, whatever the texts", () => {
+    const long = "x".repeat(60_000);
+    for (let at = 0; at < 500; at += 1) note(`${at}\n${long}`, { ...WRONG, detail: long, topic: long });
+    expect(Buffer.byteLength(JSON.stringify(events.all()))).toBeLessThan(BYTES_MAX / 4);
+    expect(events.all().at(-1)?.id).toMatch(/^499\ufffdx{252}…$/);
+  });
+
+  it("finds a client without an id by its address, also one of IPv6", () => {
+    for (const address of ["::1", "::2", "::1"])
+      events.noteNameless(
+        { edge: "mqtt", user: "", address },
+        { kind: "connect_refused", code: "tls_failed" },
+      );
+    expect([eventsOf("::1"), eventsOf("::2")]).toMatchObject([[{ count: 2 }], [{ count: 1 }]]);
+  });
+});
+
+describe("the diagnosis", () => {
+  const session = { user: "u", kept: true, since: 0, expirySeconds: null, endsAt: null, inFlight: 0 };
+  /** `since` is the start of a connection to node 2. */
+  function verdict(since?: number): string {
+    const lag = { lag: 0, lagExact: true, lagTrend: 0 };
+    const told = eventsOf("it").map((event) => ({ ...event, node: "1", ...adviceOn(event) }));
+    const known = since === undefined ? null : { ...session, ...lag, node: "2", since };
+    const { state, diagnosis } = diagnose({ connection: null, session: known, events: told }, nowMs);
+    return `${state}: ${diagnosis.reason}`;
+  }
+
+  it("names the wrong password, and not the throttle that followed", () => {
+    note("it", WRONG);
+    note("it", { kind: "connect_refused", code: "rate_limited" });
+    expect(verdict()).toBe("refused: It could not connect because its password is wrong.");
+  });
+
+  it("forgets a refusal once the client has got in", () => {
+    note("it", WRONG);
+    note("it", ARRIVED);
+    expect(verdict(nowMs)).toBe("connected: It is connected to node 2.");
+    note("it", left("disconnected"));
+    expect(verdict()).toBe("left: It ended the connection itself.");
+  });
+
+  it("names the refused message of a script that has left in good order", () => {
+    for (const happening of [
+      ARRIVED,
+      { kind: "publish_refused", code: "not_authorized" } as const,
+      left("disconnected"),
+    ])
+      note("it", happening);
+    expect(verdict()).toBe("refused: One of its messages was refused because no grant allows it.");
+  });
+
+  it("tells two devices with one id from one that has reconnected, and only while it lasts", () => {
+    const takeOver = (host: string): void => {
+      note("it", left("taken_over"), host);
+      note("it", ARRIVED);
+    };
+    takeOver("10.0.0.7");
+    expect(verdict(nowMs)).toBe("connected: It is connected to node 2.");
+    takeOver("10.0.0.8");
+    takeOver("10.0.0.7");
+    expect(verdict(nowMs)).toContain("thrown each other out 3 times. They came from 10.0.0.7 and 10.0.0.8.");
+    nowMs += 3_600_000;
+    expect(verdict(2_000)).toBe("connected: It is connected to node 2.");
+  });
+
+  it.each([...Object.keys(FAILURES), "too_many_connections", "quota_exceeded"])(
+    "has a reason for %s",
+    (code) => {
+      note("it", { kind: "connect_refused", code });
+      expect(verdict()).toMatch(/^refused: It could not connect( because \w|\. [A-Z]).{10,}\.$/);
+    },
+  );
+});
