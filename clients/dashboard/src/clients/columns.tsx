@@ -34,8 +34,9 @@ function inShort({ kind, cause, count }: ClientEvent): string {
   return `${SUBJECTS[kind] ?? ""}${words}${count > 1 ? ` ×${formatNumber(count)}` : ""}`;
 }
 
-function Details({ event, subscriptions }: FoundClient): VNode {
+function Details({ event, subscriptions }: FoundClient): VNode | null {
   const filters = subscriptions.join(", ");
+  if (event === null && filters === "") return null;
   return event === null ? (
     <span class="client-details" title={filters}>
       <bdi>{filters}</bdi>
