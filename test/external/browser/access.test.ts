@@ -237,7 +237,7 @@ it("a user gets the views that are of use, and the form when the login ends", as
   await page.getByRole("link", { name: "Follow all messages" }).click();
   await shows(".state", "live");
   await click("Publish");
-  await shows(".tail", `devices/${LONG}/1`);
+  await shows(".tail", `devices/${LONG}/test`);
   expect(await page.locator(".commands").first().textContent()).toContain(`curl -u '${LONG}'`);
   await admin.ask("PATCH", `/access/users?name=${encodeURIComponent(LONG)}`, { generatePassword: true });
   await shows("main", "Your login has ended");

@@ -184,6 +184,40 @@ it("creates a topic by publishing, clears its retained message, sets its retenti
   expect(said).toEqual([]);
 });
 
+it("creates, keeps and deletes a topic by keyboard alone", async () => {
+  await page.goto(home());
+  await page.locator("main section").first().waitFor();
+  const focus = async (name: string): Promise<void> => {
+    const isThere = (): Promise<boolean> =>
+      page.evaluate(
+        `(document.activeElement.getAttribute("aria-label") ?? document.activeElement.closest("label")?.textContent ?? document.activeElement.textContent).startsWith(${JSON.stringify(name)})`,
+      );
+    for (let steps = 0; steps < 100 && !(await isThere()); steps += 1) await page.keyboard.press("Tab");
+    expect(await isThere(), `Tab comes to ${name}`).toBe(true);
+  };
+  const openDialog = async (name: string): Promise<void> => {
+    await focus(name);
+    await page.keyboard.press("Enter");
+    await page.getByRole("dialog").waitFor();
+  };
+  const told = (text: string): Promise<void> =>
+    expect.poll(() => page.getByRole("status").last().textContent(), PATIENCE).toBe(text);
+  await openDialog("New topic");
+  await page.keyboard.type("typed/topic\n");
+  await told("created typed/topic");
+  await shows(".state", "default retention");
+  await openDialog("Retention of typed/topic");
+  await focus("Hours");
+  await page.keyboard.type("2\n");
+  await shows(".state", "retention 2 h");
+  await openDialog("Delete: Delete typed/topic");
+  await focus("Delete");
+  await page.keyboard.press("Enter");
+  await told("deleted typed/topic");
+  await shows(".absent", "This topic was deleted.");
+  expect(said).toEqual([]);
+});
+
 it("shows the retained value of a topic whose history is gone", async () => {
   await client.topics.create("door", { ageMs: 1 });
   await client.publish("door", "closed", { retain: true });
