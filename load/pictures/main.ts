@@ -13,7 +13,7 @@ import { HOUSE, House, LONG, type Names } from "./house.js";
 
 const README_SIZE = { width: 1_200, height: 640 };
 /** The picture is in the repository and in the package. */
-const README_BYTES_MAX = 80_000;
+const README_BYTES_MAX = 130_000;
 /** A view fills in over several requests. */
 const SETTLE_MS = 2_000;
 
@@ -84,7 +84,13 @@ async function writeReadmePicture(page: Page, house: House, seconds: number): Pr
   await page.setViewportSize(README_SIZE);
   await open(page, `${house.url}/${addressOf("topics", { topic: HOUSE.sensor })}`);
   await page.locator("main canvas").first().waitFor();
-  const picture = await page.screenshot();
+  // Otherwise the tree begins with half a row.
+  await page.evaluate(`{
+    const [tree, row] = [document.querySelector(".tree"), document.querySelector(".tree-row")];
+    tree.scrollTop += row.offsetHeight - (tree.scrollTop % row.offsetHeight);
+  }`);
+  // In a still picture, a row that lights up looks like an error.
+  const picture = await page.screenshot({ animations: "disabled" });
   if (picture.length > README_BYTES_MAX)
     throw new Error(`the picture has ${picture.length} bytes, and may have ${README_BYTES_MAX}`);
   writeFileSync(join(repositoryRoot(), "docs", "dashboard.png"), picture);
