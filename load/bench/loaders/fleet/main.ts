@@ -26,6 +26,8 @@ export interface FleetArgs extends Timing {
 type Entry = Record<"entry" | "entryCpu", number>;
 
 export interface FleetReport extends Entry, Record<"p50" | "p99" | "processor" | "loadCpu", number> {
+  /** The share of a core that each of the servers' processes used; `processor` is their sum. */
+  readonly cores: readonly number[];
   readonly proof: string;
 }
 
@@ -93,15 +95,16 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
   startMs = performance.now();
   publishAll(clients, messages, dueMs);
   await delay(warmUpMs);
-  const [servers, load] = [coreMeter(pids), coreMeter([process.pid])];
+  const [servers, load] = [pids.map(threadMeter), coreMeter([process.pid])];
   await delay(measureMs);
-  const [processor, loadCpu] = [servers(), load()];
+  const [cores, loadCpu] = [servers.map((read) => read().core), load()];
   await waitUntil(() => tally.isOver, DRAIN_MS_MAX);
   const [p50, p99] = [latencies.percentile(0.5), latencies.percentile(0.99)];
   return {
     p50,
     p99,
-    processor,
+    processor: cores.reduce((sum, core) => sum + core, 0),
+    cores,
     loadCpu,
     ...entry,
     proof: tally.proof,

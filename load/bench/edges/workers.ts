@@ -1,0 +1,167 @@
+/**
+ * `npm run bench workers -- [--only pairs,costs,tls] [--workers 4] [--pairs 9000] [--rate 5000] [--seconds 6] [--handshakes 5000]`:
+ * where the work is in a node with workers, beside a node without. Fails if a message is lost or doubled.
+ */
+import { readFileSync } from "node:fs";
+import { Loader } from "../../lib/loader.js";
+import { describeMachine, peakResidentMib } from "../../lib/machine.js";
+import { Options } from "../../lib/options.js";
+import type { Address, Server } from "../../lib/server.js";
+import { runMain } from "../../lib/support.js";
+import { formatMs, formatNumber, formatPercent, renderText, type Table } from "../../lib/table.js";
+import { makeCertificate, tlsFlags, trusting } from "../../lib/tls.js";
+import { Group } from "../contestants.js";
+import type { FleetArgs, FleetReport } from "../loaders/fleet/main.js";
+import type { HandshakeArgs, HandshakeReport } from "../loaders/handshakes.js";
+import { computedTable, costsOf, costTable, type Spread, sum } from "./sizing.js";
+
+const options = new Options(["only", "workers", "pairs", "rate", "seconds", "handshakes"]);
+const parts = options.words("only", ["pairs", "costs", "tls"]);
+const workers = options.number("workers", 4, 2);
+const pairs = options.number("pairs", 9_000);
+const rate = options.number("rate", 5_000);
+const measureMs = options.number("seconds", 6) * 1000;
+const handshakes = options.number("handshakes", 5_000);
+
+const COMPUTED_CORES = [4, 8, 16, 32];
+const PATIENCE_MS = 300_000;
+
+interface Run extends FleetReport {
+  readonly name: string;
+  /** Peak MiB of each process. As in `cores`, the member is the first. */
+  readonly memory: readonly number[];
+}
+
+async function inGroup<Result>(work: (group: Group) => Promise<Result>): Promise<Result> {
+  const group = new Group();
+  try {
+    return await work(group);
+  } catch (error) {
+    console.error(group.tail);
+    throw error;
+  } finally {
+    await group.stop();
+  }
+}
+
+async function load<Report>(name: string, args: FleetArgs | HandshakeArgs): Promise<Report> {
+  const loader = await Loader.start(`load/bench/loaders/${name}.js`);
+  return loader.ask<Report>("run", args, PATIENCE_MS + measureMs).finally(() => loader.stop());
+}
+
+/** The node's own process, and then its workers. */
+function processesOf({ child: { pid } }: Server, count: number): number[] {
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").match(/\d+/g) ?? [];
+  if (children.length !== count) throw new Error(`the node has ${children.length} workers, not ${count}`);
+  return [pid, ...children.map(Number)];
+}
+
+const nameOf = (count: number): string => (count === 0 ? "no workers" : `${count} workers`);
+const workerFlags = (count: number): string[] => (count === 0 ? [] : ["--workers", String(count)]);
+
+async function runPairs(name: string, nodes: readonly Address[], pids: readonly number[]): Promise<Run> {
+  console.log(`measuring pairs: ${name}; the processes are ${pids.join(", ")}`);
+  const report = await load<FleetReport>("fleet/main", {
+    plan: { shape: "pairs", publishers: pairs, subscribers: pairs, rate },
+    nodes,
+    dialect: "jangada",
+    pids,
+    warmUpMs: Math.min(4_000, measureMs),
+    measureMs,
+  });
+  return { ...report, name, memory: pids.map(peakResidentMib) };
+}
+
+function pairsAtNode(count: number): Promise<Run> {
+  return inGroup(async (group) => {
+    const node = await group.serve({ flags: workerFlags(count) });
+    return runPairs(nameOf(count), [node.mqtt], processesOf(node, count));
+  });
+}
+
+/** A worker cannot be kept free of clients, but an edge can. The last edge has none, so all that it does is to apply. */
+function pairsAtEdges(busy: number): Promise<Run> {
+  return inGroup(async (group) => {
+    const { http } = await group.serve({});
+    const flags = ["--edge-of", `http://${http.host}:${http.port}`];
+    const edges: Address[] = [];
+    for (let at = 0; at <= busy; at++) edges.push((await group.serve({ flags })).mqtt);
+    return runPairs(`${busy + 1} edges, one without clients`, edges.slice(0, busy), group.pids);
+  });
+}
+
+function spreadOf({ cores }: Run): Spread {
+  const [member = 0, ...edges] = cores.map((core) => (core * 1e6) / rate);
+  return { member, busy: edges.slice(0, -1), idle: edges.at(-1) ?? 0 };
+}
+
+function pairsTable(runs: readonly Run[]): Table {
+  const [alone, shared] = runs;
+  const ratio = (of: (run: Run) => number | undefined): string =>
+    (Number(shared && of(shared)) / Number(alone && of(alone))).toFixed(2);
+  const apart = (values: readonly number[], format: (value: number) => string): string[] => [
+    format(values[0] ?? 0),
+    values.length > 1 ? format(sum(values.slice(1))) : "-",
+  ];
+  return {
+    title: `${formatNumber(pairs)} pairs, ${formatNumber(rate)} messages a second`,
+    columns: ["node", "member", "others", "p50", "p99", "member MiB", "others MiB", "load", "proof"],
+    rows: runs.map(({ name, cores, p50, p99, memory, loadCpu, proof }) => [
+      name,
+      ...apart(cores, formatPercent),
+      ...[p50, p99].map(formatMs),
+      ...apart(memory.map(Math.round), formatNumber),
+      formatPercent(loadCpu),
+      proof,
+    ]),
+    notes: [
+      'Percentages are of one core. "others" is the sum of the workers or edges, and memory is the peak.',
+      ...(parts.includes("pairs")
+        ? [
+            `With workers, the member takes ${ratio(({ cores }) => cores[0])} times the processor time, and p50 is ${ratio(({ p50 }) => p50)} times as long.`,
+          ]
+        : []),
+    ],
+  };
+}
+
+async function tlsTable(): Promise<Table> {
+  const certificate = await makeCertificate();
+  const flood = (count: number): Promise<string[]> =>
+    inGroup(async (group) => {
+      const node = await group.serve({ flags: [...tlsFlags(certificate), ...workerFlags(count)] });
+      const pids = processesOf(node, count);
+      console.log(`measuring handshakes: ${nameOf(count)}; the processes are ${pids.join(", ")}`);
+      const args = { address: trusting(node.mqtts, certificate), count: handshakes, pids };
+      const { seconds, cores } = await load<HandshakeReport>("handshakes", args);
+      const each = (core: number): string => `${formatNumber((core * seconds * 1e6) / handshakes)} µs`;
+      const others = count === 0 ? "-" : each(sum(cores.slice(1)));
+      return [nameOf(count), each(cores[0] ?? 0), others, formatNumber(handshakes / seconds)];
+    });
+  return {
+    title: `Processor time for each of ${formatNumber(handshakes)} TLS handshakes`,
+    columns: ["node", "member", "workers", "handshakes a second"],
+    rows: [await flood(0), await flood(workers)],
+  };
+}
+
+runMain(async () => {
+  console.log(describeMachine());
+  const runs: Run[] = [];
+  const tables: Table[] = [];
+  if (parts.includes("pairs") || parts.includes("costs")) {
+    const alone = await pairsAtNode(0);
+    runs.push(alone);
+    if (parts.includes("pairs")) runs.push(await pairsAtNode(workers));
+    if (parts.includes("costs")) {
+      const [few, many] = [await pairsAtEdges(1), await pairsAtEdges(workers)];
+      runs.push(few, many);
+      const [costs, whole] = [costsOf(spreadOf(few), spreadOf(many)), spreadOf(alone).member];
+      tables.push(costTable(costs, whole), computedTable(costs, whole, COMPUTED_CORES));
+    }
+    tables.unshift(pairsTable(runs));
+  }
+  if (parts.includes("tls")) tables.push(await tlsTable());
+  for (const table of tables) console.log(`\n${renderText(table)}`);
+  return runs.every(({ proof }) => proof === "ok") ? 0 : 1;
+});
