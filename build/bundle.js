@@ -84,7 +84,7 @@ export async function bundle(stage, program) {
   const { metafile } = await build({
     ...OPTIONS,
     absWorkingDir: stage,
-    entryPoints: ["src/cli/jangada.js"],
+    entryPoints: { jangada: "src/cli/jangada.js", worker: "src/node/worker.js" },
     outdir: join(program, "dist"),
     splitting: true,
     format: "esm",

@@ -98,7 +98,7 @@ describe("imports", () => {
 
   it("reach every file from the program", () => {
     const judged = core.map(({ path }) => path);
-    expect(deadFiles(everything, ["src/cli/jangada.ts"], judged)).toEqual([]);
+    expect(deadFiles(everything, ["src/cli/jangada.ts", "src/node/worker.ts"], judged)).toEqual([]);
   });
 });
 

@@ -92,7 +92,12 @@ function checkSizes(checker: Checker): void {
 
 /** Settings of the disk are left alone, so that members and edges can share a file. */
 function checkEdge(checker: Checker): void {
-  const { edgeOf, initialCluster, joinUrl, peerPort } = checker.config;
+  const { edgeOf, initialCluster, joinUrl, peerPort, workers } = checker.config;
+  checker.refuse(
+    edgeOf.length > 0 && workers !== 0,
+    "workers",
+    `an edge has no workers; to use more cores start more edges, or leave out ${checker.place("edgeOf")}`,
+  );
   const ofMembers = [
     ["initialCluster", initialCluster.length > 0],
     ["joinUrl", joinUrl !== null],

@@ -55,6 +55,16 @@ export function count(least: number, most: number, placeholder = "N"): Kind<numb
   return ranged(placeholder, `a whole number from ${least} to ${most}`, [least, most], read, String);
 }
 
+/** A whole number from 0 to `most`, or the word `auto`. */
+export function countOrAuto(most: number): Kind<number | "auto"> {
+  const number = count(0, most);
+  const expected = `${number.expected}, or auto`;
+  const read = (raw: unknown): unknown =>
+    typeof raw === "string" && /^\s*auto\s*$/i.test(raw) ? "auto" : number.schema.safeParse(raw).data;
+  const schema = z.preprocess(read, z.union([z.literal("auto"), z.int()], must(expected)));
+  return { placeholder: "N|auto", expected, schema, format: String };
+}
+
 /** A size of at least `least` bytes and at most `most`. */
 export function bytes(least: number, most = Number.MAX_SAFE_INTEGER): Kind<number> {
   const upTo = most === Number.MAX_SAFE_INTEGER ? "or more" : `to ${formatBytes(most)}`;

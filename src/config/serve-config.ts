@@ -19,6 +19,8 @@ export interface ServeConfig {
   readonly joinUrl: string | null;
   /** The HTTP addresses of the members, of which one feeds this edge; empty for a member. Frozen. */
   readonly edgeOf: readonly string[];
+  /** The child processes that serve this node's clients; `workerCount` gives the number for `auto`. */
+  readonly workers: number | "auto";
   /** With `joinUrl`: never votes. */
   readonly isLearner: boolean;
   /** The inputs of `peerSettings` (peer-address.ts). */

@@ -6,6 +6,7 @@ import { limits } from "../limits/limits.js";
 import {
   bytes,
   count,
+  countOrAuto,
   duration,
   founders,
   hostNames,
@@ -52,6 +53,7 @@ const SEGMENT_BYTES_MAX = 1024 ** 3;
 const SNAPSHOT_LOG_BYTES_MIN = 1024 * 1024;
 const RETENTION_AGE_MS_MIN = 1_000;
 const CONNECTIONS_MAX = 1_000_000;
+const WORKERS_MAX = 64;
 const PORT_MAX = 65_535;
 
 /** The node, its directory and its listeners. */
@@ -183,6 +185,12 @@ const cluster = {
     kind: httpUrls(),
     defaultValue: [],
     help: "run as an edge of the members at these HTTP addresses: serve clients, but store nothing and never vote",
+  },
+  workers: {
+    name: "workers",
+    kind: countOrAuto(WORKERS_MAX),
+    defaultValue: 0,
+    help: "serve the clients in this many child processes, to use more cores; auto takes one for each core but one, and none below 3 cores",
   },
   peerHost: {
     name: "peer-host",

@@ -3,6 +3,7 @@ import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import type { ClusterControl } from "../cluster-control.js";
 import type { ServeConfig } from "../config/config.js";
+import type { EdgeGate } from "../edges/http/context.js";
 import { assertInvariant } from "../errors.js";
 import { dialMember } from "../feed/net/dial-member.js";
 import { feedSocketOf } from "../feed/net/feed-socket.js";
@@ -35,6 +36,8 @@ export interface Attachment {
   readonly connect: (member: string, purpose: Purpose) => Promise<Socket>;
   /** The secret of the local administrator. An edge writes no file, so no program knows its one. */
   readonly localSecret: string;
+  /** Only a worker takes the connections of edges, for its node. */
+  readonly edgeGate?: EdgeGate;
 }
 
 const HOST_LENGTH_MAX = 63;
@@ -82,13 +85,14 @@ export async function startEdge(
     throw error;
   }
   const { mirror, serving, uplink } = core;
-  const { isWorker } = attachment;
+  const { isWorker, edgeGate } = attachment;
   front.wire({
     serving,
     cluster: clusterOf(core),
     sources: edgeSources(core),
     isDiskFull: () => core.isDiskFull,
     backup: passedOn,
+    ...(edgeGate && { edgeGate }),
     member: { isWorker, connect: () => attachment.connect(uplink.member, "request") },
   });
   const { metrics } = front.parts;

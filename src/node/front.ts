@@ -7,6 +7,7 @@ import type { ConnectedClient, Edge } from "../edges/edge.js";
 import type { NodeFacts, NodeServices } from "../edges/http/context.js";
 import { HttpListener } from "../edges/http/server/listener.js";
 import { createHttpEdge, type HttpEdge } from "../edges/http/server/server.js";
+import type { Sharing } from "../edges/listen/sharing.js";
 import { TlsService } from "../edges/listen/tls-service.js";
 import { createMqttEdge, type MqttEdge } from "../edges/mqtt/server.js";
 import { SocketBudget } from "../edges/socket-budget.js";
@@ -58,6 +59,9 @@ export interface StartOptions {
   readonly stopAsked?: Promise<unknown>;
   /** Called once the TLS files are read, which may be long before the node is ready; with `null` if it has none. */
   readonly onCertificate?: (certificate: ServedCertificate | null) => void;
+  /** A worker's, in place of the TLS files. */
+  readonly certificate?: ServedCertificate;
+  readonly sharing?: Sharing | undefined;
 }
 
 /** What stands behind the protocols: a member's core, or an edge's. */
@@ -84,13 +88,14 @@ export class Front {
   /** `host:port` of the plain ports; "" before `start`. */
   readonly addresses = { mqtt: "", http: "" };
   readonly #localSecret: string;
+  readonly #sharing: Sharing | undefined;
   readonly #httpMetrics: EdgeMetrics;
   readonly #closers: (() => void)[] = [];
   #wired: Wired | null = null;
 
   constructor(
     config: ServeConfig,
-    { logger, stopAsked }: StartOptions,
+    { logger, stopAsked, sharing }: StartOptions,
     tls: TlsService | null,
     localSecret: string,
   ) {
@@ -103,6 +108,7 @@ export class Front {
     this.parts = { config, logger, metrics, lifecycle, sockets, clientEvents };
     this.tls = tls;
     this.#localSecret = localSecret;
+    this.#sharing = sharing;
     this.#httpMetrics = metrics.edge("http");
     this.listener = new HttpListener({
       ...config,
@@ -113,6 +119,7 @@ export class Front {
       sockets,
       metrics: this.#httpMetrics,
       clientEvents,
+      sharing,
       waiting: () => lifecycle.waiting(),
     });
   }
@@ -137,6 +144,7 @@ export class Front {
       ...shared,
       port: config.mqttPort,
       tls: tls && { service: tls, port: config.mqttsPort, allowsPlain: config.allowPlainMqtt },
+      sharing: this.#sharing,
       metrics: metrics.edge("mqtt"),
       random: systemRandom,
       sys: { intervalMs: config.sysIntervalMs, version: version() },
@@ -245,11 +253,11 @@ export class Front {
 
 export async function openTls(
   config: ServeConfig,
-  { logger, onCertificate }: StartOptions,
+  { logger, onCertificate, certificate }: StartOptions,
 ): Promise<TlsService | null> {
   const options =
     config.tlsCert === null ? null : { ...config, tlsCert: config.tlsCert, clock: systemClock, logger };
-  const tls = options && new TlsService(await loadCertificate(options), options);
+  const tls = options && new TlsService(certificate ?? (await loadCertificate(options)), options);
   onCertificate?.(tls?.certificate ?? null);
   return tls;
 }

@@ -12,7 +12,9 @@ import { systemClock } from "../runtime/clock.js";
 import { everyStep } from "../runtime/every-step.js";
 import { isCertified } from "../security/certificate-files.js";
 import { LocalSecretFile } from "../security/local-secret.js";
-import { FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import { EDGES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import { workerCount } from "../workers/sizing.js";
+import { Workers, type WorkersNode } from "../workers/workers.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
 import { startEdge } from "./edge-node.js";
 import {
@@ -30,6 +32,8 @@ import { systemPorts } from "./ports.js";
 
 export type { RunningNode, StartOptions } from "./front.js";
 
+/** The bundle has this file beside all its parts too (build/bundle.js). */
+const WORKER = new URL("./worker.js", import.meta.url);
 const FIRST_BEHAVIOUR_MS = 500;
 const FIRST_BEHAVIOUR_POLL_MS = 2;
 
@@ -37,8 +41,10 @@ const FIRST_BEHAVIOUR_POLL_MS = 2;
  * Builds and starts a node. Rejects with `FatalError` or `ClusterError`: port taken, directory locked, log corrupt, disk full; with
  * `StoppedEarly` when it is told to stop before it serves; with `ConfigError` for TLS files that cannot be used.
  */
-export async function startNode(config: ServeConfig, options: StartOptions): Promise<RunningNode> {
-  if (config.edgeOf.length > 0) return startEdge(config, options);
+export async function startNode(given: ServeConfig, options: StartOptions): Promise<RunningNode> {
+  if (given.edgeOf.length > 0) return startEdge(given, options);
+  const config = { ...given, workers: workerCount(given) };
+  let workers: Workers | null = null;
   const tls = await openTls(config, options);
   let unlock = async (): Promise<void> => tls?.close();
   try {
@@ -49,12 +55,20 @@ export async function startNode(config: ServeConfig, options: StartOptions): Pro
       // Removed under the lock: afterwards the file may be another node's.
       return local.remove().then(directory.unlock);
     });
-    return await startInDirectory(
-      new Front(config, options, tls, local.secret),
-      { ...directory, unlock },
-      local,
-    );
+    if (config.workers > 0)
+      workers = new Workers({
+        config,
+        logger: options.logger,
+        tls,
+        localSecret: local.secret,
+        script: WORKER,
+      });
+    const sharing = workers === null ? undefined : { handingOut: workers.dispatcher };
+    const front = new Front(config, { ...options, sharing }, tls, local.secret);
+    workers?.fork();
+    return await startInDirectory(front, { ...directory, unlock }, local, workers);
   } catch (error) {
+    await workers?.stop();
     await unlock();
     throw error;
   }
@@ -64,6 +78,7 @@ async function startInDirectory(
   front: Front,
   directory: DataDirectory,
   local: LocalSecretFile,
+  workers: Workers | null,
 ): Promise<RunningNode> {
   const { config, metrics, lifecycle } = front.parts;
   const edgeGate = createEdgeGate(front, () => core);
@@ -81,9 +96,14 @@ async function startInDirectory(
   gate.onChange(() => edgeGate.lookAgain());
   registerGauges(metrics, { ...storage, ...member, ...member.upkeep, ...serving, clients: front.clients });
   metrics.gauge("edges", "Edges and workers that this member feeds", () => member.feeds.list().length);
-  const stop = once(() => stopNode(core, front, directory));
+  const stop = once(() => stopNode(core, front, directory, workers));
   try {
-    const started = await front.start(() => local.write(front.addresses.http, front.addresses.mqtt));
+    const started = await front.start(async () => {
+      await local.write(front.addresses.http, front.addresses.mqtt);
+      lifecycle.awaited = () => "its workers";
+      await workers?.start(workersNode(core, front));
+    });
+    workers?.dispatcher.start();
     void member.upkeep.liveness.announce(reachable(config, mqtt.secureAddress ?? started.mqtt, front.tls));
     return { ...started, peer: member.peers.address(), failed: lifecycle.failed, stop };
   } catch (error) {
@@ -103,6 +123,30 @@ function createEdgeGate(front: Front, core: () => Core): EdgeGate {
     clock: systemClock,
     logger: front.parts.logger,
   });
+}
+
+function workersNode({ member: { feeds, replica }, serving, ports }: Core, front: Front): WorkersNode {
+  return {
+    accept: (purpose, socket) => {
+      if (purpose === "feed") feeds.attach(feedSocketOf(socket), true);
+      else if (purpose === "request") front.wired.http.servePassedOn(socket);
+      else front.listener.server.emit("connection", socket.resume());
+    },
+    isFed: (name) => feeds.has(name),
+    end: (node) => {
+      const { incarnation } = replica.machine.lastProposalOf(node);
+      if (incarnation !== 0)
+        serving.submitter.submit({ kind: "node-down", node, incarnation }, () => undefined);
+    },
+    obstacle: () => {
+      if (serving.broker.behaviour < EDGES_SINCE)
+        return "not every member has yet been seen to run a release that knows workers";
+      if (ports.storage.space.refuses({ kind: "tick" })) return "the disk is full";
+      const readiness = ports.lifecycle.readiness();
+      return readiness.ready ? null : readiness.reason;
+    },
+    stopPatienceMs: ports.limits.stopDeadlineMs,
+  };
 }
 
 /** Opens the HTTP port before the core, which may wait for other nodes, so that health checks are answered meanwhile. */
@@ -149,9 +193,16 @@ function reachable({ mqttAdvertise, host }: ServeConfig, listening: string, tls:
 }
 
 /** Closes in reverse order of starting. Rejects with the first error. */
-async function stopNode(core: Core, front: Front, directory: DataDirectory): Promise<void> {
+async function stopNode(
+  core: Core,
+  front: Front,
+  directory: DataDirectory,
+  workers: Workers | null,
+): Promise<void> {
+  // The workers first: they pass requests on until they have stopped.
+  const edges = workers === null ? front.edges : [workers, ...front.edges];
   const errors = [
-    ...(await keptAlive(stopCore(core, front.edges))),
+    ...(await keptAlive(stopCore(core, edges))),
     ...(await everyStep([() => directory.unlock(), () => front.close()])),
   ];
   if (errors.length > 0) throw errors[0];

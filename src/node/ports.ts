@@ -29,6 +29,7 @@ import { type Random, systemRandom } from "../runtime/random.js";
 import { NEWEST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import type { MachineOptions } from "../state-machine/machine.js";
 import type { FanoutLimits } from "../topics/registry.js";
+import { ownMemory } from "../workers/sizing.js";
 import type { Lifecycle } from "./lifecycle.js";
 import { type PeerPorts, systemNetwork } from "./peers.js";
 
@@ -157,7 +158,7 @@ export function systemServingPorts({ config, sockets }: Pick<NodeParts, "config"
     sender: createWebhookSender({ ...outward, forms: { envelopeJson, propertyHeaders } }),
     dialer: createDialer(outward),
     random: systemRandom,
-    memory: givenMemory(),
+    memory: ownMemory(config),
   };
 }
 

@@ -81,7 +81,8 @@ export interface Reloaded {
 
 export interface ServedCertificate {
   pair(): CertificatePair;
-  material(): Pick<SecureContextOptions, "cert" | "key" | "ca">;
+  /** Only a worker is given `ticketKeys`, by its node. */
+  material(): Pick<SecureContextOptions, "cert" | "key" | "ca" | "ticketKeys">;
   /** Looks at the files and at the expiry until it is cancelled. */
   watch(onChange: () => void): Cancel;
   /** Reads the files now, after a look that is under way. Never rejects. */

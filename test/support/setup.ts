@@ -1,6 +1,6 @@
 /** Runs before each test file, and makes the process and its assertions cheaper. */
 import { chai, expect } from "vitest";
-import { keepTickShape } from "../../src/cli/serve/tick-shape.js";
+import { keepTickShape } from "../../src/runtime/tick-shape.js";
 
 /** vitest compares bytes one by one, and then again as properties. Arrays of different classes are left to it. */
 function sameBytes(one: unknown, other: unknown): boolean | undefined {

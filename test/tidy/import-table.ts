@@ -331,9 +331,15 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/state-machine/",
       "src/store/",
       "src/topics/",
+      "src/workers/",
       "node:",
       "npm:zod",
     ],
+  },
+  // The child processes of a node, and the ways between them and it.
+  {
+    files: "src/workers/",
+    may: [...COMMON, RUNTIME, "src/config/", "src/edges/", "src/feed/net/", "src/security/", "node:"],
   },
   // The serving half needs neither Raft nor a store on disk.
   {

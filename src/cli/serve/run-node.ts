@@ -14,10 +14,10 @@ import { StoppedEarly } from "../../node/lifecycle.js";
 import type { RunningNode, StartOptions } from "../../node/node.js";
 import { systemClock } from "../../runtime/clock.js";
 import { createLogger, keepingEscapes, type Logger, type LogLevel } from "../../runtime/logger.js";
+import { keepTickShape } from "../../runtime/tick-shape.js";
 import type { ServedCertificate } from "../../security/served-certificate.js";
 import { loadLmdb } from "../../store/state/lmdb-binary.js";
 import { greeting } from "./greeting.js";
-import { keepTickShape } from "./tick-shape.js";
 
 async function loggerFor(level: LogLevel): Promise<Logger> {
   if (!process.stdout.isTTY) return createLogger(level);

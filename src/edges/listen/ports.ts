@@ -15,6 +15,7 @@ import type { EdgeMetrics } from "../../runtime/metrics.js";
 import type { SocketBudget } from "../socket-budget.js";
 import { Arrival, type Destination } from "./arrival.js";
 import { FAILURES, type Failure, misdirectionOf } from "./failures.js";
+import type { Bound, PortName, Sharing } from "./sharing.js";
 import type { TlsService } from "./tls-service.js";
 
 /** Settings that the edges pass through. */
@@ -27,6 +28,7 @@ export interface TransportOptions {
   } | null;
   readonly proxyProtocolFrom?: readonly string[];
   readonly clientEvents?: ClientEvents;
+  readonly sharing?: Sharing | undefined;
 }
 
 export interface PortsOptions
@@ -54,13 +56,6 @@ interface Accepted {
 /** After this time in the intake, an MQTT client may have given up and connected again. */
 const PATIENCE_MS = 1_000;
 
-export interface Bound {
-  /** As the settings have it; `address` is the IP address. */
-  readonly host: string;
-  readonly address: string;
-  readonly port: number;
-}
-
 export class Ports {
   readonly #options: PortsOptions;
   readonly #destination: Destination;
@@ -71,6 +66,7 @@ export class Ports {
   #secure: Bound | null = null;
   #open = 0;
   #closed: Promise<unknown> | null = null;
+  #onEmpty: (() => void) | null = null;
 
   constructor(options: PortsOptions) {
     const { proxyProtocolFrom = [] } = options;
@@ -111,7 +107,11 @@ export class Ports {
 
   /** Stops listening and drops the connections that have not reached the edge. Resolves when the edge has closed the others. */
   close(): Promise<unknown> {
-    this.#closed ??= Promise.all(this.#servers.map((server) => new Promise((done) => server.close(done))));
+    this.#closed ??= new Promise<void>((resolve) => {
+      for (const server of this.#servers) server.close();
+      this.#onEmpty = resolve;
+      if (this.#open === 0) resolve();
+    });
     this.#options.admissions?.plain.stop();
     this.#options.admissions?.tls.stop();
     for (const { socket } of this.#intake.clear()) socket.destroy();
@@ -140,8 +140,9 @@ export class Ports {
   }
 
   async #listen(host: string, port: number, tls: TlsService | null): Promise<Bound> {
-    const { logger, tcp } = this.#options;
-    const name = this.#options.name + (tls === null ? "" : "S");
+    const { logger, tcp, sharing } = this.#options;
+    const name = this.#nameOf(tls);
+    if (sharing?.handedIn) return sharing.handedIn.open(name, (socket) => this.#adopt(socket, tls));
     // Half open: a client that has sent its last byte still gets its answers.
     const options = { allowHalfOpen: true, noDelay: true, pauseOnConnect: true, ...tcp };
     const create = (): Server => createServer(options, (socket) => this.#accept(socket, tls));
@@ -155,11 +156,25 @@ export class Ports {
     await listenOnSecondLoopback(second, { host, bound, backlog, logger });
     for (const server of [first, second])
       server.on("error", (error) => logger.error({ err: error }, `the ${name} listener failed`));
-    return { host, address: bound.address, port: bound.port };
+    const opened = { host, address: bound.address, port: bound.port };
+    sharing?.handingOut?.opened(name, opened);
+    return opened;
+  }
+
+  #nameOf(tls: TlsService | null): PortName {
+    return tls === null ? this.#options.name : `${this.#options.name}S`;
+  }
+
+  /** A socket from another process has lost the listener's options, and is already being read into its buffer. */
+  #adopt(socket: Socket, tls: TlsService | null): void {
+    socket.allowHalfOpen = true;
+    socket.pause().on("error", ignore);
+    if (this.#closed === null) this.#accept(socket, tls);
+    else socket.destroy();
   }
 
   #accept(socket: Socket, tls: TlsService | null): void {
-    const { metrics, sockets, socketsMax } = this.#options;
+    const { metrics, sockets, socketsMax, sharing, clock } = this.#options;
     if (this.#open >= socketsMax || !sockets.take()) {
       const code = "too_many_connections";
       metrics.refused(code);
@@ -171,11 +186,15 @@ export class Ports {
     }
     this.#open += 1;
     socket.on("close", this.#release);
-    this.#intake.add({ socket, tls, atMs: this.#options.clock.monotonicMs() });
+    const accepted = { socket, tls, atMs: clock.monotonicMs() };
+    if (sharing?.handingOut)
+      sharing.handingOut.give(this.#nameOf(tls), socket, () => this.#intake.add(accepted));
+    else this.#intake.add(accepted);
   }
 
   #begin({ socket, tls, atMs }: Accepted): void {
     const { admissions, clock, name } = this.#options;
+    if (socket.destroyed || socket.readableEnded) return void socket.destroy();
     const mayHaveLeft = name === "MQTT" && clock.monotonicMs() - atMs >= PATIENCE_MS;
     const isFromProxy = this.#isProxy?.(socket.remoteAddress ?? "") ?? false;
     const isDirect = tls === null && !isFromProxy && !mayHaveLeft;
@@ -194,7 +213,12 @@ export class Ports {
   readonly #release = (): void => {
     this.#open -= 1;
     this.#options.sockets.release();
+    if (this.#open === 0) this.#onEmpty?.();
   };
+}
+
+function ignore(): void {
+  // The socket closes after its error.
 }
 
 function listenError(cause: NodeJS.ErrnoException, name: string, host: string, port: number): FatalError {

@@ -30,6 +30,9 @@ export class TlsService {
   readonly certificate: ServedCertificate;
   readonly queue: HandshakeQueue;
   readonly silent: SilentCrowd;
+  /** Called when `material` has changed. */
+  onRenewed: () => void = () => undefined;
+  #material: ReturnType<ServedCertificate["material"]> = {};
   /** Neither listens. The first selects no ALPN protocol, because with a list Node turns away clients that offer only other names. */
   readonly #server: Server;
   readonly #httpServer: Server;
@@ -51,8 +54,14 @@ export class TlsService {
     const renew = (): void => {
       const context = this.#context();
       for (const server of [this.#server, this.#httpServer]) server.setSecureContext(context);
+      this.onRenewed();
     };
     this.#timers = [certificate.watch(renew), clock.every(limits.tlsSessionMs, renew)];
+  }
+
+  /** What is served now, with the keys of the session tickets. */
+  get material(): ReturnType<ServedCertificate["material"]> {
+    return this.#material;
   }
 
   /** Connections that have finished their handshake. */
@@ -107,9 +116,11 @@ export class TlsService {
   }
 
   #context(): SecureContextOptions {
+    this.#material = { ticketKeys: randomBytes(TICKET_KEYS_BYTES), ...this.certificate.material() };
     return {
-      ...this.certificate.material(),
-      ticketKeys: randomBytes(TICKET_KEYS_BYTES),
+      ...this.#material,
+      // Node would derive it from the command line, which differs between the processes of a node.
+      sessionIdContext: "jangada",
       minVersion: "TLSv1.2",
       sessionTimeout: limits.tlsSessionMs / 1_000,
       // A renegotiation would be a handshake outside the queue.

@@ -7,6 +7,7 @@ export const other: { readonly [Key in keyof ServeConfig]: readonly [string, Ser
   initialCluster: ["1=127.0.0.1:7001", [{ id: "1", peer: "127.0.0.1:7001" }]],
   joinUrl: ["http://127.0.0.1:8081", "http://127.0.0.1:8081"],
   edgeOf: ["http://a:8080, https://b", ["http://a:8080", "https://b"]],
+  workers: ["auto", "auto"],
   isLearner: ["true", true],
   electionTimeoutMs: ["3s", 3_000],
   peerHost: ["127.0.0.8", "127.0.0.8"],

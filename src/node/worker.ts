@@ -1,0 +1,141 @@
+/** The program of a worker: an edge that gets its settings, its certificate and its connections from the node that started it. */
+import type { Socket } from "node:net";
+import { asError } from "../../common/errors.js";
+import type { HandedIn, PortName } from "../edges/listen/sharing.js";
+import { assertInvariant, FatalError } from "../errors.js";
+import { systemClock } from "../runtime/clock.js";
+import { createLogger, type Logger, type LogLevel } from "../runtime/logger.js";
+import { version } from "../runtime/package.js";
+import { keepTickShape } from "../runtime/tick-shape.js";
+import type { ServedCertificate } from "../security/served-certificate.js";
+import { EdgeRelay } from "../workers/edge-relay.js";
+import {
+  type FromWorker,
+  pairIn,
+  type SentTls,
+  type Start,
+  type ToWorker,
+  unpack,
+} from "../workers/messages.js";
+import { dialNode } from "../workers/private-port.js";
+import { startEdge } from "./edge-node.js";
+import { StoppedEarly } from "./lifecycle.js";
+
+/** Closed connections are reported together. */
+const REPORT_MS = 20;
+
+const acceptors = new Map<PortName, (socket: Socket) => void>();
+let renewTls = (_tls: SentTls): void => undefined;
+let isServing = false;
+let closedCount = 0;
+let isReportDue = false;
+let askToStop = (): void => undefined;
+const stopAsked = new Promise<void>((resolve) => {
+  askToStop = resolve;
+});
+
+function tell(message: FromWorker, then = (): void => undefined): void {
+  process.send?.(message, undefined, undefined, then);
+}
+
+function fail(thrown: unknown): void {
+  const error = asError(thrown);
+  const stack = error instanceof FatalError ? undefined : error.stack;
+  tell({ kind: "failed", reason: error.message, stack }, () => process.exit(1));
+}
+
+/** The node has logged the warnings about its settings, and says itself what its start waits for. */
+function loggerOf(level: LogLevel): Logger {
+  return createLogger(level, { write: (line) => void (isServing && tell({ kind: "log", line })) });
+}
+
+function certificateOf(first: SentTls): ServedCertificate {
+  let [pair, material] = [pairIn(first), first.material];
+  let onChange = (): void => undefined;
+  renewTls = (next) => {
+    [pair, material] = [pairIn(next), next.material];
+    onChange();
+  };
+  return {
+    pair: () => pair,
+    material: () => material,
+    watch(listener) {
+      onChange = listener;
+      return () => undefined;
+    },
+    reload: async () => ({ changed: false, failures: [] }),
+  };
+}
+
+function handedIn({ ports }: Start): HandedIn {
+  return {
+    open(name, accept) {
+      const bound = ports.get(name);
+      assertInvariant(bound !== undefined, "a worker has its node's ports");
+      acceptors.set(name, accept);
+      return bound;
+    },
+  };
+}
+
+function noteClosed(): void {
+  closedCount += 1;
+  if (isReportDue) return;
+  isReportDue = true;
+  systemClock.after(REPORT_MS, () => {
+    isReportDue = false;
+    tell({ kind: "closed", count: closedCount });
+  });
+}
+
+async function run(start: Start): Promise<void> {
+  const { name, config, member, localSecret, tls } = start;
+  if (start.version !== version())
+    throw new FatalError(
+      "worker_failed",
+      "another release was installed while the node ran: restart the node",
+    );
+  const options = {
+    logger: loggerOf(config.logLevel),
+    stopAsked,
+    sharing: { handedIn: handedIn(start) },
+    ...(tls && { certificate: certificateOf(tls) }),
+  };
+  const edge = await startEdge(config, options, {
+    name,
+    isWorker: true,
+    members: [`node ${config.nodeId}`],
+    connect: (_member, purpose) => dialNode(member, purpose),
+    localSecret,
+    edgeGate: new EdgeRelay(member),
+  });
+  isServing = true;
+  tell({ kind: "serving" });
+  const failure = await Promise.race([stopAsked, edge.failed]);
+  if (failure !== undefined) throw failure;
+  await edge.stop();
+}
+
+function heard(message: ToWorker, socket: Socket | undefined): void {
+  if (message.kind === "connection") {
+    if (socket === undefined) noteClosed();
+    else acceptors.get(message.port)?.(socket.on("close", noteClosed));
+  } else if (message.kind === "tls") renewTls(unpack(message.tls));
+  else if (message.kind === "stop") askToStop();
+  else {
+    const leave = (): void => tell({ kind: "failed", reason: "it was told to stop" }, () => process.exit(0));
+    run(unpack(message.start)).then(leave, (error) =>
+      error instanceof StoppedEarly ? leave() : fail(error),
+    );
+  }
+}
+
+keepTickShape();
+// A terminal sends its signals to all processes of the node, and the node decides what follows.
+for (const signal of ["SIGINT", "SIGHUP", "SIGUSR1", "SIGUSR2"]) process.on(signal, () => undefined);
+process.on("SIGTERM", () => tell({ kind: "terminated" }));
+process.on("uncaughtException", fail).on("unhandledRejection", fail);
+// The channel closes however the node ends.
+process.on("disconnect", () => process.exit(1));
+process.on("message", (message, socket) => heard(message as ToWorker, socket as Socket | undefined));
+tell({ kind: "loaded" });

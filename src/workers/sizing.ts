@@ -1,0 +1,37 @@
+/** How many workers a node has, and how they share its memory. */
+import type { ServeConfig } from "../config/config.js";
+import type { GivenMemory } from "../limits/limits.js";
+import { usableCores } from "../runtime/cores.js";
+import { givenMemory } from "../runtime/given-memory.js";
+
+const MIB = 1024 * 1024;
+/** `auto` starts no more processes than get this much each. */
+const PROCESS_BYTES_MIN = 256 * MIB;
+/** Every worker applies every entry and holds the state, so further ones add more work than they take over. */
+const AUTO_MAX = 16;
+/** The rest of a worker's memory is for buffers, TLS and Node itself. */
+const HEAP_SHARE = 0.75;
+const HEAP_BYTES_MIN = 64 * MIB;
+
+/** One core stays with the node's own process. A single worker would only move the clients' work, and add a hop. */
+export function autoWorkers(cores: number, totalBytes: number): number {
+  const workers = Math.min(cores - 1, Math.floor(totalBytes / PROCESS_BYTES_MIN) - 1, AUTO_MAX);
+  return workers < 2 ? 0 : workers;
+}
+
+/** `startNode` replaces `auto` by its number, so all processes of a node agree on it. */
+export function workerCount({ workers }: Pick<ServeConfig, "workers">): number {
+  return workers === "auto" ? autoWorkers(usableCores(), givenMemory().totalBytes) : workers;
+}
+
+/** The memory of this process: the node's own one and its workers get equal parts of the whole. */
+export function ownMemory(config: Pick<ServeConfig, "workers">): GivenMemory {
+  const { heapBytes, totalBytes } = givenMemory();
+  return { heapBytes, totalBytes: Math.floor(totalBytes / (workerCount(config) + 1)) };
+}
+
+/** V8 sizes a heap by the whole container, and would let its garbage grow into the memory of the other processes. */
+export function heapFlags({ heapBytes, totalBytes }: GivenMemory): readonly string[] {
+  const bytes = Math.max(HEAP_BYTES_MIN, HEAP_SHARE * totalBytes);
+  return bytes < heapBytes ? [`--max-old-space-size=${Math.floor(bytes / MIB)}`] : [];
+}
