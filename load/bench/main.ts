@@ -24,6 +24,7 @@ await launch("bench", {
   presence: comparison("presence", "10,000 event streams open, with a presence each and without"),
   qos2: comparison("mqtt-qos2", "QoS 2 across nodes, beside mosquitto"),
   demo: comparison("live-app", "one live app, built in three ways"),
+  edges: here("edges/main", "100,000 clients on the edges of three members, while an edge is killed"),
   workers: here("edges/workers", "a node with workers beside one without, and the cost of a message"),
   "catch-up": here("catch-up", "elections and a publisher's waits while a member returns 400 MiB behind"),
   bridge: here("bridge", "a backlog drained by a bridge, beside the bridge of mosquitto"),

@@ -1,0 +1,254 @@
+/**
+ * `npm run bench edges -- [--clients 100000] [--edges 7]`: three members and their edges take a large fleet, and one edge is killed.
+ * Fails if a client does not get in, misses a message or is dropped by a living edge, or if the members hold an election.
+ */
+import { askOnce } from "../../lib/http-client.js";
+import { Loader } from "../../lib/loader.js";
+import { cpuSeconds, describeMachine, peakResidentMib, residentMib } from "../../lib/machine.js";
+import { PUBACK, publishPacket } from "../../lib/mqtt-packets.js";
+import { Options } from "../../lib/options.js";
+import type { Address, Server } from "../../lib/server.js";
+import { runMain, setDeadline, waitUntil } from "../../lib/support.js";
+import { formatNumber, renderText } from "../../lib/table.js";
+import { connectMqtt } from "../clients/mqtt-socket.js";
+import { Group } from "../contestants.js";
+import type { AwaitArgs, DevicesArgs, DevicesReport } from "../loaders/devices.js";
+import { leaderOf, startThree } from "../stores/jangada.js";
+import { COMMON_TOPIC, clientIdOf, isLate, payloadOf, topicOf } from "./devices.js";
+import { sum } from "./sizing.js";
+
+/** Leaves room below the 20,000 open files and connections of a process. */
+const CLIENTS_PER_PROCESS = 17_000;
+const WINDOW = 500;
+const PACKET_IDS = 65_535;
+const PATIENCE_MS = 120_000;
+const STEP_MS_MAX = 600_000;
+const RUN_MS_MAX = 1_800_000;
+/** The edge that is killed. */
+const DOOMED = 0;
+const Message = { Own: 0, Common: 1, AtKill: 2, AfterKill: 3, AfterGone: 4, Last: 5 } as const;
+
+const options = new Options(["clients", "edges"]);
+const clients = options.number("clients", 100_000, 100);
+const processes = Math.ceil(clients / CLIENTS_PER_PROCESS);
+const edgeCount = options.number("edges", Math.max(3, processes + 1), Math.max(2, processes + 1));
+
+const everyDevice = Array.from({ length: clients }, (_, device) => device);
+const doomedDevices = everyDevice.filter((device) => device % edgeCount === DOOMED);
+
+interface Stage {
+  readonly members: readonly Server[];
+  readonly edges: readonly Server[];
+  readonly loaders: readonly Loader[];
+  readonly faults: string[];
+}
+
+async function askJson<Shape>({ http }: Server, path: string): Promise<Shape> {
+  const { status, body } = await askOnce(http, "GET", path);
+  if (status !== 200) throw new Error(`${path} was answered ${status} ${body}`);
+  return JSON.parse(body) as Shape;
+}
+
+async function termsOf(members: readonly Server[]): Promise<string> {
+  const views = members.map((member) => askJson<{ term: number }>(member, "/cluster?consistency=local"));
+  return (await Promise.all(views)).map(({ term }) => term).join(", ");
+}
+
+function askAll<Result>({ loaders }: Stage, command: string, args: object = {}): Promise<Result[]> {
+  return Promise.all(loaders.map((loader) => loader.ask<Result>(command, args, STEP_MS_MAX)));
+}
+
+/** Resolves when every publish is acknowledged. `onHalf` is called when half of them are, with others in flight. */
+async function publish(at: Address, topics: readonly string[], message: number, onHalf?: () => void) {
+  let [sent, acknowledged] = [0, 0];
+  let failure: string | undefined;
+  const sendNext = (into: Buffer[]): void => {
+    const topic = topics[sent];
+    if (topic !== undefined)
+      into.push(publishPacket(topic, Buffer.from(payloadOf(topic, message)), (sent++ % PACKET_IDS) + 1));
+  };
+  const { socket } = await connectMqtt({
+    ...at,
+    clientId: `publisher-${message}`,
+    onPacket(firstByte, _, answers) {
+      if (firstByte >> 4 !== PUBACK) return;
+      if (++acknowledged === Math.ceil(topics.length / 2)) onHalf?.();
+      sendNext(answers);
+    },
+    onClose: () => {
+      failure = "its connection was closed";
+    },
+  });
+  const window: Buffer[] = [];
+  for (let count = 0; count < WINDOW; count++) sendNext(window);
+  socket.write(Buffer.concat(window));
+  await waitUntil(() => acknowledged === topics.length || failure !== undefined, STEP_MS_MAX, 5);
+  socket.destroy();
+  if (acknowledged < topics.length)
+    throw new Error(
+      `the publisher had ${acknowledged} of ${topics.length} answers when ${failure ?? "time was up"}`,
+    );
+}
+
+async function expectMessage(stage: Stage, name: keyof typeof Message, among: AwaitArgs["among"]) {
+  const args: AwaitArgs = { message: Message[name], among, patienceMs: PATIENCE_MS };
+  const missing = sum(await askAll<number>(stage, "await", args));
+  if (missing > 0) stage.faults.push(`${formatNumber(missing)} clients miss the message ${name}`);
+}
+
+/** Returns a function that prints the time from now on. */
+function stopwatch(): (what: string) => void {
+  const startedAt = performance.now();
+  return (what) =>
+    console.log(`${((performance.now() - startedAt) / 1000).toFixed(1).padStart(7)} s  ${what}`);
+}
+
+const publisherAddress = ({ edges }: Stage): Address => (edges.at(-1) as Server).mqtt;
+
+async function broadcast(stage: Stage, name: "Common" | "Last", what: string): Promise<void> {
+  const lap = stopwatch();
+  await publish(publisherAddress(stage), [COMMON_TOPIC], Message[name]);
+  await expectMessage(stage, name, "all");
+  lap(what);
+}
+
+async function enterAndServe(stage: Stage): Promise<void> {
+  const entered = stopwatch();
+  const each = Math.ceil(clients / stage.loaders.length);
+  const edges = stage.edges.map(({ mqtt }) => mqtt);
+  await Promise.all(
+    stage.loaders.map((loader, at) => {
+      const args: DevicesArgs = { edges, first: at * each, count: Math.min(each, clients - at * each) };
+      return loader.ask("enter", args, STEP_MS_MAX);
+    }),
+  );
+  entered("all clients are connected and subscribed");
+  const served = stopwatch();
+  await publish(publisherAddress(stage), everyDevice.map(topicOf), Message.Own);
+  await expectMessage(stage, "Own", "all");
+  served("each has a message of its own");
+  await broadcast(stage, "Common", "each has a common message");
+}
+
+async function killAndMove(stage: Stage): Promise<void> {
+  const [at, topics] = [publisherAddress(stage), doomedDevices.map(topicOf)];
+  const late = doomedDevices.filter((device) => isLate(device, edgeCount));
+  let lap = stopwatch();
+  await askAll(stage, "doom", { edge: DOOMED });
+  console.log(`An edge with ${formatNumber(topics.length)} clients is killed. From that moment:`);
+  await publish(at, topics, Message.AtKill, () => {
+    stage.edges[DOOMED]?.child.signal("SIGKILL");
+    lap = stopwatch();
+  });
+  const movePrompt = async (): Promise<void> => {
+    await Promise.all([publish(at, topics, Message.AfterKill), askAll(stage, "moved", { isLate: false })]);
+    await expectMessage(stage, "AfterKill", "prompt");
+    lap("half of them have connected to other edges, and have their messages");
+  };
+  const awaitGone = async (): Promise<void> => {
+    const path = `/sessions/${clientIdOf(late.at(-1) ?? 0)}`;
+    const isGone = async (): Promise<boolean> =>
+      !(await askJson<{ connected: boolean }>(stage.members[0] as Server, path)).connected;
+    if (!(await waitUntil(isGone, PATIENCE_MS, 100)))
+      stage.faults.push("the killed edge was not declared gone");
+    lap("the cluster treats the other half as disconnected");
+  };
+  await Promise.all([movePrompt(), awaitGone()]);
+  await publish(at, topics, Message.AfterGone);
+  await askAll(stage, "moved", { isLate: true });
+  for (const name of ["AtKill", "AfterKill", "AfterGone"] as const)
+    await expectMessage(stage, name, "doomed");
+  lap("the other half has connected too, and all have their three messages");
+}
+
+interface Watched {
+  readonly name: string;
+  readonly server: Server;
+  readonly restingMib: number;
+  lines: number;
+}
+
+/** Counts the lines that the server logs from now on, and by their text those above the level "info", which is 30. */
+function watch(name: string, server: Server, warnings: Map<string, number>): Watched {
+  const watched = { name, server, restingMib: residentMib(server.child.pid), lines: 0 };
+  server.child.onLine((line) => {
+    watched.lines += 1;
+    if (line.includes('"level":30')) return;
+    const text = /"msg":"(.*?)"[,}]/.exec(line)?.[1] ?? line;
+    warnings.set(text, (warnings.get(text) ?? 0) + 1);
+  });
+  return watched;
+}
+
+function printProcesses(watched: readonly Watched[], fullMib: readonly number[]): void {
+  const rows = watched.map(({ name, server: { child }, restingMib, lines }, at) => {
+    const atEnd = child.ended
+      ? [Number.NaN, Number.NaN]
+      : [peakResidentMib(child.pid), cpuSeconds(child.pid)];
+    return [name, ...[restingMib, fullMib[at], ...atEnd, lines].map(formatNumber)];
+  });
+  const columns = [
+    "process",
+    "MiB at first",
+    "MiB before the kill",
+    "peak MiB",
+    "processor seconds",
+    "log lines",
+  ];
+  console.log(`\n${renderText({ title: "The processes", columns, rows })}`);
+}
+
+async function judgeClients(stage: Stage): Promise<void> {
+  const reports = await askAll<DevicesReport>(stage, "report");
+  const total = (key: keyof DevicesReport): number => sum(reports.map((report) => report[key]));
+  console.log(`\nConnections that needed another try: ${formatNumber(total("retried"))}.`);
+  console.log(`Messages that arrived again, as QoS 1 allows: ${formatNumber(total("repeated"))}.`);
+  const faults = {
+    dropped: "clients were dropped by a living edge",
+    disordered: "messages arrived out of order",
+    astray: "messages reached the wrong client",
+  } as const;
+  for (const key of ["dropped", "disordered", "astray"] as const)
+    if (total(key) > 0) stage.faults.push(`${formatNumber(total(key))} ${faults[key]}`);
+}
+
+async function startEdges(group: Group, members: readonly Server[]): Promise<Server[]> {
+  await leaderOf(members);
+  const flags = ["--edge-of", members.map(({ http }) => `http://${http.host}:${http.port}`).join(",")];
+  const edges: Server[] = [];
+  for (let at = 0; at < edgeCount; at++) edges.push(await group.serve({ flags }, members.length + at));
+  return edges;
+}
+
+runMain(async () => {
+  setDeadline(RUN_MS_MAX, "the benchmark");
+  console.log(`${describeMachine()}\n${formatNumber(clients)} clients, three members, ${edgeCount} edges`);
+  const group = new Group();
+  const warnings = new Map<string, number>();
+  try {
+    const members = await startThree(group, {});
+    const edges = await startEdges(group, members);
+    const loaders: Loader[] = [];
+    for (let at = 0; at < processes; at++) loaders.push(await Loader.start("load/bench/loaders/devices.js"));
+    const stage: Stage = { members, edges, loaders, faults: [] };
+    const watched = [
+      ...members.map((server, at) => watch(`member ${at + 1}`, server, warnings)),
+      ...edges.map((server, at) => watch(`edge ${at + 1}`, server, warnings)),
+    ];
+    const termsBefore = await termsOf(members);
+    await enterAndServe(stage);
+    const fullMib = watched.map(({ server }) => residentMib(server.child.pid));
+    await killAndMove(stage);
+    await broadcast(stage, "Last", "after that, for another common message to reach all clients");
+    const termsAfter = await termsOf(members);
+    printProcesses(watched, fullMib);
+    await judgeClients(stage);
+    console.log(`The members' terms: ${termsBefore} before, and ${termsAfter} after.`);
+    if (termsAfter !== termsBefore) stage.faults.push("the members held an election");
+    console.log(stage.faults.length === 0 ? "ok" : `FAILED: ${stage.faults.join("; ")}`);
+    return stage.faults.length === 0 ? 0 : 1;
+  } finally {
+    for (const [text, count] of warnings) console.log(`warned ${count} times: ${text}`);
+    await group.stop();
+  }
+});
