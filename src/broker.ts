@@ -77,6 +77,8 @@ export interface EdgeView {
   readonly http: string;
   readonly clients: number;
   readonly appliedIndex: number;
+  /** Entries that its member has applied and it has not. */
+  readonly lag: number;
   /** When it connected to this member. */
   readonly sinceMs: number;
 }

@@ -41,7 +41,7 @@ export const cluster: CliCommand = {
   options,
   verbs,
   details: () => `Subcommands:
-  cluster status [--local]               show the members, the leader, and who is behind
+  cluster status [--local]               show the members, the leader, the edges, and who is behind
   cluster add ID HOST:PORT [--learner]   add a member with this id and peer address
   cluster remove ID                      remove a member; its id can never be used again
   cluster promote ID                     make a learner a voter
@@ -71,7 +71,7 @@ async function status(base: URL, _args: readonly string[], given: ClusterOptions
   }
   // Only the leader knows the other members' progress.
   const knowsAll = !isLocal || group["nodeId"] === group["leaderId"];
-  await print(`${leaderLine(group)}\n${memberTable(group, knowsAll)}`);
+  await print(`${leaderLine(group)}\n${memberTable(group, knowsAll)}${edgeTable(group)}`);
 }
 
 /** One line: the answering node, the leader, the term and the indexes. */
@@ -86,19 +86,38 @@ const COLUMNS = ["id", "role", "peer", "alive", "match", "lag"];
 /** A line for each member. `knowsAll`: the answer has every member's progress. Throws `ClientFailure`. */
 export function memberTable({ members, commitIndex }: Fields, knowsAll: boolean): string {
   if (!Array.isArray(members)) throw new ClientFailure("bad_answer", "the answer has no members");
+  const hasWorkers = members.some((member: unknown) => Number(fieldsOf(member)["workers"]) > 0);
   const rows = members.map((member: unknown) => {
-    const { id, role, peer, alive, matchIndex, catchUp } = fieldsOf(member);
+    const { id, role, peer, alive, matchIndex, catchUp, workers } = fieldsOf(member);
     const isNumber = typeof matchIndex === "number" && typeof commitIndex === "number";
     const lag = isNumber ? String(Math.max(0, commitIndex - matchIndex)) : "-";
     // A new leader reports index 0 for a member that is down, which must not look like an empty disk.
     const isKnown = knowsAll && (alive === true || matchIndex !== 0);
     const places = isKnown ? [textOf(matchIndex), lag] : ["-", "-"];
+    if (hasWorkers) places.push(alive === true ? textOf(workers) : "-");
     const progress = parseCatchUp(catchUp);
     if (progress !== undefined) places.push(`catching up: ${catchUpText(progress)}`);
     return [textOf(id), textOf(role), textOf(peer), alive === true ? "yes" : "no", ...places];
   });
-  const table = [COLUMNS, ...rows];
-  const widths = COLUMNS.map((_, column) => Math.max(...table.map((row) => row[column]?.length ?? 0)));
+  return tableOf(hasWorkers ? [...COLUMNS, "workers"] : COLUMNS, rows);
+}
+
+const EDGE_COLUMNS = ["edge", "member", "clients", "lag", "version", "mqtt", "http", "since"];
+
+/** An empty line and a line for each edge; "" without edges. */
+export function edgeTable({ edges }: Fields): string {
+  if (!Array.isArray(edges) || edges.length === 0) return "";
+  const rows = edges.map((edge: unknown) => {
+    const { name, member, clients, lag, version, mqtt, http, since } = fieldsOf(edge);
+    const time = new Date(Number(since)).toJSON()?.replace(/\.\d+Z$/, "Z");
+    return [name, member, clients, lag, version, mqtt, http, time].map(textOf);
+  });
+  return `\n${tableOf(EDGE_COLUMNS, rows)}`;
+}
+
+function tableOf(columns: readonly string[], rows: readonly (readonly string[])[]): string {
+  const table = [columns, ...rows];
+  const widths = columns.map((_, column) => Math.max(...table.map((row) => row[column]?.length ?? 0)));
   return table
     .map(
       (row) =>

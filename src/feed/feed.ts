@@ -75,6 +75,7 @@ export class Feed {
   readonly #events: FeedEvents;
   /** The last entry that the edge has or that is on its way; `null` while it needs the state. */
   #sentIndex: number | null = null;
+  #lastBeat = { atMs: Number.NEGATIVE_INFINITY, lag: 0 };
   #isWelcomed = false;
   #isCatchingUp = false;
   #onRoom: (() => void) | null = null;
@@ -97,6 +98,13 @@ export class Feed {
         events.onClosed(this, reason);
       },
     });
+  }
+
+  /** As of the last beat, because the entries since then are not lag. It grows while beats are overdue. */
+  get lag(): number {
+    const { replica, clock, limits } = this.#source;
+    const isOverdue = clock.monotonicMs() - this.#lastBeat.atMs > 2 * limits.beatMs;
+    return Math.max(0, isOverdue ? replica.appliedIndex - this.appliedIndex : this.#lastBeat.lag);
   }
 
   /** Sends entries that are about to be applied, if they are the edge's next ones and it keeps up. */
@@ -135,6 +143,8 @@ export class Feed {
     if (notice.kind === "hello" && this.name === "") this.#greet(notice).catch(this.#giveUp);
     else if (notice.kind === "leaving" && this.#isWelcomed) this.end();
     else if (notice.kind === "beat") {
+      const { replica, clock } = this.#source;
+      this.#lastBeat = { atMs: clock.monotonicMs(), lag: replica.appliedIndex - notice.index };
       this.appliedIndex = notice.index;
       this.facts = notice.facts;
     }

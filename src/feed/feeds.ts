@@ -44,9 +44,9 @@ export class Feeds {
 
   list(): readonly EdgeView[] {
     const { nodeId: member } = this.#options;
-    return [...this.#byName.values()].map(({ name, isWorker, facts, appliedIndex, sinceMs }) => {
+    return [...this.#byName.values()].map(({ name, isWorker, facts, appliedIndex, lag, sinceMs }) => {
       const { version, mqtt, http, clients } = facts;
-      return { name, member, isWorker, version, mqtt, http, clients, appliedIndex, sinceMs };
+      return { name, member, isWorker, version, mqtt, http, clients, appliedIndex, lag, sinceMs };
     });
   }
 

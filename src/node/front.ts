@@ -147,7 +147,7 @@ export class Front {
       sharing: this.#sharing,
       metrics: metrics.edge("mqtt"),
       random: systemRandom,
-      sys: { intervalMs: config.sysIntervalMs, version: version() },
+      sys: { intervalMs: config.sysIntervalMs, version: version(), links: backing.sources.links },
     });
     const http = createHttpEdge(
       {
@@ -155,7 +155,6 @@ export class Front {
         port: config.httpPort,
         tls: tls && { service: tls, port: config.httpsPort },
         metrics: this.#httpMetrics,
-        expose: metrics.expose,
         node: () => this.#facts(backing),
         clients: this.clients,
         kick: (id) => edges.some((edge) => edge.kick(id)),
@@ -210,6 +209,7 @@ export class Front {
       sockets,
       tls,
       usage: gate.usage,
+      diskNotice: services.diskNotice,
     });
     this.#closers.push(stop, () => logins.close());
     return {

@@ -1,24 +1,35 @@
 /** Wires the overview to the core, the edges and the peers. Nothing is decided here. */
 
-import type { Edge } from "../edges/edge.js";
+import type { ConnectedClient, Edge } from "../edges/edge.js";
+import type { MemberFacts, NodeServices } from "../edges/http/context.js";
 import type { TlsService } from "../edges/listen/tls-service.js";
 import type { SocketBudget } from "../edges/socket-budget.js";
 import { clientBytesOf, limits } from "../limits/limits.js";
 import { nodeCeiling, stateCeilings } from "../overview/ceilings.js";
 import { ClientFinder } from "../overview/clients/finder.js";
+import { NodeClients } from "../overview/clients/node-clients.js";
 import { registerConsumerMetrics } from "../overview/consumer-metrics.js";
-import { Inquiry, type NodeLinks } from "../overview/inquiry.js";
-import { registerLagGauge } from "../overview/lags.js";
+import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../overview/inquiry.js";
+import { forScrapes, registerLagGauge } from "../overview/lags.js";
 import { Meters, STEP_MS } from "../overview/meters.js";
+import { NodeMetrics } from "../overview/node-metrics.js";
 import { Overview, type OverviewSources } from "../overview/overview.js";
-import { ceilingProblems, certificateProblem, removalProblems, userProblems } from "../overview/problems.js";
+import {
+  ceilingProblems,
+  certificateProblem,
+  memoryProblems,
+  removalProblems,
+  userProblems,
+} from "../overview/problems.js";
 import { overviewQuestions, type Problem } from "../overview/report.js";
 import type { RetentionReport } from "../replica/housekeeping.js";
 import { type Cancel, systemClock as clock } from "../runtime/clock.js";
 import { expiresSoon } from "../security/served-certificate.js";
 import type { Usage } from "../security/usage.js";
+import { isEdge, nodeOf } from "../state-machine/effects.js";
 import type { Core } from "./core.js";
 import type { EdgeCore } from "./edge-core.js";
+import { edgeLinks, memberLinks } from "./links.js";
 import type { FrontParts } from "./ports.js";
 import type { Serving } from "./serving.js";
 
@@ -28,67 +39,115 @@ interface Front {
   readonly sockets: SocketBudget;
   readonly usage: Usage;
   readonly tls: TlsService | null;
+  readonly diskNotice?: NodeServices["diskNotice"];
 }
 
 /** What monitoring reads differently at a member and at an edge. */
-export interface MonitoredSources extends Pick<OverviewSources, "store" | "machine" | "disks"> {
+export interface MonitoredSources
+  extends Pick<OverviewSources, "store" | "machine" | "disks">,
+    Pick<NodeServices, "allEdges"> {
   readonly links: NodeLinks;
   /** `null` at an edge, which has no retention of its own. */
   readonly retention: (() => RetentionReport) | null;
 }
 
-const PEER_PATIENCE_MS = 2_000;
+type Monitoring = Pick<
+  NodeServices,
+  "meters" | "overview" | "clientFinder" | "nodeClients" | "expose" | "memberFacts" | "allEdges"
+>;
 
 export function startMonitoring(
   parts: FrontParts,
   serving: Serving,
   sources: MonitoredSources,
   front: Front,
-): {
-  readonly meters: Meters;
-  readonly overview: Overview;
-  readonly clientFinder: ClientFinder;
-  readonly stop: Cancel;
-} {
+): Monitoring & { readonly stop: Cancel } {
   const { metrics } = parts;
-  const { links, store, machine, disks } = sources;
+  const { links, machine, allEdges } = sources;
   serving.memory.clientBytes = () => clientBytes(front);
   const meters = new Meters(clock);
+  const overview = createOverview(parts, serving, sources, front, meters);
+  const shared = { links, meters, lags: overview.lags, clients: () => clientsOf(front) };
+  const clientFinder = new ClientFinder({
+    ...shared,
+    clock,
+    events: parts.clientEvents,
+    sessions: () => serving.broker.sessions(0, Number.POSITIVE_INFINITY),
+    sessionOf: (clientId) => serving.broker.sessionOf(clientId),
+  });
+  const nodeClients = new NodeClients({
+    ...shared,
+    kick: ({ id, edge }) => front.edges[edge === "mqtt" ? 0 : 1]?.kick(id) ?? false,
+  });
+  const nodeMetrics = new NodeMetrics(metrics, links, clock);
+  serving.brokers.onPublish = (messages) => meters.applied(messages);
+  registerLagGauge(metrics, overview.lags, clock, roleOf(links) === "member");
+  registerConsumerMetrics(metrics, () => machine().consumers.all(), overview.lags, clock);
+  return {
+    meters,
+    overview,
+    clientFinder,
+    nodeClients,
+    allEdges,
+    expose: () => nodeMetrics.expose(),
+    memberFacts: memberFactsOf(parts, links, front),
+    stop: clock.every(STEP_MS, () => void Promise.all([overview.step(), nodeMetrics.step()])),
+  };
+}
+
+function clientsOf({ edges }: Front): readonly ConnectedClient[] {
+  return edges.flatMap((edge) => edge.clients());
+}
+
+function createOverview(
+  parts: FrontParts,
+  serving: Serving,
+  sources: MonitoredSources,
+  front: Front,
+  meters: Meters,
+): Overview {
+  const { links } = sources;
   const lags = new Inquiry(links, overviewQuestions.lags, async () => [
     ...(await overview.lags.ofConnections()),
   ]);
   const reports = new Inquiry(links, overviewQuestions.report, () => overview.nodeReport());
-  const clients = () => front.edges.flatMap((edge) => edge.clients());
   const overview: Overview = new Overview({
+    ...sources,
     clock,
     meters,
-    metrics,
-    store,
-    machine,
+    metrics: parts.metrics,
     selection: (filters) => serving.brokers.selection(filters),
     status: () => serving.broker.status(),
-    disks,
     memories: () => serving.memory.uses(),
-    clients,
+    clients: () => clientsOf(front),
     clientCount: () => front.edges.reduce((sum, edge) => sum + edge.clientCount, 0),
     ownProblems: ({ lost }) => ownProblems(parts, serving, sources, front, lost),
     connectionsAt: (node) => lags.at(node, undefined).then((table) => table && new Map(table)),
     reportAt: (node) => reports.at(node, undefined),
   });
-  const clientFinder = new ClientFinder({
-    clock,
-    links,
-    meters,
-    clients,
-    events: parts.clientEvents,
-    lags: overview.lags,
-    sessions: () => serving.broker.sessions(0, Number.POSITIVE_INFINITY),
-    sessionOf: (clientId) => serving.broker.sessionOf(clientId),
+  return overview;
+}
+
+/** A probe must not wait for a busy member, so it gets the previous answer then. */
+function memberFactsOf({ config }: FrontParts, links: NodeLinks, front: Front): Monitoring["memberFacts"] {
+  const own = async (): Promise<MemberFacts> => ({
+    durability: config.durability,
+    disk: front.diskNotice?.() ?? null,
   });
-  serving.brokers.onPublish = (messages) => meters.applied(messages);
-  registerLagGauge(metrics, overview.lags, clock);
-  registerConsumerMetrics(metrics, () => machine().consumers.all(), overview.lags, clock);
-  return { meters, overview, clientFinder, stop: clock.every(STEP_MS, () => void overview.step()) };
+  const kind = {
+    name: "member-facts",
+    question: { parse: () => undefined },
+    answer: { parse: (it: unknown) => it as MemberFacts },
+  };
+  const inquiry = new Inquiry(links, kind, own);
+  if (roleOf(links) === "member") return undefined;
+  let latest: MemberFacts | null = null;
+  const ask = forScrapes(clock, null, async () => {
+    latest = (await inquiry.at(MY_MEMBER, undefined)) ?? latest;
+    return latest;
+  });
+  void ask();
+  return ask;
 }
 
 function clientBytes({ sockets, usage, tls }: Front): number {
@@ -102,55 +161,25 @@ function clientBytes({ sockets, usage, tls }: Front): number {
 
 export function memberSources(core: Core): MonitoredSources {
   const { member, ports } = core;
+  const links = memberLinks(core);
   return {
     store: ports.storage.store,
     machine: () => member.replica.machine,
     disks: () => member.raft.diskPressure.disks(),
-    links: memberLinks(core),
+    links,
+    allEdges: async () => (links.nodes().some(isEdge) ? member.edges.all() : []),
     retention: () => member.upkeep.housekeeping.report(),
   };
 }
 
-/** An edge answers its member's questions, and asks none: it passes on the routes that would. */
-export function edgeSources({ store, mirror, uplink, ports }: EdgeCore): MonitoredSources {
-  const { nodeId } = ports.config;
+export function edgeSources(core: EdgeCore): MonitoredSources {
+  const { store, mirror } = core;
   return {
     store,
     machine: () => mirror.machine,
     disks: () => new Map(),
-    links: {
-      self: () => nodeId,
-      nodes: () => [nodeId],
-      serve: (name, answer) =>
-        uplink.handle(name, async ({ question }) => ({
-          bytes: Buffer.from(JSON.stringify(await answer(question))),
-        })),
-      ask: (node) => Promise.reject(new Error(`an edge does not ask node ${node}`)),
-    },
+    links: edgeLinks(core),
     retention: null,
-  };
-}
-
-/** Questions travel as calls between the members. */
-function memberLinks({ member: { raft }, serving: { broker } }: Core): NodeLinks {
-  return {
-    self: () => broker.status().nodeId,
-    nodes: () => {
-      // A node that joins is not yet among the members that it knows.
-      const { nodeId, members } = broker.status();
-      return [...new Set([nodeId, ...members.map(({ id }) => id)])];
-    },
-    serve: (name, answer) =>
-      raft.calls.handle(name, async (_from, { question }) => ({
-        bytes: Buffer.from(JSON.stringify(await answer(question))),
-      })),
-    ask: async (node, name, question) => {
-      if (!broker.status().members.some(({ id, alive }) => id === node && alive))
-        throw new Error(`node ${node} is down`);
-      const options = { timeoutMs: PEER_PATIENCE_MS, isBulk: true };
-      const { bytes } = await raft.calls.call(node, name, { question }, options);
-      return JSON.parse(new TextDecoder().decode(bytes));
-    },
   };
 }
 
@@ -161,7 +190,8 @@ function* ownProblems(
   front: Front,
   lost: number,
 ): Iterable<Problem> {
-  const { nodeId, connectionsMax } = config;
+  const { connectionsMax } = config;
+  const nodeId = nodeOf(config.nodeId);
   const [mqtt, http] = front.edges;
   if (retention !== null) {
     const { latest, held } = retention();
@@ -169,6 +199,9 @@ function* ownProblems(
     yield* ceilingProblems(nodeId, [
       nodeCeiling("bytes held for sessions", held.sessions, config.sessionBacklogBytes),
     ]);
+  } else {
+    // The members tell each other of their own memory.
+    yield* memoryProblems(serving.memory.uses().slice(0, 1));
   }
   yield* ceilingProblems(nodeId, [
     ...stateCeilings(machine(), config.topicsMax),

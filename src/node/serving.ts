@@ -16,7 +16,7 @@ import { MemoryWatch, type MemoryWatchOptions } from "../replica/memory-watch.js
 import type { ReplicaOptions } from "../replica/replica.js";
 import { Submitter, type SubmitterOptions } from "../replica/submitter.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
-import { isSameOwner } from "../state-machine/effects.js";
+import { isSameOwner, nodeOf } from "../state-machine/effects.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";
 
@@ -80,7 +80,7 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     limits: limits.submit,
   });
   const memory = new MemoryWatch({
-    nodeId: config.nodeId,
+    nodeId: nodeOf(config.nodeId),
     limitBytes: memoryLimitOf(ports.memory),
     machine: () => replica.machine,
     peers: upstream.memories,

@@ -1,6 +1,7 @@
 /** Puts a question to every node and gathers the answers. Both are plain JSON, so any link between processes can carry them. */
+import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 
-/** Port: the way to the processes that serve clients. */
+/** Port: the way to the processes that serve clients, by the names that sessions have for them: members, edges and workers. */
 export interface NodeLinks {
   readonly self: () => string;
   /** All that should answer, this one too. */
@@ -9,6 +10,19 @@ export interface NodeLinks {
   readonly serve: (name: string, answer: (question: unknown) => Promise<unknown>) => void;
   /** Rejects for a node that is down, late, still starting, or of a release that does not know the question. */
   readonly ask: (node: string, name: string, question: unknown) => Promise<unknown>;
+}
+
+/** How an edge or a worker names the member that feeds it. */
+export const MY_MEMBER = "member";
+
+export function roleOf(links: Pick<NodeLinks, "self">): "member" | "edge" | "worker" {
+  const self = links.self();
+  return nodeOfWorker(self) !== null ? "worker" : isEdge(self) ? "edge" : "member";
+}
+
+export function workersOf(links: NodeLinks): readonly string[] {
+  const self = links.self();
+  return links.nodes().filter((node) => nodeOfWorker(node) === self);
 }
 
 interface Shape<Value> {

@@ -8,10 +8,12 @@ import { type Consumer, deadTopicOf, rightsOfUser } from "../state-machine/consu
 import type { Session, SessionSubscription } from "../state-machine/sessions/session-view.js";
 import { filterMatches } from "../topic-names/topic-name.js";
 import type { Filter } from "../topics/filter-set.js";
+import { type NodeLinks, roleOf } from "./inquiry.js";
 import { type Metered, rounded } from "./meters.js";
 import { highest, inTurns, rationed } from "./pacing.js";
 import { clientKey, type Lag } from "./report.js";
 import { type Cursors, UnreadCounter, type UnreadSources } from "./unread.js";
+import { UnreadAtMember } from "./unread-at-member.js";
 
 /** A subscription; one without a range has always been in force. */
 type Stretch = Filter & Partial<Pick<SessionSubscription, "share" | "since" | "until">>;
@@ -33,7 +35,9 @@ export type LagTable = ReadonlyMap<string, Lag>;
 
 export interface LagSources extends UnreadSources {
   readonly clients: () => readonly Subscriber[];
-  /** A member's `ofConnections`, this node's too; `null` without an answer. */
+  /** Without it, this process has the store. */
+  readonly links?: NodeLinks;
+  /** The `ofConnections` of a member, an edge or a worker, this one's too; `null` without an answer. */
   readonly connectionsAt: (node: string) => Promise<LagTable | null>;
 }
 
@@ -74,13 +78,20 @@ export class Lags {
   readonly ofAllConsumers: () => Promise<LagTable>;
   readonly #sources: LagSources;
   readonly #counter: UnreadCounter;
+  readonly #countUnread: UnreadCounter["count"];
   readonly #looks = new Map<string, { older: Look | null; newer: Look }>();
   #askedAtMs = 0;
 
   constructor(sources: LagSources) {
-    const { clock, machine } = sources;
+    const { clock, links, machine } = sources;
     this.#sources = sources;
     this.#counter = new UnreadCounter(sources);
+    const countHere: UnreadCounter["count"] = (readers, counted) => {
+      if (readers.length > 0) this.#askedAtMs = clock.monotonicMs();
+      return this.#counter.count(readers, counted);
+    };
+    const atMember = links && new UnreadAtMember(links, () => machine().head, countHere);
+    this.#countUnread = atMember && roleOf(links) !== "member" ? atMember.count : countHere;
     this.ofConnections = rationed(clock, REST_FACTOR, () => this.#countConnections());
     this.ofAllConsumers = rationed(clock, REST_FACTOR, () =>
       this.ofConsumers([...machine().consumers.all()]),
@@ -118,7 +129,7 @@ export class Lags {
 
   /** By name: the jobs in each consumer's table, and the messages that have yet to enter it. */
   async ofConsumers(consumers: Iterable<Consumer>): Promise<LagTable> {
-    const { clock, machine } = this.#sources;
+    const { machine } = this.#sources;
     const sums = new Map<string, { lag: number; lagExact: boolean }>();
     const terms: Term[] = [];
     await inTurns(consumers, (consumer) => {
@@ -126,8 +137,7 @@ export class Lags {
       if (consumer.size + own.length > 0) sums.set(consumer.name, { lag: consumer.size, lagExact: true });
       terms.push(...own);
     });
-    if (terms.length > 0) this.#askedAtMs = clock.monotonicMs();
-    await this.#counter.count(terms, ({ name, sign }, { messages, isExact }) => {
+    await this.#countUnread(terms, ({ name, sign }, { messages, isExact }) => {
       const { lag = 0, lagExact = true } = sums.get(name) ?? {};
       sums.set(name, { lag: lag + sign * messages, lagExact: lagExact && isExact });
     });
@@ -196,8 +206,7 @@ export class Lags {
   }
 
   async #count(readers: readonly Reader[], lags: Map<string, Lag>): Promise<LagTable> {
-    this.#askedAtMs = this.#sources.clock.monotonicMs();
-    await this.#counter.count(readers, ({ key, more, outflow }, { messages, isExact, inflow }) => {
+    await this.#countUnread(readers, ({ key, more, outflow }, { messages, isExact, inflow }) => {
       const lag = Math.max(0, messages + more);
       if (lag === 0 && isExact) return;
       // The difference of two estimates is mostly their error.
@@ -281,14 +290,15 @@ export function forScrapes<Result>(
   };
 }
 
-/** The highest lags as a metric. */
-export function registerLagGauge(metrics: Metrics, lags: Lags, clock: Clock): void {
+/** The highest lags as a metric. Offline sessions and shares are the cluster's, and are left to the members. */
+export function registerLagGauge(metrics: Metrics, lags: Lags, clock: Clock, isMember: boolean): void {
   const worst = (table: LagTable): number => highest(table.values(), 1, ({ lag }) => lag)[0]?.lag ?? 0;
-  const count = async (): Promise<[string, number][]> => [
-    ["connection", worst(await lags.ofConnections())],
-    ["session", worst(await lags.ofOfflineSessions())],
-    ["share", worst(lags.ofShares())],
-  ];
+  const count = async (): Promise<[string, number][]> => {
+    const rows: [string, number][] = [["connection", worst(await lags.ofConnections())]];
+    if (isMember)
+      rows.push(["session", worst(await lags.ofOfflineSessions())], ["share", worst(lags.ofShares())]);
+    return rows;
+  };
   const help = "The highest lag of this node's connections, of offline sessions and of shares";
   metrics.gauges("lag_messages", help, "reader", forScrapes(clock, [], count));
 }

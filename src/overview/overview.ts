@@ -1,6 +1,7 @@
-/** Puts the overview together from the reports of all members. Without a request it only samples, once a step. */
+/** Puts the overview together from the reports of all members, edges and workers. Without a request it only samples, once a step. */
 import type { NodeStatus } from "../broker.js";
 import type { MemoryUse } from "../limits/limits.js";
+import { isEdge, nodeOf, nodeOfWorker } from "../state-machine/effects.js";
 import { consumerProblems, consumerRows } from "./consumers.js";
 import { History, type HistorySources } from "./history.js";
 import { type LagSources, Lags, NO_LAG } from "./lags.js";
@@ -13,10 +14,18 @@ import {
   memberProblems,
   memoryProblems,
   returnProblems,
+  silenceProblems,
   slowProblems,
   USER_LIMIT,
 } from "./problems.js";
-import { type ClientRow, clientKey, type NodeReport, type OverviewReport, type Problem } from "./report.js";
+import {
+  addedRates,
+  type ClientRow,
+  clientKey,
+  type NodeReport,
+  type OverviewReport,
+  type Problem,
+} from "./report.js";
 
 export interface OverviewSources extends LagSources, HistorySources {
   readonly status: () => NodeStatus;
@@ -24,7 +33,7 @@ export interface OverviewSources extends LagSources, HistorySources {
   readonly memories: () => readonly MemoryUse[];
   /** The problems that only this node can see. */
   readonly ownProblems: (history: History) => Iterable<Problem>;
-  /** A member's `nodeReport`, this node's too; `null` without an answer. */
+  /** The `nodeReport` of a member, an edge or a worker, this one's too; `null` without an answer. */
   readonly reportAt: (node: string) => Promise<NodeReport | null>;
 }
 
@@ -58,8 +67,15 @@ export class Overview {
   ): Promise<OverviewReport> {
     const { clock, disks, machine, memories, reportAt } = this.#sources;
     const status = this.#sources.status();
-    const answers = await Promise.all(status.members.map(({ id }) => reportAt(id)));
-    const reports = answers.filter((report) => report !== null);
+    const fed = [...machine().nodesUp()].map(({ node }) => node).filter(isEdge);
+    const edges = fed.filter((name) => nodeOfWorker(name) === null);
+    const ask = async (process: string) => [process, await reportAt(process)] as const;
+    const [given, now] = await Promise.all([
+      Promise.all([...status.members.map(({ id }) => id), ...fed].map(ask)),
+      this.#history.now(),
+    ]);
+    const byNode = reportsByNode(new Map(given));
+    const reports = [...byNode.values()];
     const clients = reports.flatMap((report) => report.clients);
     const slow = highest(clients, ROWS, ({ lag }) => lag);
     const waiting = [...this.lags.ofShares()].map(([name, lag]) => ({
@@ -72,6 +88,7 @@ export class Overview {
     const consumers = [...machine().consumers.all()];
     const problems = [
       ...memberProblems(status),
+      ...silenceProblems(given.flatMap(([name, report]) => (report === null ? [name] : []))),
       ...diskProblems(disks()),
       ...memoryProblems(memories()),
       ...reports.flatMap((report) => report.problems),
@@ -79,8 +96,11 @@ export class Overview {
       ...slowProblems(slow, [...shares, ...unnamed]),
       ...consumerProblems(consumers, consumerLags, { nowMs: clock.nowMs(), isAdmin }),
     ];
-    // Every member reports the replicated ceilings.
-    const distinct = new Map(problems.map((it) => [`${it.kind} ${it.node} ${it.subject}`, it]));
+    // Every member reports the replicated ceilings, and several workers may have the same problem. The worst one stays.
+    const mildFirst = problems.sort(
+      (one, other) => Number(one.severity === "critical") - Number(other.severity === "critical"),
+    );
+    const distinct = new Map(mildFirst.map((it) => [`${it.kind} ${it.node} ${it.subject}`, it]));
     return {
       nodeId: status.nodeId,
       at: clock.nowMs(),
@@ -88,14 +108,15 @@ export class Overview {
         .filter(({ kind }) => isAdmin || kind !== USER_LIMIT)
         .map((it) => ({ ...it, topics: it.topics.filter(mayRead) }))
         .sort((one, other) => Number(other.severity === "critical") - Number(one.severity === "critical")),
-      now: await this.#history.now(),
+      now,
       history: { stepMs: STEP_MS, points: this.#history.since(sinceMs) },
-      nodes: status.members.map(({ id, role, alive }, at) => ({
+      nodes: status.members.map(({ id, role, alive }) => ({
         id,
         role,
         alive,
-        now: answers[at]?.now ?? null,
+        now: byNode.get(id)?.now ?? null,
       })),
+      edges: edges.map((id) => ({ id, now: byNode.get(id)?.now ?? null })),
       publishers: highest(clients, ROWS, ({ rates }) => rates.messagesIn),
       subscribers: highest(clients, ROWS, ({ rates }) => rates.messagesOut),
       slow,
@@ -105,11 +126,11 @@ export class Overview {
     };
   }
 
+  /** `now` and `clientCount` cover a member's workers, and the rest is of this process alone. */
   async nodeReport(): Promise<NodeReport> {
     const { clients, meters, ownProblems } = this.#sources;
-    const lags = await this.lags.ofConnections();
+    const [lags, now] = await Promise.all([this.lags.ofConnections(), this.#history.now()]);
     const status = this.#sources.status();
-    const now = await this.#history.now();
     const lagOf = (client: Metered) => lags.get(clientKey(client)) ?? NO_LAG;
     const busiest = (["messagesIn", "bytesIn", "messagesOut"] as const).flatMap((figure) =>
       highest(meters.clients, ROWS, ({ meter }) => meter?.[figure] ?? 0),
@@ -118,7 +139,7 @@ export class Overview {
     const rowOf = (client: Metered): ClientRow => {
       const { id, edge, user, address } = client.view();
       return {
-        node: status.nodeId,
+        node: nodeOf(status.nodeId),
         id,
         edge,
         user,
@@ -154,4 +175,29 @@ export class Overview {
     });
     return leaders.sorted().map(({ id, name }) => ({ name, rates: meters.topicRates(id) }));
   }
+}
+
+/** Puts the reports of workers into those of their nodes. */
+function reportsByNode(given: ReadonlyMap<string, NodeReport | null>): ReadonlyMap<string, NodeReport> {
+  const byNode = new Map<string, NodeReport>();
+  for (const [process, report] of given)
+    if (report !== null && nodeOfWorker(process) === null) byNode.set(process, report);
+  for (const [process, report] of given) {
+    const node = nodeOfWorker(process) ?? "";
+    const whole = byNode.get(node);
+    if (report === null || whole === undefined) continue;
+    const clients = new Map(whole.clients.map((row) => [clientKey(row), row]));
+    for (const row of report.clients) {
+      // An HTTP publisher may reach several workers.
+      const other = clients.get(clientKey(row));
+      clients.set(clientKey(row), other ? { ...row, rates: addedRates(row.rates, other.rates) } : row);
+    }
+    byNode.set(node, {
+      now: whole.now,
+      problems: [...whole.problems, ...report.problems],
+      clients: [...clients.values()],
+      clientCount: whole.clientCount + report.clientCount - report.now.clients,
+    });
+  }
+  return byNode;
 }

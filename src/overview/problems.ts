@@ -4,6 +4,7 @@ import { ANONYMOUS } from "../access/model.js";
 import type { NodeStatus } from "../broker.js";
 import { limits, type MemoryUse } from "../limits/limits.js";
 import type { EarlyTopic } from "../replica/housekeeping.js";
+import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import type { ClientRow, Lag, NodeReport, Problem } from "./report.js";
 
 /** The part of a ceiling, a disk or the memory above which its use is a problem. */
@@ -72,6 +73,26 @@ export function* memberProblems({ nodeId, leaderId, members }: NodeStatus): Iter
       cause: `Node ${node} does not answer.${isVital && spare === 0 ? " One more failure stops all writes." : ""}`,
       remedy: `Read its log and start it again. If it is lost for good, run \`jangada cluster remove ${node}\` and add a new node.`,
     });
+  }
+}
+
+/** `silent` are the processes that have not answered. The workers of a member that is among them need no word. */
+export function* silenceProblems(silent: readonly string[]): Iterable<Problem> {
+  for (const name of silent.filter(isEdge)) {
+    const node = nodeOfWorker(name);
+    if (node === null)
+      yield problem("edge_silent", false, {
+        node: name,
+        cause: `Edge ${name} does not answer, so its clients are left out here.`,
+        remedy:
+          "Read its log, and check its processor and its network. If it has died, the cluster forgets it within seconds.",
+      });
+    else if (!silent.includes(node))
+      yield problem("worker_silent", false, {
+        node,
+        cause: `A worker of node ${node} does not answer, so its clients are left out here.`,
+        remedy: "Read the node's log, and check that the machine has a core for each worker.",
+      });
   }
 }
 

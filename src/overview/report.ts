@@ -80,6 +80,12 @@ const overview = z.object({
       now: point.nullable().describe("Null without an answer; the node's clients are then left out."),
     }),
   ),
+  edges: z
+    .array(
+      z.object({ id: z.string(), now: point.nullable().describe("Null without an answer, as for a node.") }),
+    )
+    .optional()
+    .describe("By name. An older release leaves the field out."),
   publishers: z.array(clientRow),
   subscribers: z.array(clientRow),
   slow: z.array(clientRow),
@@ -101,6 +107,16 @@ export const overviewQuestions = {
   lags: { name: "lags", question: z.undefined(), answer: z.array(z.tuple([z.string(), lag])) },
 };
 
+/** What a worker and an edge ask their member for `$SYS`. */
+export const sysQuestions = {
+  topics: { name: "sys-topics", question: z.undefined(), answer: z.array(z.tuple([z.string(), z.string()])) },
+  stored: {
+    name: "sys-stored",
+    question: z.undefined(),
+    answer: z.object({ storedMessages: z.number(), storedBytes: z.number() }),
+  },
+};
+
 export type Rates = z.infer<typeof rates>;
 export type Lag = z.infer<typeof lag>;
 export type ClientName = z.infer<typeof clientName>;
@@ -110,6 +126,16 @@ export type Problem = z.infer<typeof problem>;
 export type Point = z.infer<typeof point>;
 export type NodeReport = z.infer<typeof nodeReport>;
 export type OverviewReport = z.infer<typeof overview>;
+
+export function addedRates(one: Rates, other: Rates): Rates {
+  const sum = (figure: keyof Rates): number => Math.round(100 * (one[figure] + other[figure])) / 100;
+  return {
+    messagesIn: sum("messagesIn"),
+    bytesIn: sum("bytesIn"),
+    messagesOut: sum("messagesOut"),
+    bytesOut: sum("bytesOut"),
+  };
+}
 
 /** Client ids have no control characters, so the separator is unambiguous. */
 export function clientKey({ id, edge }: Pick<ClientName, "id" | "edge">): string {

@@ -68,8 +68,10 @@ export interface Metrics {
   totals(name: string, help: string, label: string, read: () => Labelled): void;
   /** A counter's value for each set of labels; or a histogram's cumulative buckets, then its sum and count. */
   values(name: string): Promise<readonly number[]>;
-  /** The exposition text and its content type. */
-  expose(): Promise<{ readonly text: string; readonly contentType: string }>;
+  /** The exposition text and its content type. With `isWanted`, the other metrics are not even read. */
+  expose(
+    isWanted?: (name: string, isGauge: boolean) => boolean,
+  ): Promise<{ readonly text: string; readonly contentType: string }>;
 }
 
 let ofProcess: Registry | undefined;
@@ -167,8 +169,11 @@ function outputsOf(registry: Registry, timings: readonly Latencies[]): Pick<Metr
       const metric = await registry.getSingleMetric(`jangada_${name}`)?.get();
       return metric?.values.map(({ value }) => value) ?? [];
     },
-    async expose() {
-      const parts = [await registry.metrics(), ...timings.map((timing) => timing.text())];
+    async expose(isWanted = () => true) {
+      const wanted = registry.getMetricsAsArray().filter((it) => isWanted(it.name, it instanceof Gauge));
+      const texts = await Promise.all(wanted.map(({ name }) => registry.getSingleMetricAsString(name)));
+      const own = timings.filter(({ name }) => isWanted(name, false));
+      const parts = [...texts.map((text) => `${text}\n`), ...own.map((timing) => timing.text())];
       return { text: parts.join("\n"), contentType: registry.contentType };
     },
   };

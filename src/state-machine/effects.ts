@@ -171,6 +171,11 @@ export function nodeOfWorker(name: string): string | null {
   return WORKER_NAME.exec(name)?.[1] ?? null;
 }
 
+/** The node that users see a process as: a worker is part of its node, and an edge stands for itself. */
+export function nodeOf(process: string): string {
+  return nodeOfWorker(process) ?? process;
+}
+
 /** Taken over by another connection of its client id; ended by an operator; its node was thought dead; it lost its login or a right in use. */
 export type DisplacedReason = "taken_over" | "administrative" | "node_down" | "revoked";
 

@@ -7,6 +7,7 @@ import { createHttpEdge, type HttpEdge, type HttpEdgeOptions } from "../../src/e
 import { SocketBudget } from "../../src/edges/socket-budget.js";
 import { ClientEvents } from "../../src/overview/clients/events.js";
 import { ClientFinder } from "../../src/overview/clients/finder.js";
+import { NodeClients } from "../../src/overview/clients/node-clients.js";
 import { Meters } from "../../src/overview/meters.js";
 import { Overview } from "../../src/overview/overview.js";
 import { Presences } from "../../src/presence/presences.js";
@@ -65,10 +66,13 @@ export async function startHttpHost(
     reportAt: async () => null,
   });
   const clientEvents = new ClientEvents(clock, 1024 * 1024);
+  const links = { self: () => "1", nodes: () => ["1"], serve: () => undefined, ask: async () => null };
+  const clients = overrides.clients ?? (() => edge.clients());
+  const nodeClients = new NodeClients({ links, meters, lags: overview.lags, clients, kick: () => false });
   const clientFinder = new ClientFinder({
     clock,
     meters,
-    links: { self: () => "1", nodes: () => ["1"], serve: () => undefined, ask: async () => null },
+    links,
     clients: () => edge.clients(),
     events: clientEvents,
     lags: overview.lags,
@@ -78,6 +82,7 @@ export async function startHttpHost(
   const edge: HttpEdge = createHttpEdge({
     clientEvents,
     clientFinder,
+    nodeClients,
     meters,
     overview,
     consumers: NO_CONSUMERS,

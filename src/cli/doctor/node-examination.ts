@@ -33,11 +33,14 @@ export async function examineNode(
     const facts = await nodeFacts(base);
     const figures = figuresOf(await request(address(base, "metrics")), Date.now());
     const version = facts["version"] === undefined ? "" : `, version ${String(facts["version"])}`;
+    // An edge has no disk, and its member has answered for the cluster.
+    const isEdge = figures.sums.has("jangada_edge_has_member");
+    const name = String(isEdge ? facts["nodeId"] : group["nodeId"]);
     return [
-      { verdict: "good", text: `node ${String(group["nodeId"])} runs at ${base.origin}${version}` },
+      { verdict: "good", text: `${isEdge ? "edge" : "node"} ${name} runs at ${base.origin}${version}` },
       ...groupFindings(group),
       accessFinding(await isOpen(base), host),
-      ...storageFindings(facts, figures),
+      ...(isEdge ? [] : storageFindings(facts, figures)),
       ...memoryFindings(figures),
       ...loadFindings(figures),
     ];

@@ -9,7 +9,7 @@ import { type OverviewReport, shapes } from "../../overview/report.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { ClientFailure } from "../base/failure.js";
 import { print } from "../base/output.js";
-import { leaderLine, memberTable } from "../cluster.js";
+import { edgeTable, leaderLine, memberTable } from "../cluster.js";
 import { address, fieldsOf, jsonOf, request } from "../remote/http.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { clientTable, consumerTable, problemsText, topicTable } from "./overview-text.js";
@@ -88,7 +88,7 @@ async function screenText(
   const clients = clientTable(overview?.[LISTS[sort]].slice(0, rows) ?? []);
   const topics = topicTable(overview?.topics.slice(0, rows) ?? []);
   const consumers = consumerTable(overview?.consumers?.slice(0, rows));
-  return `${leaderLine(group)}\n\n${problems}${lines.join("")}\n${clients}${topics}${consumers}${memberTable(group, group["nodeId"] === group["leaderId"])}`;
+  return `${leaderLine(group)}\n\n${problems}${lines.join("")}\n${clients}${topics}${consumers}${memberTable(group, group["nodeId"] === group["leaderId"])}${edgeTable(group)}`;
 }
 
 const NAME_WIDTH = 16;
@@ -100,7 +100,7 @@ function rowsOf(before: Figures, now: Figures): readonly (readonly [string, ...s
     return ms === null ? "-" : formatSpan(ms);
   };
   const timing = (name: string): string => `median ${within(name, 0.5)}, p99 ${within(name, 0.99)}`;
-  return [
+  const rows: (readonly [string, ...string[]])[] = [
     [
       "messages",
       `in ${rate("jangada_messages_received_total")}`,
@@ -118,4 +118,6 @@ function rowsOf(before: Figures, now: Figures): readonly (readonly [string, ...s
     ["memory", formatBytes(sumOf(now, "process_resident_memory_bytes"))],
     ["kept", formatBytes(sumOf(now, "jangada_store_bytes"))],
   ];
+  const isEdge = now.sums.has("jangada_edge_has_member");
+  return isEdge ? rows.filter(([name]) => name !== "disk" && name !== "kept") : rows;
 }

@@ -3,13 +3,14 @@ import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Login } from "../../access/model.js";
 import type { Rights } from "../../access/rights.js";
-import type { Broker, DiskNotice, Management } from "../../broker.js";
+import type { Broker, DiskNotice, EdgeView, Management } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
 import type { Command } from "../../commands/command.js";
 import type { Consumers } from "../../consumers/consumers.js";
 import { JangadaError } from "../../errors.js";
 import type { ClientEvents } from "../../overview/clients/events.js";
 import type { ClientFinder } from "../../overview/clients/finder.js";
+import type { NodeClients } from "../../overview/clients/node-clients.js";
 import type { Meters } from "../../overview/meters.js";
 import type { Overview } from "../../overview/overview.js";
 import type { Presences } from "../../presence/presences.js";
@@ -42,6 +43,11 @@ export interface NodeFacts {
   readonly durability: "fsync" | "os";
   readonly sysIntervalMs: number;
   readonly diskFull: boolean;
+}
+
+/** What only a member knows of the answers to GET /node and GET /readyz. */
+export interface MemberFacts extends Pick<NodeFacts, "durability"> {
+  readonly disk: DiskNotice | null;
 }
 
 /** What an edge needs to pass requests on. */
@@ -77,7 +83,12 @@ export interface NodeServices {
   readonly overview: Overview;
   readonly clientEvents?: ClientEvents;
   readonly clientFinder: ClientFinder;
-  readonly expose: Metrics["expose"];
+  readonly nodeClients: NodeClients;
+  readonly expose: () => ReturnType<Metrics["expose"]>;
+  /** What an edge or a worker has last heard from its member; `null` before that. */
+  readonly memberFacts?: (() => Promise<MemberFacts | null>) | undefined;
+  /** The edges and workers of the whole cluster. Only a member has it. */
+  readonly allEdges?: (() => Promise<readonly EdgeView[]>) | undefined;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly payloadBytesMax: number;
@@ -121,6 +132,22 @@ const FORBIDDEN_LOGIN = problemOf(
   "pages of this origin may not log in here: name it in --cors-origins, or let a back end make a ticket with POST /tickets, as a page of another site gets no cookie either way; if the origin is the node's own, let the proxy in front pass Host on",
 );
 const READING: ReadonlySet<string | undefined> = new Set(["GET", "HEAD", "OPTIONS"]);
+
+/** What the member would not see by itself of a request that an edge has passed on. */
+export interface PassedOn extends Pick<HttpContext, "listensBeyondLoopback"> {
+  readonly hasOrigin: boolean;
+}
+
+export const PASSED_ON = new WeakMap<IncomingMessage, PassedOn>();
+
+/** Whether the request came in at a port that other machines can reach, which may be an edge's. */
+export function isExposed(context: HttpContext, request: IncomingMessage): boolean {
+  return context.listensBeyondLoopback || PASSED_ON.get(request)?.listensBeyondLoopback === true;
+}
+
+export function isFromPage(request: IncomingMessage): boolean {
+  return request.headers.origin !== undefined || PASSED_ON.get(request)?.hasOrigin === true;
+}
 
 /** Whether requests of a method change nothing. */
 export function isReading(method: string | undefined): boolean {

@@ -2,6 +2,7 @@
 
 import type { RateLimitedLog } from "../../../common/rate-limited-log.js";
 import type { Broker, Management } from "../../broker.js";
+import type { NodeLinks } from "../../overview/inquiry.js";
 import type { Meters } from "../../overview/meters.js";
 import type { Presences } from "../../presence/presences.js";
 import type { Clock } from "../../runtime/clock.js";
@@ -51,8 +52,8 @@ export interface MqttEdgeOptions extends TransportOptions {
   readonly packetIds?: number;
   /** Topic filters that are refused, as they are written. */
   readonly denySubscribe: readonly string[];
-  /** The update interval of the `$SYS` topics (0 disables them), and the version that they report. */
-  readonly sys: { readonly intervalMs: number; readonly version: string };
+  /** The update interval of the `$SYS` topics (0 disables them), the version that they report, and the way to the node's other processes. */
+  readonly sys: { readonly intervalMs: number; readonly version: string; readonly links?: NodeLinks };
 }
 
 export interface EdgeContext extends MqttEdgeOptions, Omit<ConnectionContext, "metrics"> {

@@ -22,7 +22,8 @@ import { TopicCache } from "./packets/topic-cache.js";
 import { RefusedConnects } from "./refusal-notices.js";
 import { LostOpens, SessionCloser } from "./session-closer.js";
 import { SysBoard } from "./sys/sys-board.js";
-import { SysFigures, Traffic } from "./sys/sys-topics.js";
+import { sysSourceOf } from "./sys/sys-source.js";
+import { Traffic } from "./sys/sys-topics.js";
 
 export type { MqttEdgeOptions } from "./context.js";
 
@@ -65,8 +66,9 @@ class MqttServer implements MqttEdge, SessionListener {
     const traffic = new Traffic();
     const closer = new SessionCloser(broker, clock);
     const turnBudget = new TurnBudget(clock);
-    const figures = new SysFigures({
+    const source = sysSourceOf({
       version: sys.version,
+      links: sys.links,
       broker,
       heapBytes: () => process.memoryUsage().heapUsed,
       clients,
@@ -79,8 +81,7 @@ class MqttServer implements MqttEdge, SessionListener {
       traffic,
       sysBoard: new SysBoard({
         intervalMs: sys.intervalMs,
-        sample: () => figures.sample(),
-        topics: () => figures.topics(),
+        ...source,
         clock,
         turnBudget,
       }),
@@ -132,10 +133,9 @@ class MqttServer implements MqttEdge, SessionListener {
   async start(): Promise<string> {
     const { port, sysBoard } = this.#context;
     this.#isAccepting = true;
-    if (port === null) return "";
-    const bound = await this.#ports.open(port);
+    const bound = port === null ? null : await this.#ports.open(port);
     sysBoard.start();
-    return joinPeer({ host: bound.address, port: bound.port });
+    return bound === null ? "" : joinPeer({ host: bound.address, port: bound.port });
   }
 
   stopAccepting(): void {

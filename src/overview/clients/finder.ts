@@ -1,13 +1,15 @@
 /** Finds clients in the whole cluster: merges what the nodes know with the replicated sessions. */
 import { SESSION_NEVER_EXPIRES, type Will } from "../../commands/command.js";
 import type { Clock } from "../../runtime/clock.js";
+import { nodeOf } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import { Inquiry, type NodeLinks } from "../inquiry.js";
 import { type Lags, type LagTable, NO_LAG } from "../lags.js";
 import { inTurns, Leaders, rationed } from "../pacing.js";
-import { type ClientName, clientKey } from "../report.js";
+import { addedRates, type ClientName, clientKey } from "../report.js";
 import { inFlightOf, standingFilters } from "../sessions.js";
 import { adviceOn, diagnose } from "./advice.js";
+import { hostOf } from "./events.js";
 import {
   CLIENT_STEPS,
   hasText,
@@ -71,13 +73,13 @@ export class ClientFinder {
     const [first, lags] = await Promise.all([this.#search.atAll(search), this.#awayLags()]);
     const sessions = await this.#sessionRows(search, lags, first.unanswered);
     const found = new Map<string, NodeRow>();
-    for (const row of [...sessions, ...[...first.answers.values()].flat()]) keepLatest(found, row);
+    for (const row of [...sessions, ...rowsByNode(first.answers)]) keepLatest(found, row);
     const candidates = [...found.values()].sort(orderOf(search));
     // Another node may have seen a client later, in a way that did not match the search.
     const unsure = candidates.filter(({ edge, state }) => edge === "mqtt" && state !== "connected");
     const ids = unsure.slice(0, search.limit).map(({ id }) => id);
     const second = await this.#rows.atAll(ids, ids.length === 0 ? [] : [...first.answers.keys()]);
-    for (const row of [...second.answers.values()].flat()) keepLatest(found, row);
+    for (const row of rowsByNode(second.answers)) keepLatest(found, row);
     const rows = [...found.values()]
       .map((row) => {
         const session = row.edge === "mqtt" && row.state !== "connected" ? sessionOf(row.id) : undefined;
@@ -94,21 +96,26 @@ export class ClientFinder {
       })),
       more: rows.length > limit || candidates.length > limit,
       nodeId: links.self(),
-      unanswered: [...first.unanswered, ...second.unanswered],
+      unanswered: nodesOf([...first.unanswered, ...second.unanswered]),
     };
   }
 
   /** Each node numbers its own streams, so `node` tells which one is meant. Without it all nodes are asked. */
   async report(name: Name, node: string | undefined, mayRead: MayRead): Promise<ClientReport> {
     const { clock, lags, links, sessionOf } = this.#sources;
-    const { answers, unanswered } = await this.#client.atAll(name, node === undefined ? undefined : [node]);
-    const events = [...answers]
-      .flatMap(([at, answer]) => answer.events.map((event) => told(event, at, mayRead)))
+    const asked = links.nodes().filter((process) => nodeOf(process) === (node ?? nodeOf(process)));
+    const { answers, unanswered } = await this.#client.atAll(name, asked.length > 0 ? asked : [node ?? ""]);
+    const events = eventsByNode(answers)
+      .map(({ node: at, event }) => told(event, at, mayRead))
       .sort((one, other) => other.lastAt - one.lastAt);
-    const [live] = [...answers.values()]
+    const [live, ...others] = [...answers.values()]
       .filter(({ connection }) => connection !== null)
       .sort((one, other) => (other.connection?.connectedAt ?? 0) - (one.connection?.connectedAt ?? 0));
     const connection = live?.connection ?? null;
+    // An HTTP publisher may reach several workers.
+    for (const other of others)
+      if (name.edge === "http" && connection !== null && other.connection?.node === connection.node)
+        connection.rates = addedRates(connection.rates, other.connection.rates);
     const stored = name.edge === "mqtt" ? sessionOf(name.id) : undefined;
     const counted = stored?.owner === null ? (await lags.ofSessions([stored])).get(name.id) : connection;
     const { lag, lagExact, lagTrend } = counted ?? NO_LAG;
@@ -118,7 +125,13 @@ export class ClientFinder {
     const session =
       stored === undefined || (isGone && !stored.isKept)
         ? null
-        : { ...sessionFacts(stored), node: isGone ? null : owner, lag, lagExact, lagTrend };
+        : {
+            ...sessionFacts(stored),
+            node: isGone || owner === null ? null : nodeOf(owner),
+            lag,
+            lagExact,
+            lagTrend,
+          };
     const subscriptions = live?.subscriptions ?? (stored === undefined ? [] : standingFilters(stored));
     const named = subscriptions.slice(0, PAGE_FILTERS_MAX).filter(({ filter }) => mayRead(filter));
     return {
@@ -131,7 +144,7 @@ export class ClientFinder {
       will: stored?.will ? willFacts(stored.will, mayRead) : null,
       events,
       nodeId: links.self(),
-      unanswered: [...unanswered],
+      unanswered: nodesOf(unanswered),
     };
   }
 
@@ -151,7 +164,7 @@ export class ClientFinder {
         address: "",
         named: true,
         state: owner === null ? "away" : "connected",
-        node: owner?.node ?? null,
+        node: owner && nodeOf(owner.node),
         since: sinceMs,
         subscriptions: owner === null ? [] : firstFilters(session),
         rates,
@@ -166,13 +179,63 @@ export class ClientFinder {
   }
 }
 
-/** An MQTT client is the same on every node. A connection counts before an event, and an event before a bare session. */
+function nodesOf(processes: readonly string[]): string[] {
+  return [...new Set(processes.map(nodeOf))];
+}
+
+/** Equal for the events that one process would count as repeats. */
+function repeatKey({ kind, cause, topic, user, address }: ClientEvent): string {
+  return JSON.stringify([kind, cause, topic, user, hostOf(address) || address]);
+}
+
+function repeated(one: ClientEvent, other: ClientEvent): ClientEvent {
+  const latest = one.lastAt > other.lastAt ? one : other;
+  return { ...latest, count: one.count + other.count, firstAt: Math.min(one.firstAt, other.firstAt) };
+}
+
+/** A client that tries again and again reaches all workers of a node, and each has counted its share. */
+function eventsByNode(answers: ReadonlyMap<string, NodeClient>): { node: string; event: ClientEvent }[] {
+  const found = new Map<string, { node: string; event: ClientEvent }>();
+  for (const [process, { events }] of answers) {
+    const node = nodeOf(process);
+    for (const event of events) {
+      const key = `${node} ${repeatKey(event)}`;
+      const known = found.get(key);
+      found.set(key, { node, event: known === undefined ? event : repeated(known.event, event) });
+    }
+  }
+  return [...found.values()];
+}
+
+/** One row for each client and node, from the rows of the node's workers. */
+function rowsByNode(answers: ReadonlyMap<string, readonly NodeRow[]>): Iterable<NodeRow> {
+  const found = new Map<string, NodeRow>();
+  for (const row of [...answers.values()].flat()) {
+    const key = `${clientKey(row)}\n${row.node}`;
+    const known = found.get(key);
+    if (known === undefined) found.set(key, row);
+    else {
+      const [latest, { event: other }] = isLater(row, known) ? [row, known] : [known, row];
+      const { event } = latest;
+      const isRepeat = event !== null && other !== null && repeatKey(event) === repeatKey(other);
+      const rates = addedRates(known.rates, row.rates);
+      found.set(key, { ...latest, rates, event: isRepeat ? repeated(event, other) : event });
+    }
+  }
+  return found.values();
+}
+
+/** A connection counts before an event, and an event before a bare session. */
+function isLater(row: NodeRow, known: NodeRow): boolean {
+  const weight = ({ state, event }: NodeRow): number => (state === "connected" ? 2 : event === null ? 0 : 1);
+  return (weight(row) - weight(known) || row.since - known.since) >= 0;
+}
+
+/** An MQTT client is the same on every node. */
 function keepLatest(rows: Map<string, NodeRow>, row: NodeRow): void {
   const key = row.edge === "mqtt" ? clientKey(row) : `${clientKey(row)}\n${row.node}`;
   const known = rows.get(key);
-  const weight = ({ state, event }: NodeRow): number => (state === "connected" ? 2 : event === null ? 0 : 1);
-  if (known === undefined || (weight(row) - weight(known) || row.since - known.since) >= 0)
-    rows.set(key, row);
+  if (known === undefined || isLater(row, known)) rows.set(key, row);
 }
 
 /** The detail of a refused message or subscription may quote its topic. */

@@ -1,4 +1,5 @@
 /** This node's answers to questions about clients: from its connections and its events. */
+import { nodeOf } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import { type Lags, type LagTable, NO_LAG } from "../lags.js";
 import type { Metered, Meters } from "../meters.js";
@@ -18,13 +19,14 @@ export interface MqttFacts {
 export interface OwnClient extends Metered {
   view(): ClientName & {
     readonly connectedAtMs: number;
-    readonly protocol?: string;
+    readonly protocol?: "3.1" | "3.1.1" | "5.0" | "HTTP/1.0" | "HTTP/1.1" | "HTTP/2";
     readonly subscriptions?: readonly string[];
   };
   mqttFacts?(): MqttFacts;
 }
 
 export interface OwnSources {
+  /** The name of this process. */
   readonly nodeId: () => string;
   readonly clients: () => readonly OwnClient[];
   readonly events: ClientEvents;
@@ -135,7 +137,7 @@ export class OwnClients {
     const subscriptions = facts?.subscriptions ?? filters.map((filter) => ({ filter, qos: null }));
     return {
       connection: {
-        node: nodeId(),
+        node: nodeOf(nodeId()),
         protocol,
         encrypted: facts?.encrypted ?? null,
         keepAliveSeconds: facts?.keepAliveSeconds ?? null,
@@ -166,7 +168,7 @@ export class OwnClients {
       address,
       named: edge !== "http",
       state: "connected",
-      node: nodeId(),
+      node: nodeOf(nodeId()),
       since: connectedAtMs,
       subscriptions: subscriptions.slice(0, ROW_FILTERS_MAX),
       rates: meters.rates(client.meter),
@@ -176,7 +178,7 @@ export class OwnClients {
     };
   }
 
-  /** `null` for a client that has connected to another node since. */
+  /** `null` for a client that has connected to another node or worker since. */
   #absentRow({ id, edge, named, events }: Trail): NodeRow | null {
     const { meters, nodeId, sessionOf } = this.#sources;
     const session = edge === "mqtt" ? sessionOf(id) : undefined;
@@ -191,7 +193,7 @@ export class OwnClients {
       address: event.address,
       named,
       state: isRefusal(event) ? "refused" : session?.isKept ? "away" : "left",
-      node: nodeId(),
+      node: nodeOf(nodeId()),
       since: events[0]?.lastAt ?? event.lastAt,
       subscriptions: [],
       rates: meters.rates(null),

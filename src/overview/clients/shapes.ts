@@ -104,7 +104,7 @@ const asked = {
   unanswered: z
     .array(z.string())
     .describe(
-      "Nodes that are down, late or of an older release. Only the sessions of their clients are known.",
+      "Nodes and edges that are down, late or of an older release, and nodes with such a worker. Only the sessions of their clients are known.",
     ),
 };
 

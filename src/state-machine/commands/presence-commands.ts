@@ -3,7 +3,7 @@ import { type Actor, type HoldPresenceCommand, NO_PROPERTIES } from "../../comma
 import { limits } from "../../limits/limits.js";
 import { CLIENTS_PREFIX, clientTopicOf } from "../../topic-names/topic-name.js";
 import { PRESENCE_SINCE } from "../behaviour.js";
-import { type CommandResult, DONE, type EffectList, type SessionOwner } from "../effects.js";
+import { type CommandResult, DONE, type EffectList, nodeOf, type SessionOwner } from "../effects.js";
 import { NO_RETENTION } from "../records/records.js";
 import type { SessionState } from "../sessions/session-state.js";
 import type { State } from "../state.js";
@@ -69,7 +69,14 @@ export function noteClient(
 ): void {
   const { clientId, login, owner, isKept } = session;
   if (!state.presences.announcesClients || owner === null) return;
-  const event = { clientId, user: login.user, node: owner.node, reason, isPassing: !isKept, makesTopic };
+  const event = {
+    clientId,
+    user: login.user,
+    node: nodeOf(owner.node),
+    reason,
+    isPassing: !isKept,
+    makesTopic,
+  };
   state.presences.clientEvents.push(event);
 }
 

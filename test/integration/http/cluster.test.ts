@@ -28,7 +28,7 @@ async function publishBehind(topic: string): Promise<string> {
 
 describe("status", () => {
   it("is the leader's, or with ?consistency=local the node's own", async () => {
-    expect(await (await get("/cluster")).json()).toEqual(host.broker.status());
+    expect(await (await get("/cluster")).json()).toEqual({ ...host.broker.status(), edges: [] });
     await get("/cluster?consistency=linearizable");
     await get("/cluster?consistency=local");
     expect(host.cluster.calls).toEqual([

@@ -4,7 +4,7 @@ import type { FastifyReply } from "fastify";
 import { asError } from "../../../../common/errors.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
-import type { HttpContext } from "../context.js";
+import { type HttpContext, isExposed, isFromPage } from "../context.js";
 import { binary, type Route, route } from "./route.js";
 
 const TYPE = "application/octet-stream";
@@ -30,7 +30,7 @@ export const backupRoute: Route = route({
   errors: ["forbidden", "no_leader", "not_ready", "overloaded"],
   async handle({ request, reply }, context) {
     const { backups } = context;
-    if (request.headers.origin !== undefined) throw new JangadaError("forbidden", NO_PAGES);
+    if (isFromPage(request)) throw new JangadaError("forbidden", NO_PAGES);
     if (backups.running >= limits.backupsMax)
       throw new JangadaError(
         "overloaded",
@@ -58,7 +58,8 @@ async function sendBackup(
       if (!reply.sent) {
         // Checked once the state is pinned: the first user may have been added meanwhile.
         if (isStranger && broker.access.key !== "") throw new JangadaError("login_required", NO_STRANGERS);
-        if (isStranger && hasExposedSecrets(context)) throw new JangadaError("login_required", NO_SECRETS);
+        if (isStranger && hasExposedSecrets(context, request))
+          throw new JangadaError("login_required", NO_SECRETS);
         reply.hijack().raw.writeHead(200, HEADERS);
       }
       await send(context, reply.raw, bytes);
@@ -74,8 +75,11 @@ async function sendBackup(
 }
 
 /** The same nodes take a destination only from the local administrator. */
-function hasExposedSecrets({ listensBeyondLoopback, consumers }: HttpContext): boolean {
-  return listensBeyondLoopback && [...consumers.all()].some(({ settings }) => settings.destination !== "");
+function hasExposedSecrets(context: HttpContext, request: IncomingMessage): boolean {
+  return (
+    isExposed(context, request) &&
+    [...context.consumers.all()].some(({ settings }) => settings.destination !== "")
+  );
 }
 
 /** Resolves when the system has taken the bytes. */

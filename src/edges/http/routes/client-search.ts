@@ -1,6 +1,7 @@
 /** Clients of the whole cluster: the search, and the report on one of them. */
 import * as z from "zod";
 import { clientList, clientReport, ORDERS, STATES } from "../../../overview/clients/shapes.js";
+import { nodeOf } from "../../../state-machine/effects.js";
 import { mayName } from "../access/readable-topics.js";
 import { rightsOf } from "../context.js";
 import { pageQuery } from "../request/query.js";
@@ -57,7 +58,7 @@ export const clientSearchRoutes: readonly Route[] = [
         .string()
         .optional()
         .describe(
-          "Asks this node alone. Each node numbers its own streams, so for `sse` the default is this node.",
+          "Asks this node alone. Each node numbers its own streams, so for `sse` the default is this node, or the edge that the id is of.",
         ),
     },
     answer: {
@@ -67,7 +68,8 @@ export const clientSearchRoutes: readonly Route[] = [
     },
     async handle({ params: { id }, query: { edge, node }, request }, context) {
       const rights = await rightsOf(context, request);
-      const at = node ?? (edge === "sse" ? context.node().nodeId : undefined);
+      const ofStream = (): string => nodeOf(context.nodeClients.ownerOfStream(id) ?? context.node().nodeId);
+      const at = node ?? (edge === "sse" ? ofStream() : undefined);
       return context.clientFinder.report({ id, edge }, at, (name) => mayName(rights(), name));
     },
   }),

@@ -2,11 +2,8 @@
 import type { IncomingMessage } from "node:http";
 import * as z from "zod";
 import { JangadaError } from "../../../errors.js";
-import { NO_LAG } from "../../../overview/lags.js";
-import type { HttpPublisher } from "../../../overview/meters.js";
-import { inTurns } from "../../../overview/pacing.js";
-import { clientKey } from "../../../overview/report.js";
-import type { ConnectedClient } from "../../edge.js";
+import type { NodeClients } from "../../../overview/clients/node-clients.js";
+import { nodeOf } from "../../../state-machine/effects.js";
 import { mayName } from "../access/readable-topics.js";
 import { managed, rightsOf } from "../context.js";
 import { timestamp } from "../message/envelope.js";
@@ -38,9 +35,38 @@ const clientSchema = z
   })
   .meta({ id: "Client" });
 
-function pageByKey({ cursor, limit }: AskedPage, keys: readonly string[]): Page<string> {
-  const after = keyOfCursor(cursor, (key) => key.includes("\n"));
-  return pageOf(keys.filter((key) => after === null || key > after).sort(), limit, (key) => key);
+const unanswered = z
+  .array(z.string())
+  .optional()
+  .describe("Has this node's id if one of its workers did not answer, whose clients are then missing.");
+
+async function pageByKey(
+  nodeClients: NodeClients,
+  { cursor, limit }: AskedPage,
+  withPublishers: boolean,
+  processes: Set<string>,
+): Promise<Page<string>> {
+  const after = keyOfCursor(cursor, (key) => key.includes("\n")) ?? "";
+  const keys = await nodeClients.keys({ after, limit: limit + 1, withPublishers }, processes);
+  return pageOf(keys, limit, (key) => key);
+}
+
+/** Ends a stream. The id of an edge's or a worker's stream tells where it is. */
+async function disconnectStream(
+  context: RouteContext,
+  id: string,
+  node: string | undefined,
+): Promise<boolean> {
+  const { nodeClients, streams } = context;
+  const at = nodeClients.ownerOfStream(id) ?? node;
+  if (at === undefined) return streams.kick(id);
+  const isEnded = await nodeClients.kickAt(at, { id, edge: "sse" });
+  if (isEnded === null)
+    throw new JangadaError(
+      "outcome_unknown",
+      `node ${nodeOf(at)} has the stream and does not answer; ask again`,
+    );
+  return isEnded;
 }
 
 /** Ends an MQTT client's connection. False when there is none on any node. */
@@ -54,6 +80,11 @@ async function disconnectMqtt(
     !context.streams.has(clientId) ||
     context.clients().some(({ id, edge }) => id === clientId && edge === "mqtt");
   if (mayKick && context.kick(clientId)) return true;
+  // A worker of this node can be reached without a leader too.
+  const { nodeClients, broker } = context;
+  const owner = broker.sessionOf(clientId)?.owner?.node ?? "";
+  if (nodeClients.processes().has(owner) && (await nodeClients.kickAt(owner, { id: clientId, edge: "mqtt" })))
+    return true;
   await context.cluster.readBarrier();
   const session = context.broker.sessionOf(clientId);
   if (session === undefined || session.owner === null) return false;
@@ -73,36 +104,26 @@ export const clientRoutes: readonly Route[] = [
     answer: {
       status: 200,
       description: "A page, by id.",
-      body: z.object({ clients: z.array(clientSchema), next: nextCursor }).meta({ id: "ClientPage" }),
+      body: z
+        .object({ clients: z.array(clientSchema), next: nextCursor, unanswered })
+        .meta({ id: "ClientPage" }),
     },
     async handle({ query, request }, context) {
-      const { meters, overview, rankings } = context;
+      const { nodeClients, rankings } = context;
       const { sort } = query;
       const rights = await rightsOf(context, request);
-      const lags = await overview.lags.ofConnections();
+      const processes = nodeClients.processes();
+      const asked = processes.size;
       // The plain list is of connections, each of which can be disconnected.
-      const publishers = sort === undefined ? [] : meters.httpPublishers.values();
-      const all = new Map<string, ConnectedClient | HttpPublisher>();
-      await inTurns([...context.clients(), ...publishers], (client) => all.set(clientKey(client), client));
       const { rows, next } =
         sort === undefined || sort === "id"
-          ? pageByKey(query, [...all.keys()])
-          : await rankings.clients.page(query, (visit) =>
-              inTurns(all, ([key, { meter }]) =>
-                visit(key, (sort === "lag" ? lags.get(key)?.lag : meter?.[sort]) ?? 0),
-              ),
-            );
-      const { seconds } = meters;
-      const clients = rows.flatMap((key) => {
-        const client = all.get(key);
-        if (client === undefined) return [];
-        const { connectedAtMs: connectedAt, ...view } = client.view();
-        const rates = meters.rates(client.meter, seconds);
-        const filters = "subscriptions" in view ? view.subscriptions : [];
-        const subscriptions = filters.filter((name) => mayName(rights(), name));
-        return { behind: false, ...view, subscriptions, connectedAt, rates, ...(lags.get(key) ?? NO_LAG) };
-      });
-      return { clients, next };
+          ? await pageByKey(nodeClients, query, sort === "id", processes)
+          : await rankings.clients.page(query, (visit) => nodeClients.measure(sort, visit, processes));
+      const clients = (await nodeClients.rows(rows, processes)).map((row) => ({
+        ...row,
+        subscriptions: row.subscriptions.filter((name) => mayName(rights(), name)),
+      }));
+      return { clients, next, ...(processes.size < asked && { unanswered: [context.node().nodeId] }) };
     },
   }),
 
@@ -111,7 +132,7 @@ export const clientRoutes: readonly Route[] = [
     method: "DELETE",
     path: "/clients/:id",
     tag: "operations",
-    summary: "Disconnects a client; one of MQTT on whichever node it is",
+    summary: "Disconnects a client, on whichever node or edge it is",
     requires: "admin",
     params: clientParams,
     query: {
@@ -119,13 +140,17 @@ export const clientRoutes: readonly Route[] = [
         .enum(["mqtt", "sse"])
         .optional()
         .describe("Where both have the id; without it, the stream is ended."),
+      node: z
+        .string()
+        .optional()
+        .describe("The node of a stream, because each numbers its own; by default this one."),
     },
     answer: NO_CONTENT,
     errors: ["not_found", ...WRITE_ERRORS],
-    async handle({ params: { id }, query: { edge }, request }, context) {
+    async handle({ params: { id }, query: { edge, node }, request }, context) {
       // The stream comes first: the node chose its id, and an MQTT client may choose the same one to shield it.
       const isEnded =
-        (edge !== "mqtt" && context.streams.kick(id)) ||
+        (edge !== "mqtt" && (await disconnectStream(context, id, node))) ||
         (edge !== "sse" && (await disconnectMqtt(context, request, id)));
       if (!isEnded)
         throw new JangadaError(

@@ -2,6 +2,7 @@
 import * as z from "zod";
 import { splitPeer } from "../../../config/peer-address.js";
 import { consistency } from "../consistency.js";
+import { timestamp } from "../message/envelope.js";
 import { count, type Route, route } from "./route.js";
 
 const MEMBER_ID = /^[1-9][0-9]{0,14}$/;
@@ -33,6 +34,7 @@ const memberSchema = z
     peer: z.string().nullable(),
     alive: z.boolean(),
     matchIndex: count,
+    workers: count.describe("Its running workers; 0 also if it does not answer."),
     catchUp: z
       .object({
         by: z.enum(["log", "snapshot"]),
@@ -43,6 +45,19 @@ const memberSchema = z
       .optional(),
   })
   .meta({ id: "Member" });
+
+const edgeSchema = z
+  .object({
+    name: z.string().describe("New at each start."),
+    member: z.string().describe("The id of the member that feeds it."),
+    version: z.string(),
+    mqtt: z.string().describe("The `host:port` that it listens on; empty while it starts."),
+    http: z.string(),
+    clients: count,
+    lag: count.describe("Entries of the log that its member has applied and the edge has not."),
+    since: timestamp.describe("When it connected to this member."),
+  })
+  .meta({ id: "Edge" });
 
 export const clusterRoutes: readonly Route[] = [
   route({
@@ -64,11 +79,33 @@ export const clusterRoutes: readonly Route[] = [
           commitIndex: count,
           appliedIndex: count,
           members: z.array(memberSchema),
+          edges: z.array(edgeSchema).describe("Those of the members that answer, by name."),
         })
         .meta({ id: "Cluster" }),
     },
     errors: ["no_leader"],
-    handle: ({ query }, { cluster }) => cluster.status(query.consistency === "local"),
+    async handle({ query }, { cluster, allEdges }) {
+      const [status, fed = []] = await Promise.all([
+        cluster.status(query.consistency === "local"),
+        allEdges?.(),
+      ]);
+      const workersOf = (id: string): number => fed.filter((it) => it.isWorker && it.member === id).length;
+      const edges = fed.filter(({ isWorker }) => !isWorker);
+      return {
+        ...status,
+        members: status.members.map((member) => ({ ...member, workers: workersOf(member.id) })),
+        edges: edges.map(({ name, member, version, mqtt, http, clients, lag, sinceMs: since }) => ({
+          name,
+          member,
+          version,
+          mqtt,
+          http,
+          clients,
+          lag,
+          since,
+        })),
+      };
+    },
   }),
 
   route({

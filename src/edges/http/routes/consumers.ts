@@ -23,7 +23,7 @@ import {
   seconds,
   wordsOfChange,
 } from "../consumers/consumer-settings.js";
-import { type HttpContext, loginOf, managed } from "../context.js";
+import { type HttpContext, isExposed, loginOf, managed } from "../context.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
 import { count, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
@@ -51,7 +51,7 @@ async function assertMaySet(
   after: string,
 ): Promise<void> {
   if (after === "" || after === before) return;
-  if (context.gate.isOpen && context.listensBeyondLoopback && !(await context.guard.hasLocalSecret(request)))
+  if (context.gate.isOpen && isExposed(context, request) && !(await context.guard.hasLocalSecret(request)))
     throw new JangadaError("not_authorized", ONLY_LOCAL);
   const known = addressesOf(before);
   for (const [at, url] of addressesOf(after).entries())

@@ -77,9 +77,10 @@ export const operatorRoutes: readonly Route[] = [
       body: z.object({ status: z.string(), disk: diskSchema.optional() }).meta({ id: "Readiness" }),
     },
     errors: ["not_ready"],
-    handle(_call, context) {
+    async handle(_call, context) {
+      const ofNode = context.member?.isWorker ? await context.memberFacts?.() : null;
       const readiness = context.broker.readiness();
-      const disk = context.diskNotice?.() ?? null;
+      const disk = context.diskNotice?.() ?? ofNode?.disk ?? null;
       if (readiness.ready) return { status: "ready", ...(disk && { disk }) };
       throw new JangadaError("not_ready", readiness.reason + (disk === null ? "" : inWords(disk)));
     },
@@ -93,7 +94,10 @@ export const operatorRoutes: readonly Route[] = [
     summary: "This node's version, MQTT address and disk state",
     requires: "admission",
     answer: { status: 200, description: "The node that answers; it needs no leader.", body: nodeSchema },
-    handle: (_call, context) => context.node(),
+    async handle(_call, context) {
+      const ofMember = await context.memberFacts?.();
+      return { ...context.node(), ...(ofMember && { durability: ofMember.durability }) };
+    },
   }),
 
   route({

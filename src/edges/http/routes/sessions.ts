@@ -5,6 +5,7 @@ import { JangadaError } from "../../../errors.js";
 import { type LagTable, NO_LAG } from "../../../overview/lags.js";
 import { inTurns } from "../../../overview/pacing.js";
 import { inFlightOf, isStanding } from "../../../overview/sessions.js";
+import { nodeOf } from "../../../state-machine/effects.js";
 import type { Session, SessionSubscription } from "../../../state-machine/sessions/session-view.js";
 import { mayName } from "../access/readable-topics.js";
 import { awaitConsistency, consistency } from "../consistency.js";
@@ -31,7 +32,7 @@ const sessionSchema = z
     clientId: z.string(),
     user: userName,
     connected: z.boolean(),
-    node: z.string().nullable().describe("The node that it is connected to."),
+    node: z.string().nullable().describe("The node or the edge that it is connected to."),
     kept: z.boolean().describe("Its subscriptions and progress are replicated: any node goes on with it."),
     expirySeconds: z.int().nullable().describe("How long it outlives its connection; null for ever."),
     endsAt: z.int().nullable().describe("When it ends if its client does not return."),
@@ -62,7 +63,7 @@ function sessionJson(lags: LagTable, session: Session): Json<typeof sessionSchem
     clientId,
     user: session.login.user,
     connected: owner !== null,
-    node: owner?.node ?? null,
+    node: owner && nodeOf(owner.node),
     kept: isKept,
     expirySeconds: expirySeconds === SESSION_NEVER_EXPIRES ? null : expirySeconds,
     endsAt: endsAtMs === 0 ? null : endsAtMs,

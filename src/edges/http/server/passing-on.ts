@@ -18,13 +18,25 @@ import { asError } from "../../../../common/errors.js";
 import type { Login } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
-import { type HttpContext, isReading, loginOf, type MemberAccess } from "../context.js";
+import {
+  type HttpContext,
+  isReading,
+  loginOf,
+  type MemberAccess,
+  PASSED_ON,
+  type PassedOn,
+} from "../context.js";
 import type { Operation } from "../routes/route.js";
 
 const CLIENT_HEADER = "jangada-client";
 
+interface PassedClient extends PassedOn {
+  readonly login: Login;
+  readonly address: string | undefined;
+}
+
 /** By `operationId`. They are about the process that answers. */
-const OF_THIS_PROCESS: ReadonlySet<string> = new Set(["node", "metrics", "clients"]);
+const OF_THIS_PROCESS: ReadonlySet<string> = new Set(["node", "metrics", "clients", "usage"]);
 
 /** The edge has dealt with these: they are about the connection, the body's coding, or the page that asks. */
 const NOT_PASSED =
@@ -67,7 +79,12 @@ async function ask(
   { raw, body }: FastifyRequest,
   response: ServerResponse,
 ): Promise<IncomingMessage> {
-  const client = { login: await loginOf(context, raw), address: raw.socket.remoteAddress };
+  const client: PassedClient = {
+    login: await loginOf(context, raw),
+    address: raw.socket.remoteAddress,
+    listensBeyondLoopback: context.listensBeyondLoopback,
+    hasOrigin: raw.headers.origin !== undefined,
+  };
   const socket = await member.connect().catch((error: unknown) => {
     throw new JangadaError(
       "not_ready",
@@ -114,6 +131,7 @@ export function passedOnServer(
     if (client === null) return void request.socket.destroy();
     Object.defineProperty(request.socket, "remoteAddress", { value: client.address, configurable: true });
     guard.takeLogin(request, client.login);
+    PASSED_ON.set(request, client);
     route(request, response);
   });
   return (socket) => {
@@ -122,7 +140,7 @@ export function passedOnServer(
   };
 }
 
-function clientOf({ headers }: IncomingMessage): { readonly login: Login; readonly address: string } | null {
+function clientOf({ headers }: IncomingMessage): PassedClient | null {
   try {
     return JSON.parse(Buffer.from(String(headers[CLIENT_HEADER]), "base64url").toString());
   } catch {

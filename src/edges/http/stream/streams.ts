@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Login } from "../../../access/model.js";
 import { limits } from "../../../limits/limits.js";
+import { streamPrefixOf } from "../../../overview/clients/node-clients.js";
 import type { Cancel } from "../../../runtime/clock.js";
 import type { FilterSet } from "../../../topics/filter-set.js";
 import {
@@ -51,10 +52,12 @@ export class EventStreams {
   /** Streams whose departure is logged. They stay open until their last bytes are sent. */
   readonly #ended = new WeakSet<EventStream>();
   readonly #cancelHeartbeat: Cancel;
+  readonly #idPrefix: string;
   #nextId = 1;
 
   constructor(context: HttpContext) {
     this.#context = context;
+    this.#idPrefix = streamPrefixOf(context.broker.status().nodeId);
     this.#log = new ConnectionLog(context.logger, context.clock, "sse", context.clientEvents);
     this.#cancelHeartbeat = context.clock.every(limits.sseCommentPeriodMs / HEARTBEATS_PER_PERIOD, () => {
       for (const stream of this.#open.values()) stream.heartbeat();
@@ -80,7 +83,7 @@ export class EventStreams {
     const { format, start } = plan;
     const filters = readableFilters(gate, login, plan.filters);
     const account = accountWithRoom(gate, login, filters);
-    const id = `sse-${this.#nextId}`;
+    const id = `${this.#idPrefix}${this.#nextId}`;
     this.#nextId += 1;
     const retained = new RetainedQueue(broker);
     const asOf = plan.retained === "older" && typeof start === "number" ? start : broker.head;

@@ -13,13 +13,16 @@ export interface SysWatcher {
   announce(messages: readonly StoredMessage[], filters: FilterSet, isRetained: boolean): void;
 }
 
+/** Topic names and payloads. */
+export type SysTopics = readonly (readonly [string, string])[];
+
 export interface SysBoardOptions {
   /** 0 disables the `$SYS` topics. */
   readonly intervalMs: number;
   /** Called every interval. */
   readonly sample: () => void;
-  /** Topic names and payloads. */
-  readonly topics: () => readonly (readonly [string, string])[];
+  /** A promise if another process has to be asked. It does not reject. */
+  readonly topics: () => SysTopics | Promise<SysTopics>;
   readonly clock: Clock;
   readonly turnBudget: TurnBudget;
 }
@@ -54,6 +57,8 @@ export class SysBoard {
   readonly #watchers = new Map<SysWatcher, FilterSet>();
   readonly #board = new Map<string, StoredMessage>();
   #cancel: Cancel | null = null;
+  /** While the board waits for its first values. */
+  #filling: Promise<void> | null = null;
 
   constructor(options: SysBoardOptions) {
     this.#options = options;
@@ -77,10 +82,19 @@ export class SysBoard {
   ): void {
     if (this.#options.intervalMs === 0) return;
     // Without a watcher the board was not kept up to date.
-    if (this.#watchers.size === 0) this.#refresh();
+    if (this.#watchers.size === 0 && this.#filling === null) this.#fill();
     if (filters.length === 0) this.#watchers.delete(watcher);
     else this.#watchers.set(watcher, new FilterSet(filters));
-    if (wanted.length > 0) watcher.announce([...this.#board.values()], new FilterSet(wanted), true);
+    if (wanted.length === 0) return;
+    const announce = (): void => watcher.announce([...this.#board.values()], new FilterSet(wanted), true);
+    if (this.#filling === null) announce();
+    else
+      void this.#filling.then(() => {
+        // The client may have left, or lost a filter, meanwhile.
+        const standing = this.#watchers.get(watcher);
+        const messages = [...this.#board.values()].filter(({ topic }) => standing?.matches(topic.name));
+        if (messages.length > 0) watcher.announce(messages, new FilterSet(wanted), true);
+      });
   }
 
   leave(watcher: SysWatcher): void {
@@ -93,8 +107,24 @@ export class SysBoard {
 
   #tick(): void {
     this.#options.sample();
-    if (this.#watchers.size === 0) return;
-    const changed = this.#refresh();
+    if (this.#watchers.size === 0 || this.#filling !== null) return;
+    const topics = this.#options.topics();
+    if (topics instanceof Promise) void topics.then((given) => this.#tell(this.#update(given)));
+    else this.#tell(this.#update(topics));
+  }
+
+  #fill(): void {
+    const topics = this.#options.topics();
+    this.#board.clear();
+    if (!(topics instanceof Promise)) this.#update(topics);
+    else
+      this.#filling = topics.then((given) => {
+        this.#update(given);
+        this.#filling = null;
+      });
+  }
+
+  #tell(changed: readonly StoredMessage[]): void {
     for (const watcher of this.#watchers.keys()) {
       this.#options.turnBudget.run(() => {
         const filters = this.#watchers.get(watcher);
@@ -103,11 +133,11 @@ export class SysBoard {
     }
   }
 
-  /** Recomputes all topics and returns the changed messages. */
-  #refresh(): readonly StoredMessage[] {
+  /** Returns the changed messages. */
+  #update(topics: SysTopics): readonly StoredMessage[] {
     const timestampMs = this.#options.clock.nowMs();
     const changed: StoredMessage[] = [];
-    for (const [topic, text] of this.#options.topics()) {
+    for (const [topic, text] of topics) {
       const before = this.#board.get(topic);
       if (before !== undefined && textOf(before) === text) continue;
       const message = messageOf(topic, text, timestampMs);

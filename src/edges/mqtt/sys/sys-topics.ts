@@ -2,13 +2,13 @@
  * The values of a node's `$SYS` topics (MQTT 5.0, 4.7.2). The names follow mosquitto's, so that its monitoring tools work here. "Messages" are
  * PUBLISH packets.
  */
-import type { Management } from "../../../broker.js";
+import type { NodeFigures } from "../../../broker.js";
+import type { Figures, Numbers } from "../../../overview/worker-tally.js";
 import type { Clock } from "../../../runtime/clock.js";
 import type { EdgeMetrics } from "../../../runtime/metrics.js";
 
 export interface SysFiguresOptions {
   readonly version: string;
-  readonly broker: Pick<Management, "figures">;
   readonly heapBytes: () => number;
   readonly clients: {
     readonly size: number;
@@ -18,6 +18,8 @@ export interface SysFiguresOptions {
   readonly traffic: Traffic;
   readonly clock: Clock;
 }
+
+export type Stored = Pick<NodeFigures, "storedMessages" | "storedBytes">;
 
 const PREFIX = "$SYS/broker/";
 
@@ -33,48 +35,62 @@ export class SysFigures {
     this.#loads = new LoadAverages(this.#startMs);
   }
 
-  /** Runs at every interval, even without subscribers: the maximum and the averages need every sample. */
-  sample(): void {
-    const { clients, clock } = this.#options;
-    this.#connectedMax = Math.max(this.#connectedMax, clients.size);
-    this.#loads.sample(this.#totals(), clock.monotonicMs());
+  /** The figures of this process. A sample needs no `details`, for which all clients are visited. */
+  own(details = true): Figures {
+    const { clients, heapBytes } = this.#options;
+    let subscriptions = 0;
+    if (details) for (const client of clients.all()) subscriptions += client.subscriptions.localCount;
+    const gauges = { clients: clients.size, ...(details && { subscriptions, heapBytes: heapBytes() }) };
+    return { counters: this.#totals(), gauges };
   }
 
-  /** Topic names and payloads. */
-  topics(): readonly (readonly [string, string])[] {
+  /** Runs at every interval, even without subscribers: the maximum and the averages need every sample. */
+  sample({ counters, gauges: { clients = 0 } }: Figures): void {
+    this.#connectedMax = Math.max(this.#connectedMax, clients);
+    this.#loads.sample(counters, this.#options.clock.monotonicMs());
+  }
+
+  /** Topic names and payloads. Without `stored`, its topics are left out. */
+  topics(
+    { counters, gauges }: Figures,
+    node: NodeFigures,
+    stored: Stored | null,
+  ): readonly (readonly [string, string])[] {
     const { version, clock } = this.#options;
     const uptimeSeconds = Math.floor((clock.monotonicMs() - this.#startMs) / 1000);
     const texts: (readonly [string, string])[] = [
       ["version", `jangada version ${version}`],
       ["uptime", `${uptimeSeconds} seconds`],
     ];
-    const counts = { ...this.#gauges(), ...this.#totals() };
+    const counts = { ...this.#gauges(gauges, node, stored), ...counters };
     for (const [name, value] of Object.entries(counts)) texts.push([name, String(value)]);
     for (const [name, value] of this.#loads.entries())
       texts.push([`load/${name.replace("publish/messages/", "publish/")}`, value]);
     return texts.map(([name, value]) => [PREFIX + name, value]);
   }
 
-  #gauges(): Readonly<Record<string, number>> {
-    const { clients, broker, heapBytes } = this.#options;
-    const node = broker.figures();
-    this.#connectedMax = Math.max(this.#connectedMax, clients.size);
-    let subscriptions = node.subscriptions;
-    for (const client of clients.all()) subscriptions += client.subscriptions.localCount;
+  #gauges(
+    { clients = 0, subscriptions = 0, heapBytes = 0 }: Numbers,
+    node: NodeFigures,
+    stored: Stored | null,
+  ): Numbers {
+    this.#connectedMax = Math.max(this.#connectedMax, clients);
     return {
-      "clients/connected": clients.size,
-      "clients/active": clients.size,
+      "clients/connected": clients,
+      "clients/active": clients,
       "clients/disconnected": node.sessionsOffline,
       "clients/inactive": node.sessionsOffline,
-      "clients/total": clients.size + node.sessionsOffline,
+      "clients/total": clients + node.sessionsOffline,
       "clients/maximum": this.#connectedMax,
-      "subscriptions/count": subscriptions,
+      "subscriptions/count": node.subscriptions + subscriptions,
       "shared_subscriptions/count": node.shares,
       "retained messages/count": node.retainedMessages,
-      "messages/stored": node.storedMessages,
-      "store/messages/count": node.storedMessages,
-      "store/messages/bytes": node.storedBytes,
-      "heap/current": heapBytes(),
+      ...(stored && {
+        "messages/stored": stored.storedMessages,
+        "store/messages/count": stored.storedMessages,
+        "store/messages/bytes": stored.storedBytes,
+      }),
+      "heap/current": heapBytes,
     };
   }
 

@@ -1,0 +1,61 @@
+/**
+ * Where a process gets its `$SYS` values. A node makes them for all its workers, so a client sees the same at each. An edge makes
+ * its own, and asks its member for what is stored.
+ */
+
+import type { Management } from "../../../broker.js";
+import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../../../overview/inquiry.js";
+import { rationed } from "../../../overview/pacing.js";
+import { sysQuestions as questions } from "../../../overview/report.js";
+import { WorkerTally } from "../../../overview/worker-tally.js";
+import type { SysBoardOptions, SysTopics } from "./sys-board.js";
+import { type Stored, SysFigures, type SysFiguresOptions } from "./sys-topics.js";
+
+export interface SysSourceOptions extends SysFiguresOptions {
+  readonly broker: Pick<Management, "figures">;
+  readonly links: NodeLinks | undefined;
+}
+
+/** Adding up what many topics store takes at most a fifth of a member's time, however many ask. */
+const REST_FACTOR = 4;
+
+export function sysSourceOf(options: SysSourceOptions): Pick<SysBoardOptions, "sample" | "topics"> {
+  const { broker, clock, links } = options;
+  const figures = new SysFigures(options);
+  const topicsOf = (counts = figures.own()): SysTopics => {
+    const node = broker.figures();
+    return figures.topics(counts, node, node);
+  };
+  const alone = { sample: () => figures.sample(figures.own(false)), topics: topicsOf };
+  if (links === undefined) return alone;
+  const workers = new WorkerTally({ links, clock, name: "figures-sys", read: async () => figures.own() });
+  // Callers share a question that is on its way.
+  const ofNode = rationed(clock, 0, () => workers.addTo(figures.own()));
+  const storedHere = rationed(clock, REST_FACTOR, async () => broker.figures());
+  const nodeTopics = new Inquiry<undefined, SysTopics>(links, questions.topics, async () => {
+    const [counts, node] = await Promise.all([ofNode(), storedHere()]);
+    return figures.topics(counts, node, node);
+  });
+  const stored = new Inquiry<undefined, Stored>(links, questions.stored, storedHere);
+  switch (roleOf(links)) {
+    case "worker":
+      return {
+        sample: () => undefined,
+        topics: async () => (await nodeTopics.at(MY_MEMBER, undefined)) ?? [],
+      };
+    case "edge":
+      return {
+        ...alone,
+        topics: async () => {
+          const atMember = await stored.at(MY_MEMBER, undefined);
+          return figures.topics(figures.own(), broker.figures(), atMember);
+        },
+      };
+    case "member":
+      return {
+        sample: () =>
+          workers.isUsed ? void ofNode().then((counts) => figures.sample(counts)) : alone.sample(),
+        topics: () => (workers.isUsed ? ofNode().then(topicsOf) : topicsOf()),
+      };
+  }
+}
