@@ -11,7 +11,7 @@ import { repositoryRoot } from "../lib/paths.js";
 import { delay, removeDirectory, runMain, temporaryDirectory } from "../lib/support.js";
 import { HOUSE, House, LONG, type Names } from "./house.js";
 
-const README_SIZE = { width: 1_200, height: 640 };
+const README_SIZE = { width: 1_200, height: 600 };
 /** The picture is in the repository and in the package. */
 const README_BYTES_MAX = 130_000;
 /** A view fills in over several requests. */

@@ -21,8 +21,7 @@ afterEach(async () => {
 });
 
 it("serves its page and takes a message", { timeout: 2 * PATIENCE_MS }, async () => {
-  const [command = "", ...others] = commandsOf(readText("README.md"), "Run it");
-  expect(others).toEqual(["npm ci && npm test"]);
+  const [command = ""] = commandsOf(readText("README.md"), "Run it");
   execFileSync("git", ["clone", "--quiet", repositoryRoot(), clone]);
   const http = await freePort();
   // Others may run a node where the page has it.

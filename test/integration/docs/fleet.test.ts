@@ -28,3 +28,10 @@ it("the commands do what the page says", { timeout: 120_000 }, async (context) =
     expect(await shell.type(commandsOf(PAGE, section)), section).toMatch(printed);
   expect(await shell.type(["npx jangada sub devices/dev-18/heat --retained --count 1"])).toBe("19\n");
 });
+
+it("so do the README's commands for a real device", { timeout: 60_000 }, async (context) => {
+  if (findProgram("mosquitto_pub") === null) context.skip("mosquitto_pub is not installed here");
+  const shell = await Shell.open();
+  await shell.type(commandsOf(readText("README.md"), "Connect a real device"));
+  expect(await shell.type(["npx jangada sub house/kitchen --retained --count 1"])).toBe("21.5\n");
+});

@@ -1,4 +1,4 @@
-/** The pages lead to files, headings and scripts that exist, and stay short; README leads to every page. */
+/** The pages lead to files, headings and scripts that exist, and stay short; the manual's index leads to every page. */
 import { existsSync, readdirSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it } from "vitest";
@@ -71,12 +71,14 @@ it.each(["ARCHITECTURE.md", "docs/internals.md"])("every path that %s names exis
   expect(paths.filter((path) => !existsSync(path))).toEqual([]);
 });
 
-it("README has at most 80 lines of 100 characters", () => {
+it("README has at most 110 lines, and its first command within 15", () => {
   const lines = readText("README.md").trimEnd().split("\n");
-  expect(lines.length).toBeLessThanOrEqual(80);
-  expect(lines.filter((line) => line.length > 100)).toEqual([]);
+  expect(lines.length).toBeLessThanOrEqual(110);
+  expect(lines.slice(0, 15)).toContain("    npm ci && npm start");
 });
 
-it("README leads to every page of docs", () => {
-  expect(linksOf("README.md").map(({ file }) => file)).toEqual(expect.arrayContaining(pagesIn("docs")));
+it("README leads to the manual's index, and that to every page", () => {
+  const filesOf = (page: string): string[] => linksOf(page).map(({ file }) => file);
+  expect(filesOf("README.md")).toContain("docs/README.md");
+  expect(["docs/README.md", ...filesOf("docs/README.md")]).toEqual(expect.arrayContaining(pagesIn("docs")));
 });

@@ -56,7 +56,7 @@ interface Chapter {
 }
 
 const CHAPTERS: readonly Chapter[] = [
-  { page: "README.md", sections: ["Five commands"], begins: "with one node" },
+  { page: "README.md", sections: ["Run it"], begins: "with one node" },
   {
     page: "docs/storage.md",
     sections: ["How long messages are kept", "Sessions that are behind", "Deleting by prefix"],
@@ -122,7 +122,11 @@ const CHAPTERS: readonly Chapter[] = [
   { page: "docs/deploying.md", sections: ["Behind nginx or Caddy"], begins: "with nothing" },
 ];
 
-const isElsewhere = ({ text }: DocCommand): boolean => ELSEWHERE.some(([pattern]) => pattern.test(text));
+/** The README's section that fleet.test.ts runs. */
+const REAL_DEVICE = "Connect a real device";
+
+const isElsewhere = ({ text, section }: DocCommand): boolean =>
+  section === REAL_DEVICE || ELSEWHERE.some(([pattern]) => pattern.test(text));
 
 function commandsOf(page: string, sections: readonly string[]): readonly DocCommand[] {
   const commands = commandsIn(readText(page)).filter((command) => !isElsewhere(command));
