@@ -7,6 +7,8 @@ import { formatClock, formatNumber } from "../../../format.js";
 import { formatDay, formatMoment } from "./message.js";
 import type { Points } from "./series.js";
 
+/** The time shown on each side of a single value. */
+const LONE_SECONDS = 30;
 const HEIGHT = 180;
 const SECONDS_MIN = 10;
 const DAY_SECONDS = 86_400;
@@ -76,6 +78,12 @@ function colour(element: HTMLElement, variable: string): () => string {
   };
 }
 
+/** uPlot's own range for a single moment spans years. */
+function windowOf(moments: ArrayLike<number>): [first: number, last: number] {
+  const [first = 0, last = 0] = [moments[0], moments[moments.length - 1]];
+  return first === last ? [first - LONE_SECONDS, last + LONE_SECONDS] : [first, last];
+}
+
 function timeLabels(moments: readonly number[], step: number): string[] {
   return moments.map((moment) => {
     const date = new Date(moment * 1_000);
@@ -96,6 +104,7 @@ function optionsOf(element: HTMLElement, isState: boolean): UPlot.Options {
     height: HEIGHT,
     legend: { show: false },
     cursor: { y: false, drag: { x: false } },
+    scales: { x: { range: ({ data: [moments] }) => windowOf(moments) } },
     axes: [
       {
         ...axis,
