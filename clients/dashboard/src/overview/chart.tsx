@@ -107,7 +107,7 @@ function optionsOf(element: HTMLElement, { lines, show, steps }: ChartKind): UPl
       },
     ],
     scales: {
-      x: { range: ({ data: [moments] }) => windowOf(moments) },
+      x: { range: ({ data: [moments] }) => windowOf(moments, SECONDS_MIN) },
       y: { range: (_, __, most) => [0, Math.max(1.1 * most, 1)] },
     },
     series: [
@@ -128,7 +128,7 @@ function lonePoints({ data }: UPlot, series: number): number[] {
 }
 
 /** uPlot's own range for a single sample spans years. */
-function windowOf(moments: ArrayLike<number>): [first: number, last: number] {
+export function windowOf(moments: ArrayLike<number>, secondsMin: number): [first: number, last: number] {
   const last = moments[moments.length - 1] ?? 0;
-  return [Math.min(moments[0] ?? last, last - SECONDS_MIN), last];
+  return [Math.min(moments[0] ?? last, last - secondsMin), last];
 }

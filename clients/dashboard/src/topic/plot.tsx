@@ -4,11 +4,10 @@ import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 // The page loads uPlot as a global from its minified script.
 import type UPlot from "uplot";
 import { formatClock, formatNumber } from "../../../format.js";
+import { windowOf } from "../overview/chart.js";
 import { formatDay, formatMoment } from "./message.js";
 import type { Points } from "./series.js";
 
-/** The time shown on each side of a single value. */
-const LONE_SECONDS = 30;
 const HEIGHT = 180;
 const SECONDS_MIN = 10;
 const DAY_SECONDS = 86_400;
@@ -78,12 +77,6 @@ function colour(element: HTMLElement, variable: string): () => string {
   };
 }
 
-/** uPlot's own range for a single moment spans years. */
-function windowOf(moments: ArrayLike<number>): [first: number, last: number] {
-  const [first = 0, last = 0] = [moments[0], moments[moments.length - 1]];
-  return first === last ? [first - LONE_SECONDS, last + LONE_SECONDS] : [first, last];
-}
-
 function timeLabels(moments: readonly number[], step: number): string[] {
   return moments.map((moment) => {
     const date = new Date(moment * 1_000);
@@ -104,7 +97,6 @@ function optionsOf(element: HTMLElement, isState: boolean): UPlot.Options {
     height: HEIGHT,
     legend: { show: false },
     cursor: { y: false, drag: { x: false } },
-    scales: { x: { range: ({ data: [moments] }) => windowOf(moments) } },
     axes: [
       {
         ...axis,
@@ -122,8 +114,7 @@ function optionsOf(element: HTMLElement, isState: boolean): UPlot.Options {
       },
     ],
     scales: {
-      // uPlot's own range for a single sample spans years.
-      x: { range: (_, first, last) => [Math.min(first, last - SECONDS_MIN), last] },
+      x: { range: ({ data: [moments] }) => windowOf(moments, SECONDS_MIN) },
       ...(isState && { y: { range: [-0.1, 1.1] } }),
     },
     series: [
