@@ -26,6 +26,7 @@ import {
 } from "./front.js";
 import { edgeSources } from "./monitoring.js";
 import { feedLimits, systemServingPorts } from "./ports.js";
+import { passwordsOfNode, reportUsageToNode } from "./shared-limits.js";
 
 /** How an edge or a worker reaches its members. */
 export interface Attachment {
@@ -92,9 +93,11 @@ export async function startEdge(
     sources: edgeSources(core),
     isDiskFull: () => core.isDiskFull,
     backup: passedOn,
+    ...(isWorker && { passwords: passwordsOfNode(uplink) }),
     ...(edgeGate && { edgeGate }),
     member: { isWorker, connect: () => attachment.connect(uplink.member, "request") },
   });
+  if (isWorker) front.onClose(reportUsageToNode(uplink, front.wired.gate.usage));
   const { metrics } = front.parts;
   registerServingGauges(metrics, { ...serving, replica: mirror, clients: front.clients });
   metrics.gauge("edge_has_member", "1 while a member feeds this edge", () => Number(uplink.trouble === null));

@@ -22,7 +22,7 @@ import { createMetrics, type EdgeMetrics } from "../runtime/metrics.js";
 import { openFilesMax, socketsWithin } from "../runtime/open-files.js";
 import { version } from "../runtime/package.js";
 import { systemRandom } from "../runtime/random.js";
-import { createAuthenticator } from "../security/authenticator.js";
+import { createAuthenticator, type OwnAuthenticator } from "../security/authenticator.js";
 import type { Authenticator } from "../security/credentials.js";
 import { Gate } from "../security/gate.js";
 import { loadCertificate, type ServedCertificate } from "../security/served-certificate.js";
@@ -70,12 +70,15 @@ export interface Backing
   readonly serving: Serving;
   readonly sources: MonitoredSources;
   readonly isDiskFull: () => boolean;
+  /** A worker has its node check them. */
+  readonly passwords?: OwnAuthenticator["passwords"];
 }
 
 interface Wired {
   readonly mqtt: MqttEdge;
   readonly http: HttpEdge;
   readonly gate: Gate;
+  readonly passwords: OwnAuthenticator["passwords"];
 }
 
 /** Used in three steps: `listener.open` answers health checks while the core starts, then come `wire` and `start`. */
@@ -139,7 +142,7 @@ export class Front {
   wire(backing: Backing): Wired {
     const { parts, tls, edges } = this;
     const { config, metrics } = parts;
-    const shared = this.#sharedOptions(backing);
+    const { passwords, ...shared } = this.#sharedOptions(backing);
     const mqtt = createMqttEdge({
       ...shared,
       port: config.mqttPort,
@@ -164,7 +167,7 @@ export class Front {
     );
     edges.push(mqtt, http);
     parts.lifecycle.onPause = () => sendAway(mqtt, http);
-    this.#wired = { mqtt, http, gate: shared.gate };
+    this.#wired = { mqtt, http, gate: shared.gate, passwords };
     return this.#wired;
   }
 
@@ -178,6 +181,10 @@ export class Front {
     await beforeReady?.();
     await http.start();
     return { nodeId: this.parts.config.nodeId, ...this.addresses, tls: this.#secure() };
+  }
+
+  onClose(close: () => void): void {
+    this.#closers.push(close);
   }
 
   /** After the edges have stopped. */
@@ -202,6 +209,7 @@ export class Front {
       logger,
       metrics,
       localSecret: this.#localSecret,
+      passwords: services.passwords,
     });
     const gate = createGate(parts, broker, logins);
     const { stop, ...monitoring } = startMonitoring(parts, serving, sources, {
@@ -222,6 +230,7 @@ export class Front {
       checkDestination: (url: string, field: string) =>
         checkDestination(url, systemAddresses(config.pushNetworks), field),
       gate,
+      passwords: logins.passwords,
       logger,
       clock: systemClock,
       clientEvents,

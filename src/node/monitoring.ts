@@ -210,7 +210,7 @@ function* ownProblems(
     nodeCeiling("sockets", front.sockets.open, front.sockets.socketsMax),
     nodeCeiling("commands waiting for commit", serving.submitter.pendingCommands, limits.submitCommandsMax),
   ]);
-  yield* userProblems(nodeId, front.usage.all());
+  yield* userProblems(nodeId, front.usage.limited());
   const pair = front.tls?.certificate.pair();
   if (pair && expiresSoon(pair, clock.nowMs()))
     yield certificateProblem(nodeId, pair.expiresAtMs - clock.nowMs());

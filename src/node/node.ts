@@ -29,6 +29,7 @@ import {
 import { sleep } from "./lifecycle.js";
 import { memberSources } from "./monitoring.js";
 import { systemPorts } from "./ports.js";
+import { keepLimitsOfNode } from "./shared-limits.js";
 
 export type { RunningNode, StartOptions } from "./front.js";
 
@@ -84,7 +85,7 @@ async function startInDirectory(
   const edgeGate = createEdgeGate(front, () => core);
   const { core, storage } = await listenThenStartCore(front, directory, local);
   const { member, serving } = core;
-  const { mqtt, gate } = front.wire({
+  const { mqtt, gate, passwords } = front.wire({
     serving,
     cluster: member.cluster,
     sources: memberSources(core),
@@ -94,6 +95,10 @@ async function startInDirectory(
     backup: (eventId, send) => takeBackup(member.replica, { nodeId: config.nodeId, eventId }, send),
   });
   gate.onChange(() => edgeGate.lookAgain());
+  if (workers !== null) {
+    const own = { nodeId: config.nodeId, feeds: member.feeds, usage: gate.usage, passwords };
+    front.onClose(keepLimitsOfNode({ ...own, workers: workers.names }));
+  }
   registerGauges(metrics, { ...storage, ...member, ...member.upkeep, ...serving, clients: front.clients });
   metrics.gauge("edges", "Edges and workers that this member feeds", () => member.feeds.list().length);
   const stop = once(() => stopNode(core, front, directory, workers));

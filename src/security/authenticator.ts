@@ -12,7 +12,7 @@ import type { Authenticator, Credentials, Withdrawals } from "./credentials.js";
 import { GroupDigests } from "./group-digests.js";
 import { HashThread } from "./hash-thread.js";
 import { LOCAL_SECRET_PREFIX } from "./local-secret.js";
-import { PasswordChecker } from "./password-checker.js";
+import { PasswordChecker, type Passwords } from "./password-checker.js";
 import { TICKET_PREFIX } from "./tickets.js";
 import { readToken, TokenChecker } from "./token-checker.js";
 
@@ -22,6 +22,13 @@ export interface AuthenticatorOptions {
   readonly logger: Logger;
   readonly localSecret: string;
   readonly metrics?: Pick<Metrics, "totals">;
+  /** A worker's way to its node's `passwords`. */
+  readonly passwords?: Pick<Passwords, "fits"> | undefined;
+}
+
+export interface OwnAuthenticator extends Authenticator {
+  readonly passwords: Pick<Passwords, "fits">;
+  close(): void;
 }
 
 /** A JSON object in base64url begins with "e". The white space is the line end of a token that was read from a file. */
@@ -33,25 +40,27 @@ export function needsNoName(password: Uint8Array): boolean {
   return text.startsWith(LOCAL_SECRET_PREFIX) || TOKEN_AS_PASSWORD.test(text);
 }
 
-export function createAuthenticator(options: AuthenticatorOptions): Authenticator & { close(): void } {
+export function createAuthenticator(options: AuthenticatorOptions): OwnAuthenticator {
   return new NodeAuthenticator(options);
 }
 
-class NodeAuthenticator implements Authenticator {
+class NodeAuthenticator implements OwnAuthenticator {
+  readonly passwords: Pick<Passwords, "fits">;
   readonly #rules: () => AccessRules;
   readonly #clock: Clock;
   readonly #localSecret: Buffer;
   readonly #thread: HashThread;
-  readonly #passwords: PasswordChecker;
+  readonly #checker: PasswordChecker;
   readonly #tokens: TokenChecker;
   readonly #groups: GroupDigests;
 
-  constructor({ rules, clock, logger, localSecret, metrics }: AuthenticatorOptions) {
+  constructor({ rules, clock, logger, localSecret, metrics, passwords }: AuthenticatorOptions) {
     this.#rules = rules;
     this.#clock = clock;
     this.#localSecret = Buffer.from(localSecret);
     this.#thread = new HashThread(clock, logger);
-    this.#passwords = new PasswordChecker(this.#thread, clock);
+    this.#checker = new PasswordChecker(this.#thread, clock);
+    this.passwords = passwords ?? this.#checker;
     this.#tokens = new TokenChecker(rules, clock, logger);
     this.#groups = new GroupDigests(rules);
     if (metrics !== undefined) this.#tokens.register(metrics);
@@ -79,7 +88,7 @@ class NodeAuthenticator implements Authenticator {
   }
 
   hash(password: Uint8Array): Promise<string> {
-    return this.#passwords.hash(password);
+    return this.#checker.hash(password);
   }
 
   cookieOf(login: Login): { readonly value: string; readonly expiresAtMs: number } {
@@ -117,7 +126,7 @@ class NodeAuthenticator implements Authenticator {
     const login: Login = { ...NO_LOGIN, by: "password", user, revision: rules.revision };
     const answer = (isRight: boolean): Login =>
       isRight ? login : refuse(token ?? text, "the name or the password is wrong");
-    const verdict = this.#passwords.fits(user, rules.user(user)?.password ?? "", password, address);
+    const verdict = this.passwords.fits(user, rules.user(user)?.password ?? "", password, address);
     return typeof verdict === "boolean" ? answer(verdict) : verdict.then(answer);
   }
 

@@ -28,9 +28,10 @@ export class Gate {
     this.#options = options;
     this.authenticator = options.authenticator;
     this.usage = new Usage(options.clock);
+    this.usage.revision = options.broker.access.revision;
     this.onChange(() => {
       this.#withoutClientId = new WeakMap();
-      this.usage.revision += 1;
+      this.usage.revision = options.broker.access.revision;
     });
   }
 

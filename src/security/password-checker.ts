@@ -30,6 +30,8 @@ interface Attempt {
   readonly user: string;
 }
 
+export type Passwords = Pick<PasswordChecker, "fits" | "hash">;
+
 export class PasswordChecker {
   readonly #thread: Pick<HashThread, "digest">;
   readonly #clock: Clock;
@@ -53,8 +55,7 @@ export class PasswordChecker {
   fits(user: string, hash: string, given: Uint8Array, address: string): boolean | Promise<boolean> {
     const password = hashedPart(hash, given);
     if (password.length === 0) return false;
-    // A generated password cannot be guessed, so the throttle never holds it back.
-    if (hash.startsWith("$sha256$") && fitsAtOnce(parseHash(hash), password)) return true;
+    if (isGeneratedPassword(hash, password)) return true;
     const fingerprint = this.#fingerprint(user, hash, password);
     if (this.#wrong.get(fingerprint)) return false;
     const source = sourceOf(address);
@@ -128,6 +129,11 @@ export class PasswordChecker {
     this.#pending.set(fingerprint, answer);
     return answer;
   }
+}
+
+/** True for the right one only. A generated password cannot be guessed, so the throttle never holds it back. */
+export function isGeneratedPassword(hash: string, password: Uint8Array): boolean {
+  return hash.startsWith("$sha256$") && fitsAtOnce(parseHash(hash), password);
 }
 
 /**

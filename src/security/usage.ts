@@ -1,4 +1,7 @@
-/** Each user's use of this node, over all edges, against the user's limits. Clients without a login count as the one user "". */
+/**
+ * Each user's use of this process, over all edges, against the user's limits. Clients without a login count as the one user "".
+ * In a node with workers, the processes add up their use through `Sharing`.
+ */
 
 import { ANONYMOUS, NO_LIMITS, type UserLimits } from "../access/model.js";
 import { limits as ceilings } from "../limits/limits.js";
@@ -6,7 +9,49 @@ import type { Clock } from "../runtime/clock.js";
 import type { Metrics } from "../runtime/metrics.js";
 
 /** Accounts that are not in use are forgotten when there are more than this. */
-const ACCOUNTS_KEPT = 10_000;
+export const ACCOUNTS_KEPT = 10_000;
+
+export const COUNTED = ["connections", "subscriptions"] as const;
+type Counted = (typeof COUNTED)[number];
+export type Counts = Readonly<Record<Counted, number>>;
+export const NONE: Counts = { connections: 0, subscriptions: 0 };
+
+export interface UserUse extends Counts {
+  readonly user: string;
+  readonly limits: UserLimits;
+  readonly waitMs: number;
+}
+
+/** A row of GET /access/usage. */
+export type UsageRow = Pick<Account, "user" | Counted | "slowed" | "refused" | "limits">;
+
+/** Port: the other processes of a node with workers. It hears only of users with limits. */
+export interface Sharing {
+  /** The account's connections, subscriptions or limits have changed. */
+  counted(account: Account): void;
+  /** The account has publishes to report. */
+  spent(account: Account): void;
+  /** Calls `decide` later with the use of the other processes, which leave the wanted room free until it returns. */
+  claim(account: Account, wanted: Counts, decide: (elsewhere: Counts) => void): void;
+  /** Whether the account must not be forgotten yet. */
+  needs(account: Account): boolean;
+  /** The whole node's use by the users with limits. Only the node's own process lists any. */
+  limited(): Iterable<UserUse>;
+  /** The accounts of the workers, with and without limits. Only the node's own process lists any. */
+  rowsElsewhere(): Promise<readonly UsageRow[]>;
+}
+
+/** Whether there is room for all that is wanted. */
+export function fits(limits: UserLimits, used: Counts, wanted: Counts, elsewhere = NONE): boolean {
+  return COUNTED.every(
+    (kind) =>
+      limits[kind] === 0 || wanted[kind] === 0 || used[kind] + elsewhere[kind] + wanted[kind] <= limits[kind],
+  );
+}
+
+export function hasSameRates(one: UserLimits, other: UserLimits): boolean {
+  return one.publishesPerSecond === other.publishesPerSecond && one.bytesPerSecond === other.bytesPerSecond;
+}
 
 export class Account {
   readonly user: string;
@@ -15,10 +60,19 @@ export class Account {
   /** Publishes that had to wait, and refusals by any limit. */
   slowed = 0;
   refused = 0;
+  /** The revision of the rules that `limits` are from. */
+  revision = 0;
+  /** What the node's other processes use. It is known only within `Usage.withRoom`. */
+  elsewhere = NONE;
+  /** The other processes are told of the counts. It stays true, because a token of the same user may have no limits. */
+  isCountShared = false;
   readonly #usage: Usage;
   /** Monotonic time at which the publishes so far are paid for at the user's rates. */
   #paidAtMs = 0;
-  #revision = 0;
+  /** The part of that time that the other processes do not know of, and the latest rates that they were told of. */
+  #unreportedMs = 0;
+  #reportedLimits: UserLimits;
+  #waitMsMax: number = ceilings.userWaitMsMax;
   #connections = 0;
   #subscriptions = 0;
 
@@ -26,6 +80,7 @@ export class Account {
     this.#usage = usage;
     this.user = user;
     this.limits = limits;
+    this.#reportedLimits = limits;
   }
 
   /** MQTT connections and event streams. The edges count them up and down. */
@@ -36,6 +91,7 @@ export class Account {
   set connections(count: number) {
     this.#usage.connections += count - this.#connections;
     this.#connections = count;
+    if (this.isCountShared) this.#usage.sharing?.counted(this);
   }
 
   /** The filters of those connections. */
@@ -44,29 +100,38 @@ export class Account {
   }
 
   set subscriptions(count: number) {
+    if (count === this.#subscriptions) return;
     this.#usage.subscriptions += count - this.#subscriptions;
     this.#subscriptions = count;
+    if (this.isCountShared) this.#usage.sharing?.counted(this);
   }
 
   /** A wait that an earlier rate caused ends with that rate. */
   setLimits(limits: UserLimits, revision: number): void {
-    const { publishesPerSecond, bytesPerSecond } = this.limits;
-    const isOther =
-      limits.publishesPerSecond !== publishesPerSecond || limits.bytesPerSecond !== bytesPerSecond;
     // Within one revision limits differ between tokens of the same user, which must not clear each other's wait.
-    if (isOther && revision !== this.#revision) this.#paidAtMs = 0;
-    this.#revision = revision;
+    if (revision !== this.revision && !hasSameRates(limits, this.limits)) {
+      this.#paidAtMs = 0;
+      this.#unreportedMs = 0;
+    }
+    const { sharing } = this.#usage;
+    if (sharing !== null) this.#shareCounts(sharing, limits);
+    this.revision = revision;
     this.limits = limits;
   }
 
+  /** On the whole node, as far as it is known. */
+  used(kind: Counted): number {
+    return this[kind] + this.elsewhere[kind];
+  }
+
   /** Whether `more` fit under the limit. False is counted as a refusal. */
-  hasRoom(kind: "connections" | "subscriptions", more: number): boolean {
-    return this.limits[kind] === 0 || this[kind] + more <= this.limits[kind] || this.#refuse();
+  hasRoom(kind: Counted, more: number): boolean {
+    return this.limits[kind] === 0 || this.used(kind) + more <= this.limits[kind] || this.#refuse();
   }
 
   /** False, and counted as a refusal, when the user is so far ahead of the rates that slowing down has not helped. */
   mayPublish(): boolean {
-    return this.waitMs <= ceilings.userWaitMsMax || this.#refuse();
+    return this.waitMs <= this.#waitMsMax || this.#refuse();
   }
 
   /** How long the user has to wait before the next publish. */
@@ -83,11 +148,38 @@ export class Account {
       bytesPerSecond === 0 ? 0 : bytes / bytesPerSecond,
     );
     this.#paidAtMs = Math.max(this.#paidAtMs, this.#usage.clock.monotonicMs()) + seconds * 1000;
+    const { sharing } = this.#usage;
+    if (sharing !== null && seconds > 0) {
+      if (this.#unreportedMs === 0) sharing.spent(this);
+      this.#unreportedMs += seconds * 1000;
+    }
     if (waitMs > 0) {
       this.slowed += 1;
       this.#usage.slowed += 1;
     }
     return waitMs;
+  }
+
+  takeUnreportedMs(): number {
+    const spentMs = this.#unreportedMs;
+    this.#unreportedMs = 0;
+    this.#reportedLimits = this.limits;
+    return spentMs;
+  }
+
+  /** Takes the node's answer to the last report: how long the publishes at all its processes take, and at how many they came in. */
+  takeDebt(debtMs: number, spenders: number): void {
+    if (!hasSameRates(this.limits, this.#reportedLimits)) return;
+    const paidAtMs = this.#usage.clock.monotonicMs() + debtMs + this.#unreportedMs;
+    this.#paidAtMs = Math.max(this.#paidAtMs, paidAtMs);
+    // Each process may have let a burst in before it heard of the others. That is not the clients' fault, so it only slows them.
+    this.#waitMsMax = ceilings.userWaitMsMax + Math.max(0, spenders - 1) * ceilings.userBurstMs;
+  }
+
+  #shareCounts(sharing: Sharing, limits: UserLimits): void {
+    if (this.isCountShared ? limits === this.limits : limits.connections + limits.subscriptions === 0) return;
+    this.isCountShared = true;
+    if (this.#connections > 0) sharing.counted(this);
   }
 
   #refuse(): false {
@@ -104,8 +196,10 @@ export function hasRates({ publishesPerSecond, bytesPerSecond }: UserLimits): bo
 
 export class Usage {
   readonly clock: Clock;
-  /** Grows with each change of the rules. */
+  /** That of the rules. */
   revision = 0;
+  /** Set before the first client, in each process of a node with workers. */
+  sharing: Sharing | null = null;
   /** Totals of all accounts, including forgotten ones. */
   slowed = 0;
   refused = 0;
@@ -130,13 +224,73 @@ export class Usage {
     return account;
   }
 
+  /** Whether `withRoom` has to ask the node's other processes first. */
+  mustAsk(limits: UserLimits, kind: Counted): boolean {
+    return this.sharing !== null && limits[kind] !== 0;
+  }
+
+  /**
+   * Runs `work`, which checks the user's room with `hasRoom` and takes up to `wanted` of it without waiting. It runs at once
+   * unless other processes may hold some of a limit.
+   */
+  withRoom<Result>(
+    user: string,
+    limits: UserLimits,
+    wanted: Counts,
+    work: () => Result,
+  ): Result | Promise<Result> {
+    const { sharing } = this;
+    if (sharing === null || !COUNTED.some((kind) => wanted[kind] > 0 && limits[kind] !== 0)) return work();
+    const account = this.of(user, limits);
+    return new Promise((resolve, reject) =>
+      sharing.claim(account, wanted, (elsewhere) => {
+        account.elsewhere = elsewhere;
+        try {
+          resolve(work());
+        } catch (error) {
+          reject(error);
+        } finally {
+          account.elsewhere = NONE;
+        }
+      }),
+    );
+  }
+
+  /** The accounts of this process. */
   all(): Iterable<Account> {
     return this.#accounts.values();
   }
 
+  /** The users that may be near a limit. In a node with workers, its own process lists them for all. */
+  limited(): Iterable<UserUse> {
+    return this.sharing?.limited() ?? this.all();
+  }
+
+  /** One row for each user of this process and of its workers. */
+  async rows(): Promise<readonly UsageRow[]> {
+    const elsewhere = (await this.sharing?.rowsElsewhere()) ?? [];
+    const rows = new Map<string, UsageRow>();
+    for (const row of [...this.all(), ...elsewhere]) {
+      const before = rows.get(row.user);
+      const sum = (kind: Counted | "slowed" | "refused"): number => row[kind] + (before?.[kind] ?? 0);
+      // An account without a connection does not learn of new limits.
+      const { user, limits } = before !== undefined && row.connections === 0 ? before : row;
+      rows.set(user, {
+        user,
+        connections: sum("connections"),
+        subscriptions: sum("subscriptions"),
+        slowed: sum("slowed"),
+        refused: sum("refused"),
+        limits,
+      });
+    }
+    return [...rows.values()];
+  }
+
   #sweep(): void {
-    for (const { user, connections, waitMs } of this.#accounts.values()) {
-      if (connections === 0 && waitMs === 0) this.#accounts.delete(user);
+    for (const account of this.#accounts.values()) {
+      const { user, connections, waitMs } = account;
+      if (connections === 0 && waitMs === 0 && !this.sharing?.needs(account)) this.#accounts.delete(user);
     }
     this.#sweepAt = Math.max(ACCOUNTS_KEPT, 2 * this.#accounts.size);
   }

@@ -126,6 +126,10 @@ export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
     this.#port.close();
   }
 
+  /** Of the workers that have not ended. */
+  readonly names = (): readonly string[] =>
+    this.#children().flatMap(({ name, phase }) => (phase === "ended" ? [] : [name]));
+
   #children(): readonly Child[] {
     return Array.from(this.#places.values(), ({ child }) => child);
   }

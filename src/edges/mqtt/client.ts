@@ -66,7 +66,7 @@ const DISPLACED: Readonly<Record<DisplacedReason, readonly [RefusalCode, string]
 
 /** These holds suspend the keep-alive. `Hold.Replies` does not, because the client causes it. */
 const SERVER_HOLDS =
-  Hold.Publishes | Hold.Saturated | Hold.Subscriptions | Hold.Opening | Hold.Resting | Hold.Rate;
+  Hold.Publishes | Hold.Saturated | Hold.Subscriptions | Hold.Opening | Hold.Resting | Hold.Rate | Hold.Room;
 
 export class Client
   implements PacketHandler, ConnectedClient, Watched, PublishingClient, SubscribingClient, PacedClient

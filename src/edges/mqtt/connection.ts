@@ -45,6 +45,8 @@ export const Hold = {
   Resting: 64,
   /** The pacer's queue is full. */
   Rate: 128,
+  /** The node's other processes are asked how many subscriptions the user has there. */
+  Room: 256,
 } as const;
 export type Hold = (typeof Hold)[keyof typeof Hold];
 

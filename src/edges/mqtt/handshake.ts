@@ -14,7 +14,15 @@ import type { Departure } from "../connection-log.js";
 import { Client, type ClientContext } from "./client.js";
 import { type Connection, Hold, type PacketHandler } from "./connection.js";
 import { lostMessages } from "./delivery/lost.js";
-import { admit, allowedWill, type ClientAccess, causeOfFailedLogin, logDroppedWill, logIn } from "./login.js";
+import {
+  admit,
+  allowedWill,
+  type ClientAccess,
+  causeOfFailedLogin,
+  logDroppedWill,
+  logIn,
+  withRoom,
+} from "./login.js";
 import { type Connack, encodeConnack, unsupportedVersionConnack } from "./packets/connack.js";
 import {
   type ConnectPacket,
@@ -147,7 +155,9 @@ export class Handshake implements PacketHandler {
       throw new PacketRefused("bad_authentication_method", "an authentication method that is not served");
     }
     this.#presence = presenceIn(connect);
-    logIn(context, connection, connect, (login) => this.#open(connect, login));
+    logIn(context, connection, connect, (login) =>
+      withRoom(context, connection, connect, this.#clientId, login, () => this.#open(connect, login)),
+    );
   }
 
   #open(connect: ConnectPacket, login: Login): void {

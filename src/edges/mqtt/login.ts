@@ -10,6 +10,7 @@ import { needsNoName } from "../../security/authenticator.js";
 import type { Credentials } from "../../security/credentials.js";
 import type { Gate } from "../../security/gate.js";
 import type { Account } from "../../security/usage.js";
+import { nodeOfWorker } from "../../state-machine/effects.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";
@@ -84,33 +85,62 @@ interface LoginContext extends EdgeContext {
   readonly clients: { get(id: string): { readonly user: string } | undefined };
 }
 
+/** Calls `open`, which calls `admit`: at once, or when the node's other processes have said how much of the user's limits they use. */
+export function withRoom(
+  context: LoginContext,
+  connection: Connection,
+  { cleanStart }: ConnectPacket,
+  clientId: string,
+  login: Login,
+  open: () => void,
+): void {
+  const { broker, gate } = context;
+  if (gate.usage.sharing === null || replacesOwn(context, clientId, login)) {
+    open();
+    return;
+  }
+  const wanted = { connections: 1, subscriptions: cleanStart ? 0 : keptSubscriptions(broker, clientId) };
+  const waiting = gate.usage.withRoom(login.user, gate.rightsOf(login, clientId).limits, wanted, () => {
+    if (connection.isOpen) connection.attempt(open);
+  });
+  if (waiting instanceof Promise) connection.hold(Hold.Opening);
+}
+
+/** A device that comes back takes the place of its own dead connection, which may be at another worker. */
+function replacesOwn({ broker, gate, clients }: LoginContext, clientId: string, { user }: Login): boolean {
+  if (clients.get(clientId)?.user === user) return true;
+  const session = gate.usage.sharing === null ? undefined : broker.sessionOf(clientId);
+  if (!session?.owner || session.login.user !== user) return false;
+  const [here, there] = [broker.status().nodeId, session.owner.node];
+  return here !== there && (nodeOfWorker(here) ?? here) === (nodeOfWorker(there) ?? there);
+}
+
+function keptSubscriptions(broker: Broker, clientId: string): number {
+  const all = broker.sessionOf(clientId)?.subscriptions ?? [];
+  return all.filter(({ until }) => until === Number.POSITIVE_INFINITY).length;
+}
+
 /** Throws `PacketRefused`. The state machine checks the login again, and the owner of the session. */
 export function admit(
-  { broker, gate, clients }: LoginContext,
+  context: LoginContext,
   connection: Connection,
   { cleanStart, expirySeconds }: ConnectPacket,
   clientId: string,
   login: Login,
 ): ClientAccess {
+  const { broker, gate } = context;
   if (!gate.admits(login)) {
     const code = login.user === "" ? "login_required" : "login_failed";
     throw new PacketRefused(code, ERROR_CODES[code]);
   }
   const rights = gate.rightsOf(login, clientId);
-  // A device that comes back takes the place of its own dead connection.
-  if (clients.get(clientId)?.user !== login.user) {
+  if (!replacesOwn(context, clientId, login)) {
     const account = gate.usage.of(login.user, rights.limits);
     assertRoom(account, "connections", 1);
     if (expirySeconds > 0) assertRoomToKeep(broker, account, clientId);
     // The user's only session is admitted even if the limit was lowered below its subscriptions.
-    const kept =
-      cleanStart || account.subscriptions === 0 ? [] : (broker.sessionOf(clientId)?.subscriptions ?? []);
-    if (kept.length > 0)
-      assertRoom(
-        account,
-        "subscriptions",
-        kept.filter(({ until }) => until === Number.POSITIVE_INFINITY).length,
-      );
+    const kept = cleanStart || account.used("subscriptions") === 0 ? 0 : keptSubscriptions(broker, clientId);
+    if (kept > 0) assertRoom(account, "subscriptions", kept);
   }
   return new ClientAccess(gate, connection, login, rights);
 }

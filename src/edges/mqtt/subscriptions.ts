@@ -45,6 +45,7 @@ export interface SubscribingClient {
   readonly isEnded: boolean;
   readonly isWatchingSys: boolean;
   beforeSubscribe(): void;
+  afterRead(): void;
   answer(packet: Buffer): void;
   pumpSoon(): void;
   release(hold: Hold): void;
@@ -206,6 +207,29 @@ interface Replicated {
 export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
   const { packetId, subscriptions: asked } = decodeSubscribe(client.level, bytes, start, end);
   const subscriptions = client.connect.isBridge ? asked.map(subscriptionOfBridge) : asked;
+  const { access, connection, context } = client;
+  const { usage } = context.gate;
+  if (!usage.mustAsk(access.rights.limits, "subscriptions")) {
+    subscribeTo(client, packetId, subscriptions);
+    return;
+  }
+  connection.hold(Hold.Room);
+  const wanted = { connections: 0, subscriptions: subscriptions.length };
+  void usage.withRoom(access.login.user, access.rights.limits, wanted, () => {
+    if (!connection.isOpen) return;
+    connection.attempt(() => {
+      subscribeTo(client, packetId, subscriptions);
+      if (connection.isOpen) client.afterRead();
+    });
+    client.release(Hold.Room);
+  });
+}
+
+function subscribeTo(
+  client: SubscribingClient,
+  packetId: number,
+  subscriptions: readonly (SubscriptionOptions | null)[],
+): void {
   const replicated: Replicated[] = [];
   const quota = new Quota(client, subscriptions.length);
   const sys = new SysPart();

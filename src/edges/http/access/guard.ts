@@ -150,7 +150,11 @@ export class Guard {
   async #logIn(request: Request): Promise<Login> {
     const { gate } = this.#context;
     const given = this.#given.get(request);
-    if (given !== undefined) return given;
+    if (given !== undefined) {
+      // An edge may have proved the login with a key that is newer than this node's set.
+      await gate.authenticator.withdrawals?.lookUpKey(given);
+      return given;
+    }
     const known = this.knownLogin(request);
     if (known !== undefined && (known === NO_LOGIN || gate.admits(known))) return known;
     const { headers, socket } = request;

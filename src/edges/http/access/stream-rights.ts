@@ -42,6 +42,17 @@ export function keptFilters(gate: Gate, login: Login, before: FilterSet): Filter
   return isTooLarge(readable) ? null : readable;
 }
 
+/** Runs `open`, which calls `accountWithRoom`, as `Usage.withRoom` does. */
+export function withRoomForStream<Result>(
+  gate: Gate,
+  login: Login,
+  { asked }: FilterSet,
+  open: () => Result,
+): Result | Promise<Result> {
+  const wanted = { connections: 1, subscriptions: asked.length };
+  return gate.usage.withRoom(login.user, gate.rightsOf(login).limits, wanted, open);
+}
+
 /** The user's account, if one more stream fits. Throws `quota_exceeded`. */
 export function accountWithRoom(gate: Gate, login: Login, { asked }: FilterSet): Account {
   const account = gate.usage.of(login.user, gate.rightsOf(login).limits);

@@ -27,7 +27,10 @@ export class OpenPulls {
     this.#context = context;
     context.gate.onChange((isTouched) => {
       for (const { name, login, pull } of this.#open) {
-        const consumer = isTouched(login) ? context.consumers.byName(name) : undefined;
+        if (!isTouched(login)) continue;
+        // A new limit counts the pulls that wait already, also at the node's other processes.
+        context.gate.usage.of(login.user, context.gate.rightsOf(login).limits);
+        const consumer = context.consumers.byName(name);
         if (consumer !== undefined && !isWorker(context, login, consumer)) pull.cancel();
       }
     });
@@ -35,6 +38,22 @@ export class OpenPulls {
 
   /** The caller has checked the right, and answers with the messages. They are given back unless `response` is written whole, with 200. */
   async pull(
+    response: ServerResponse,
+    consumer: Consumer,
+    login: Login,
+    asked: Pick<PullRequest, "max" | "waitMs">,
+  ): Promise<readonly Delivery[]> {
+    const { gate } = this.#context;
+    const { limits } = gate.rightsOf(login);
+    if (asked.waitMs === 0 || !gate.usage.mustAsk(limits, "connections"))
+      return this.#pull(response, consumer, login, asked);
+    // The consumer or the right may end while the node is asked.
+    return gate.usage.withRoom(login.user, limits, { connections: 1, subscriptions: 0 }, () =>
+      this.#pull(response, consumerOfWorker(this.#context, login, consumer.name, "pull from"), login, asked),
+    );
+  }
+
+  async #pull(
     response: ServerResponse,
     consumer: Consumer,
     login: Login,

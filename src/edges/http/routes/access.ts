@@ -345,18 +345,7 @@ const limitRoutes: readonly Route[] = [
       }),
     },
     errors: READ_ERRORS,
-    handle: (_call, { gate }) => ({
-      users: sortedBy(gate.usage.all(), ({ user }) => user).map(
-        ({ user, connections, subscriptions, slowed, refused, limits }) => ({
-          user,
-          connections,
-          subscriptions,
-          slowed,
-          refused,
-          limits,
-        }),
-      ),
-    }),
+    handle: async (_call, { gate }) => ({ users: sortedBy(await gate.usage.rows(), ({ user }) => user) }),
   }),
 ];
 

@@ -9,7 +9,7 @@ import { type Account, hasRates } from "../../../security/usage.js";
 import { consumerOfDeadTopic, isWildcard } from "../../../topic-names/topic-name.js";
 import { FilterSet } from "../../../topics/filter-set.js";
 import { assertMet } from "../access/requirement.js";
-import { accountWithRoom, readableFilters, takePlace } from "../access/stream-rights.js";
+import { accountWithRoom, readableFilters, takePlace, withRoomForStream } from "../access/stream-rights.js";
 import { caughtUp, POSITION_HEADER, positionHeader } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { marksOf } from "../message/marks.js";
@@ -155,18 +155,19 @@ async function begin(
     leavePlace?.();
     leavePlace = null;
   };
-  const openWith = (plan: StreamPlan, presence: StreamPresence | null): Promise<boolean> =>
-    admit((login) => {
-      giveBack();
-      const headers = { ...withApplied(request.url, cors.headersOf(request)), ...placeHeader(context, plan) };
-      presence?.assertHeld();
-      return streams.open(request, reply.raw, plan, login, headers, presence);
-    });
+  const openAs = (login: Login, plan: StreamPlan, presence: StreamPresence | null): boolean => {
+    giveBack();
+    const headers = { ...withApplied(request.url, cors.headersOf(request)), ...placeHeader(context, plan) };
+    presence?.assertHeld();
+    return streams.open(request, reply.raw, plan, login, headers, presence);
+  };
+  const admitWithRoom = <Result>(work: (login: Login) => Result): Promise<Result | Promise<Result>> =>
+    admit((login) => withRoomForStream(gate, login, asked.filters, () => work(login)));
   const wanted = asked.presence;
-  if (wanted === null) return void (await openWith(asked, null));
+  if (wanted === null) return void (await admitWithRoom((login) => openAs(login, asked, null)));
   // Others may answer the arrival before the stream is open, so it starts before the arrival.
   const plan = asked.start === "live" ? startingAfter(asked, broker.head) : asked;
-  const presence = await admit((login) => {
+  const presence = await admitWithRoom((login) => {
     // A stream that its user has no room for must not show as present, so it takes its place before it waits.
     const filters = permitted(context, login, plan);
     const account = accountWithRoom(gate, login, filters);
@@ -177,7 +178,7 @@ async function begin(
   let isOpen = false;
   try {
     await presence.accepted();
-    isOpen = await openWith(plan, presence);
+    isOpen = await admit((login) => openAs(login, plan, presence));
   } finally {
     giveBack();
     if (!isOpen) presence.release();

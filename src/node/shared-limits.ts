@@ -1,0 +1,82 @@
+/** Wires a node's processes together for the users' limits and the guard against guessed passwords. Nothing is decided here. */
+import type { Feeds } from "../feed/feeds.js";
+import type { Uplink } from "../feed/uplink.js";
+import { loginLimits } from "../limits/limits.js";
+import { type Cancel, systemClock as clock } from "../runtime/clock.js";
+import type { Passwords } from "../security/password-checker.js";
+import {
+  answerPassword,
+  NodePasswords,
+  type PasswordAnswer,
+  type PasswordQuestion,
+} from "../security/shared/node-passwords.js";
+import { type UsageAnswer, UsageLedger, type UsageReport } from "../security/shared/usage-ledger.js";
+import { UsageReporter } from "../security/shared/usage-reporter.js";
+import type { Usage, UsageRow } from "../security/usage.js";
+
+/** The node answers every question about a password sooner. */
+const PASSWORD_PATIENCE_MS = 2 * loginLimits.hashWaitMs;
+
+interface OwnProcess {
+  readonly nodeId: string;
+  readonly feeds: Feeds;
+  readonly usage: Usage;
+  readonly passwords: Pick<Passwords, "fits">;
+  /** The names of the workers that run. */
+  readonly workers: () => readonly string[];
+}
+
+/** In the node's own process, before any worker is attached. It reports like a worker, because it serves while no worker can. */
+export function keepLimitsOfNode({ nodeId, feeds, usage, passwords, workers }: OwnProcess): Cancel {
+  let alive = new Set<string>();
+  const ledger = new UsageLedger(clock, (process) => alive.has(process));
+  const current = (): UsageLedger => {
+    alive = new Set([nodeId, ...workers()]);
+    return ledger;
+  };
+  const take = (process: string, reports: readonly UsageReport[]): readonly UsageAnswer[] => {
+    const book = current();
+    return reports.map((report) => book.take(process, report));
+  };
+  feeds.handle("usage", async ({ reports }, from) => ({
+    params: { answers: take(from, reports as readonly UsageReport[]) },
+  }));
+  feeds.handle("password", async ({ question }) => ({
+    params: await answerPassword(passwords, question as PasswordQuestion),
+  }));
+  // A worker that does not answer is left out, as it is from the other lists.
+  const rowsAt = (worker: string): Promise<readonly UsageRow[]> =>
+    feeds.ask(worker, "usage-rows").then(
+      ({ params }) => params["rows"] as readonly UsageRow[],
+      () => [],
+    );
+  const reporter = new UsageReporter({
+    clock,
+    send: async (reports) => take(nodeId, reports),
+    limited: () => current().all(),
+    rowsElsewhere: async () => (await Promise.all(workers().map(rowsAt))).flat(),
+  });
+  usage.sharing = reporter;
+  return () => reporter.stop();
+}
+
+export function passwordsOfNode(uplink: Uplink): Pick<Passwords, "fits"> {
+  return new NodePasswords(
+    async (question) =>
+      (await uplink.call("password", { question }, PASSWORD_PATIENCE_MS)).params as PasswordAnswer,
+  );
+}
+
+/** In a worker, before its first client. */
+export function reportUsageToNode(uplink: Uplink, usage: Usage): Cancel {
+  uplink.handle("usage-rows", async () => ({ params: { rows: await usage.rows() } }));
+  const reporter = new UsageReporter({
+    clock,
+    send: async (reports) =>
+      (await uplink.call("usage", { reports })).params["answers"] as readonly UsageAnswer[],
+    limited: () => [],
+    rowsElsewhere: async () => [],
+  });
+  usage.sharing = reporter;
+  return () => reporter.stop();
+}

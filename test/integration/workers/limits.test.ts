@@ -1,0 +1,256 @@
+/** A user's limits, the guard on guessed passwords and logins hold for a whole node with workers. The node has no cluster secret. */
+import { once } from "node:events";
+import { Agent, type IncomingMessage, request } from "node:http";
+import { text } from "node:stream/consumers";
+import type { IClientOptions } from "mqtt";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { type Account, Administrator } from "../../../load/lib/accounts.js";
+import { EC, RSA, startProvider } from "../../unit/security/provider.js";
+import { ask, Device, headersOf } from "../access/matrix-stage.js";
+import { eventually } from "../tls/support.js";
+import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
+
+const QUOTA_EXCEEDED = 0x97;
+
+let node: NodeWithWorkers;
+let root: Administrator;
+/** A kept connection to each of the two workers. */
+let lanes: readonly [Agent, Agent];
+
+type Headers = Record<string, string>;
+
+async function send(agent: Agent | false, line: string, headers: Headers, body?: string) {
+  const [method, path] = line.split(" ");
+  const asked = request(`${node.url}${path}`, { method, headers, agent }).end(body);
+  const [answer]: [IncomingMessage] = (await once(asked, "response")) as [IncomingMessage];
+  return answer;
+}
+
+async function statusOf(...args: Parameters<typeof send>): Promise<number | undefined> {
+  return (await send(...args)).resume().statusCode;
+}
+
+async function manage(line: string, body?: unknown) {
+  const answer = await ask(node, root.account, line, body);
+  const json = JSON.parse((await answer.text()) || "null");
+  expect(answer.ok, JSON.stringify(json)).toBe(true);
+  return json;
+}
+
+async function userWith(name: string, limits: object): Promise<Account> {
+  const account = await root.addUser(name);
+  await manage(`PATCH /access/limits?to=${name}`, limits);
+  return account;
+}
+
+async function usageOf(name: string) {
+  return (await manage("GET /access/usage")).users.find(({ user }: { user: string }) => user === name);
+}
+
+/** The number of the worker that has logged a line with these facts last. */
+function workerOf(facts: object, from = 0): Promise<unknown> {
+  return eventually(() => {
+    const line = node.lines
+      .slice(from)
+      .findLast((one) => Object.entries(facts).every(([key, is]) => one[key] === is));
+    expect(line).toHaveProperty("worker");
+    return line?.["worker"];
+  });
+}
+
+function device(account: Account, options: IClientOptions = {}): Device {
+  const made = new Device(node, account, options);
+  onTestFinished(() => made.drop());
+  return made;
+}
+
+/** A connection that stays open sends the next one to the other worker, sooner or later. */
+async function devicesAtBoth(account: Account): Promise<readonly [Device, Device]> {
+  const byWorker = new Map<unknown, Device>();
+  for (let number = 0; byWorker.size < 2; number += 1) {
+    const clientId = `${account.name}-${number}`;
+    const next = device(account, { clientId });
+    expect(await next.connected).toBe(0);
+    byWorker.set(await workerOf({ clientId, msg: "client connected" }), next);
+  }
+  return [...byWorker.values()] as [Device, Device];
+}
+
+async function openLanes(): Promise<readonly [Agent, Agent]> {
+  const [byWorker, all] = [new Map<unknown, Agent>(), new Set<Agent>()];
+  while (byWorker.size < 2) {
+    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+    const parameter = `lane${all.add(agent).size}`;
+    await statusOf(agent, `GET /login?${parameter}=1`, {});
+    byWorker.set(await workerOf({ parameter }), agent);
+  }
+  return [...byWorker.values()] as [Agent, Agent];
+}
+
+beforeAll(async () => {
+  node = await startWithWorkers(2);
+  root = await Administrator.first(node.http);
+  await root.grant("@users", ["read", "write"], "#");
+  lanes = await openLanes();
+});
+
+afterAll(() => node?.close());
+
+describe("a limit of connections", () => {
+  it("lets one of many clients in that come at the same moment, and the next when that one has left", async () => {
+    const account = await userWith("single", { connections: 1 });
+    const devices = Array.from({ length: 8 }, () => device(account));
+    const codes = await Promise.all(devices.map(({ connected }) => connected));
+    expect(codes.toSorted()).toEqual([0, ...Array(7).fill(QUOTA_EXCEEDED)]);
+    await devices[codes.indexOf(0)]?.drop();
+    expect(await device(account).connected).toBe(0);
+    expect(await usageOf("single")).toMatchObject({ connections: 1, refused: 7, limits: { connections: 1 } });
+  });
+
+  it("counts a client against the streams and pulls at every worker", async () => {
+    const account = await userWith("mixed", { connections: 1 });
+    await manage("PUT /consumers/mixed", { filters: ["mixed/#"] });
+    expect(await device(account).connected).toBe(0);
+    const lines = [
+      "GET /stream?topic=mixed",
+      "GET /stream?presence=mixed/here",
+      "POST /consumers/mixed/pull?wait=1",
+    ];
+    const asked = lanes.flatMap((lane) => lines.map((line) => statusOf(lane, line, headersOf(account))));
+    expect(await Promise.all(asked)).toEqual(Array(6).fill(429));
+  });
+
+  it("counts the streams that were open before the limit was set", async () => {
+    const account = await root.addUser("early");
+    const streams = await Promise.all(
+      [1, 2, 3, 4].map(() => send(false, "GET /stream?topic=early", headersOf(account))),
+    );
+    onTestFinished(() => streams.forEach((stream) => void stream.destroy()));
+    expect(await usageOf("early")).toMatchObject({ connections: 4, subscriptions: 4 });
+    await manage("PATCH /access/limits?to=early", { connections: 5 });
+    expect([await device(account).connected, await device(account).connected]).toEqual([0, QUOTA_EXCEEDED]);
+  });
+
+  it("lets a device take the place of its own connection at another worker", async () => {
+    const account = await userWith("returning", { connections: 1, subscriptions: 1 });
+    const workers = new Set<unknown>();
+    while (workers.size < 2) {
+      const from = node.lines.length;
+      const back = device(account, { clientId: "returning" });
+      expect([await back.connected, await back.subscribe("returning")]).toEqual([0, 1]);
+      workers.add(await workerOf({ clientId: "returning", msg: "client connected" }, from));
+      await device(root.account).connected;
+    }
+    expect(await device(account).connected).toBe(QUOTA_EXCEEDED);
+  });
+});
+
+it("a limit of subscriptions is shared by the workers, filter by filter", async () => {
+  const [one, other] = await devicesAtBoth(await userWith("reader", { subscriptions: 4 }));
+  const subscribe = ({ client }: Device, filters: string[]): Promise<unknown[]> =>
+    new Promise((resolve) => {
+      client.once("packetreceive", (packet) => resolve("granted" in packet ? packet.granted : []));
+      client.subscribe(filters, () => undefined);
+    });
+  const codes = await Promise.all([one, other].map((it) => subscribe(it, ["r/1", "r/2", "r/3"])));
+  expect(codes.toSorted()).toEqual([
+    [0, 0, 0],
+    [0, QUOTA_EXCEEDED, QUOTA_EXCEEDED],
+  ]);
+  await one.client.unsubscribeAsync("r/1");
+  // The publish right behind it waits until the subscription is made.
+  const subscribed = other.subscribe("r/4");
+  other.client.publish("r/4", "1");
+  expect([await subscribed, await other.through("r/4")]).toEqual([1, ["r/4"]]);
+});
+
+it("a rate is spent at one worker, and owed at the other until the rate changes", async () => {
+  const headers = headersOf(await userWith("writer", { publishesPerSecond: 1 }));
+  const batch = { ...headers, "content-type": "application/x-ndjson" };
+  const path = "POST /topics/written/messages";
+  expect(await statusOf(lanes[0], path, batch, "1\n".repeat(1_000))).toBe(201);
+  await eventually(async () => expect(await statusOf(lanes[1], path, headers, "1")).toBe(429));
+  await eventually(async () =>
+    expect((await manage("GET /overview")).problems).toContainEqual(
+      expect.objectContaining({ cause: "User writer on node 1 is slowed to the allowed rate." }),
+    ),
+  );
+  await manage("PATCH /access/limits?to=writer", { publishesPerSecond: 100 });
+  for (const lane of [...lanes, ...lanes])
+    await eventually(async () => expect(await statusOf(lane, path, headers, "1")).toBe(201));
+});
+
+it("guesses at both workers count together, and then even the right password waits at both", async () => {
+  await manage("POST /access/users", { name: "guessed", password: "chosen by a person" });
+  const attempt = (at: number, password: string) =>
+    statusOf(lanes[at % 2] as Agent, "GET /login", headersOf({ name: "guessed", password }));
+  expect([await attempt(0, "chosen by a person"), await attempt(1, "chosen by a person")]).toEqual([
+    200, 200,
+  ]);
+  // The same outdated password is one guess, wherever it arrives.
+  for (let at = 0; at < 12; at += 1) expect(await attempt(at, "outdated")).toBe(401);
+  const statuses = await Promise.all(Array.from({ length: 16 }, (_, at) => attempt(at, `guess ${at}`)));
+  // A slow machine may have earned a few more meanwhile.
+  expect(statuses.filter((status) => status === 401).length).toBeGreaterThanOrEqual(9);
+  expect(statuses.filter((status) => status === 429).length).toBeGreaterThanOrEqual(4);
+  const refused = await send(lanes[0], "GET /login", headersOf({ name: "guessed", password: "one more" }));
+  expect([await text(refused), refused.headers["retry-after"]]).toEqual([
+    expect.stringContaining("too many wrong passwords"),
+    expect.stringMatching(/^[1-6]$/),
+  ]);
+  expect([await attempt(0, "chosen by a person"), await attempt(1, "chosen by a person")]).toEqual([
+    429, 429,
+  ]);
+  expect(await statusOf(lanes[1], "GET /login", headersOf(root.account))).toBe(200);
+});
+
+describe("a login from one worker holds at the other", () => {
+  it("as a cookie, until its logout", async () => {
+    const answer = await send(lanes[0], "POST /login", headersOf(await root.addUser("browser")));
+    const cookie = { cookie: String(answer.resume().headers["set-cookie"]) };
+    const everywhere = () =>
+      Promise.all(
+        lanes.flatMap((lane) =>
+          ["GET /topics", "GET /retained?topic=a"].map((it) => statusOf(lane, it, cookie)),
+        ),
+      );
+    expect(await everywhere()).toEqual([200, 200, 200, 200]);
+    expect(await statusOf(lanes[1], "POST /logout", cookie)).toBe(204);
+    expect(await everywhere()).toEqual([401, 401, 401, 401]);
+  });
+
+  it("as a ticket", async () => {
+    const headers = { ...headersOf(await root.addUser("holder")), "content-type": "application/json" };
+    const { url } = JSON.parse(
+      await text(await send(lanes[0], "POST /tickets", headers, '{"topics":["t"]}')),
+    );
+    const { pathname, search } = new URL(url);
+    expect(await statusOf(lanes[1], `HEAD ${pathname}${search}`, {})).toBe(200);
+  });
+
+  it("as a token, also after its issuer has changed its key", async () => {
+    const provider = await startProvider([RSA]);
+    const issuer = { audience: "broker", algorithms: ["RS256", "ES256"], jwksUrl: provider.jwksUrl };
+    await manage("PUT /access/issuers?name=idp", issuer);
+    for (const key of [RSA, EC]) {
+      provider.answer = [key];
+      const bearer = headersOf(await key.sign());
+      const cookie = {
+        cookie: String((await send(lanes[0], "POST /login", bearer)).resume().headers["set-cookie"]),
+      };
+      // The worker passes this route on, so the node's own process has to know the key too.
+      for (const headers of [cookie, bearer])
+        expect(await statusOf(lanes[1], "GET /topics", headers)).toBe(200);
+    }
+  });
+});
+
+it("the connections of a dead worker count no longer", async () => {
+  const account = await userWith("survivor", { connections: 1 });
+  const first = device(account);
+  expect(await first.connected).toBe(0);
+  for (const pid of node.workerPids()) process.kill(pid, "SIGKILL");
+  await first.closed;
+  await eventually(async () => expect(await device(account).connected).toBe(0));
+  expect(await device(account).connected).toBe(QUOTA_EXCEEDED);
+});
