@@ -51,6 +51,14 @@ export const FAULT_KINDS = [
   "subscriber slow across a snapshot",
   "session taken over",
   "connection cut by its client",
+  "edge dies",
+  "worker dies",
+  "edge stops cleanly",
+  "edge pauses",
+  "edge cut off from all members",
+  "link of an edge slow",
+  "link of an edge reset",
+  "link of an edge silent",
 ] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 

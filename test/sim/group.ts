@@ -1,7 +1,7 @@
 /** All nodes of a run, those that are, those to come and those that were; and who of them answers now. */
 import type { RaftNode } from "../../cluster/node.js";
 import type { Chance } from "./chance.js";
-import type { Life } from "./life.js";
+import type { MemberLife } from "./member-life.js";
 import type { Setting } from "./setting.js";
 import { SimNode, type SimNodeOptions } from "./sim-node.js";
 
@@ -12,14 +12,15 @@ export class Group {
   readonly nodes: SimNode[] = [];
   readonly #setting: Setting;
   readonly #chance: Chance;
-  readonly #onLifeEnded: (node: SimNode, life: Life) => void;
+  readonly #onLifeEnded: SimNodeOptions["onLifeEnded"];
 
   /** A node said that its disk is damaged. */
   onDamaged: (node: SimNode) => void = () => undefined;
   /** A node was told that it does not belong any more. */
   onRetired: () => void = () => undefined;
+  onServes: (life: MemberLife) => void = () => undefined;
 
-  constructor(setting: Setting, onLifeEnded: (node: SimNode, life: Life) => void) {
+  constructor(setting: Setting, onLifeEnded: SimNodeOptions["onLifeEnded"]) {
     this.#setting = setting;
     this.#chance = setting.world.chance.stream("group");
     this.#onLifeEnded = onLifeEnded;
@@ -49,14 +50,14 @@ export class Group {
     return this.nodes.filter(isCounted).length;
   }
 
-  serving(): Life[] {
+  serving(): MemberLife[] {
     return this.nodes.flatMap((node) => (node.isServing && node.life !== null ? [node.life] : []));
   }
 
   /** Any node that serves takes commands, whoever leads. */
-  door(chance: Chance = this.#chance): Life | null {
+  door(): MemberLife | null {
     const serving = this.serving();
-    return serving.length === 0 ? null : chance.pick(serving);
+    return serving.length === 0 ? null : this.#chance.pick(serving);
   }
 
   /** Any node that serves makes changes, or has them made. */
@@ -87,6 +88,7 @@ export class Group {
       door: () => this.door()?.cluster ?? null,
       onDamaged: (damaged) => this.onDamaged(damaged),
       onRetired: () => this.onRetired(),
+      onServes: (life) => this.onServes(life),
       onLifeEnded: this.#onLifeEnded,
     });
     this.nodes.push(node);

@@ -11,6 +11,7 @@ import { decodeEnvelope } from "../../src/commands/codec/decode.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { ConsumerBook } from "./consumers/consumer-book.js";
 import { DelayBook } from "./delays/delay-book.js";
+import { EdgeBook } from "./feed/edge-book.js";
 import { ClientBook } from "./presence/client-book.js";
 import { PresenceBook } from "./presence/presence-book.js";
 import { mayTrim, type Profile } from "./profile.js";
@@ -29,6 +30,7 @@ export class History {
   readonly consumers: ConsumerBook;
   readonly delays: DelayBook;
   readonly presences: PresenceBook;
+  readonly edges: EdgeBook;
   readonly voters: Set<NodeId>;
   readonly learners = new Set<NodeId>();
   /** Who was removed, by which entry. */
@@ -39,10 +41,15 @@ export class History {
   readonly #clients: ClientBook;
   readonly #entries: CommittedEntry[] = [];
   readonly #changes = new Map<number, string>();
+  readonly #ceilings: Profile["ceilings"];
+  /** It goes through the history again, as far as `stateHashAt` asks. */
+  #past: Machine | null = null;
 
   constructor(world: World, profile: Profile) {
     const { voters, ceilings } = profile;
     this.machine = new Machine(ceilings);
+    this.#ceilings = ceilings;
+    this.edges = new EdgeBook(world, this.machine);
     this.#world = world;
     this.voters = new Set(voters);
     this.time = new LogTimeRule(world, () => this.voters);
@@ -106,7 +113,29 @@ export class History {
       this.consumers.applied(envelope, applied, index);
       this.presences.applied(envelope, applied);
       this.#clients.applied(envelope, applied);
+      this.edges.applied(envelope, applied);
     }
+  }
+
+  /** An edge is about to apply this. Its member has done so before. */
+  mirrored(name: string, { index, data }: CommittedEntry): void {
+    const known = this.#entries[index - FIRST_INDEX];
+    this.#world.check(
+      known !== undefined && Buffer.compare(known.data, data) === 0,
+      () => `${name} applies another entry ${index} than the members did`,
+    );
+  }
+
+  stateHashAt(index: number): string {
+    if (index === this.lastIndex) return this.machine.stateHash();
+    if (this.#past === null || this.#past.appliedIndex > index) this.#past = new Machine(this.#ceilings);
+    const past = this.#past;
+    const from = Math.max(0, past.appliedIndex + 1 - FIRST_INDEX);
+    for (const entry of this.#entries.slice(from, index + 1 - FIRST_INDEX)) {
+      if (entry.data.byteLength === 0) past.skip(entry.index);
+      else past.apply(decodeEnvelope(entry.data.slice()), entry.index);
+    }
+    return past.stateHash();
   }
 
   #changed(index: number, { kind, id, member }: MembershipChange, said: string): void {

@@ -1,10 +1,10 @@
 /** What must hold of a node that has just come up, or at rest: its store, its state and its answers agree with what was seen. */
 import type { StoredMessage } from "../../src/state-machine/effects.js";
-import type { Life } from "./life.js";
+import type { MemberLife } from "./member-life.js";
 import { mayTrim } from "./profile.js";
 import type { Setting } from "./setting.js";
 
-async function messagesOf(life: Life, through: number): Promise<StoredMessage[]> {
+async function messagesOf(life: MemberLife, through: number): Promise<StoredMessage[]> {
   const messages: StoredMessage[] = [];
   for (const { id } of life.replica.machine.allTopics()) {
     for (let after = 0; after < through; ) {
@@ -18,7 +18,7 @@ async function messagesOf(life: Life, through: number): Promise<StoredMessage[]>
 }
 
 /** Every message is where it was seen first, once; what is missing was trimmed or deleted. */
-async function checkStore({ world, ledger, profile }: Setting, id: string, life: Life): Promise<void> {
+async function checkStore({ world, ledger, profile }: Setting, id: string, life: MemberLife): Promise<void> {
   const through = life.store.lastPosition;
   const there = new Set<number>();
   const { restores } = life;
@@ -44,7 +44,7 @@ async function checkStore({ world, ledger, profile }: Setting, id: string, life:
 }
 
 /** A node that applied as much as was ever applied has the state of one that never crashed. */
-function checkState({ world, ledger, history }: Setting, id: string, life: Life): void {
+function checkState({ world, ledger, history }: Setting, id: string, life: MemberLife): void {
   const { machine } = life.replica;
   if (machine.appliedIndex !== history.lastIndex) {
     const isBehind = machine.appliedIndex < history.lastIndex && !life.isAlone;
@@ -78,7 +78,7 @@ function checkState({ world, ledger, history }: Setting, id: string, life: Life)
   }
 }
 
-export async function inspect(setting: Setting, id: string, life: Life): Promise<void> {
+export async function inspect(setting: Setting, id: string, life: MemberLife): Promise<void> {
   await checkStore(setting, id, life);
   if (!life.scope.alive || life.restores % 2 === 1) return;
   checkState(setting, id, life);

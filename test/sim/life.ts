@@ -1,191 +1,55 @@
-/**
- * One life of a node, from its start to its crash or stop: the product's core and MQTT edge on simulated ports, and the
- * watch over what they do. Nothing that a life does after its end is observed.
- */
-
+/** One life of a member, an edge or a worker, as its clients see it. Nothing that a life does after its end is observed. */
 import type { Duplex } from "node:stream";
-import { ClusterError } from "../../cluster/base/errors.js";
-import type { RaftNode } from "../../cluster/node.js";
 import type { Login } from "../../src/access/model.js";
 import type { ClusterControl } from "../../src/cluster-control.js";
 import type { Command } from "../../src/commands/command.js";
 import type { Consumers } from "../../src/consumers/consumers.js";
-import type { MqttEdge } from "../../src/edges/mqtt/server.js";
-import { PAUSED } from "../../src/errors.js";
-import { type Core, createCore, startCore, stopCore } from "../../src/node/core.js";
+import type { Serving } from "../../src/node/serving.js";
 import type { Presences } from "../../src/presence/presences.js";
 import type { LocalBroker } from "../../src/replica/local-broker.js";
 import type { Replica } from "../../src/replica/replica.js";
-import type { StorageSpace } from "../../src/replica/storage.js";
 import type { Done } from "../../src/replica/submitter.js";
 import type { MessageStore } from "../../src/store/message-store.js";
-import { seededRandom } from "../support/seeded-random.js";
 import type { Scope } from "./event-queue.js";
-import { changeAt } from "./history.js";
-import { isAlone } from "./profile.js";
-import type { Host } from "./setting.js";
-import { createSimAuthenticator, createSimEdge } from "./sim-edge.js";
-import { simPorts } from "./sim-ports.js";
+import type { Setting } from "./setting.js";
 import { Crashed } from "./world.js";
 
-/** A node that is told one of these stops, and says so. */
-const EXPELLING: ReadonlySet<string> = new Set(["member_removed", "member_wiped"]);
-
-export class Life {
+export interface Life {
+  readonly id: string;
   readonly scope: Scope;
-  readonly replica: Replica;
-  readonly store: MessageStore;
-  readonly raft: RaftNode;
-  readonly cluster: ClusterControl;
+  readonly replica: Pick<Replica, "machine">;
+  readonly store: Pick<MessageStore, "lastPosition" | "trimmedThrough">;
+  readonly cluster: Pick<ClusterControl, "readBarrier">;
   readonly broker: LocalBroker;
   readonly consumers: Consumers;
   readonly presences: Presences;
   /** Its clients may use it. */
-  isServing = false;
-  /** Restores that began and restores that are over: odd while a snapshot replaces the state. */
-  restores = 0;
-  readonly #host: Host;
-  readonly #core: Core;
-  readonly #mqtt: MqttEdge;
-  /** The first error with which the node stopped by itself. */
-  #failure: Error | null = null;
-
-  constructor(host: Host, spaceOf: (life: Life) => StorageSpace) {
-    this.#host = host;
-    this.scope = host.scope;
-    const { world, profile, endpoint, otherBroker } = host.setting;
-    const ports = simPorts(host, spaceOf(this), {
-      sender: endpoint.senderOf(this),
-      dialer: otherBroker.dialerOf(this),
-    });
-    intercept(ports.lifecycle, "fail", (fail) => (error) => {
-      fail(error);
-      this.#failed(error);
-    });
-    this.#core = createCore(ports);
-    const { member, serving } = this.#core;
-    this.replica = member.replica;
-    this.store = ports.storage.store;
-    this.raft = member.raft;
-    this.cluster = member.cluster;
-    this.broker = serving.broker;
-    this.consumers = serving.consumers.pulls;
-    this.presences = serving.presences;
-    this.#watchEntries();
-    this.#watchEffects();
-    this.#mqtt = createSimEdge({
-      broker: this.broker,
-      authenticator: createSimAuthenticator(host, this.broker),
-      clock: host.clock,
-      random: seededRandom(Math.floor(host.random.unit() * 2 ** 31)),
-      packetIds: profile.packetIds,
-      onError: (text, error) => {
-        if (!host.explains(error)) world.fail(`node ${host.id}: ${text}`);
-      },
-    });
-    ports.lifecycle.onPause = () => {
-      world.fault("member pauses for lack of room");
-      this.#mqtt.sendAway(PAUSED);
-    };
-  }
-
-  get id(): string {
-    return this.#host.id;
-  }
-
-  get isAlone(): boolean {
-    return isAlone(this.#host.setting.profile);
-  }
-
-  /** Resolves when it serves. Rejects as the product does, or with `Crashed` for a failure that its host already knows. */
-  async start(): Promise<void> {
-    const { clock, setting } = this.#host;
-    try {
-      await startCore(this.#core);
-    } catch (error) {
-      throw error === this.#failure ? new Crashed() : error;
-    }
-    await this.#mqtt.start();
-    while (this.raft.diskPressure.isPaused) await clock.sleep(setting.profile.tickMs);
-    this.isServing = true;
-  }
-
-  /** As after a SIGTERM. */
-  async stop(): Promise<void> {
-    this.isServing = false;
-    const errors = await stopCore(this.#core, [this.#mqtt]);
-    if (errors.length > 0) throw errors[0];
-  }
-
-  /** Whether a fault of its node's disk explains the error. */
-  explains(error: unknown): boolean {
-    return this.#host.explains(error);
-  }
-
+  readonly isServing: boolean;
+  /** It is the only member of its group, so it is never behind and never cut off. */
+  readonly isAlone: boolean;
+  /** Whether a fault that was done to it explains the error. */
+  explains(error: unknown): boolean;
   /** A client of MQTT connects. */
-  attach(stream: Duplex): void {
-    this.#mqtt.attach(stream, "client");
-  }
+  attach(stream: Duplex): void;
+  submit(command: Command, done: Done, login?: Login): void;
+}
 
-  submit(command: Command, done: Done, login?: Login): void {
-    this.broker.submit(command, (result) => this.scope.alive && done(result), login);
-  }
-
-  #failed(error: Error): void {
-    if (!this.scope.alive || error instanceof Crashed) return;
-    this.#failure ??= error;
-    const host = this.#host;
-    if (error instanceof ClusterError && EXPELLING.has(error.code)) host.onExpelled(error.code);
-    else if (host.explains(error)) host.onDiskFailed(error);
-    else host.setting.world.fail(`node ${host.id} stopped by itself: ${error.message}`);
-  }
-
-  /** Every entry goes into the history before it is applied. */
-  #watchEntries(): void {
-    const { id, behaviour, setting } = this.#host;
-    const { world, history } = setting;
-    const { log } = this.#core.ports.storage;
-    intercept(this.replica, "apply", (apply) => (entries) => {
-      if (!this.scope.alive) throw new Crashed();
-      history.begins(id, entries[0]?.index ?? 0);
-      for (const entry of entries)
-        history.applied(id, entry, entry.data.byteLength > 0 ? null : changeAt(log, entry.index));
-      apply(entries);
-      const adopted = this.replica.machine.behaviour;
-      world.check(
-        adopted <= behaviour,
-        () => `node ${id} knows behaviour ${behaviour}, the group works by ${adopted}`,
-      );
-    });
-    intercept(this.replica, "restore", (restore) => async (source) => {
-      this.restores += 1;
-      await restore(source);
-      this.restores += 1;
-    });
-    intercept(this.replica, "shed", (shed) => () => {
-      world.fault("member sheds its messages");
-      return shed();
-    });
-  }
-
-  /** Every message and every end of a topic goes into the ledger before a subscriber can get it. */
-  #watchEffects(): void {
-    const { ledger, profile } = this.#host.setting;
-    const who = `node ${this.id}`;
-    intercept(this.#core.serving.listener, "onEffect", (onEffect) => (effect) => {
-      if (!this.scope.alive) throw new Crashed();
-      if (effect.kind === "append") for (const message of effect.messages) ledger.observe(who, message);
-      else if (effect.kind === "topic-deleted") ledger.deleted(effect.topic);
-      else if (effect.kind === "topic-ended") ledger.ended(effect.topic, profile.topicEmptyMs);
-      onEffect(effect);
-    });
-  }
+/** Every message and every end of a topic goes into the ledger before a subscriber can get it. */
+export function watchEffects({ ledger, profile }: Setting, { id, scope }: Life, { listener }: Serving): void {
+  const who = `node ${id}`;
+  intercept(listener, "onEffect", (onEffect) => (effect) => {
+    if (!scope.alive) throw new Crashed();
+    if (effect.kind === "append") for (const message of effect.messages) ledger.observe(who, message);
+    else if (effect.kind === "topic-deleted") ledger.deleted(effect.topic);
+    else if (effect.kind === "topic-ended") ledger.ended(effect.topic, profile.topicEmptyMs);
+    onEffect(effect);
+  });
 }
 
 type Method = (...args: never[]) => unknown;
 
 /** Replaces one object's method by what `wrap` makes of it, so that the product needs no hooks for the simulator. */
-function intercept<Name extends string, Target extends Record<Name, Method>>(
+export function intercept<Name extends string, Target extends Record<Name, Method>>(
   object: Target,
   name: Name,
   wrap: (original: Target[Name]) => Target[Name],

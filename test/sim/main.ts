@@ -16,11 +16,12 @@ import type { Assignment } from "./worker.js";
 const MIX: readonly Size[] = [3, 5, 3, 1, 3, 5, 3, 1, 3, 5];
 const PROGRESS_MS = 10_000;
 
-const HELP = `npm run sim -- [--seeds N] [--first S] [--nodes 1|3|5] [--mode M] [--jobs J] [--short]
-npm run sim -- --seed S --nodes 1|3|5 [--short] [--mode M] [--trace] [--shrink]
+const HELP = `npm run sim -- [--seeds N] [--first S] [--nodes 1|3|5] [--mode M] [--jobs J] [--short] [--edges]
+npm run sim -- --seed S --nodes 1|3|5 [--short] [--edges] [--mode M] [--trace] [--shrink]
 npm run sim -- --replay JSON [--trace]     what --shrink printed
 
 modes: both (usual), safety (nothing is ever wrong), liveness (a majority that is left alone serves)
+--edges: every life has edges; without it, three in ten of the long ones have
 `;
 
 function write(text: string): void {
@@ -32,21 +33,18 @@ function nodesOf(seed: number): Size {
   return MIX[seed % MIX.length] ?? 3;
 }
 
-function* assignmentsOf({ first, seeds, nodes, length, mode }: Request): Generator<Assignment> {
-  for (let seed = first; seed < first + seeds; seed += 1)
-    yield { seed, nodes: nodes ?? nodesOf(seed), length, mode };
+function assignmentOf(seed: number, { nodes, length, mode, hasEdges }: Request): Assignment {
+  return { seed, nodes: nodes ?? nodesOf(seed), length, mode, ...(hasEdges && { profile: { hasEdges } }) };
 }
 
-async function runOne({
-  first: seed,
-  nodes,
-  length,
-  mode,
-  trace,
-  shrink: isShrunk,
-  replay,
-}: Request): Promise<number> {
-  const options = replay ?? { seed, nodes: nodes ?? nodesOf(seed), length, mode };
+function* assignmentsOf(request: Request): Generator<Assignment> {
+  const { first, seeds } = request;
+  for (let seed = first; seed < first + seeds; seed += 1) yield assignmentOf(seed, request);
+}
+
+async function runOne(request: Request): Promise<number> {
+  const { first, trace, shrink: isShrunk, replay } = request;
+  const options = replay ?? assignmentOf(first, request);
   const figures = new Figures(options.nodes);
   const begun = process.cpuUsage();
   const result = await run({ ...options, ...(trace ? { print: write } : {}) });

@@ -34,6 +34,9 @@ export interface Profile {
   readonly ceilings: { readonly jobsMax: number; readonly delayedMessagesMax: number };
   /** Whether the cluster is closed, with users whose rights come and go. The other clients then work by grants to `@anonymous`. */
   readonly hasUsers: boolean;
+  /** Whether clients are also served by edges and workers. */
+  readonly hasEdges: boolean;
+  readonly edges: EdgesProfile;
   /** Whether disks run out of room, so that members pause. */
   readonly hasFullDisks: boolean;
   /** Packet identifiers that deliveries have: few of them collide all the time. */
@@ -81,6 +84,17 @@ export interface Profile {
   readonly cutsAtFarewell: boolean;
   /** Of the stores of production; `null` where nodes run on their twins. */
   readonly files: FilesProfile | null;
+}
+
+export interface EdgesProfile {
+  /** Edges on machines of their own. */
+  readonly apart: number;
+  /** The nodes with an id up to this one have a worker each. */
+  readonly workers: number;
+  /** Between two strokes at the edges, in the mean. */
+  readonly strokeMs: number;
+  readonly queueBytesMax: number;
+  readonly recentBytesMax: number;
 }
 
 export const DAY_MS = 86_400_000;
@@ -191,6 +205,20 @@ function presenceOf(chance: Chance, length: Length): Pick<Profile, "tabs" | "ann
   return { tabs: hasTabs ? chance.whole(2, 6) : 0, announcesClients: hasTabs && chance.of(0.6) };
 }
 
+/** Short runs have edges only where a test or a hunt asks for them. */
+function edgesOf(chance: Chance, length: Length, strokeMs: number): Pick<Profile, "hasEdges" | "edges"> {
+  return {
+    hasEdges: chance.of(0.3) && length === "long",
+    edges: {
+      apart: chance.whole(1, 3),
+      workers: chance.pick([0, 1, 2]),
+      strokeMs: strokeMs * chance.pick([0.5, 1, 3]),
+      queueBytesMax: chance.pick([200, 2_000, 1 << 20]),
+      recentBytesMax: chance.pick([0, 2_000, 1 << 20]),
+    },
+  };
+}
+
 /**
  * An MQTT client knows a message by its identity. The messages of presences have none, and those of a bridge may be stored twice,
  * so it does not ask for them.
@@ -230,6 +258,7 @@ export function profileOf(
     ...roamersOf(chance.stream("roamers")),
     ...workOf(chance.stream("work"), length),
     ...presenceOf(chance.stream("presence"), length),
+    ...edgesOf(chance.stream("edges"), length, pace.strokeMs),
     hasBridge: length === "long" && chance.stream("bridge").of(0.3),
     hasUsers: chance.stream("users").of(length === "short" ? 0.05 : 0.25),
     hasFullDisks: chance.stream("full disks").of(length === "short" ? 0.05 : 0.2),

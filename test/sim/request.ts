@@ -15,6 +15,8 @@ export interface Request {
   readonly nodes: Size | null;
   readonly length: Length;
   readonly mode: Mode;
+  /** Every life has edges, and not only those whose seed says so. */
+  readonly hasEdges: boolean;
   readonly jobs: number;
   /** One seed is run here, and its story told. */
   readonly isOne: boolean;
@@ -34,6 +36,7 @@ export function requestOf(args?: readonly string[]): Request | null {
       seed: { type: "string" },
       nodes: { type: "string" },
       short: { type: "boolean", default: false },
+      edges: { type: "boolean", default: false },
       mode: { type: "string", default: "both" },
       jobs: { type: "string", default: String(availableParallelism()) },
       trace: { type: "boolean", default: false },
@@ -55,6 +58,7 @@ export function requestOf(args?: readonly string[]): Request | null {
     nodes,
     length: values.short ? "short" : "long",
     mode,
+    hasEdges: values.edges,
     jobs: Math.max(1, numberOf(values.jobs, "jobs")),
     isOne,
     trace: values.trace,

@@ -60,6 +60,7 @@ class Shrinking {
   /** Fewer of those who use the group, and no more hostile time than it takes. */
   async people(): Promise<void> {
     const attempts: readonly Partial<Profile>[] = [
+      { hasEdges: false },
       { hasUsers: false },
       { clients: 0 },
       { roamers: 0 },

@@ -83,7 +83,7 @@ const NO_LOGINS: Authenticator = { verify: unused, hash: unused, cookieOf: unuse
 
 /** Takes any password, at once or after a while as a slow hash does. The gate has to notice a block that came meanwhile. */
 export function createSimAuthenticator(
-  { id, incarnation, clock, setting }: Host,
+  { id, incarnation, clock, setting }: Pick<Host, "id" | "incarnation" | "clock" | "setting">,
   broker: Broker,
 ): Authenticator {
   const chance = setting.world.chance.stream(`logins ${id} ${incarnation}`);

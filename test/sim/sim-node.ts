@@ -12,7 +12,7 @@ import { Scope } from "./event-queue.js";
 import type { FaultKind } from "./fault-kind.js";
 import { type FileBase, GROUP_DIRECTORY, MESSAGE_DIRECTORY } from "./file-stores.js";
 import { inspect } from "./inspect.js";
-import { Life } from "./life.js";
+import { MemberLife } from "./member-life.js";
 import type { Arrival, Host, Setting } from "./setting.js";
 import { SimClock } from "./sim-clock.js";
 import { emptyImages, type Images, SimDisk, tagOf } from "./sim-disk.js";
@@ -35,12 +35,13 @@ export interface SimNodeOptions {
   readonly onDamaged: (node: SimNode) => void;
   /** It was told that it does not belong any more. */
   readonly onRetired: () => void;
-  readonly onLifeEnded: (node: SimNode, life: Life) => void;
+  readonly onServes: (life: MemberLife) => void;
+  readonly onLifeEnded: (node: SimNode, life: MemberLife, isPowerLoss: boolean) => void;
 }
 
 export class SimNode {
   readonly id: string;
-  life: Life | null = null;
+  life: MemberLife | null = null;
   /** Crashes at this passing of this point. */
   armed: { readonly point: CrashPoint; passings: number } | null = null;
   wallOffsetMs = 0;
@@ -76,11 +77,11 @@ export class SimNode {
     this.#builds = this.#chance.stream("builds");
     const restart = (): void => this.crash("with a full disk");
     this.#space = new SimSpace(options.setting, this.id, restart);
-    const { hasUsers, hasDelays, workers, tabs } = options.setting.profile;
-    // Consumers, delays and presences are refused until the last old build is gone.
+    const { hasUsers, hasDelays, hasEdges, workers, tabs } = options.setting.profile;
+    // Consumers, delays, presences and edges are refused until the last old build is gone.
     const isNew =
       options.arrival !== "founds" ||
-      this.#builds.of(hasDelays || workers + tabs > 0 ? 0.9 : 0.6) ||
+      this.#builds.of(hasDelays || hasEdges || workers + tabs > 0 ? 0.9 : 0.6) ||
       hasUsers;
     this.#behaviour = isNew ? NEWEST_BEHAVIOUR : FIRST_BEHAVIOUR;
   }
@@ -150,6 +151,7 @@ export class SimNode {
     // Before its tag was written down it had promised nothing.
     const known = setting.history.tags.get(this.id) ?? this.tag;
     setting.world.check(known === this.tag, () => `node ${this.id} serves, though it lost its disk`);
+    this.#options.onServes(life);
     await this.inspect();
   }
 
@@ -211,7 +213,7 @@ export class SimNode {
     this.#options.setting.world.tell(`n${this.id}`, what);
   }
 
-  #doesNotStart(life: Life, error: unknown): void {
+  #doesNotStart(life: MemberLife, error: unknown): void {
     if (isRefusedForGood(error)) {
       this.#expelled(life, codeOf(error));
       return;
@@ -223,13 +225,13 @@ export class SimNode {
     this.#options.setting.world.fail(`node ${this.id} does not start: ${String(error)}`);
   }
 
-  #doesNotStop(life: Life, error: unknown): void {
+  #doesNotStop(life: MemberLife, error: unknown): void {
     if (this.#explains(error)) this.#diskFailed(life, error);
     else this.#options.setting.world.fail(`node ${this.id} does not stop: ${String(error)}`);
   }
 
   /** It stops by itself and says why. What it does until its process is gone has to be harmless. */
-  #diskFailed(life: Life, error: unknown): void {
+  #diskFailed(life: MemberLife, error: unknown): void {
     const { world } = this.#options.setting;
     this.#tell(`stops: ${String(error)}`);
     life.isServing = false;
@@ -245,7 +247,7 @@ export class SimNode {
   }
 
   /** It says that it does not belong: that has to be true. What it does until its process is gone has to be harmless. */
-  #expelled(life: Life, code: string): void {
+  #expelled(life: MemberLife, code: string): void {
     const { world, history } = this.#options.setting;
     this.#tell(`stops for good: ${code}`);
     this.retired = code;
@@ -261,17 +263,18 @@ export class SimNode {
     );
   }
 
-  #end(life: Life, isPowerLoss = this.#chance.of(0.5)): void {
+  #end(life: MemberLife, isPowerLoss = this.#chance.of(0.5)): void {
     const { world, profile } = this.#options.setting;
     this.#isPowerLost = isPowerLoss;
     if (isPowerLoss && profile.files !== null && !world.isCalm) world.fault("power loss of one node");
     life.scope.alive = false;
     life.isServing = false;
+    life.takesEdges = false;
     this.life = null;
     this.faults = null;
     this.armed = null;
     this.#isBusy = false;
-    this.#options.onLifeEnded(this, life);
+    this.#options.onLifeEnded(this, life, isPowerLoss);
   }
 
   #lose(loss: Exclude<Loss, "nothing">): void {
@@ -288,7 +291,7 @@ export class SimNode {
     this.#images.files.syncDirectory(GROUP_DIRECTORY);
   }
 
-  #createLife(): Life {
+  #createLife(): MemberLife {
     const { setting } = this.#options;
     const { world, profile } = setting;
     const chance = this.#chance;
@@ -323,7 +326,7 @@ export class SimNode {
       explains: (error) => this.#explains(error),
       onDiskFailed: (error) => this.#diskFailed(life, error),
     };
-    const life: Life = new Life(host, (made) => this.#space.of(made));
+    const life: MemberLife = new MemberLife(host, (made) => this.#space.of(made));
     return life;
   }
 

@@ -2,7 +2,7 @@
 import { JangadaError } from "../../src/errors.js";
 import { Lifecycle } from "../../src/node/lifecycle.js";
 import type { PeerGate, PeerNetwork } from "../../src/node/peers.js";
-import type { CorePorts } from "../../src/node/ports.js";
+import type { CorePorts, ServingPorts } from "../../src/node/ports.js";
 import type { Storage, StorageSpace } from "../../src/replica/storage.js";
 import type { Logger } from "../../src/runtime/logger.js";
 import { PLENTY, type Profile } from "./profile.js";
@@ -10,8 +10,29 @@ import type { Host } from "./setting.js";
 import { addressOf } from "./sim-network.js";
 
 const ELECTION_TICKS = 10;
+/** The leader looks at the edges four times a second, and a member's word for its edges counts for three beats. */
+const BEAT_MS_MIN = 125;
 const UNCOUNTED = { inc: () => undefined };
 const UNTIMED = { observe: () => undefined };
+
+/** What a member and an edge both know of their process. */
+type Process = Pick<Host, "id" | "setting" | "scope" | "clock" | "explains">;
+
+export function simServingPorts(
+  host: Process,
+): Pick<CorePorts, "limits" | "clock" | "uptimeMs" | "memory" | "logger" | "lifecycle"> &
+  Pick<ServingPorts, "metrics"> {
+  const { clock, setting } = host;
+  return {
+    limits: limitsOf(setting.profile),
+    clock,
+    uptimeMs: () => clock.monotonicMs(),
+    memory: { heapBytes: PLENTY, totalBytes: 2 * PLENTY },
+    logger: loggerOf(host),
+    metrics: { publishSeconds: UNTIMED, deliverySeconds: UNTIMED, wallClockJumps: UNCOUNTED },
+    lifecycle: new Lifecycle(clock, ELECTION_TICKS * setting.profile.tickMs),
+  };
+}
 
 export function simPorts(
   host: Host,
@@ -19,31 +40,26 @@ export function simPorts(
   outward: Pick<CorePorts, "sender" | "dialer">,
 ): CorePorts {
   const { clock, setting } = host;
-  const { world, profile } = setting;
+  const { world } = setting;
+  const serving = simServingPorts(host);
   return {
+    ...serving,
     config: configOf(host),
-    limits: limitsOf(profile),
     directory: host.directory,
     storage: storageOf(host, space),
     network: (gate) => networkOf(host, gate),
     incarnation: host.incarnation,
     behaviour: host.behaviour,
-    clock,
     ...outward,
-    uptimeMs: () => clock.monotonicMs(),
     // A turn takes time, so that entries are applied within most checkpoints.
     nextTurn: () => clock.sleep(1),
     random: host.random,
-    memory: { heapBytes: PLENTY, totalBytes: 2 * PLENTY },
-    logger: loggerOf(host),
     metrics: {
-      publishSeconds: UNTIMED,
-      deliverySeconds: UNTIMED,
+      ...serving.metrics,
       logAppendSeconds: UNTIMED,
       logAppends: UNCOUNTED,
       snapshotsInstalled: UNCOUNTED,
       leaderChanges: UNCOUNTED,
-      wallClockJumps: UNCOUNTED,
       snapshots: {
         inc: () => {
           world.counts.snapshots += 1;
@@ -51,7 +67,6 @@ export function simPorts(
       },
       sessionMessagesLost: { inc: (messages) => world.fail(`sessions lose ${messages} messages`) },
     },
-    lifecycle: new Lifecycle(clock, ELECTION_TICKS * profile.tickMs),
     crashPoint: host.onCrashPoint,
   };
 }
@@ -73,7 +88,8 @@ function configOf({ id, arrival, setting: { profile } }: Host): CorePorts["confi
 }
 
 function limitsOf(profile: Profile): CorePorts["limits"] {
-  const { checkpointPeriodMs, topicEmptyMs } = profile;
+  const { checkpointPeriodMs, topicEmptyMs, edges } = profile;
+  const beatMs = Math.max(BEAT_MS_MIN, (ELECTION_TICKS * profile.tickMs) / 2);
   return {
     raft: {
       tickMs: profile.tickMs,
@@ -96,14 +112,14 @@ function limitsOf(profile: Profile): CorePorts["limits"] {
     checkpointSliceRecords: 4,
     retentionPeriodMs: profile.retentionPeriodMs,
     nodeGoneAfterMs: profile.goneAfterMs,
-    edgeGoneAfterMs: 5 * ELECTION_TICKS * profile.tickMs,
+    edgeGoneAfterMs: 10 * beatMs,
     feed: {
-      beatMs: (ELECTION_TICKS * profile.tickMs) / 2,
+      beatMs,
       memberSilenceBeats: 6,
       edgeSilenceBeats: 10,
-      queueBytesMax: 4_000,
+      queueBytesMax: edges.queueBytesMax,
       patienceMs: profile.submit.submitPatienceMs,
-      recentBytesMax: 4_000,
+      recentBytesMax: edges.recentBytesMax,
     },
     behaviourLookPeriodMs: topicEmptyMs,
     topicLookPeriodMs: topicEmptyMs,
@@ -148,13 +164,19 @@ function networkOf({ id, scope, setting, join }: Host, gate: PeerGate): PeerNetw
 }
 
 /** The node's log lines go into the story. A line that carries an error breaks a rule, unless a fault of the disk explains it. */
-function loggerOf({ id, scope, setting: { world, profile }, explains }: Host): Logger {
+function loggerOf({ id, scope, setting: { world, profile }, explains }: Process): Logger {
   const line = (
-    facts: { readonly error?: unknown; readonly err?: unknown; readonly index?: number },
+    facts: {
+      readonly error?: unknown;
+      readonly err?: unknown;
+      readonly index?: number;
+      readonly reason?: string;
+    },
     text: string,
   ): void => {
     if (!scope.alive) return;
-    world.tell(`n${id}`, facts.index === undefined ? text : `${text} (entry ${facts.index})`);
+    const detail = facts.index === undefined ? (facts.reason ?? "") : `entry ${facts.index}`;
+    world.tell(`n${id}`, detail === "" ? text : `${text} (${detail})`);
     const error = facts.error ?? facts.err;
     // A full disk holds up dead letters, and the leader says so.
     const isFull = profile.hasFullDisks && error instanceof JangadaError && error.code === "disk_full";

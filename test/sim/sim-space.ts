@@ -6,7 +6,7 @@ import type { Floor } from "../../cluster/disk-pressure.js";
 import { needsRoom } from "../../src/commands/disk-space.js";
 import type { StorageSpace } from "../../src/replica/storage.js";
 import type { Chance } from "./chance.js";
-import type { Life } from "./life.js";
+import type { MemberLife } from "./member-life.js";
 import type { Setting } from "./setting.js";
 
 const PLENTY = 1 << 30;
@@ -29,7 +29,7 @@ export class SimSpace {
   }
 
   /** Simulated clients cannot be sent away, so only a life that has not served yet sheds its messages. */
-  of(life: Life): StorageSpace {
+  of(life: MemberLife): StorageSpace {
     const { world } = this.#setting;
     const isFull = (): boolean => this.#phase !== "ample" && world.nowMs < this.#setting.profile.hostileMs;
     const isCramped = (): boolean => this.#phase === "cramped";

@@ -1,4 +1,5 @@
 /** One run: a seed, a hostile time, calm, and then everything has to be right, and stay right over one more restart. */
+import { isEdge } from "../../src/state-machine/effects.js";
 import { BridgeOperator } from "./bridge/bridge-operator.js";
 import { OtherBroker } from "./bridge/other-broker.js";
 import { SimEndpoint } from "./consumers/sim-endpoint.js";
@@ -6,6 +7,10 @@ import { SimOperator } from "./consumers/sim-operator.js";
 import { SimWorker } from "./consumers/sim-worker.js";
 import { SimDelayer } from "./delays/sim-delayer.js";
 import type { FaultCounts } from "./fault-kind.js";
+import { changesMember } from "./feed/change-of-member.js";
+import { Device } from "./feed/device.js";
+import { EdgeNemesis } from "./feed/edge-nemesis.js";
+import { Edges } from "./feed/edges.js";
 import { Group } from "./group.js";
 import { History } from "./history.js";
 import { inspect } from "./inspect.js";
@@ -86,6 +91,7 @@ const HOSTILE_FACTOR: Readonly<Record<Mode, number>> = { both: 1, safety: 2, liv
 const SHARED_FILTERS = ["#", "keep/+", "keep/a"];
 /** Of those who read at the same time. */
 const READERS_MAX = 3;
+const DEVICES = 3;
 
 class Simulation {
   readonly #mode: Mode;
@@ -93,10 +99,11 @@ class Simulation {
   readonly #profile: Profile;
   readonly #setting: Setting;
   readonly #group: Group;
+  readonly #edges: Edges;
   readonly #nemesis: Nemesis;
   readonly #publishers: readonly Publisher[];
   readonly #subscribers: readonly SimSubscriber[];
-  readonly #clients: readonly (SessionClient | Roamer | SimUser | SimWorker)[];
+  readonly #clients: readonly (SessionClient | Roamer | SimUser | SimWorker | Device)[];
   /** Those of the clients that are in a share. */
   readonly #members: readonly Roamer[];
   readonly #readers: readonly Reader[];
@@ -126,22 +133,28 @@ class Simulation {
     this.#world = world;
     this.#profile = profile;
     this.#setting = setting;
-    this.#group = new Group(setting, (node, life) => this.#lifeEnded(node, life));
+    this.#group = new Group(setting, (node, life, isPowerLoss) => {
+      this.#edges.memberEnded(life, isPowerLoss);
+      this.#lifeEnded(life);
+      this.#nemesis.ended(node);
+    });
+    this.#edges = new Edges(setting, this.#group, (life) => this.#lifeEnded(life));
     this.#nemesis = new Nemesis(setting, this.#group);
+    const members = (): Life[] => this.#group.serving();
+    const serving = (): Life[] => [...members(), ...this.#edges.serving()];
     const doors = world.chance.stream("doors");
-    this.#publishers = named("p", profile.publishers).map(
-      (name) => new Publisher(name, setting, () => this.#group.door(doors)),
-    );
+    const door = (): Life | null => (serving().length === 0 ? null : doors.pick(serving()));
+    this.#publishers = named("p", profile.publishers).map((name) => new Publisher(name, setting, door));
     this.#subscribers = named("s", profile.subscribers).map(
-      (name) => new SimSubscriber(name, setting, () => this.#group.serving()),
+      (name) => new SimSubscriber(name, setting, serving),
     );
-    const serving = (): Life[] => this.#group.serving();
     const admitting = (): Life[] =>
       serving().filter(({ broker }) => broker.access.isClosed === profile.hasUsers);
+    const edges = (): Life[] => admitting().filter(({ id }) => isEdge(id));
     if (profile.hasUsers) new SimAdministrator(setting, serving).start();
-    if (profile.workers > 0) new SimOperator(setting, serving).start();
+    if (profile.workers > 0) new SimOperator(setting, members).start();
     if (profile.hasBridge)
-      for (const part of [new BridgeOperator(setting, serving), setting.otherBroker]) part.start();
+      for (const part of [new BridgeOperator(setting, members), setting.otherBroker]) part.start();
     this.#delayer = profile.hasDelays ? new SimDelayer(setting, serving) : null;
     this.#delayer?.start();
     this.#tabs = profile.tabs > 0 ? new SimTabs(setting, admitting) : null;
@@ -156,6 +169,7 @@ class Simulation {
       ...named("o", profile.roamers).map((name) => new Roamer(name, setting, admitting, null)),
       ...this.#members,
       ...named("w", profile.workers).map((name) => new SimWorker(name, setting, serving)),
+      ...named("d", profile.hasEdges ? DEVICES : 0).map((name) => new Device(name, setting, edges)),
       ...(profile.hasUsers ? ROLES.map((role) => new SimUser(role, setting, admitting)) : []),
     ];
     const readers = world.chance.stream("readers").whole(1, READERS_MAX);
@@ -166,15 +180,20 @@ class Simulation {
     const { hostileMs } = this.#profile;
     this.#world.tell("world", JSON.stringify(this.#profile));
     for (const node of this.#group.nodes) this.#world.after(0, () => void node.start());
+    if (this.#profile.hasEdges)
+      for (const part of [this.#edges, new EdgeNemesis(this.#setting, this.#group, this.#edges)])
+        part.start();
     await this.#world.runUntil(hostileMs);
     if (this.#mode === "safety") {
       for (const node of this.#group.nodes) await node.inspect();
+      for (const edge of this.#edges.all) edge.inspect();
       return;
     }
     await this.#goesOnWithAMajority();
     this.#nemesis.end();
     await this.#goesOnBesideACut();
     await this.#comesRight();
+    await this.#edgeChangesMember();
     await this.#restartsAll();
     await this.#comesRight();
   }
@@ -185,12 +204,11 @@ class Simulation {
     return { seed, nodes, violation, digest: trace.digest(), simulatedMs: nowMs, counts, faults, strokes };
   }
 
-  #lifeEnded(node: SimNode, life: Life): void {
+  #lifeEnded(life: Life): void {
     for (const publisher of this.#publishers) publisher.lost(life);
     for (const subscriber of this.#subscribers) subscriber.lost(life);
     for (const client of this.#clients) client.lost(life);
     this.#tabs?.lost(life);
-    this.#nemesis.ended(node);
   }
 
   async #until(what: string, isDone: () => boolean, patienceMs = RECOVERY_MS): Promise<void> {
@@ -269,6 +287,7 @@ class Simulation {
       group.members.every(({ isServing }) => isServing) &&
       group.serving().length === voters.size + learners.size;
     await this.#until("every member serves, and nobody else", isUp);
+    await this.#edgesSettle();
     for (const publisher of this.#publishers) publisher.isQuiet = true;
     for (const subscriber of this.#subscribers) subscriber.isCalm = true;
     for (const client of this.#clients) client.isCalm = true;
@@ -287,12 +306,33 @@ class Simulation {
     await this.#until("every node has applied everything", () =>
       group.serving().every(({ replica }) => replica.appliedIndex === history.lastIndex),
     );
+    await this.#until("every edge has applied everything", () =>
+      this.#edges.serving().every(({ replica }) => replica.machine.appliedIndex === history.lastIndex),
+    );
+    for (const edge of this.#edges.all) edge.inspect();
     await this.#until("every subscriber has everything", () =>
       this.#subscribers.every(({ hasAll }) => hasAll),
     );
     await this.#everyClientHasEverything();
     if (this.#world.violation !== null) return;
     for (const { id, life } of group.members) if (life !== null) await inspect(this.#setting, id, life);
+  }
+
+  /** The state knows the edges that run, and no others. */
+  async #edgesSettle(): Promise<void> {
+    const world = this.#world;
+    const edges = this.#edges;
+    if (!(await world.runUntil(world.nowMs + SETTLING_MS, () => edges.difference === null)))
+      world.fail(`after ${SETTLING_MS} ms, ${edges.difference}`);
+  }
+
+  async #edgeChangesMember(): Promise<void> {
+    const edge = this.#edges.serving().find(({ node, isFed }) => node === null && isFed);
+    if (edge === undefined || this.#world.violation !== null) return;
+    await changesMember(this.#setting, this.#group, edge);
+    await this.#until("every member serves again", () =>
+      this.#group.members.every(({ isServing }) => isServing),
+    );
   }
 
   /** The presences become those of the open tabs, and follow one more tab that comes and goes while little else is written. */

@@ -94,6 +94,18 @@ export interface Counts {
   "held again by a node taken for dead": number;
   "tabs ended by a revocation": number;
   "clients announced": number;
+  "edges admitted": number;
+  "edges admitted anew": number;
+  "edges forgotten": number;
+  "connections ended with their edge": number;
+  "edges forgotten with presences": number;
+  "commands of edges": number;
+  "pages read from a member": number;
+  "changes of member": number;
+  "clients kept through a change of member": number;
+  "links full": number;
+  "states loaded again": number;
+  "states of edges compared": number;
 }
 
 export const NO_COUNTS: Readonly<Counts> = {
@@ -145,6 +157,18 @@ export const NO_COUNTS: Readonly<Counts> = {
   "held again by a node taken for dead": 0,
   "tabs ended by a revocation": 0,
   "clients announced": 0,
+  "edges admitted": 0,
+  "edges admitted anew": 0,
+  "edges forgotten": 0,
+  "connections ended with their edge": 0,
+  "edges forgotten with presences": 0,
+  "commands of edges": 0,
+  "pages read from a member": 0,
+  "changes of member": 0,
+  "clients kept through a change of member": 0,
+  "links full": 0,
+  "states loaded again": 0,
+  "states of edges compared": 0,
 };
 
 /** Rounds of `process.nextTick` after an event: each begins when no promise can go on, so streams within streams come to rest. */

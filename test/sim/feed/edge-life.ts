@@ -1,0 +1,203 @@
+/** The life of an edge or a worker: the product's `EdgeCore` and MQTT edge on simulated ports, and the watch over its state. */
+import type { Duplex } from "node:stream";
+import type { Login } from "../../../src/access/model.js";
+import type { Command } from "../../../src/commands/command.js";
+import type { Consumers } from "../../../src/consumers/consumers.js";
+import type { MqttEdge } from "../../../src/edges/mqtt/server.js";
+import { JangadaError, PAUSED } from "../../../src/errors.js";
+import type { FeedSocket } from "../../../src/feed/link.js";
+import type { Mirror } from "../../../src/feed/mirror.js";
+import type { MirrorStore } from "../../../src/feed/mirror-store.js";
+import { startCore, stopCore } from "../../../src/node/core.js";
+import { EdgeCore } from "../../../src/node/edge-core.js";
+import type { Presences } from "../../../src/presence/presences.js";
+import type { LocalBroker } from "../../../src/replica/local-broker.js";
+import type { Done } from "../../../src/replica/submitter.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { seededRandom } from "../../support/seeded-random.js";
+import type { Chance } from "../chance.js";
+import { Scope } from "../event-queue.js";
+import { intercept, type Life, watchEffects } from "../life.js";
+import type { MemberLife } from "../member-life.js";
+import type { Setting } from "../setting.js";
+import { SimClock } from "../sim-clock.js";
+import { createSimAuthenticator, createSimEdge } from "../sim-edge.js";
+import { simServingPorts } from "../sim-ports.js";
+import { SimFeedLink } from "./sim-feed-link.js";
+
+export interface EdgeLifeOptions {
+  readonly name: string;
+  readonly setting: Setting;
+  /** The node of a worker; `null` for an edge. */
+  readonly node: MemberLife | null;
+  /** The addresses of `--edge-of`. */
+  readonly members: readonly string[];
+  /** The member that listens at an address now. */
+  readonly memberAt: (address: string) => MemberLife | null;
+}
+
+export class EdgeLife implements Life {
+  readonly id: string;
+  readonly scope = new Scope();
+  readonly node: MemberLife | null;
+  readonly replica: Mirror;
+  readonly store: MirrorStore;
+  readonly cluster: EdgeCore;
+  readonly broker: LocalBroker;
+  readonly consumers: Consumers;
+  readonly presences: Presences;
+  readonly isAlone = false;
+  isServing = false;
+  wallOffsetMs = 0;
+  /** The newest one, which may be closed. */
+  link: SimFeedLink | null = null;
+  readonly #options: EdgeLifeOptions;
+  readonly #chance: Chance;
+  readonly #clock: SimClock;
+  readonly #mqtt: MqttEdge;
+  #failedReads = 0;
+
+  constructor(options: EdgeLifeOptions) {
+    const { name: id, setting, node, members } = options;
+    const { world, profile } = setting;
+    this.id = id;
+    this.node = node;
+    this.#options = options;
+    this.#chance = world.chance.stream(id);
+    this.#clock = new SimClock(world, this.scope, () => this.wallOffsetMs);
+    const host = { id, setting, scope: this.scope, clock: this.#clock, explains: this.explains };
+    const random = seededRandom(this.#chance.whole(0, 2 ** 31));
+    const ports = simServingPorts(host);
+    intercept(ports.lifecycle, "fail", (fail) => (error) => {
+      fail(error);
+      if (this.scope.alive) world.fail(`${id} stopped by itself: ${error.message}`);
+    });
+    const core = new EdgeCore({
+      ...ports,
+      config: { nodeId: id, autoCreate: true, payloadBytesMax: 2 ** 20, topicsMax: 1_000 },
+      sender: { send: () => this.#forbidden("pushes"), close: () => undefined },
+      dialer: { open: () => this.#forbidden("opens the link of a bridge") },
+      random,
+      members,
+      dial: (address) => this.#dial(address),
+      isWorker: node !== null,
+      behaviour: NEWEST_BEHAVIOUR,
+      facts: () => ({ version: "0.0.0", mqtt: "", http: "", clients: 0 }),
+    });
+    this.cluster = core;
+    this.replica = core.mirror;
+    this.store = core.store;
+    this.broker = core.serving.broker;
+    this.consumers = core.serving.consumers.pulls;
+    this.presences = core.serving.presences;
+    watchEffects(setting, this, core.serving);
+    this.#watchFeed();
+    this.#mqtt = createSimEdge({
+      broker: this.broker,
+      authenticator: createSimAuthenticator({ ...host, incarnation: 0 }, this.broker),
+      clock: this.#clock,
+      random,
+      packetIds: profile.packetIds,
+      onError: (text, error) => world.check(this.explains(error), () => `${id}: ${text}`),
+    });
+    ports.lifecycle.onPause = () => this.#mqtt.sendAway(PAUSED);
+  }
+
+  /** As the edge itself knows it; 0 while it is not admitted. */
+  get incarnation(): number {
+    return this.replica.machine.lastProposalOf(this.id).incarnation;
+  }
+
+  get isFed(): boolean {
+    return this.cluster.uplink.trouble === null;
+  }
+
+  async start(): Promise<void> {
+    await startCore(this.cluster);
+    await this.#mqtt.start();
+    this.isServing = true;
+    this.#options.setting.world.tell(this.id, `serves, applied ${this.replica.machine.appliedIndex}`);
+  }
+
+  /** As after a SIGTERM. */
+  async stop(): Promise<void> {
+    this.isServing = false;
+    const errors = await stopCore(this.cluster, [this.#mqtt]);
+    if (errors.length > 0) throw errors[0];
+  }
+
+  /** A read may fail only after no member has answered it in time. */
+  readonly explains = (error: unknown): boolean =>
+    this.#failedReads > 0 && error instanceof JangadaError && /^(not_ready|shutting_down)$/.test(error.code);
+
+  attach(stream: Duplex): void {
+    this.#mqtt.attach(stream, "client");
+  }
+
+  submit(command: Command, done: Done, login?: Login): void {
+    this.broker.submit(command, (result) => this.scope.alive && done(result), login);
+  }
+
+  /** Its state is the one that the members have after the same entry. */
+  inspect(): void {
+    const { world, history } = this.#options.setting;
+    const { machine } = this.replica;
+    const { appliedIndex, head } = machine;
+    if (machine.streamTag === "") return;
+    world.counts["states of edges compared"] += 1;
+    world.check(
+      appliedIndex <= history.lastIndex && machine.stateHash() === history.stateHashAt(appliedIndex),
+      () => `${this.id} has another state at entry ${appliedIndex} than the history gives`,
+    );
+    const { lastPosition } = this.store;
+    world.check(lastPosition === head, () => `${this.id} ends at ${lastPosition}, its state at ${head}`);
+  }
+
+  #forbidden(what: string): never {
+    this.#options.setting.world.fail(`${this.id} ${what}, which only members do`);
+    throw new Error(`an edge ${what}`);
+  }
+
+  async #dial(address: string): Promise<FeedSocket> {
+    const { setting, memberAt } = this.#options;
+    const { world, network } = setting;
+    await this.#clock.sleep(this.#chance.around(3 * network.delayMs));
+    const member = this.node ?? memberAt(address);
+    if (member?.takesEdges !== true) throw new Error("the connection was refused");
+    const isReached = network.isOpen(this.id, member.id) && network.isOpen(member.id, this.id);
+    if (this.node === null && (!isReached || member.scope.pausedUntilMs > world.nowMs)) {
+      await this.#clock.sleep(4 * this.cluster.ports.limits.feed.beatMs);
+      throw new Error("it did not answer");
+    }
+    const link = new SimFeedLink(setting, this.#chance, this, member, this.node !== null);
+    if (this.isServing && this.link?.atMember.process.id !== member.id)
+      world.counts["changes of member"] += 1;
+    this.link = link;
+    world.tell(this.id, `dials n${member.id} at entry ${this.replica.machine.appliedIndex}`);
+    world.after(0, () => member.feeds.attach(link.atMember, this.node !== null), member.scope);
+    return link.atEdge;
+  }
+
+  #watchFeed(): void {
+    const { world, history } = this.#options.setting;
+    intercept(this.replica, "apply", (apply) => (entries) => {
+      for (const entry of entries) history.mirrored(this.id, entry);
+      apply(entries);
+    });
+    intercept(this.replica, "load", (load) => (chunks) => {
+      if (this.isServing) world.counts["states loaded again"] += 1;
+      load(chunks);
+      world.tell(this.id, `has loaded the state at entry ${this.replica.machine.appliedIndex}`);
+      this.inspect();
+    });
+    intercept(this.cluster.uplink, "ask", (ask) => (method, params, patienceMs) => {
+      const answer = ask(method, params, patienceMs);
+      if (method !== "read") return answer;
+      world.counts["pages read from a member"] += 1;
+      return answer.catch((error: unknown) => {
+        this.#failedReads += 1;
+        throw error;
+      });
+    });
+  }
+}

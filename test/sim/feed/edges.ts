@@ -1,0 +1,110 @@
+/** The edges and workers of a run. One that ends is replaced under another name, and a worker lives no longer than its node. */
+import { EDGES_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { Chance } from "../chance.js";
+import type { Group } from "../group.js";
+import type { Life } from "../life.js";
+import type { MemberLife } from "../member-life.js";
+import type { Setting } from "../setting.js";
+import { EdgeLife } from "./edge-life.js";
+
+export class Edges {
+  /** Those whose process runs. */
+  all: readonly EdgeLife[] = [];
+  readonly #setting: Setting;
+  readonly #group: Group;
+  readonly #chance: Chance;
+  readonly #onLifeEnded: (life: Life) => void;
+  #born = 0;
+
+  constructor(setting: Setting, group: Group, onLifeEnded: (life: Life) => void) {
+    this.#setting = setting;
+    this.#group = group;
+    this.#chance = setting.world.chance.stream("edges");
+    this.#onLifeEnded = onLifeEnded;
+  }
+
+  start(): void {
+    const { apart, workers } = this.#setting.profile.edges;
+    for (let left = apart; left > 0; left -= 1) this.#startLater(null);
+    this.#group.onServes = (node) => {
+      if (Number(node.id) <= workers) this.#startLater(node);
+    };
+  }
+
+  serving(): readonly EdgeLife[] {
+    return this.all.filter(({ isServing }) => isServing);
+  }
+
+  /** How the state differs from the edges that run; `null` when it does not. A group with an old build has no edges. */
+  get difference(): string | null {
+    const { world, history } = this.#setting;
+    const { machine, edges } = history;
+    if (machine.behaviour < EDGES_SINCE) return null;
+    for (const name of edges.admitted.keys())
+      if (!this.all.some(({ id }) => id === name)) return `the state does not forget ${name}, which is dead`;
+    for (const { id, isServing, isFed, incarnation, scope, link } of this.all) {
+      const isFaulty = scope.pausedUntilMs > world.nowMs || link?.atEdge.isMute || link?.atMember.isMute;
+      if (isFaulty) return `${id} has not left a silent link`;
+      if (!isFed) return `${id} has no member`;
+      if (!isServing || incarnation !== edges.admitted.get(id)) return `${id} is not admitted`;
+    }
+    return null;
+  }
+
+  /** With `isSilent` its machine is gone, so its member is not told. */
+  end(edge: EdgeLife, isSilent: boolean): void {
+    if (!edge.scope.alive) return;
+    this.#setting.world.tell(edge.id, `is gone${isSilent ? " with its machine" : ""}`);
+    edge.scope.alive = false;
+    edge.isServing = false;
+    if (edge.link !== null) edge.link.atEdge.isMute ||= isSilent;
+    edge.link?.atEdge.close();
+    this.all = this.all.filter((other) => other !== edge);
+    this.#onLifeEnded(edge);
+    this.#startLater(edge.node);
+  }
+
+  stop(edge: EdgeLife): void {
+    this.#setting.world.tell(edge.id, "stops");
+    edge.stop().then(
+      () => this.end(edge, false),
+      (error: unknown) => this.#setting.world.fail(`${edge.id} does not stop: ${String(error)}`),
+    );
+  }
+
+  /** After a loss of power the edges of a member hear nothing. */
+  memberEnded(member: MemberLife, isPowerLoss: boolean): void {
+    for (const edge of this.all) {
+      const end = edge.link?.atMember;
+      if (edge.node === member) this.end(edge, isPowerLoss);
+      else if (end?.process === member) {
+        end.isMute ||= isPowerLoss;
+        end.close();
+      }
+    }
+  }
+
+  #startLater(node: MemberLife | null): void {
+    const { world, profile } = this.#setting;
+    const delayMs = world.isCalm ? 0 : this.#chance.around(2 * profile.tickMs);
+    world.after(delayMs, () => this.#start(node), node?.scope);
+  }
+
+  #start(node: MemberLife | null): void {
+    const setting = this.#setting;
+    this.#born += 1;
+    const edge = new EdgeLife({
+      name: node === null ? `edge-${this.#born}` : `worker-${node.id}-1-t${this.#born}`,
+      setting,
+      node,
+      members: node === null ? setting.profile.voters.map((_, at) => String(at)) : ["its node"],
+      // As with names in the DNS, the operator lets each address follow the replacement of its member.
+      memberAt: (address) => {
+        const { standing } = this.#group;
+        return standing[Number(address) % standing.length]?.life ?? null;
+      },
+    });
+    this.all = [...this.all, edge];
+    edge.start().catch((error: unknown) => setting.world.fail(`${edge.id} does not start: ${String(error)}`));
+  }
+}

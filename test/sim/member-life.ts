@@ -1,0 +1,175 @@
+/**
+ * One life of a member, from its start to its crash or stop: the product's core and MQTT edge on simulated ports, and the
+ * watch over what they do. Nothing that a life does after its end is observed.
+ */
+
+import type { Duplex } from "node:stream";
+import { ClusterError } from "../../cluster/base/errors.js";
+import type { RaftNode } from "../../cluster/node.js";
+import type { Login } from "../../src/access/model.js";
+import type { ClusterControl } from "../../src/cluster-control.js";
+import type { Command } from "../../src/commands/command.js";
+import type { Consumers } from "../../src/consumers/consumers.js";
+import type { MqttEdge } from "../../src/edges/mqtt/server.js";
+import { PAUSED } from "../../src/errors.js";
+import type { Feeds } from "../../src/feed/feeds.js";
+import { type Core, createCore, startCore, stopCore } from "../../src/node/core.js";
+import type { Presences } from "../../src/presence/presences.js";
+import type { LocalBroker } from "../../src/replica/local-broker.js";
+import type { Replica } from "../../src/replica/replica.js";
+import type { StorageSpace } from "../../src/replica/storage.js";
+import type { Done } from "../../src/replica/submitter.js";
+import type { MessageStore } from "../../src/store/message-store.js";
+import { seededRandom } from "../support/seeded-random.js";
+import type { Scope } from "./event-queue.js";
+import { changeAt } from "./history.js";
+import { intercept, type Life, watchEffects } from "./life.js";
+import { isAlone } from "./profile.js";
+import type { Host } from "./setting.js";
+import { createSimAuthenticator, createSimEdge } from "./sim-edge.js";
+import { simPorts } from "./sim-ports.js";
+import { Crashed } from "./world.js";
+
+/** A node that is told one of these stops, and says so. */
+const EXPELLING: ReadonlySet<string> = new Set(["member_removed", "member_wiped"]);
+
+export class MemberLife implements Life {
+  readonly scope: Scope;
+  readonly replica: Replica;
+  readonly store: MessageStore;
+  readonly raft: RaftNode;
+  readonly cluster: ClusterControl;
+  readonly broker: LocalBroker;
+  readonly consumers: Consumers;
+  readonly presences: Presences;
+  readonly feeds: Feeds;
+  isServing = false;
+  /** It listens, which a paused member does too. */
+  takesEdges = false;
+  /** Restores that began and restores that are over: odd while a snapshot replaces the state. */
+  restores = 0;
+  readonly #host: Host;
+  readonly #core: Core;
+  readonly #mqtt: MqttEdge;
+  /** The first error with which the node stopped by itself. */
+  #failure: Error | null = null;
+
+  constructor(host: Host, spaceOf: (life: MemberLife) => StorageSpace) {
+    this.#host = host;
+    this.scope = host.scope;
+    const { world, profile, endpoint, otherBroker } = host.setting;
+    const ports = simPorts(host, spaceOf(this), {
+      sender: endpoint.senderOf(this),
+      dialer: otherBroker.dialerOf(this),
+    });
+    intercept(ports.lifecycle, "fail", (fail) => (error) => {
+      fail(error);
+      this.#failed(error);
+    });
+    this.#core = createCore(ports);
+    const { member, serving } = this.#core;
+    this.replica = member.replica;
+    this.store = ports.storage.store;
+    this.raft = member.raft;
+    this.cluster = member.cluster;
+    this.feeds = member.feeds;
+    this.broker = serving.broker;
+    this.consumers = serving.consumers.pulls;
+    this.presences = serving.presences;
+    this.#watchEntries();
+    watchEffects(host.setting, this, serving);
+    this.#mqtt = createSimEdge({
+      broker: this.broker,
+      authenticator: createSimAuthenticator(host, this.broker),
+      clock: host.clock,
+      random: seededRandom(Math.floor(host.random.unit() * 2 ** 31)),
+      packetIds: profile.packetIds,
+      onError: (text, error) => {
+        if (!host.explains(error)) world.fail(`node ${host.id}: ${text}`);
+      },
+    });
+    ports.lifecycle.onPause = () => {
+      world.fault("member pauses for lack of room");
+      this.#mqtt.sendAway(PAUSED);
+    };
+  }
+
+  get id(): string {
+    return this.#host.id;
+  }
+
+  get isAlone(): boolean {
+    return isAlone(this.#host.setting.profile);
+  }
+
+  /** Resolves when it serves. Rejects as the product does, or with `Crashed` for a failure that its host already knows. */
+  async start(): Promise<void> {
+    const { clock, setting } = this.#host;
+    try {
+      await startCore(this.#core);
+    } catch (error) {
+      throw error === this.#failure ? new Crashed() : error;
+    }
+    await this.#mqtt.start();
+    this.takesEdges = true;
+    while (this.raft.diskPressure.isPaused) await clock.sleep(setting.profile.tickMs);
+    this.isServing = true;
+  }
+
+  /** As after a SIGTERM. */
+  async stop(): Promise<void> {
+    this.isServing = false;
+    this.takesEdges = false;
+    const errors = await stopCore(this.#core, [this.#mqtt]);
+    if (errors.length > 0) throw errors[0];
+  }
+
+  explains(error: unknown): boolean {
+    return this.#host.explains(error);
+  }
+
+  attach(stream: Duplex): void {
+    this.#mqtt.attach(stream, "client");
+  }
+
+  submit(command: Command, done: Done, login?: Login): void {
+    this.broker.submit(command, (result) => this.scope.alive && done(result), login);
+  }
+
+  #failed(error: Error): void {
+    if (!this.scope.alive || error instanceof Crashed) return;
+    this.#failure ??= error;
+    const host = this.#host;
+    if (error instanceof ClusterError && EXPELLING.has(error.code)) host.onExpelled(error.code);
+    else if (host.explains(error)) host.onDiskFailed(error);
+    else host.setting.world.fail(`node ${host.id} stopped by itself: ${error.message}`);
+  }
+
+  /** Every entry goes into the history before it is applied. */
+  #watchEntries(): void {
+    const { id, behaviour, setting } = this.#host;
+    const { world, history } = setting;
+    const { log } = this.#core.ports.storage;
+    intercept(this.replica, "apply", (apply) => (entries) => {
+      if (!this.scope.alive) throw new Crashed();
+      history.begins(id, entries[0]?.index ?? 0);
+      for (const entry of entries)
+        history.applied(id, entry, entry.data.byteLength > 0 ? null : changeAt(log, entry.index));
+      apply(entries);
+      const adopted = this.replica.machine.behaviour;
+      world.check(
+        adopted <= behaviour,
+        () => `node ${id} knows behaviour ${behaviour}, the group works by ${adopted}`,
+      );
+    });
+    intercept(this.replica, "restore", (restore) => async (source) => {
+      this.restores += 1;
+      await restore(source);
+      this.restores += 1;
+    });
+    intercept(this.replica, "shed", (shed) => () => {
+      world.fault("member sheds its messages");
+      return shed();
+    });
+  }
+}
