@@ -6,6 +6,7 @@ const requested = (typed: string): ReturnType<typeof requestOf> => requestOf(typ
 
 it.each([
   ["--seeds 9 --first 70", { seeds: 9, first: 70, nodes: null, length: "long", mode: "both" }],
+  ["--edges --seeds 5", { seeds: 5, hasEdges: true }],
   ["--nodes 3 --mode safety --short", { seeds: 100, first: 1, nodes: 3, length: "short", mode: "safety" }],
 ])("%s is understood", (typed, request) => {
   expect(requested(typed)).toMatchObject(request);

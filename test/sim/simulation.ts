@@ -246,6 +246,9 @@ class Simulation {
     if (ends === null) return;
     const others = this.#group.nodes.filter((node) => !ends.includes(node));
     await this.#goOnFor(BESIDE_A_CUT_TICKS, "a command beside a one-way cut is committed", others);
+    const edges = this.#edges.serving().filter(({ node, scope }) => node === null && scope.pausedUntilMs <= this.#world.nowMs);
+    for (const life of edges)
+      await this.#commits("an edge finds a member that reaches the leader", [{ isServing: true, life }]);
     this.#nemesis.mendAll();
   }
 
@@ -253,7 +256,7 @@ class Simulation {
    * Asks one of some nodes, and another one when that does not know what became of it, or says nothing: it may be cut off from a leader
    * that the others hear.
    */
-  async #commits(what: string, nodes: readonly SimNode[]): Promise<void> {
+  async #commits(what: string, nodes: readonly { isServing: boolean; life: Life | null }[]): Promise<void> {
     const world = this.#world;
     let isCommitted = false;
     let asked: Life | null = null;

@@ -24,6 +24,7 @@ describe("with a full disk", () => {
     { kind: "progress", entries: [] },
     { kind: "node-up", mqtt: "" },
     { kind: "node-down", node: "2", incarnation: 1 },
+    { kind: "admit-edge", name: "edge-a" },
     { kind: "tick" },
     { kind: "cancel-delay", topic: "t", key: "k" },
     { kind: "genesis", streamTag: "abcd" },

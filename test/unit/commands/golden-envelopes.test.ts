@@ -281,6 +281,7 @@ const SINCE_6: Record<string, Envelope> = {
     { kind: "cancel-delay", topic: "a", key: "k" },
   ),
   "share-window": envelopeOf(progress(1, 2, { source: 5, window: 20, begun: [3, 9] })),
+  "admit-edge": envelopeOf({ kind: "admit-edge", name: "edge-a" }),
 };
 
 describe.each([

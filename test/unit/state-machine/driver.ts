@@ -1,5 +1,5 @@
 /** Drives a machine as replication would: one origin, sequences and indexes in order, a clock that tests move by hand. */
-import type { Command } from "../../../src/commands/command.js";
+import type { Command, Envelope } from "../../../src/commands/command.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import { Machine, type MachineOptions, type StateRecord } from "../../../src/state-machine/machine.js";
 import { keepChanges, recordsOf } from "../../support/kept-records.js";
@@ -27,11 +27,15 @@ export class Driver {
 
   /** Applies one envelope that this node proposed. */
   applyFrom(node: string, ...commands: Command[]): Applied {
-    this.#index += 1;
     const origin = this.#origin(node);
     origin.sequence += 1;
     const { timeMs } = this;
-    return this.machine.apply({ origin: node, ...origin, timeMs, commands }, this.#index);
+    return this.applyEnvelope({ origin: node, ...origin, timeMs, commands });
+  }
+
+  applyEnvelope(envelope: Envelope): Applied {
+    this.#index += 1;
+    return this.machine.apply(envelope, this.#index);
   }
 
   /** What this node proposes from now on, it proposes after another start. */
