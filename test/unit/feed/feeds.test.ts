@@ -1,0 +1,168 @@
+/** What a member does with edges that the simulator does not have: those of other releases and clusters, and broken ones. */
+import { describe, expect, it } from "vitest";
+import { encodeFrame, encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
+import { Feeds } from "../../../src/feed/feeds.js";
+import { FEED_VERSION, type Hello } from "../../../src/feed/protocol.js";
+import { Replica } from "../../../src/replica/replica.js";
+import { silentLogger } from "../../../src/runtime/logger.js";
+import { EDGES_SINCE } from "../../../src/state-machine/behaviour.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { Driver } from "../state-machine/driver.js";
+import { damagedFrame, FACTS, LIMITS, PlayedEnd, STATUS } from "./played-end.js";
+
+const HELLO: Hello = {
+  kind: "hello",
+  feedVersion: FEED_VERSION,
+  name: "edge-a",
+  behaviour: EDGES_SINCE,
+  streamTag: "abcd",
+  index: 1,
+  term: 1,
+  facts: FACTS,
+};
+const TICK = encodeEnvelope(envelopeOf({ kind: "tick" }));
+
+function unused(): never {
+  throw new Error("this test needs no such part");
+}
+
+function proposalOf(payload: Uint8Array): readonly Uint8Array[] {
+  return encodeFrame({ kind: "proposal", group: 0, payload }).parts;
+}
+
+/** A member whose log has one entry, of term 1. */
+function member(behaviour = EDGES_SINCE) {
+  const driver = new Driver();
+  driver.apply({ kind: "genesis", streamTag: "abcd" }, { kind: "adopt-behaviour", behaviour });
+  const { machine } = driver;
+  const clock = new ManualClock();
+  const proposed: Uint8Array[] = [];
+  const feeds = new Feeds({
+    nodeId: "1",
+    replica: { machine, appliedIndex: 1, needsSnapshot: false, view: unused, canRead: Replica.prototype.canRead },
+    log: { firstIndex: () => 1, term: () => 1, entries: unused, isCached: unused, load: unused },
+    store: { read: unused, readRecent: unused, startOfPast: unused, trimmedThrough: unused, lastPosition: 0 },
+    selection: unused,
+    propose: (payload) => proposed.push(payload) > 0,
+    submit: unused,
+    barrier: async () => undefined,
+    status: () => STATUS,
+    refuses: () => "nothing",
+    clock,
+    logger: silentLogger,
+    limits: LIMITS,
+  });
+  const connect = (): PlayedEnd => {
+    const edge = new PlayedEnd();
+    feeds.attach(edge);
+    return edge;
+  };
+  const greeted = async (changes: object = {}): Promise<PlayedEnd> => {
+    const edge = connect();
+    await edge.tell({ ...HELLO, ...changes });
+    return edge;
+  };
+  return { feeds, clock, proposed, connect, greeted };
+}
+
+describe("a hello", () => {
+  it("is answered with the status, and its unknown fields and later unknown notices are passed over", async () => {
+    const { feeds, greeted } = member();
+    const edge = await greeted({ colour: "red" });
+    await edge.tell({ kind: "of-a-later-release" });
+    expect(edge.notices).toEqual([{ kind: "status", status: STATUS }]);
+    expect(feeds.list()).toMatchObject([{ name: "edge-a", member: "1", appliedIndex: 1, ...FACTS }]);
+  });
+
+  it.each([
+    ["an older release", { behaviour: EDGES_SINCE - 1 }, "edge_too_old", "upgrade it"],
+    ["a newer release", { feedVersion: FEED_VERSION + 1 }, "member_too_old", "upgrade the members first"],
+    ["another stream", { streamTag: "wxyz" }, "history_differs", "start the edge again"],
+    ["an entry beyond the log", { index: 2 }, "history_differs", "start the edge again"],
+    ["an entry of another term", { term: 2 }, "history_differs", "start the edge again"],
+  ])("of %s is refused with the remedy", async (_, changes, code, remedy) => {
+    const { feeds, greeted } = member();
+    const edge = await greeted(changes);
+    expect(edge.notices).toEqual([{ kind: "refusal", code, text: expect.stringContaining(remedy) }]);
+    expect(edge.isClosed).toBe(true);
+    expect(feeds.list()).toEqual([]);
+  });
+
+  it("is refused for now by a cluster whose upgrade is not finished", async () => {
+    const edge = await member(EDGES_SINCE - 1).greeted();
+    expect(edge.notices).toMatchObject([{ code: "member_unfit", text: expect.stringContaining("finish") }]);
+  });
+
+  it.each([
+    { name: "1" },
+    { name: ["edge-a"] },
+    { index: undefined },
+    { index: 0.5 },
+    { index: -1 },
+    { behaviour: undefined },
+    { streamTag: null },
+    { facts: undefined },
+    { facts: { ...FACTS, clients: "many" } },
+  ])("with %o ends the link", async (changes) => {
+    const { feeds, greeted } = member();
+    const edge = await greeted(changes);
+    expect(edge).toMatchObject({ isClosed: true, frames: [] });
+    expect(feeds.list()).toEqual([]);
+  });
+
+  it("ends the earlier link of the same edge", async () => {
+    const { feeds, greeted } = member();
+    const [first, second] = [await greeted(), await greeted()];
+    expect([first.isClosed, second.isClosed, feeds.has("edge-a")]).toEqual([true, false, true]);
+  });
+});
+
+describe("a member", () => {
+  it("proposes an edge's batch, but not before its hello", async () => {
+    const { proposed, connect, greeted } = member();
+    const early = connect();
+    await early.send(...proposalOf(TICK));
+    expect([early.isClosed, proposed]).toEqual([true, []]);
+    await (await greeted()).send(...proposalOf(TICK));
+    expect(proposed).toEqual([Buffer.from(TICK)]);
+  });
+
+  it.each([
+    ["a batch that is cut short", proposalOf(TICK.subarray(0, -1))],
+    ["an empty batch", proposalOf(new Uint8Array(0))],
+    ["entries", [encodeLinkFrame(WireKind.Entries, TICK)]],
+    ["a wrong checksum", [damagedFrame()]],
+    ["a notice that is no JSON", [encodeLinkFrame(WireKind.Notice, Buffer.from("{"))]],
+    ["a beat without facts", [encodeLinkFrame(WireKind.Notice, Buffer.from('{"kind":"beat","index":1}'))]],
+    ["a request that is cut short", [encodeLinkFrame(WireKind.Request, Buffer.of(9))]],
+    ["HTTP", [Buffer.from("GET / HTTP/1.1\r\n\r\n")]],
+  ])("ends the link that sends %s, and no other", async (_, parts) => {
+    const { feeds, proposed, greeted } = member();
+    const [broken] = [await greeted(), await greeted({ name: "edge-b" })];
+    await broken.send(...parts, ...proposalOf(TICK));
+    expect([broken.isClosed, proposed]).toEqual([true, []]);
+    expect(feeds.list().map(({ name }) => name)).toEqual(["edge-b"]);
+  });
+
+  it.each([
+    ["a read without topics", "read", { through: 0 }],
+    ["a read beyond its messages", "read", { topics: { ids: [1] }, after: 0, through: 1 }],
+    ["a question of a later release", "colour", {}],
+  ])("answers %s with an error, and goes on", async (_, method, params) => {
+    const edge = await member().greeted();
+    await edge.send(...encodeFrame({ kind: "request", group: 0, call: 1, method, params, isBulk: false }).parts);
+    const answer = edge.frames.find(({ kind }) => kind === WireKind.Response);
+    expect(String(answer?.content)).toContain("call_failed");
+    expect(edge.isClosed).toBe(false);
+  });
+
+  it("ends a link that never says hello", () => {
+    const { clock, connect } = member();
+    const edge = connect();
+    clock.advance(LIMITS.edgeSilenceBeats * LIMITS.beatMs);
+    expect(edge.isClosed).toBe(false);
+    clock.advance(LIMITS.beatMs);
+    expect(edge).toMatchObject({ isClosed: true, frames: [] });
+  });
+});

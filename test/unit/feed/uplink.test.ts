@@ -1,0 +1,180 @@
+/** What an edge does with members that the simulator does not have: those of other releases and clusters, and broken ones. */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { describe, expect, it } from "vitest";
+import { encodeLinkFrame, WireKind } from "../../../cluster/transport/frame-codec.js";
+import { Mirror } from "../../../src/feed/mirror.js";
+import { MirrorStore } from "../../../src/feed/mirror-store.js";
+import { entriesFrame } from "../../../src/feed/protocol.js";
+import { Uplink } from "../../../src/feed/uplink.js";
+import { encodeRecords } from "../../../src/replica/state-file.js";
+import { silentLogger } from "../../../src/runtime/logger.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
+import { Driver } from "../state-machine/driver.js";
+import { damagedFrame, FACTS, LIMITS, PlayedEnd, STATUS } from "./played-end.js";
+
+const NOTHING = new Uint8Array(0);
+const ignore = (): void => undefined;
+
+/** The records of a state after so many entries. */
+function stateAt(index: number): Buffer {
+  const driver = new Driver();
+  for (let left = index; left > 0; left -= 1) driver.apply({ kind: "genesis", streamTag: "abcd" });
+  driver.checkpoint();
+  return encodeLinkFrame(WireKind.Records, encodeRecords(driver.records()));
+}
+
+function entry(index: number, data: Uint8Array = NOTHING): Buffer {
+  return entriesFrame([{ index, term: 3, data }]);
+}
+
+class Edge {
+  readonly clock = new ManualClock();
+  readonly links: PlayedEnd[] = [];
+  readonly dialled: string[] = [];
+  readonly failures: Error[] = [];
+  readonly store: MirrorStore = new MirrorStore({
+    machine: () => this.mirror.machine,
+    ask: (method, params) => this.uplink.ask(method, params),
+    recentBytesMax: LIMITS.recentBytesMax,
+  });
+  readonly mirror: Mirror = new Mirror({
+    store: this.store,
+    ceilings: undefined,
+    memory: { heapBytes: 2 ** 30, totalBytes: 2 ** 31 },
+    watched: () => ({ owner: { node: "edge-a", incarnation: 0 }, topics: [] }),
+    onEffect: ignore,
+    onApplied: ignore,
+    onRestored: ignore,
+  });
+  readonly uplink: Uplink = new Uplink({
+    name: "edge-a",
+    members: ["one", "two"],
+    dial: async (member) => {
+      this.dialled.push(member);
+      this.links.push(new PlayedEnd());
+      return this.member;
+    },
+    isWorker: false,
+    behaviour: NEWEST_BEHAVIOUR,
+    facts: () => FACTS,
+    mirror: this.mirror,
+    store: this.store,
+    clock: this.clock,
+    logger: silentLogger,
+    limits: LIMITS,
+    onStatus: ignore,
+    onProposeAgain: ignore,
+    onFailed: (error) => this.failures.push(error),
+  });
+
+  get member(): PlayedEnd {
+    return this.links.at(-1)!;
+  }
+
+  async pass(ms: number): Promise<void> {
+    this.clock.advance(ms);
+    await nextTurn();
+  }
+
+  async load(index: number): Promise<void> {
+    await this.member.tell({ kind: "state-begins" });
+    await this.member.send(stateAt(index));
+    await this.member.tell({ kind: "state-ends" });
+  }
+}
+
+async function dialling(): Promise<Edge> {
+  const edge = new Edge();
+  edge.uplink.start(0);
+  await nextTurn();
+  return edge;
+}
+
+/** An edge that has the state after entry 2. */
+async function fed(): Promise<Edge> {
+  const edge = await dialling();
+  await edge.member.tell({ kind: "status", status: STATUS });
+  await edge.load(2);
+  return edge;
+}
+
+describe("an edge", () => {
+  it.each([
+    ["a wrong checksum", damagedFrame()],
+    ["a notice that is no JSON", encodeLinkFrame(WireKind.Notice, Buffer.from("{"))],
+    ["an answer that is cut short", encodeLinkFrame(WireKind.Response, Buffer.of(9))],
+  ])("goes on from its last entry at the next member after %s", async (_, frame) => {
+    const edge = await fed();
+    await edge.member.send(entry(3), frame, entry(4));
+    await edge.pass(1);
+    expect([edge.dialled, edge.failures]).toEqual([["one", "two"], []]);
+    expect(edge.member.notices).toMatchObject([{ kind: "hello", streamTag: "abcd", index: 3, term: 3 }]);
+  });
+
+  it("passes over the notices of a later release", async () => {
+    const edge = await fed();
+    await edge.member.tell({ kind: "of-a-later-release" });
+    await edge.member.send(entry(3));
+    expect([edge.mirror.machine.appliedIndex, edge.member.isClosed]).toEqual([3, false]);
+  });
+
+  it("keeps its state when the link breaks within a new one", async () => {
+    const edge = await fed();
+    await edge.member.tell({ kind: "state-begins" });
+    await edge.member.send(stateAt(5), damagedFrame());
+    await edge.pass(1);
+    expect(edge.member.notices).toMatchObject([{ kind: "hello", index: 2 }]);
+  });
+
+  const adoption = encodeEnvelope(envelopeOf({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR + 1 }));
+  it.each([
+    ["an entry out of turn", entry(4), "invariant"],
+    ["an entry that it has", entry(2), "invariant"],
+    ["entries that are cut short", encodeLinkFrame(WireKind.Entries, Buffer.of(3, 1, 2, 0)), "invalid_command"],
+    ["commands of a newer release", entry(3, Buffer.of(200, 0)), "command_version"],
+  ])("stops at %s, and dials no more", async (_, frame, code) => {
+    const edge = await fed();
+    await edge.member.send(frame);
+    await edge.pass(10 * LIMITS.beatMs);
+    expect(edge.failures).toMatchObject([{ code }]);
+    expect([edge.dialled, edge.member.isClosed]).toEqual([["one"], true]);
+  });
+
+  it("stops when the cluster adopts a behaviour that it does not know", async () => {
+    const edge = await fed();
+    await edge.member.send(entry(3, adoption));
+    expect(edge.failures).toMatchObject([{ code: "command_version" }]);
+  });
+
+  it("stops rather than go back to an older state", async () => {
+    const edge = await fed();
+    await edge.load(1);
+    expect(edge.failures).toMatchObject([{ code: "history_differs" }]);
+  });
+
+  it("gives up a question when no member has answered in time", async () => {
+    const edge = await fed();
+    const outcome = edge.uplink.ask("barrier", {}, 3 * LIMITS.beatMs).catch((error: unknown) => error);
+    await edge.pass(3 * LIMITS.beatMs);
+    expect(await outcome).toMatchObject({ code: "not_ready" });
+  });
+});
+
+describe("a refusal", () => {
+  it.each([
+    ["member_unfit", "starts", false],
+    ["member_too_old", "starts", true],
+    ["member_too_old", "serves", false],
+    ["edge_too_old", "serves", true],
+    ["history_differs", "serves", true],
+  ])("%s while the edge %s is final: %s", async (code, phase, stops) => {
+    const edge = await (phase === "starts" ? dialling() : fed());
+    await edge.member.tell({ kind: "refusal", code, text: "the remedy" });
+    await edge.pass(LIMITS.beatMs);
+    expect(edge.failures).toMatchObject(stops ? [{ code, message: "one: the remedy" }] : []);
+    expect(edge.dialled).toEqual(stops ? ["one"] : ["one", "two"]);
+    if (!stops) expect(edge.uplink.trouble).toBe("one: the remedy; two: no answer yet");
+  });
+});
