@@ -26,6 +26,7 @@ import {
   entriesFrame,
   FEED_VERSION,
   type Hello,
+  isWellFormed,
   type MemberStatus,
   type Notice,
   type RefusalCode,
@@ -140,7 +141,8 @@ export class Feed {
     this.link.close(`the member could not feed it: ${asError(error).message}`);
 
   #noticed(notice: Notice): void {
-    if (notice.kind === "hello" && this.name === "") this.#greet(notice).catch(this.#giveUp);
+    if (!isWellFormed(notice)) this.link.close("it sent a malformed frame");
+    else if (notice.kind === "hello" && this.name === "") this.#greet(notice).catch(this.#giveUp);
     else if (notice.kind === "leaving" && this.#isWelcomed) this.end();
     else if (notice.kind === "beat") {
       const { replica, clock } = this.#source;

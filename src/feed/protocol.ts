@@ -69,6 +69,22 @@ export type Notice =
   | { readonly kind: "state-begins" }
   | { readonly kind: "state-ends" };
 
+/** Whether a member can use what an edge says. Its lists of edges and its reads of the log would fail on anything else. */
+export function isWellFormed(notice: Notice): boolean {
+  if (notice.kind !== "hello" && notice.kind !== "beat") return true;
+  const { version, mqtt, http, clients } = notice.facts ?? {};
+  const texts = [version, mqtt, http];
+  const counts = [clients, notice.index];
+  if (notice.kind === "hello") {
+    texts.push(notice.name, notice.streamTag);
+    counts.push(notice.feedVersion, notice.behaviour, notice.term);
+  }
+  return (
+    texts.every((text) => typeof text === "string") &&
+    counts.every((count) => Number.isSafeInteger(count) && count >= 0)
+  );
+}
+
 /** A `TopicSelection` as it crosses the link. */
 export type SentTopics = { readonly ids: readonly number[] } | { readonly filters: readonly string[] };
 

@@ -40,7 +40,13 @@ function member(behaviour = EDGES_SINCE) {
   const proposed: Uint8Array[] = [];
   const feeds = new Feeds({
     nodeId: "1",
-    replica: { machine, appliedIndex: 1, needsSnapshot: false, view: unused, canRead: Replica.prototype.canRead },
+    replica: {
+      machine,
+      appliedIndex: 1,
+      needsSnapshot: false,
+      view: unused,
+      canRead: Replica.prototype.canRead,
+    },
     log: { firstIndex: () => 1, term: () => 1, entries: unused, isCached: unused, load: unused },
     store: { read: unused, readRecent: unused, startOfPast: unused, trimmedThrough: unused, lastPosition: 0 },
     selection: unused,
@@ -151,7 +157,9 @@ describe("a member", () => {
     ["a question of a later release", "colour", {}],
   ])("answers %s with an error, and goes on", async (_, method, params) => {
     const edge = await member().greeted();
-    await edge.send(...encodeFrame({ kind: "request", group: 0, call: 1, method, params, isBulk: false }).parts);
+    await edge.send(
+      ...encodeFrame({ kind: "request", group: 0, call: 1, method, params, isBulk: false }).parts,
+    );
     const answer = edge.frames.find(({ kind }) => kind === WireKind.Response);
     expect(String(answer?.content)).toContain("call_failed");
     expect(edge.isClosed).toBe(false);

@@ -42,7 +42,9 @@ export class PlayedEnd implements FeedSocket {
   #events: Parameters<FeedSocket["listen"]>[0] | null = null;
 
   get notices(): Notice[] {
-    return this.frames.flatMap(({ kind, content }) => (kind === WireKind.Notice ? [JSON.parse(String(content))] : []));
+    return this.frames.flatMap(({ kind, content }) =>
+      kind === WireKind.Notice ? [JSON.parse(String(content))] : [],
+    );
   }
 
   listen(events: Parameters<FeedSocket["listen"]>[0]): void {
@@ -51,7 +53,8 @@ export class PlayedEnd implements FeedSocket {
 
   write(parts: readonly Uint8Array[]): void {
     this.#decoder.push(Buffer.concat(parts));
-    for (let frame = this.#decoder.next(); frame !== null; frame = this.#decoder.next()) this.frames.push(frame);
+    for (let frame = this.#decoder.next(); frame !== null; frame = this.#decoder.next())
+      this.frames.push(frame);
   }
 
   close(): void {

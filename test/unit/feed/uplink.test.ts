@@ -128,11 +128,18 @@ describe("an edge", () => {
     expect(edge.member.notices).toMatchObject([{ kind: "hello", index: 2 }]);
   });
 
-  const adoption = encodeEnvelope(envelopeOf({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR + 1 }));
+  const adoption = encodeEnvelope({
+    ...envelopeOf({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR + 1 }),
+    sequence: 1,
+  });
   it.each([
     ["an entry out of turn", entry(4), "invariant"],
     ["an entry that it has", entry(2), "invariant"],
-    ["entries that are cut short", encodeLinkFrame(WireKind.Entries, Buffer.of(3, 1, 2, 0)), "invalid_command"],
+    [
+      "entries that are cut short",
+      encodeLinkFrame(WireKind.Entries, Buffer.of(3, 1, 2, 0)),
+      "invalid_command",
+    ],
     ["commands of a newer release", entry(3, Buffer.of(200, 0)), "command_version"],
   ])("stops at %s, and dials no more", async (_, frame, code) => {
     const edge = await fed();
