@@ -246,7 +246,9 @@ class Simulation {
     if (ends === null) return;
     const others = this.#group.nodes.filter((node) => !ends.includes(node));
     await this.#goOnFor(BESIDE_A_CUT_TICKS, "a command beside a one-way cut is committed", others);
-    const edges = this.#edges.serving().filter(({ node, scope }) => node === null && scope.pausedUntilMs <= this.#world.nowMs);
+    const edges = this.#edges
+      .serving()
+      .filter(({ node, scope }) => node === null && scope.pausedUntilMs <= this.#world.nowMs);
     for (const life of edges)
       await this.#commits("an edge finds a member that reaches the leader", [{ isServing: true, life }]);
     this.#nemesis.mendAll();

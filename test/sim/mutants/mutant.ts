@@ -2,7 +2,7 @@
  * A bug made by changing a line of the built program: the rule that it breaks, where, and what the simulator is to say of it. A text that
  * is not found exactly once is an error, so that no mutant stops being one when the code changes.
  */
-import type { Profile, Size } from "../profile.js";
+import type { EdgesProfile, Profile, Size } from "../profile.js";
 import type { RunOptions } from "../simulation.js";
 
 export interface Edit {
@@ -103,6 +103,30 @@ export function bridging(more: Partial<Profile> = {}): Conditions {
 /** Tabs that hold presences. */
 export function withTabs(more: Partial<Profile> = {}): Conditions {
   return { profile: { ...WORK, workers: 0, hasDelays: false, hasUsers: false, tabs: 4, ...more } };
+}
+
+/** Edges and a worker, which are struck often, while their members are mostly left alone. */
+export function withEdges(more: Partial<Profile> = {}, edges: Partial<EdgesProfile> = {}): Conditions {
+  return {
+    profile: {
+      ...WORK,
+      workers: 0,
+      hasDelays: false,
+      hasUsers: false,
+      hasFullDisks: false,
+      subscribers: 2,
+      tickMs: 25,
+      hostileMs: 4_000,
+      strokeMs: 1_500,
+      thinkMs: 80,
+      readMs: 80,
+      whimMs: 60,
+      snapshotLogBytes: 1_500,
+      hasEdges: true,
+      edges: { apart: 2, workers: 1, strokeMs: 300, queueBytesMax: 500, recentBytesMax: 1_000, ...edges },
+      ...more,
+    },
+  };
 }
 
 export interface Mutant {

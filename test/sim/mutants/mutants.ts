@@ -1,5 +1,6 @@
 /** The bugs that are planted by changing the built program. Each breaks a different rule. */
 import { BRIDGES } from "./bridge-mutants.js";
+import { FEED } from "./feed-mutants.js";
 import {
   CHANGING_MEMBERS,
   DECAYING_DISKS,
@@ -213,7 +214,11 @@ const BROKER: readonly Mutant[] = [
     name: "broker: a proposal that was applied is applied again",
     rule: "ARCHITECTURE: proposals are exactly-once",
     nodes: 3,
-    edits: edit(`${MACHINE}/sessions/nodes.js`, 'return "duplicate";', 'return "applied";'),
+    edits: edit(
+      `${MACHINE}/sessions/nodes.js`,
+      'known.sequence))\n            return "duplicate";',
+      'known.sequence))\n            return "applied";',
+    ),
     shows: /a second time|out of turn|another/,
   },
   {
@@ -534,4 +539,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...WORK,
   ...BRIDGES,
   ...PRESENCE,
+  ...FEED,
 ];

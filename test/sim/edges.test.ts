@@ -1,0 +1,50 @@
+/** Simulated lives in which clients are also served by edges and workers. Longer runs: `npm run sim -- --edges`. */
+import { expect, test } from "vitest";
+import { sample } from "../support/effort.js";
+import { withEdges } from "./mutants/mutant.js";
+import type { Profile, Size } from "./profile.js";
+import { type RunResult, run } from "./simulation.js";
+import { SLICE_TIMEOUT_MS, total, violations } from "./slice.js";
+
+const SEEDS = sample(3, 45);
+const WAYS = [
+  "edges admitted anew",
+  "connections ended with their edge",
+  "edges forgotten with presences",
+  "pages read from a member",
+  "changes of member",
+  "clients kept through a change of member",
+  "links full",
+  "states loaded again",
+] as const;
+
+const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
+  [1, { hasUsers: true, workers: 1, hostileMs: 2_000 }],
+  [1, { tabs: 4, roamers: 1, strokeMs: 6_000, hostileMs: 6_000 }],
+  [3, { clients: 2, members: 2, hasFullDisks: true, strokeMs: 400, hostileMs: 2_000 }],
+];
+
+test("every rule holds for the clients of edges and workers", { timeout: SLICE_TIMEOUT_MS }, async () => {
+  const results: RunResult[] = [];
+  const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
+  // A change of the program changes what happens in a seed, so the run goes on until each way has been seen.
+  for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {
+    const [nodes, more] = KINDS[seed % KINDS.length]!;
+    results.push(await run({ length: "short", seed, nodes, ...withEdges(more) }));
+  }
+  expect(violations(results)).toEqual([]);
+  expect(unseen()).toEqual([]);
+});
+
+test("with edges too, the same seed gives the same run", async () => {
+  const options = {
+    length: "short",
+    seed: 7,
+    nodes: 3,
+    mode: "safety",
+    ...withEdges({ hostileMs: 2_000 }),
+  } as const;
+  const first = await run(options);
+  expect(first.counts["commands of edges"]).toBeGreaterThan(0);
+  expect(await run(options)).toEqual(first);
+});
