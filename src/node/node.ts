@@ -121,9 +121,10 @@ function createEdgeGate(front: Front, core: () => Core): EdgeGate {
   return new EdgeGate({
     secret: clusterSecretOf(front.parts.config),
     isOpen: () => front.wired.gate.isOpen,
-    onProved: (purpose, socket) => {
-      if (purpose === "feed") core().member.feeds.attach(feedSocketOf(socket));
-      else front.wired.http.servePassedOn(socket);
+    hasKey: () => core().serving.broker.access.key !== "",
+    onProved: (purpose, socket, hasSecret) => {
+      if (purpose === "feed") core().member.feeds.attach(feedSocketOf(socket, !hasSecret));
+      else front.wired.http.servePassedOn(socket, hasSecret);
     },
     clock: systemClock,
     logger: front.parts.logger,
@@ -134,7 +135,7 @@ function workersNode({ member: { feeds, replica }, serving, ports }: Core, front
   return {
     accept: (purpose, socket) => {
       if (purpose === "feed") feeds.attach(feedSocketOf(socket), true);
-      else if (purpose === "request") front.wired.http.servePassedOn(socket);
+      else if (purpose === "request") front.wired.http.servePassedOn(socket, true);
       else front.listener.server.emit("connection", socket.resume());
     },
     isFed: (name) => feeds.has(name),

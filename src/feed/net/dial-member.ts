@@ -8,6 +8,7 @@ import { dialTls } from "../../../cluster/transport/peer-tls.js";
 import { asError } from "../../../common/errors.js";
 import { FatalError } from "../../errors.js";
 import {
+  DIRECT_HEADER,
   EDGE_PATH,
   EDGE_PROTOCOL,
   GREETING_MS,
@@ -69,6 +70,7 @@ function upgraded(
   const headers = {
     connection: "Upgrade",
     upgrade: EDGE_PROTOCOL,
+    [DIRECT_HEADER]: EDGE_PROTOCOL,
     [PURPOSE_HEADER]: purpose,
     [SECRET_HEADER]: secret === null ? "no" : "yes",
   };

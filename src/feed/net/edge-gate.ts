@@ -8,6 +8,7 @@ import { isLoopback } from "../../config/hosts.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Logger } from "../../runtime/logger.js";
 import {
+  DIRECT_HEADER,
   EDGE_PROTOCOL,
   isSameProof,
   PROOF_BYTES,
@@ -22,7 +23,10 @@ export interface EdgeGateOptions {
   readonly secret: Uint8Array | null;
   /** Without a secret, a program on this machine may be an edge only while it may do everything anyway. */
   readonly isOpen: () => boolean;
-  readonly onProved: (purpose: Purpose, socket: Socket) => void;
+  /** The state has the key that signs cookies, with which a program could log in as any user of the future. */
+  readonly hasKey: () => boolean;
+  /** `hasSecret` is false for an edge that was taken without a proof. */
+  readonly onProved: (purpose: Purpose, socket: Socket, hasSecret: boolean) => void;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -33,13 +37,16 @@ const MAKE_SECRET =
 /** A real edge proves itself in milliseconds, so the oldest connection makes room for a new one. */
 const UNPROVED_MAX = 64;
 const UNPROVED_MS_MAX = 5_000;
+/** The answer to the request that adds the first user has that user's password. */
+const LAST_ANSWER_MS = 5_000;
+const PROXY_HEADERS = ["forwarded", "via", "x-forwarded-for", "x-real-ip"];
 
 export class EdgeGate {
   readonly #options: EdgeGateOptions;
   readonly #log: RateLimitedLog;
   /** Oldest first. */
   readonly #unproved = new Set<Socket>();
-  readonly #sockets = new Set<Socket>();
+  readonly #sockets = new Map<Socket, Purpose>();
 
   constructor(options: EdgeGateOptions) {
     this.#options = options;
@@ -48,7 +55,7 @@ export class EdgeGate {
 
   /** Why the edge is turned away, with the remedy; `null` if `take` may have the request. */
   refusalOf({ headers, socket }: IncomingMessage): string | null {
-    const { secret, isOpen } = this.#options;
+    const { secret, isOpen, hasKey } = this.#options;
     const hasSecret = headers[SECRET_HEADER] === "yes";
     if (secret !== null)
       return hasSecret
@@ -58,32 +65,39 @@ export class EdgeGate {
       return "this edge has a cluster secret and the member has none: start the members with the same --cluster-secret-file";
     if (!isOpen())
       return `a cluster that requires logins takes only edges that have its secret, and it has none: ${MAKE_SECRET}`;
+    if (hasKey())
+      return `a cluster that has rules of access or has made a ticket takes only edges that have its secret, and it has none: ${MAKE_SECRET}`;
     const isLocal =
       isLoopback(socket.remoteAddress?.replace(/^::ffff:/, "") ?? "") &&
-      !headers["x-forwarded-for"] &&
-      !headers.forwarded;
+      headers[DIRECT_HEADER] === EDGE_PROTOCOL &&
+      PROXY_HEADERS.every((name) => headers[name] === undefined);
     return isLocal
       ? null
-      : `an edge on another machine needs the cluster's secret, and the member has none: ${MAKE_SECRET}`;
+      : `an edge on another machine or behind a proxy needs the cluster's secret, and the member has none: ${MAKE_SECRET}`;
   }
 
   take({ headers, socket }: IncomingMessage): void {
     const { secret, onProved } = this.#options;
     const purpose = headers[PURPOSE_HEADER] === "request" ? "request" : "feed";
-    this.#sockets.add(socket);
+    this.#sockets.set(socket, purpose);
     socket.on("error", () => undefined).on("close", () => this.#sockets.delete(socket));
     socket.write(SWITCHING);
-    if (secret === null) onProved(purpose, socket);
+    if (secret === null) onProved(purpose, socket, false);
     else this.#demandProof(socket, purpose, secret);
   }
 
-  /** To be called when the rules of access change: the first user shuts out the edges without a secret. */
+  /** To be called when the rules of access change: the first rule, or the first ticket, shuts out the edges without a secret. */
   lookAgain(): void {
-    if (this.#options.secret === null && !this.#options.isOpen()) this.close();
+    const { secret, isOpen, hasKey, clock } = this.#options;
+    if (secret !== null || (isOpen() && !hasKey())) return;
+    for (const [socket, purpose] of this.#sockets) {
+      if (purpose === "feed") socket.destroy();
+      else clock.after(LAST_ANSWER_MS, () => socket.destroy());
+    }
   }
 
   close(): void {
-    for (const socket of this.#sockets) socket.destroy();
+    for (const socket of this.#sockets.keys()) socket.destroy();
   }
 
   #demandProof(plain: Socket, purpose: Purpose, secret: Uint8Array): void {
@@ -109,7 +123,7 @@ export class EdgeGate {
       ) {
         settle();
         socket.write(proofOf("member", purpose, secret, socket));
-        onProved(purpose, socket);
+        onProved(purpose, socket, true);
         return;
       }
       this.#log.warn(

@@ -5,7 +5,11 @@ import type { FeedSocket } from "../link.js";
 /** The other side may be frozen, and never read the last bytes. */
 const LINGER_MS = 1_000;
 
-export function feedSocketOf(socket: Duplex): FeedSocket {
+/**
+ * A member writes entries just before it applies them. With `isHeldBack` they leave after that, so an edge that an entry shuts out
+ * does not get that entry.
+ */
+export function feedSocketOf(socket: Duplex, isHeldBack = false): FeedSocket {
   let reason = "the connection was closed";
   socket.on("error", ({ code, message }: NodeJS.ErrnoException) => {
     reason = `the connection broke (${code ?? message})`;
@@ -19,7 +23,8 @@ export function feedSocketOf(socket: Duplex): FeedSocket {
     write(parts): void {
       socket.cork();
       for (const part of parts) socket.write(part);
-      socket.uncork();
+      if (isHeldBack) process.nextTick(() => socket.uncork());
+      else socket.uncork();
     },
     get queuedBytes(): number {
       return socket.writableLength;

@@ -13,6 +13,11 @@ export const EDGE_PROTOCOL = "jangada-edge";
 export const PURPOSE_HEADER = "jangada-purpose";
 /** "yes" from an edge that has a secret. */
 export const SECRET_HEADER = "jangada-has-secret";
+/**
+ * A header that HTTP proxies do not pass on (RFC 9110, 7.6.1). Without it, a request from loopback may be that of any client of a
+ * proxy on the member's machine: nginx adds no header of its own unless it is told to.
+ */
+export const DIRECT_HEADER = "keep-alive";
 
 /** A connection carries the feed, or one request of management that the edge passes on. */
 export type Purpose = "feed" | "request";

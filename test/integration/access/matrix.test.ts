@@ -1,5 +1,6 @@
-/** Every client x every act x every protocol, before and after a revocation at node 1, at that node and at another. The tests run in order. */
+/** Every client x every act x every protocol, before and after a revocation at node 1, at that node, at another and at an edge. The tests run in order. */
 
+import { writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { buffer } from "node:stream/consumers";
 import { generate } from "mqtt-packet";
@@ -13,6 +14,8 @@ import { ACTS, AFTER, BEFORE, PACKETS, ROUTES } from "./matrix-table.js";
 
 const CLIENTS = [...BEFORE.keys()];
 const NODES = [1, 2];
+/** The number by which the cluster knows its edge. */
+const EDGE = 3;
 const BAD_LOGINS = ["blocked", "expired", "foreign"];
 
 let stage: Stage;
@@ -23,7 +26,10 @@ let cells = 0;
 beforeAll(async () => {
   const certificate = await makeCertificate();
   http2 = http2Fetch(certificate.caFile);
-  stage = await Stage.start(NODES.length, tlsFlags(certificate));
+  const secretFile = `${certificate.caFile}.secret`;
+  writeFileSync(secretFile, "s".repeat(32), { mode: 0o600 });
+  const flags = [...tlsFlags(certificate), "--cluster-secret-file", secretFile];
+  stage = await Stage.start(NODES.length, flags);
   const { root } = stage;
   proofs = {
     nobody: null,
@@ -48,12 +54,13 @@ beforeAll(async () => {
   );
   for (const name of CLIENTS) await stage.do(`PUT /consumers/${name}`, { filters: [`${name}/kept/#`] });
   await stage.settled();
+  await stage.cluster.addEdge({ flags });
 });
 
 afterAll(() => stage?.close());
 
 function cellOf(name: string, id: number, isHttp2 = false): Cell {
-  const node = stage.cluster.node(id);
+  const node = id === EDGE ? stage.cluster.edges[0]! : stage.cluster.node(id);
   cells += 1;
   const refusal = ["nobody", ...BAD_LOGINS].includes(name) ? 401 : 403;
   return {
@@ -163,6 +170,8 @@ describe("no way in lacks a rule", () => {
 
 describe.each(sample([1], NODES))("before the revocation, at node %i", (id) => holds(BEFORE, id));
 
+describe("before the revocation, at an edge", () => holdsOver(BEFORE, EDGE, false));
+
 /** Opens a subscription, a share and a stream; each result checks one of them after the revocation. */
 function readersOf(name: string, id: number): Promise<() => Promise<void>>[] {
   const cell = cellOf(name, id);
@@ -189,12 +198,14 @@ function readersOf(name: string, id: number): Promise<() => Promise<void>>[] {
   return [...overMqtt, ...overSse];
 }
 
-test("the revocation reaches open connections and streams at both nodes, before the next message", async () => {
+test("the revocation reaches open connections and streams at both nodes and at the edge, before the next message", async () => {
   const names = CLIENTS.filter((name) => BEFORE.get(name)!.has("subscribe"));
-  const checks = await Promise.all(names.flatMap((name) => NODES.flatMap((id) => readersOf(name, id))));
+  const checks = await Promise.all(
+    names.flatMap((name) => [...NODES, EDGE].flatMap((id) => readersOf(name, id))),
+  );
   const everywhere = (name: string): Promise<Device[]> =>
     Promise.all(
-      stage.cluster.nodes.flatMap((node) =>
+      [...stage.cluster.nodes, ...stage.cluster.edges].flatMap((node) =>
         TRANSPORTS.map((over) => Device.open(node, proofs[name]!, {}, over)),
       ),
     );
@@ -215,4 +226,4 @@ test("the revocation reaches open connections and streams at both nodes, before 
   expect(await stage.has("token/written")).toBe(false);
 });
 
-describe.each(sample([2], NODES))("after the revocation, at node %i", (id) => holds(AFTER, id));
+describe.each(sample([2], [...NODES, EDGE]))("after the revocation, at node %i", (id) => holds(AFTER, id));

@@ -88,9 +88,14 @@ export class Guard {
     });
   }
 
-  /** From here on `admit` judges the request by the login that an edge has proved. */
+  /** From here on `admit` judges the request by the login that an edge has proved, also if this node is open and the edge is not. */
   takeLogin(request: Request, login: Login): void {
-    if (!this.#context.gate.isOpen) this.#given.set(request, login);
+    this.#given.set(request, login);
+  }
+
+  /** Whether the request has needed no login: at this node, or at the edge that has passed it on. */
+  isOpenTo(request: Request): boolean {
+    return this.#context.gate.isOpen || this.#given.get(request)?.by === "open";
   }
 
   givenLogin(request: Request): Login | undefined {

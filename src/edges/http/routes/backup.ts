@@ -51,8 +51,8 @@ async function sendBackup(
   request: IncomingMessage,
   reply: FastifyReply,
 ): Promise<void> {
-  const { broker, gate, logger } = context;
-  const isStranger = gate.isOpen && !(await context.guard.hasLocalSecret(request));
+  const { broker, guard, logger } = context;
+  const isStranger = guard.isOpenTo(request) && !(await guard.hasLocalSecret(request));
   try {
     await context.backup(broker.eventId(broker.head), async (bytes) => {
       if (!reply.sent) {

@@ -51,7 +51,8 @@ async function assertMaySet(
   after: string,
 ): Promise<void> {
   if (after === "" || after === before) return;
-  if (context.gate.isOpen && isExposed(context, request) && !(await context.guard.hasLocalSecret(request)))
+  const { guard } = context;
+  if (guard.isOpenTo(request) && isExposed(context, request) && !(await guard.hasLocalSecret(request)))
     throw new JangadaError("not_authorized", ONLY_LOCAL);
   const known = addressesOf(before);
   for (const [at, url] of addressesOf(after).entries())

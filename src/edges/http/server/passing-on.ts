@@ -15,7 +15,7 @@ import type { Socket } from "node:net";
 import { pipeline } from "node:stream/promises";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import { asError } from "../../../../common/errors.js";
-import type { Login } from "../../../access/model.js";
+import { type Login, OPEN_LOGIN } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import {
@@ -121,20 +121,22 @@ function without(headers: IncomingHttpHeaders, names: RegExp): IncomingHttpHeade
   );
 }
 
-/** The member's side: gives the function that serves one proved connection. */
+/** The member's side: gives the function that serves one connection. An edge without a secret cannot vouch for a login. */
 export function passedOnServer(
   { guard }: HttpContext,
   route: (request: IncomingMessage, response: ServerResponse) => void,
-): (socket: Socket) => void {
+): (socket: Socket, hasSecret: boolean) => void {
+  const trusted = new WeakSet<Socket>();
   const server = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (request, response) => {
     const client = clientOf(request);
     if (client === null) return void request.socket.destroy();
     Object.defineProperty(request.socket, "remoteAddress", { value: client.address, configurable: true });
-    guard.takeLogin(request, client.login);
+    guard.takeLogin(request, trusted.has(request.socket) ? client.login : OPEN_LOGIN);
     PASSED_ON.set(request, client);
     route(request, response);
   });
-  return (socket) => {
+  return (socket, hasSecret) => {
+    if (hasSecret) trusted.add(socket);
     server.emit("connection", socket);
     socket.resume();
   };

@@ -38,8 +38,8 @@ export interface HttpEdge extends Edge {
   readonly connectionsOpen: number;
   /** Answers the pulls that wait, without messages, and sends GOAWAY to the clients of HTTP/2. */
   endPulls(): void;
-  /** Serves a request that an edge passes on, over a connection that has proved the cluster's secret. */
-  servePassedOn(socket: Socket): void;
+  /** Serves a request that an edge passes on, over a connection that the edge gate has taken. */
+  servePassedOn(socket: Socket, hasSecret: boolean): void;
 }
 
 const TOO_MANY_WAIT = problemOf(

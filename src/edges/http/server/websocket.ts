@@ -33,9 +33,9 @@ const UPGRADE_HEADERS = {
 /** Detects vanished clients that use no MQTT keep-alive. */
 const TCP_KEEP_ALIVE_MS = 60_000;
 
-/** Whether an edge asks for a connection to this member (src/feed/net/proof.ts). */
-export function isFromEdge({ method, headers }: IncomingMessage): boolean {
-  return method === "GET" && headers.upgrade === "jangada-edge";
+/** Whether an edge asks for a connection to this member (src/feed/net/proof.ts). Only at its path, so that a proxy's rules for paths hold. */
+export function isFromEdge({ method, url, headers }: IncomingMessage): boolean {
+  return method === "GET" && headers.upgrade === "jangada-edge" && url === "/cluster/edges";
 }
 
 function isAskedFor({ method, url = "", headers, httpVersionMinor }: IncomingMessage): boolean {
