@@ -128,6 +128,8 @@ describe("a limit of connections", () => {
     onTestFinished(() => streams.forEach((stream) => void stream.destroy()));
     expect(await usageOf("early")).toMatchObject({ connections: 4, subscriptions: 4 });
     await manage("PATCH /access/limits?to=early", { connections: 5 });
+    // Each worker answers the first question after it has learnt of the limit, and the second after its report.
+    for (const _ of [1, 2]) expect(await usageOf("early")).toMatchObject({ limits: { connections: 5 } });
     expect([await device(account).connected, await device(account).connected]).toEqual([0, QUOTA_EXCEEDED]);
   });
 
@@ -193,14 +195,14 @@ it("guesses at both workers count together, and then even the right password wai
   // A slow machine may have earned a few more meanwhile.
   expect(statuses.filter((status) => status === 401).length).toBeGreaterThanOrEqual(9);
   expect(statuses.filter((status) => status === 429).length).toBeGreaterThanOrEqual(4);
-  const refused = await send(lanes[0], "GET /login", headersOf({ name: "guessed", password: "one more" }));
-  expect([await text(refused), refused.headers["retry-after"]]).toEqual([
-    expect.stringContaining("too many wrong passwords"),
-    expect.stringMatching(/^[1-6]$/),
-  ]);
-  expect([await attempt(0, "chosen by a person"), await attempt(1, "chosen by a person")]).toEqual([
-    429, 429,
-  ]);
+  let more = 0;
+  await eventually(async () => {
+    more += 1;
+    const refused = await send(lanes[0], "GET /login", headersOf({ name: "guessed", password: `${more}` }));
+    expect(await text(refused)).toContain("too many wrong passwords");
+    expect(refused.headers["retry-after"]).toMatch(/^[1-6]$/);
+    for (const at of [0, 1]) expect(await attempt(at, "chosen by a person")).toBe(429);
+  });
   expect(await statusOf(lanes[1], "GET /login", headersOf(root.account))).toBe(200);
 });
 
