@@ -1,0 +1,169 @@
+/** What an operator sees of edges and their clients, from whichever member or edge is asked. */
+import { once } from "node:events";
+import { type AddressInfo, connect, createServer, type Socket } from "node:net";
+import { expect, it, onTestFinished } from "vitest";
+import { edgeTable } from "../../../src/cli/cluster.js";
+import { clientList, clientReport } from "../../../src/overview/clients/shapes.js";
+import { shapes } from "../../../src/overview/report.js";
+import { version } from "../../../src/runtime/package.js";
+import type { TestNode } from "../../support/test-node.js";
+import { eventually } from "../tls/support.js";
+import { clientAt, edgeOf, post, started, streamAt, threeMembers } from "./stage.js";
+import { read, seriesAt, sysAt } from "./watching.js";
+
+const overviewAt = async (node: TestNode) => shapes.overview.parse(await read(node, "/overview"));
+const search = async (node: TestNode, query = "") =>
+  clientList.parse(await read(node, `/cluster/clients?sort=id&${query}`));
+const reportAt = async (node: TestNode, path: string) => clientReport.parse(await read(node, path));
+const kick = async ({ url }: TestNode, path: string) =>
+  (await fetch(url + path, { method: "DELETE" })).status;
+
+it("lists the edges, and finds, explains and disconnects their clients from every member and edge", async () => {
+  const [first, second, third] = (await threeMembers()) as [TestNode, TestNode, TestNode];
+  const [near, far] = await Promise.all([edgeOf([first]), edgeOf([second])]);
+  const name = far.node.nodeId;
+  const lamp = await clientAt(far, { clientId: "lamp" });
+  await lamp.publishAsync("lamp/state", "on", { qos: 1 });
+  await expect(lamp.publishAsync("$SYS/mine", "x", { qos: 1 })).rejects.toThrow();
+  await Promise.all([near, far, second].map((node) => streamAt(node, "topic=lamp/state")));
+
+  await eventually(async () => {
+    const cluster = await read(third, "/cluster");
+    expect(cluster["members"]).toMatchObject([{ workers: 0 }, { workers: 0 }, { workers: 0 }]);
+    expect(cluster["edges"]).toHaveLength(2);
+    const { mqtt, http } = far.node;
+    const since = expect.closeTo(Date.now(), -6);
+    const facts = { name, member: "2", clients: 2, lag: 0, version: version(), mqtt, http, since };
+    expect(cluster["edges"]).toContainEqual(facts);
+    expect(edgeTable(cluster)).toMatch(/^\nedge +member +clients +lag +version +mqtt +http +since\n/);
+    expect(edgeTable(cluster)).toMatch(
+      new RegExp(`\n${name} +2 +2 +0 +\\S+ +${mqtt} +${http} +\\d{4}-\\S+Z\n`),
+    );
+  });
+  for (const asked of [second, third, near]) {
+    const overview = await overviewAt(asked);
+    expect(overview.edges).toContainEqual({ id: name, now: expect.objectContaining({ clients: 2 }) });
+    expect(overview.publishers).toMatchObject([{ id: "lamp", node: name }]);
+    const found = await search(asked, "search=lamp");
+    expect(found).toMatchObject({
+      clients: [{ id: "lamp", node: name, state: "connected" }],
+      unanswered: [],
+    });
+    const { connection, events } = await reportAt(asked, "/clients/lamp");
+    expect([connection?.node, events[0]]).toMatchObject([name, { kind: "publish_refused", node: name }]);
+    expect(await read(asked, "/sessions/lamp")).toMatchObject({ node: name });
+  }
+
+  const streams = async () =>
+    (await search(third, "state=connected")).clients.filter(({ edge }) => edge === "sse");
+  const id = (await streams()).find(({ node }) => node === name)?.id;
+  expect((await reportAt(near, `/clients/${id}?edge=sse`)).connection?.node).toBe(name);
+  expect(await kick(near, `/clients/${id}`)).toBe(204);
+  expect(await kick(third, "/clients/sse-1")).toBe(404);
+  expect(await kick(third, "/clients/sse-1?node=2")).toBe(204);
+  await eventually(async () => expect(await streams()).toMatchObject([{ node: near.node.nodeId }]));
+  expect(await kick(third, "/clients/lamp")).toBe(204);
+  await eventually(() => expect(lamp.connected).toBe(false));
+
+  await far.stop();
+  await eventually(async () => {
+    expect(await overviewAt(third)).toMatchObject({ edges: [{ id: near.node.nodeId }], problems: [] });
+    expect((await search(third)).unanswered).toEqual([]);
+  });
+});
+
+it("counts the lag of an edge's client, also in messages that only the member has", async () => {
+  const member = await started();
+  const kept = {
+    clientId: "slow",
+    clean: false,
+    properties: { sessionExpiryInterval: 60, receiveMaximum: 1 },
+  };
+  const before = await clientAt(member, kept);
+  await before.subscribeAsync("jobs", { qos: 1 });
+  await before.endAsync();
+  const publisher = await clientAt(member);
+  await Promise.all(Array.from({ length: 30 }, () => publisher.publishAsync("jobs", "x", { qos: 1 })));
+  const edge = await edgeOf([member]);
+  // It acknowledges nothing.
+  await clientAt(edge, { ...kept, customHandleAcks: () => undefined });
+
+  const lag = { lag: 30, lagExact: true };
+  await eventually(async () => {
+    expect(await read(edge, "/clients?sort=lag")).toMatchObject({ clients: [{ id: "slow", ...lag }] });
+    expect(await read(member, "/sessions/slow")).toMatchObject({ connected: true, ...lag });
+    expect((await overviewAt(member)).slow).toMatchObject([{ id: "slow", node: edge.node.nodeId, ...lag }]);
+  });
+});
+
+it("an edge speaks for itself, and has no zeros for what only a member knows", async () => {
+  const member = await started({ durability: "os" });
+  await Promise.all([post(member, "a", "one"), post(member, "b", "two"), clientAt(member), clientAt(member)]);
+  const edge = await edgeOf([member], { durability: "fsync" });
+  const sys = await sysAt(await clientAt(edge, { clientId: "watcher" }));
+
+  await eventually(() =>
+    expect(sys).toMatchObject({ "clients/connected": "1", "messages/stored": "2", "messages/received": "0" }),
+  );
+  expect(await read(edge, "/clients")).toMatchObject({ clients: [{ id: "watcher" }] });
+  expect(await read(edge, "/access/usage")).toMatchObject({ users: [{ connections: 1 }] });
+  await eventually(async () =>
+    expect(await read(edge, "/node")).toMatchObject({ nodeId: edge.node.nodeId, durability: "os" }),
+  );
+  const series = await seriesAt(edge);
+  expect(series).toMatchObject({ 'jangada_connections{edge="mqtt"}': 1, jangada_topics: 2 });
+  expect(Object.keys(series).filter((it) => /^jangada_(log|snap|raft|store|disk|consumer)/.test(it))).toEqual(
+    [],
+  );
+});
+
+/** Stands between an edge and its member, and can stop passing bytes on. */
+async function freezable(member: TestNode): Promise<{ url: string; freeze(): void }> {
+  const sockets: Socket[] = [];
+  const server = createServer((socket) => {
+    const onward = connect(member.httpPort, "127.0.0.1");
+    for (const side of [socket, onward]) sockets.push(side.on("error", () => undefined));
+    socket.pipe(onward).pipe(socket);
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  onTestFinished(() => {
+    for (const socket of sockets) socket.destroy();
+  });
+  return {
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
+    freeze() {
+      server.close();
+      for (const socket of sockets) socket.unpipe();
+    },
+  };
+}
+
+it("names an edge that does not answer, and shows what the sessions say of its clients", async () => {
+  const member = await started();
+  const way = await freezable(member);
+  const edge = await edgeOf([way]);
+  const name = edge.node.nodeId;
+  await clientAt(edge, { clientId: "lamp" });
+  await clientAt(member, { clientId: "bell" });
+  way.freeze();
+
+  const [overview, found] = await Promise.all([overviewAt(member), search(member)]);
+  expect(overview).toMatchObject({
+    nodes: [{ now: { clients: 1 } }],
+    edges: [{ id: name, now: null }],
+    problems: [{ kind: "edge_silent", node: name }],
+  });
+  expect(found).toMatchObject({ clients: [{ id: "bell" }, { id: "lamp", node: name }], unanswered: [name] });
+});
+
+it("a request that is passed on keeps the guards against pages and against strangers' webhooks", async () => {
+  const member = await started();
+  const edge = await edgeOf([member], { host: "0.0.0.0", allowAnonymous: true });
+  const url = `http://127.0.0.1:${edge.httpPort}`;
+  const fromPage = await fetch(`${url}/backup`, { headers: { origin: url } });
+  expect(await fromPage.json()).toMatchObject({ code: "forbidden" });
+  const body = JSON.stringify({ filters: ["a"], to: `${member.url}/healthz` });
+  const headers = { "content-type": "application/json" };
+  const hook = await fetch(`${url}/consumers/hook`, { method: "PUT", headers, body });
+  expect(await hook.json()).toMatchObject({ code: "not_authorized" });
+});

@@ -1,0 +1,173 @@
+/** To an operator, a node with workers is one node. */
+import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { memberTable } from "../../../src/cli/cluster.js";
+import { clientList, clientReport } from "../../../src/overview/clients/shapes.js";
+import { shapes } from "../../../src/overview/report.js";
+import { StreamClient } from "../../support/stream-client.js";
+import { started } from "../edge/stage.js";
+import { read, seriesAt, sysAt } from "../edge/watching.js";
+import { eventually } from "../tls/support.js";
+import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
+
+const IDS = ["a", "b", "c", "d", "e", "f"];
+const RECEIVED = 'jangada_messages_received_total{edge="mqtt"}';
+const CONNECTED = 'jangada_connections{edge="mqtt"}';
+
+let node: NodeWithWorkers;
+const devices: MqttClient[] = [];
+const streams: StreamClient[] = [];
+
+async function device(options: IClientOptions): Promise<MqttClient> {
+  const client = await mqtt.connectAsync(node.mqttUrl, {
+    protocolVersion: 5,
+    reconnectPeriod: 0,
+    ...options,
+  });
+  devices.push(client.on("error", () => undefined));
+  return client;
+}
+
+/** Each connection goes to the worker that has the fewest, so both have devices and streams. Device `a` publishes once, and `f` six times. */
+beforeAll(async () => {
+  node = await startWithWorkers(2, ["--sys-interval", "1s"]);
+  for (const [at, clientId] of IDS.entries()) {
+    const client = await device({ clientId });
+    await client.subscribeAsync(`commands/${clientId}`);
+    for (let count = 0; count <= at; count += 1)
+      await client.publishAsync("t", "x", { qos: 1, retain: true });
+  }
+  for (const _ of [1, 2, 3, 4]) streams.push(await StreamClient.open(`${node.url}/topic/stream?topic=t`));
+}, 90_000);
+
+afterAll(async () => {
+  for (const client of devices) client.end(true);
+  for (const stream of streams) stream.close();
+  await node.close();
+});
+
+async function idsOf(query: string): Promise<string[]> {
+  const ids: string[] = [];
+  for (let cursor: unknown = ""; cursor !== null; ) {
+    const page = await read(node, `/clients?limit=3&${query}${cursor === "" ? "" : `&cursor=${cursor}`}`);
+    ids.push(...(page["clients"] as { id: string }[]).map(({ id }) => id));
+    cursor = page["next"];
+  }
+  return ids;
+}
+
+it("the overview, the search and the sessions have all clients, under the node's id", async () => {
+  const overview = shapes.overview.parse(await read(node, "/overview"));
+  expect(overview).toMatchObject({
+    nodeId: "1",
+    now: { clients: 10 },
+    nodes: [{ now: { clients: 10 } }],
+    edges: [],
+  });
+  expect(overview.now.messagesIn).toBeGreaterThan(0);
+  expect(overview.publishers.map(({ id, node: at }) => id + at)).toEqual([
+    "f1",
+    "e1",
+    "d1",
+    "c1",
+    "b1",
+    "a1",
+  ]);
+  const found = clientList.parse(await read(node, "/cluster/clients"));
+  expect([found.clients.length, found.unanswered]).toEqual([10, []]);
+  const [sessions, report, cluster] = await Promise.all(
+    ["/sessions", "/clients/a", "/cluster"].map((path) => read(node, path)),
+  );
+  expect(report).toMatchObject({ connection: { node: "1" }, session: { node: "1" } });
+  expect(cluster).toMatchObject({ members: [{ workers: 2 }], edges: [] });
+  expect(memberTable(cluster ?? {}, true)).toMatch(/ workers\n1 .* 2\n$/);
+  expect(JSON.stringify([overview, found, sessions, report, cluster])).not.toContain("worker-");
+});
+
+it("/clients pages through all workers, by id and by a figure", async () => {
+  expect((await idsOf("sort=messagesIn")).slice(0, 6)).toEqual(IDS.toReversed());
+  const ids = await idsOf("");
+  expect([ids.slice(0, 6), new Set(ids).size]).toEqual([IDS, 10]);
+  // The ids of streams tell their workers apart, and show that this test has used both.
+  expect(new Set(ids.slice(6).map((id) => id.replace(/\d+$/, ""))).size).toBe(2);
+});
+
+it("/metrics adds up the workers, and has the metrics of a node without workers", async () => {
+  const series = await seriesAt(node);
+  expect(series).toMatchObject({
+    [RECEIVED]: 21,
+    [CONNECTED]: 6,
+    'jangada_connections{edge="sse"}': 4,
+    'jangada_sessions{state="connected"}': 6,
+    jangada_subscriptions: 10,
+    jangada_retained_messages: 1,
+    jangada_raft_voters: 1,
+  });
+  expect(series["jangada_publish_seconds_count"]).toBeGreaterThanOrEqual(21);
+  expect(series['jangada_publish_seconds_bucket{le="+Inf"}']).toBe(series["jangada_publish_seconds_count"]);
+  const types = async ({ url }: { url: string }) =>
+    (await (await fetch(`${url}/metrics`)).text()).match(/^# TYPE .*/gm);
+  expect(await types(node)).toEqual(await types(await started()));
+});
+
+it("$SYS is the node's at every worker", async () => {
+  const boards = await Promise.all(devices.map(sysAt));
+  const whole = { "clients/connected": "6", "messages/received": "21", "messages/stored": "21" };
+  await eventually(() => expect(boards).toMatchObject(devices.map(() => whole)));
+  await device({ clientId: "g" });
+  await eventually(() => expect(boards).toMatchObject(devices.map(() => ({ "clients/maximum": "7" }))));
+});
+
+it("the refusals of one client at several workers count together, and $clients names the node", async () => {
+  const headers = { "content-type": "application/json" };
+  await fetch(`${node.url}/presence/clients`, { method: "PUT", headers, body: '{"enabled":true}' });
+  for (const round of [1, 2, 3]) {
+    await expect(device({ clientId: "odd", properties: { authenticationMethod: "odd" } })).rejects.toThrow();
+    await device({ clientId: `between-${round}` });
+  }
+  const refusal = { kind: "connect_refused", count: 3 };
+  expect(clientReport.parse(await read(node, "/clients/odd")).events).toMatchObject([
+    { ...refusal, node: "1" },
+  ]);
+  expect(await read(node, "/cluster/clients?state=refused")).toMatchObject({
+    clients: [{ id: "odd", event: refusal }],
+  });
+  const announced = await (await fetch(`${node.url}/topic/retained?topic=$clients/between-1`)).text();
+  expect(announced).toMatch(/node\\?":\\?"1/);
+});
+
+it("a stream or a client is disconnected at whichever worker it is", async () => {
+  const kick = async (id: string) => (await fetch(`${node.url}/clients/${id}`, { method: "DELETE" })).status;
+  const streamIds = async () => (await idsOf("")).filter((id) => id.startsWith("sse-"));
+  for (let left = await streamIds(); left.length > 0; left = left.slice(1)) {
+    expect(await kick(String(left[0]))).toBe(204);
+    await eventually(async () => expect(await streamIds()).toEqual(left.slice(1)));
+  }
+  expect([await kick("a"), await kick("b"), await kick("z")]).toEqual([204, 204, 404]);
+  await eventually(() =>
+    expect(devices.slice(0, 3).map(({ connected }) => connected)).toEqual([false, false, true]),
+  );
+});
+
+it("counters do not fall when a worker dies, and its clients no longer count", async () => {
+  const before = await seriesAt(node);
+  const [victim = 0] = node.workerPids();
+  process.kill(victim, "SIGKILL");
+  const connected = (): number => devices.filter((client) => client.connected).length;
+  await eventually(() => expect(connected()).toBeLessThan(Number(before[CONNECTED])));
+  await eventually(async () => {
+    expect(await read(node, "/cluster")).toMatchObject({ members: [{ workers: 2 }] });
+    expect((await seriesAt(node))[CONNECTED]).toBe(connected());
+  });
+  const newcomer = await device({ clientId: "h" });
+  await newcomer.publishAsync("t", "x", { qos: 1 });
+
+  const after = await seriesAt(node);
+  const counters = Object.keys(before).filter((name) =>
+    /^(jangada|process)_\w+_(total|bucket|count|sum)\b/.test(name),
+  );
+  expect(counters.filter((name) => !(Number(after[name]) >= Number(before[name])))).toEqual([]);
+  expect(after[RECEIVED]).toBe(22);
+  const sys = await sysAt(newcomer);
+  await eventually(() => expect(sys).toMatchObject({ "messages/received": "22" }));
+});
