@@ -63,6 +63,19 @@ export interface Member {
   readonly alive: boolean;
   readonly matchIndex: number;
   readonly catchUp?: CatchUp;
+  /** A balancer may pick a node of an older release, which leaves this out, like the cluster's `edges`. */
+  readonly workers?: number;
+}
+
+export interface Edge {
+  readonly name: string;
+  readonly member: string;
+  readonly version: string;
+  readonly mqtt: string;
+  readonly http: string;
+  readonly clients: number;
+  readonly lag: number;
+  readonly since: number;
 }
 
 export interface CatchUp {
@@ -79,6 +92,7 @@ export interface Cluster {
   readonly commitIndex: number;
   readonly appliedIndex: number;
   readonly members: readonly Member[];
+  readonly edges?: readonly Edge[];
 }
 
 /** The group, and whether the members' progress is known; only a leader tracks it. */

@@ -1,17 +1,19 @@
-/** The members with their roles, lag and figures, and the transfer of leadership. */
+/** The members with their roles, lag and figures, the transfer of leadership, and the edges. */
 import type { VNode } from "preact";
 import { formatBytes, formatNumber, formatSpan } from "../../format.js";
-import { type CatchUp, type ClusterView, type Member, node } from "./api.js";
-import { formatRate } from "./columns.js";
+import { type CatchUp, type ClusterView, type Edge, type Member, node } from "./api.js";
+import { ageOf, formatRate } from "./columns.js";
 import { type Column, columnsFor, Grid } from "./grid.js";
 import { Name } from "./name.js";
 import { useRunAction } from "./notice.js";
 import type { Point, Report } from "./overview/use-report.js";
 import { usePolled } from "./use-polled.js";
 
+/** The figures of members and edges; `now` is `null` for one that has not answered. */
+type Figures = readonly Pick<Report["nodes"][number], "id" | "now">[];
+
 interface MembersProps {
-  /** Their figures. */
-  readonly nodes: Report["nodes"];
+  readonly nodes: Figures;
   readonly mayAct: boolean;
 }
 
@@ -21,27 +23,65 @@ export function Members({ nodes, mayAct }: MembersProps): VNode {
   const lead = async (id: string): Promise<void> => {
     if (await runAction(() => node.lead(id), `node ${id} leads`)) refresh();
   };
+  const edges = answer?.edges ?? [];
   return (
-    <section class="card" aria-labelledby="members">
-      <div class="bar">
-        <h2 id="members">Members</h2>
-        {answer !== null && <small>{positionOf(answer)}</small>}
-      </div>
-      {failure === null ? null : <p class="failure">{failure}</p>}
-      {answer === null ? null : (
-        <>
-          {answer.members.map(({ id, catchUp }) => catchUp && <Progress key={id} id={id} {...catchUp} />)}
+    <>
+      <section class="card" aria-labelledby="members">
+        <div class="bar">
+          <h2 id="members">Members</h2>
+          {answer !== null && <small>{positionOf(answer)}</small>}
+        </div>
+        {failure === null ? null : <p class="failure">{failure}</p>}
+        {answer === null ? null : (
+          <>
+            {answer.members.map(({ id, catchUp }) => catchUp && <Progress key={id} id={id} {...catchUp} />)}
+            <Grid
+              caption="Members"
+              columns={columnsFor(mayAct, columnsOf(answer, nodes, lead))}
+              rows={answer.members}
+              keyOf={({ id }) => id}
+              empty="This node knows of no member."
+            />
+          </>
+        )}
+      </section>
+      {edges.length > 0 && (
+        <section class="card" aria-labelledby="edges">
+          <div class="bar">
+            <h2 id="edges">Edges</h2>
+          </div>
           <Grid
-            caption="Members"
-            columns={columnsFor(mayAct, columnsOf(answer, nodes, lead))}
-            rows={answer.members}
-            keyOf={({ id }) => id}
-            empty="This node knows of no member."
+            caption="Edges"
+            columns={edgeColumns(nodes)}
+            rows={edges}
+            keyOf={({ name }) => name}
+            empty=""
           />
-        </>
+        </section>
       )}
-    </section>
+    </>
   );
+}
+
+function edgeColumns(nodes: Figures): readonly Column<Edge>[] {
+  const isSilent = ({ name }: Edge): boolean => nodes.some(({ id, now }) => id === name && now === null);
+  const figures = FIGURES.filter(([, figure]) => figure !== "clients" && figure !== "diskP99Ms");
+  return [
+    { name: "Edge", cell: ({ name }) => <Name text={name} /> },
+    { name: "Member", cell: ({ member }) => member },
+    {
+      name: "State",
+      cell: (edge) =>
+        isSilent(edge) ? <span class="failure">not heard</span> : <span class="alive">alive</span>,
+    },
+    { name: "Behind", isNumber: true, cell: ({ lag }) => formatNumber(lag) },
+    { name: "Clients", isNumber: true, cell: ({ clients }) => formatNumber(clients) },
+    ...figureColumns(figures, nodes, ({ name }: Edge) => name),
+    { name: "Version", cell: ({ version }) => version },
+    { name: "MQTT", cell: ({ mqtt }) => <Name text={mqtt || "-"} /> },
+    { name: "HTTP", cell: ({ http }) => <Name text={http || "-"} /> },
+    { name: "Connected", isNumber: true, cell: ({ since }) => ageOf(since) },
+  ];
 }
 
 function positionOf({ leaderId, term, commitIndex, appliedIndex }: ClusterView): string {
@@ -58,12 +98,16 @@ const FIGURES: readonly (readonly [name: string, figure: keyof Point, show: (val
   ["Memory", "memoryBytes", formatBytes],
 ];
 
-function figureColumns(nodes: Report["nodes"]): readonly Column<Member>[] {
-  return FIGURES.map(([name, figure, show]) => ({
+function figureColumns<Row>(
+  figures: typeof FIGURES,
+  nodes: Figures,
+  idOf: (row: Row) => string,
+): readonly Column<Row>[] {
+  return figures.map(([name, figure, show]) => ({
     name,
     isNumber: true,
-    cell: (member) => {
-      const value = nodes.find(({ id }) => id === member.id)?.now?.[figure];
+    cell: (row) => {
+      const value = nodes.find(({ id }) => id === idOf(row))?.now?.[figure];
       return typeof value === "number" ? show(value) : "-";
     },
   }));
@@ -89,9 +133,15 @@ function Progress({ id, by, bytesLeft, bytesTotal, secondsLeft }: CatchUp & { re
   );
 }
 
+const WORKERS: Column<Member> = {
+  name: "Workers",
+  isNumber: true,
+  cell: ({ alive, workers = 0 }) => (alive ? formatNumber(workers) : "-"),
+};
+
 function columnsOf(
-  { commitIndex, knowsAll, nodeId }: ClusterView,
-  nodes: Report["nodes"],
+  { commitIndex, knowsAll, members, nodeId }: ClusterView,
+  nodes: Figures,
   lead: (id: string) => unknown,
 ): readonly Column<Member>[] {
   // A new leader does not know the progress of a member that is down.
@@ -123,7 +173,8 @@ function columnsOf(
       isNumber: true,
       cell: (member) => known(member, Math.max(0, commitIndex - member.matchIndex)),
     },
-    ...figureColumns(nodes),
+    ...(members.some(({ workers = 0 }) => workers > 0) ? [WORKERS] : []),
+    ...figureColumns(FIGURES, nodes, ({ id }: Member) => id),
     { name: "Address", cell: ({ peer }) => <Name text={peer ?? "-"} /> },
     {
       name: "Actions",

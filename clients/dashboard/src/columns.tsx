@@ -1,6 +1,6 @@
 /** The columns that the overview shares with the full lists. */
 import type { VNode } from "preact";
-import { formatBytes, formatNumber } from "../../format.js";
+import { formatBytes, formatNumber, formatSpan } from "../../format.js";
 import type { Client, Lagging, Rates } from "./api.js";
 import type { Column } from "./grid.js";
 import { Name } from "./name.js";
@@ -56,4 +56,10 @@ function Lag({ lag, lagExact = true, lagTrend }: Lagging): VNode {
       )}
     </>
   );
+}
+
+/** The browser's clock may be behind that of the node. */
+export function ageOf(atMs: number): string {
+  const ms = Math.max(0, Date.now() - atMs);
+  return ms < 60_000 ? `${Math.floor(ms / 1_000)} s` : formatSpan(ms);
 }

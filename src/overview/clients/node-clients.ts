@@ -134,11 +134,15 @@ export class NodeClients {
 
   async #ownFigures(asked: Figure): Promise<Columns> {
     const lags = asked === "lag" ? await this.#sources.lags.ofConnections() : null;
+    // Hundredths of a rate: the counts of two workers do not cover the same time.
+    const scale = 100 / this.#sources.meters.seconds;
     const found: Columns = { keys: [], values: [] };
     await inTurns(this.#own(true), (client) => {
       const key = clientKey(client);
       found.keys.push(key);
-      found.values.push((asked === "lag" ? lags?.get(key)?.lag : client.meter?.[asked]) ?? 0);
+      found.values.push(
+        asked === "lag" ? (lags?.get(key)?.lag ?? 0) : Math.round(scale * (client.meter?.[asked] ?? 0)),
+      );
     });
     return found;
   }

@@ -8,7 +8,7 @@ import { shapes } from "../../../src/overview/report.js";
 import { version } from "../../../src/runtime/package.js";
 import type { TestNode } from "../../support/test-node.js";
 import { eventually } from "../tls/support.js";
-import { clientAt, edgeOf, post, started, streamAt, threeMembers } from "./stage.js";
+import { clientAt, edgeOf, type Logged, post, started, streamAt, threeMembers } from "./stage.js";
 import { read, seriesAt, sysAt } from "./watching.js";
 
 const overviewAt = async (node: TestNode) => shapes.overview.parse(await read(node, "/overview"));
@@ -19,7 +19,7 @@ const kick = async ({ url }: TestNode, path: string) =>
   (await fetch(url + path, { method: "DELETE" })).status;
 
 it("lists the edges, and finds, explains and disconnects their clients from every member and edge", async () => {
-  const [first, second, third] = (await threeMembers()) as [TestNode, TestNode, TestNode];
+  const [first, second, third] = (await threeMembers()) as [Logged, Logged, Logged];
   const [near, far] = await Promise.all([edgeOf([first]), edgeOf([second])]);
   const name = far.node.nodeId;
   const lamp = await clientAt(far, { clientId: "lamp" });
@@ -118,7 +118,7 @@ it("an edge speaks for itself, and has no zeros for what only a member knows", a
 });
 
 /** Stands between an edge and its member, and can stop passing bytes on. */
-async function freezable(member: TestNode): Promise<{ url: string; freeze(): void }> {
+async function freezable(member: TestNode): Promise<{ url: string; freeze(): void; thaw(): void }> {
   const sockets: Socket[] = [];
   const server = createServer((socket) => {
     const onward = connect(member.httpPort, "127.0.0.1");
@@ -127,13 +127,16 @@ async function freezable(member: TestNode): Promise<{ url: string; freeze(): voi
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   onTestFinished(() => {
+    server.close();
     for (const socket of sockets) socket.destroy();
   });
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     freeze() {
-      server.close();
-      for (const socket of sockets) socket.unpipe();
+      for (const socket of sockets) socket.cork();
+    },
+    thaw() {
+      for (const socket of sockets) socket.uncork();
     },
   };
 }
@@ -148,6 +151,7 @@ it("names an edge that does not answer, and shows what the sessions say of its c
   way.freeze();
 
   const [overview, found] = await Promise.all([overviewAt(member), search(member)]);
+  way.thaw();
   expect(overview).toMatchObject({
     nodes: [{ now: { clients: 1 } }],
     edges: [{ id: name, now: null }],
@@ -160,7 +164,7 @@ it("a request that is passed on keeps the guards against pages and against stran
   const member = await started();
   const edge = await edgeOf([member], { host: "0.0.0.0", allowAnonymous: true });
   const url = `http://127.0.0.1:${edge.httpPort}`;
-  const fromPage = await fetch(`${url}/backup`, { headers: { origin: url } });
+  const fromPage = await fetch(`${url}/backup`, { method: "POST", headers: { origin: url } });
   expect(await fromPage.json()).toMatchObject({ code: "forbidden" });
   const body = JSON.stringify({ filters: ["a"], to: `${member.url}/healthz` });
   const headers = { "content-type": "application/json" };

@@ -11,6 +11,8 @@ import { eventually } from "../tls/support.js";
 import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
 
 const IDS = ["a", "b", "c", "d", "e", "f"];
+const PUBLISHES = [1, 0, 0, 4, 16, 0];
+const JSON_TYPE = { "content-type": "application/json" };
 const RECEIVED = 'jangada_messages_received_total{edge="mqtt"}';
 const CONNECTED = 'jangada_connections{edge="mqtt"}';
 
@@ -28,16 +30,15 @@ async function device(options: IClientOptions): Promise<MqttClient> {
   return client;
 }
 
-/** Each connection goes to the worker that has the fewest, so both have devices and streams. Device `a` publishes once, and `f` six times. */
+/** Each connection goes to the worker that has the fewest, so both have devices and streams. */
 beforeAll(async () => {
   node = await startWithWorkers(2, ["--sys-interval", "1s"]);
-  for (const [at, clientId] of IDS.entries()) {
-    const client = await device({ clientId });
-    await client.subscribeAsync(`commands/${clientId}`);
-    for (let count = 0; count <= at; count += 1)
-      await client.publishAsync("t", "x", { qos: 1, retain: true });
-  }
+  await fetch(`${node.url}/topics`, { method: "POST", headers: JSON_TYPE, body: '{"name":"t"}' });
+  for (const clientId of IDS) await (await device({ clientId })).subscribeAsync(`commands/${clientId}`);
   for (const _ of [1, 2, 3, 4]) streams.push(await StreamClient.open(`${node.url}/topic/stream?topic=t`));
+  const publish = (client: MqttClient, at: number) =>
+    Array.from({ length: PUBLISHES[at] ?? 0 }, () => client.publishAsync("t", "x", { qos: 1, retain: true }));
+  await Promise.all(devices.flatMap(publish));
 }, 90_000);
 
 afterAll(async () => {
@@ -65,13 +66,10 @@ it("the overview, the search and the sessions have all clients, under the node's
     edges: [],
   });
   expect(overview.now.messagesIn).toBeGreaterThan(0);
-  expect(overview.publishers.map(({ id, node: at }) => id + at)).toEqual([
-    "f1",
-    "e1",
-    "d1",
-    "c1",
-    "b1",
-    "a1",
+  expect(overview.publishers.map(({ id, node: at }) => `${id} at ${at}`)).toEqual([
+    "e at 1",
+    "d at 1",
+    "a at 1",
   ]);
   const found = clientList.parse(await read(node, "/cluster/clients"));
   expect([found.clients.length, found.unanswered]).toEqual([10, []]);
@@ -85,7 +83,7 @@ it("the overview, the search and the sessions have all clients, under the node's
 });
 
 it("/clients pages through all workers, by id and by a figure", async () => {
-  expect((await idsOf("sort=messagesIn")).slice(0, 6)).toEqual(IDS.toReversed());
+  expect((await idsOf("sort=messagesIn")).slice(0, 3)).toEqual(["e", "d", "a"]);
   const ids = await idsOf("");
   expect([ids.slice(0, 6), new Set(ids).size]).toEqual([IDS, 10]);
   // The ids of streams tell their workers apart, and show that this test has used both.
@@ -115,12 +113,15 @@ it("$SYS is the node's at every worker", async () => {
   const whole = { "clients/connected": "6", "messages/received": "21", "messages/stored": "21" };
   await eventually(() => expect(boards).toMatchObject(devices.map(() => whole)));
   await device({ clientId: "g" });
-  await eventually(() => expect(boards).toMatchObject(devices.map(() => ({ "clients/maximum": "7" }))));
+  await eventually(() => expect(boards).toMatchObject(IDS.map(() => ({ "clients/maximum": "7" }))));
 });
 
 it("the refusals of one client at several workers count together, and $clients names the node", async () => {
-  const headers = { "content-type": "application/json" };
-  await fetch(`${node.url}/presence/clients`, { method: "PUT", headers, body: '{"enabled":true}' });
+  await fetch(`${node.url}/presence/clients`, {
+    method: "PUT",
+    headers: JSON_TYPE,
+    body: '{"enabled":true}',
+  });
   for (const round of [1, 2, 3]) {
     await expect(device({ clientId: "odd", properties: { authenticationMethod: "odd" } })).rejects.toThrow();
     await device({ clientId: `between-${round}` });

@@ -122,8 +122,11 @@ export function reportOn({ id, edge, node }: ClientName): Promise<ClientReport> 
   return read(`client?${new URLSearchParams({ id, edge, ...(node !== null && { node }) })}`);
 }
 
-export const disconnect = ({ id, edge }: ClientName): Promise<unknown> =>
-  ask("DELETE", `client?${new URLSearchParams({ id, edge })}`);
+export const disconnect = ({ id, edge, node }: ClientName): Promise<unknown> =>
+  ask(
+    "DELETE",
+    `client?${new URLSearchParams({ id, edge, ...(edge === "sse" && node !== null && { node }) })}`,
+  );
 
 export const forget = (id: string): Promise<unknown> =>
   ask("DELETE", `session?${new URLSearchParams({ id })}`);

@@ -50,7 +50,7 @@ export function ClientList({ route, mayAct }: { readonly route: Route; readonly 
     name: "Actions",
     cell: (client) =>
       client.state === "connected"
-        ? mayDisconnect(client, answer?.nodeId ?? "") && <Disconnect client={client} onDone={refresh} />
+        ? mayDisconnect(client) && <Disconnect client={client} onDone={refresh} />
         : client.hasSession && <Forget client={client} onDone={refresh} />,
   };
   // The link of a heading holds the order alone, and would drop the search.

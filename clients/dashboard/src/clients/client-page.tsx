@@ -2,7 +2,7 @@
 import type { ComponentChildren, VNode } from "preact";
 import { useCallback } from "preact/hooks";
 import { formatBytes, formatNumber, formatSpan } from "../../../format.js";
-import { formatRate, LAG } from "../columns.js";
+import { ageOf, formatRate, LAG } from "../columns.js";
 import { Grid } from "../grid.js";
 import { Prose } from "../prose.js";
 import { hashOf, type Route } from "../route.js";
@@ -20,7 +20,6 @@ import {
 } from "./api.js";
 import { keyOf, leadingColumns, PLACE_COLUMNS } from "./columns.js";
 import {
-  ageOf,
   Disconnect,
   EDGES,
   Forget,
@@ -56,7 +55,7 @@ export function ClientPage({ route, mayAct }: { readonly route: Route; readonly 
           {report && <StateMark state={report.state} />}
           {mayAct && report && (
             <div class="row">
-              {report.state === "connected" && mayDisconnect(client, report.nodeId) && (
+              {report.state === "connected" && mayDisconnect(client) && (
                 <Disconnect client={client} onDone={refresh} />
               )}
               {report.session !== null && <Forget client={client} onDone={refresh} />}

@@ -1,12 +1,12 @@
 /** The columns of a list of found clients. */
 import type { VNode } from "preact";
 import { formatNumber } from "../../../format.js";
-import { LAG, rateColumn, USER } from "../columns.js";
+import { ageOf, LAG, rateColumn, USER } from "../columns.js";
 import type { Column } from "../grid.js";
 import { Name } from "../name.js";
 import { hashOf, type Route } from "../route.js";
 import { type ClientEvent, type FoundClient, writeName } from "./api.js";
-import { ageOf, EDGES, isRefusal, StateMark } from "./parts.js";
+import { EDGES, isRefusal, StateMark } from "./parts.js";
 
 /** Where the cause, read as words, would not be plain. */
 const CAUSES: Readonly<Record<string, string>> = {

@@ -1,18 +1,11 @@
 /** What the list of clients and the page of one have in common. */
 import type { VNode } from "preact";
-import { formatSpan } from "../../../format.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { useRunAction } from "../notice.js";
 import { Prose } from "../prose.js";
 import { type Answered, type ClientEvent, type ClientName, disconnect, forget, type State } from "./api.js";
 
 export const EDGES = { mqtt: "MQTT", sse: "SSE", http: "HTTP" } as const;
-
-/** The browser's clock may be behind that of the node. */
-export function ageOf(atMs: number): string {
-  const ms = Math.max(0, Date.now() - atMs);
-  return ms < 60_000 ? `${Math.floor(ms / 1_000)} s` : formatSpan(ms);
-}
 
 export const isRefusal = (event: ClientEvent | null): boolean => event?.kind.endsWith("_refused") === true;
 
@@ -43,9 +36,8 @@ interface ActionProps {
   readonly onDone: () => void;
 }
 
-/** A stream can be ended only by its own node. Another node would end its own stream of the same number. */
-export const mayDisconnect = ({ edge, node }: ClientName, nodeId: string): boolean =>
-  edge === "mqtt" || (edge === "sse" && node === nodeId);
+/** An HTTP publisher has no connection of its own. */
+export const mayDisconnect = ({ edge }: ClientName): boolean => edge !== "http";
 
 export function Disconnect({ client, onDone }: ActionProps): VNode {
   const runAction = useRunAction();

@@ -25,11 +25,15 @@ const KINDS: readonly ChartKind[] = [
   { title: "Clients", lines: { connected: "clients" }, show: formatNumber },
 ];
 
-export function NodeFigures({ report: { nodeId, nodes, history, now } }: { readonly report: Report }): VNode {
+export function NodeFigures({
+  report: { nodeId, nodes, edges = [], history, now },
+}: {
+  readonly report: Report;
+}): VNode {
   return (
     <section aria-labelledby="node">
       <div class="bar">
-        <h2 id="node">The last hour{nodes.length > 1 && ` at node ${nodeId}`}</h2>
+        <h2 id="node">The last hour{nodes.length + edges.length > 1 && ` at node ${nodeId}`}</h2>
         <a href="metrics">All figures, for Prometheus</a>
       </div>
       <div class="charts">

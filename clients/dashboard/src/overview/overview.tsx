@@ -36,7 +36,7 @@ export function ClusterView({ report: { answer, failure }, mayAct }: ClusterView
         <Problems problems={answer.problems} />
       )}
       {answer !== null && <Traffic report={answer} />}
-      <Members nodes={answer?.nodes ?? []} mayAct={mayAct} />
+      <Members nodes={[...(answer?.nodes ?? []), ...(answer?.edges ?? [])]} mayAct={mayAct} />
       {answer !== null && <NodeFigures report={answer} />}
       {answer !== null && <Rankings {...answer} />}
     </div>
@@ -44,9 +44,9 @@ export function ClusterView({ report: { answer, failure }, mayAct }: ClusterView
 }
 
 function Traffic({ report }: { readonly report: Report }): VNode {
-  const { now, nodes } = report;
+  const { now, nodes, edges = [] } = report;
   const sum = (figure: "messagesOut" | "clients"): number =>
-    nodes.reduce((total, node) => total + (node.now?.[figure] ?? 0), 0);
+    [...nodes, ...edges].reduce((total, node) => total + (node.now?.[figure] ?? 0), 0);
   return (
     <section class="traffic" aria-label="Traffic">
       <dl class="facts">
@@ -57,14 +57,15 @@ function Traffic({ report }: { readonly report: Report }): VNode {
           name="Members alive"
           value={`${nodes.filter(({ alive }) => alive).length} of ${nodes.length}`}
         />
+        {edges.length > 0 && <Fact name="Edges" value={formatNumber(edges.length)} />}
       </dl>
     </section>
   );
 }
 
-function Rankings({ nodes, publishers, subscribers, slow, shares, topics }: Report): VNode {
+function Rankings({ nodes, edges = [], publishers, subscribers, slow, shares, topics }: Report): VNode {
   const place: readonly Column<ClientOfNode>[] =
-    nodes.length > 1 ? [{ name: "Node", cell: ({ node }) => <Name text={node} /> }] : [];
+    nodes.length + edges.length > 1 ? [{ name: "Node", cell: ({ node }) => <Name text={node} /> }] : [];
   const keyOf = ({ node, edge, id }: ClientOfNode): string => `${node} ${edge} ${id}`;
   const ratesIn = [rateColumn("In/s", "messagesIn"), rateColumn("Bytes/s", "bytesIn")] as const;
   return (

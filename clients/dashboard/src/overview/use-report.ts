@@ -51,6 +51,7 @@ export interface Report {
     readonly alive: boolean;
     readonly now: Point | null;
   }[];
+  readonly edges?: readonly { readonly id: string; readonly now: Point | null }[];
   readonly publishers: readonly ClientOfNode[];
   readonly subscribers: readonly ClientOfNode[];
   readonly slow: readonly ClientOfNode[];

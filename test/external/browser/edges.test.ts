@@ -1,0 +1,65 @@
+/** The dashboard of an edge in a real browser, on a node with workers and two edges. Pictures are left in test-output/dashboard. */
+import { join } from "node:path";
+import type { BrowserContext } from "playwright-core";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { repositoryRoot } from "../../../load/lib/paths.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { clientAt, edgeOf, started, streamAt } from "../../integration/edge/stage.js";
+import {
+  brokenRules,
+  DESK,
+  launchBrowser,
+  newPage,
+  PATIENCE,
+  PHONE,
+  pixelsTooWide,
+  wrappedCells,
+} from "./support.js";
+
+const PICTURES = join(repositoryRoot(), "test-output", "dashboard");
+const profile = temporaryDirectory("edges-profile");
+let browser: BrowserContext;
+
+beforeAll(async () => {
+  browser = await launchBrowser(profile);
+});
+afterAll(async () => {
+  await browser.close();
+  removeDirectory(profile);
+});
+
+it("lists the edges and the workers, counts the clients of all, and disconnects another edge's stream", async () => {
+  const member = await started({ workers: 2 });
+  const [asked, other] = await Promise.all([edgeOf([member]), edgeOf([member])]);
+  await clientAt(member, { clientId: "bell" });
+  await (await clientAt(other, { clientId: "lamp" })).publishAsync("lamp/state", "on", { qos: 1 });
+  await streamAt(other, "topic=lamp/state");
+  const { page, said } = await newPage(browser);
+  await page.setViewportSize(DESK);
+  await page.goto(`${asked.url}/#/cluster`);
+
+  const edges = page.getByRole("table", { name: "Edges" });
+  const row = edges.getByRole("row").filter({ hasText: other.node.mqtt });
+  const cells = (...names: string[]) =>
+    Promise.all(names.map((name) => row.locator(`td[data-name=${name}]`).textContent()));
+  await expect
+    .poll(() => cells("Edge", "Member", "State", "Clients", "Behind", "HTTP"), PATIENCE)
+    .toEqual([other.node.nodeId, "1", "alive", "2", "0", other.node.http]);
+  await expect.poll(() => cells("Memory"), PATIENCE).toEqual([expect.stringMatching(/iB$/)]);
+  expect(await edges.locator("tbody tr").count()).toBe(2);
+  expect(await page.locator("td[data-name=Workers]").allTextContents()).toEqual(["2"]);
+  expect(await page.getByRole("region", { name: "Traffic" }).textContent()).toMatch(/Clients3.*Edges2$/);
+  expect([await brokenRules(page), await wrappedCells(page)]).toEqual([[], []]);
+  await page.screenshot({ path: join(PICTURES, "edges.png") });
+  await page.setViewportSize(PHONE);
+  await expect.poll(() => pixelsTooWide(page), PATIENCE).toBe(0);
+  await page.screenshot({ path: join(PICTURES, "edges-phone.png"), fullPage: true });
+
+  await page.setViewportSize(DESK);
+  await page.goto(`${asked.url}/#/clients?search=is:connected+sse-`);
+  await page.getByRole("button", { name: /^Disconnect/ }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Disconnect" }).click();
+  const idsAtOther = async () => (await (await fetch(`${other.url}/clients`)).text()).match(/"id":"[^"]+"/g);
+  await expect.poll(idsAtOther, PATIENCE).toEqual(['"id":"lamp"']);
+  expect(said).toEqual([]);
+});
