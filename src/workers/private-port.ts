@@ -79,7 +79,8 @@ export class PrivatePort {
       timingSafeEqual(greeting.subarray(0, SECRET_LENGTH), Buffer.from(this.#secret));
     if (!isProved) return void socket.destroy();
     const [purpose, address] = greeting.toString("latin1", SECRET_LENGTH).split(" ");
-    if (purpose === "edge") Object.defineProperty(socket, "remoteAddress", { value: address });
+    if (purpose === "edge")
+      Object.defineProperty(socket, "remoteAddress", { value: address, configurable: true });
     this.#onProved(purpose as PrivatePurpose, socket);
   }
 }
