@@ -203,7 +203,7 @@ function* ownProblems(
     // The members tell each other of their own memory.
     yield* memoryProblems(serving.memory.uses().slice(0, 1));
   }
-  yield* ceilingProblems(nodeId, [
+  yield* ceilingProblems(config.nodeId, [
     ...stateCeilings(machine(), config.topicsMax),
     nodeCeiling("MQTT clients", mqtt?.clientCount ?? 0, connectionsMax),
     nodeCeiling("HTTP connections", http?.connectionsOpen ?? 0, connectionsMax),

@@ -4,7 +4,7 @@ import { ANONYMOUS } from "../access/model.js";
 import type { NodeStatus } from "../broker.js";
 import { limits, type MemoryUse } from "../limits/limits.js";
 import type { EarlyTopic } from "../replica/housekeeping.js";
-import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
+import { isEdge, nodeOf, nodeOfWorker } from "../state-machine/effects.js";
 import type { ClientRow, Lag, NodeReport, Problem } from "./report.js";
 
 /** The part of a ceiling, a disk or the memory above which its use is a problem. */
@@ -143,10 +143,13 @@ export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<Problem> {
   }
 }
 
-export function* ceilingProblems(node: string, ceilings: Iterable<Ceiling>): Iterable<Problem> {
+/** Each worker has ceilings of its own. */
+export function* ceilingProblems(process: string, ceilings: Iterable<Ceiling>): Iterable<Problem> {
+  const node = nodeOf(process);
+  const own = node === process ? `Node ${node}` : `A worker of node ${node}`;
   for (const { subject, used, max, remedy, isReplicated } of ceilings) {
     if (max === 0 || used <= HIGH * max) continue;
-    const place = isReplicated ? "The cluster" : `Node ${node}`;
+    const place = isReplicated ? "The cluster" : own;
     const cause = `${place} has ${whole(used)} of at most ${whole(max)} ${subject} (${percent(used / max)}).`;
     yield problem("ceiling", used >= max, { node: isReplicated ? null : node, subject, cause, remedy });
   }

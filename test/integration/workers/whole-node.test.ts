@@ -5,7 +5,7 @@ import { memberTable } from "../../../src/cli/cluster.js";
 import { clientList, clientReport } from "../../../src/overview/clients/shapes.js";
 import { shapes } from "../../../src/overview/report.js";
 import { StreamClient } from "../../support/stream-client.js";
-import { started } from "../edge/stage.js";
+import { edgeOf, started } from "../edge/stage.js";
 import { read, seriesAt, sysAt } from "../edge/watching.js";
 import { eventually } from "../tls/support.js";
 import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
@@ -101,7 +101,8 @@ it("/metrics adds up the workers, and has the metrics of a node without workers"
     jangada_retained_messages: 1,
     jangada_raft_voters: 1,
   });
-  expect(series["jangada_publish_seconds_count"]).toBeGreaterThanOrEqual(21);
+  // Each connection is a command, and so are the publishes that a client sends together.
+  expect(series["jangada_publish_seconds_count"]).toBeGreaterThanOrEqual(9);
   expect(series['jangada_publish_seconds_bucket{le="+Inf"}']).toBe(series["jangada_publish_seconds_count"]);
   const types = async ({ url }: { url: string }) =>
     (await (await fetch(`${url}/metrics`)).text()).match(/^# TYPE .*/gm);
@@ -135,6 +136,14 @@ it("the refusals of one client at several workers count together, and $clients n
   });
   const announced = await (await fetch(`${node.url}/topic/retained?topic=$clients/between-1`)).text();
   expect(announced).toMatch(/node\\?":\\?"1/);
+});
+
+it("an edge of the node passes its requests on through a worker", async () => {
+  const edge = await edgeOf([node]);
+  expect(await read(edge, "/cluster")).toMatchObject({
+    members: [{ workers: 2 }],
+    edges: [{ name: edge.node.nodeId }],
+  });
 });
 
 it("a stream or a client is disconnected at whichever worker it is", async () => {

@@ -1,0 +1,107 @@
+/** How a node adds up the figures of its workers, also of those that are slow, frozen or dead. */
+import { expect, it } from "vitest";
+import type { NodeLinks } from "../../../src/overview/inquiry.js";
+import { NodeMetrics } from "../../../src/overview/node-metrics.js";
+import { silenceProblems } from "../../../src/overview/problems.js";
+import { type Figures, WorkerTally } from "../../../src/overview/worker-tally.js";
+import { createMetrics } from "../../../src/runtime/metrics.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+function stage() {
+  const clock = new ManualClock();
+  const running = new Set<string>();
+  const frozen = new Set<string>();
+  const asked: string[] = [];
+  const answers = new Map<string, (question: unknown) => Promise<unknown>>();
+  const linksOf = (self: string): NodeLinks => ({
+    self: () => self,
+    nodes: () => ["1", "edge-host-tag", "worker-2-1-tag", ...running],
+    serve: (_name, answer) => void answers.set(self, answer),
+    async ask(node, _name, question) {
+      asked.push(node);
+      if (frozen.has(node)) await new Promise(() => undefined);
+      return JSON.parse(JSON.stringify(await answers.get(node)?.(question)));
+    },
+  });
+  const tallyAt = (self: string, read: () => Figures) =>
+    new WorkerTally({ links: linksOf(self), clock, name: "figures", read: async () => read() });
+  const worker = (name: string, sent: number) => {
+    running.add(name);
+    tallyAt(name, () => ({ counters: { sent }, gauges: { clients: 1 } }));
+  };
+  return {
+    clock,
+    running,
+    frozen,
+    asked,
+    linksOf,
+    worker,
+    node: tallyAt("1", () => ({ counters: {}, gauges: {} })),
+  };
+}
+
+it("a node without workers asks nothing", async () => {
+  const { node, asked } = stage();
+  expect([await node.gather(), asked]).toEqual([null, []]);
+});
+
+it("the counters of many workers that died stay, and their gauges go", async () => {
+  const { node, worker, running } = stage();
+  for (let life = 1; life <= 50; life += 1) {
+    running.clear();
+    worker(`worker-1-1-tag${life}`, 10);
+    expect(await node.gather()).toEqual({ counters: { sent: 10 * life }, gauges: { clients: 1 } });
+  }
+});
+
+it("a frozen worker has its previous figures, and counts once when it comes back", async () => {
+  const { node, worker, running, frozen, clock } = stage();
+  const name = "worker-1-1-tag";
+  worker(name, 10);
+  await node.gather();
+  frozen.add(name);
+  const late = node.gather();
+  clock.advance(1_000);
+  expect(await late).toEqual({ counters: { sent: 10 }, gauges: { clients: 1 } });
+  running.clear();
+  expect(await node.gather()).toEqual({ counters: { sent: 10 }, gauges: {} });
+  frozen.clear();
+  worker(name, 12);
+  expect(await node.gather()).toEqual({ counters: { sent: 12 }, gauges: { clients: 1 } });
+});
+
+it("metrics are summed, taken at their highest or left to the node, and labels stay text", async () => {
+  const { clock, linksOf, running } = stage();
+  const processOf = (name: string, value: number) => {
+    const metrics = createMetrics();
+    const users = Array.from({ length: 100 }, (_, at) => [`${name} ${at}`, 1] as const);
+    metrics.gauges("user_connections", "Users", "user", () => [...users, ['a "b" 1\n# HELP c', value]]);
+    metrics.gauges("lag_messages", "Lag", "reader", () => [["connection", value]]);
+    metrics.gauge("topics", "Topics", () => value);
+    metrics.totals("wills", "Wills", "outcome", () => [["published", value]]);
+    metrics.deliverySeconds.observe(value);
+    if (name !== "1") metrics.edge("mqtt").refused("kicked");
+    running.add(name);
+    return new NodeMetrics(metrics, linksOf(name), clock);
+  };
+  const node = processOf("1", 1);
+  processOf("worker-1-1-tag", 4);
+  processOf("worker-1-2-tag", 2);
+  const lines = (await node.expose()).text.split("\n");
+  for (const line of [
+    'jangada_user_connections{user="a \\"b\\" 1\\n# HELP c"} 7',
+    'jangada_lag_messages{reader="connection"} 4',
+    "jangada_topics 1",
+    'jangada_wills_total{outcome="published"} 1',
+    'jangada_delivery_seconds_bucket{le="2"} 2',
+    "jangada_delivery_seconds_sum 7",
+    'jangada_refused_total{edge="mqtt",code="kicked"} 2',
+  ])
+    expect(lines).toContain(line);
+  expect(lines.filter((line) => line.startsWith("jangada_user_connections"))).toHaveLength(100);
+});
+
+it("a silent worker is a problem of its node, unless the whole node is silent", () => {
+  const problems = [...silenceProblems(["worker-1-1-tag", "2", "worker-2-1-tag"])];
+  expect(problems).toMatchObject([{ kind: "worker_silent", node: "1" }]);
+});
