@@ -212,7 +212,7 @@ function blocking(blocked: boolean): Run {
       `${blocked ? "blocked" : "unblocked"} ${name}`,
     ]);
     if (before === undefined)
-      await warn([`there was no user ${name}, so this blocks only tokens with that name`]);
+      await warn([`there was no user ${name}, so this blocks only tokens and certificates with that name`]);
   };
 }
 
