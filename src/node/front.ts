@@ -59,8 +59,9 @@ export interface StartOptions {
   readonly stopAsked?: Promise<unknown>;
   /** Called once the TLS files are read, which may be long before the node is ready; with `null` if it has none. */
   readonly onCertificate?: (certificate: ServedCertificate | null) => void;
-  /** A worker's, in place of the TLS files. */
+  /** A worker gets these two from its node, because the files may have changed since the node read them. */
   readonly certificate?: ServedCertificate;
+  readonly clusterSecret?: Uint8Array | null;
   readonly sharing?: Sharing | undefined;
 }
 
@@ -91,6 +92,7 @@ export class Front {
   /** `host:port` of the plain ports; "" before `start`. */
   readonly addresses = { mqtt: "", http: "" };
   readonly #localSecret: string;
+  readonly #clusterSecret: Uint8Array | null;
   readonly #sharing: Sharing | undefined;
   readonly #httpMetrics: EdgeMetrics;
   readonly #closers: (() => void)[] = [];
@@ -98,7 +100,7 @@ export class Front {
 
   constructor(
     config: ServeConfig,
-    { logger, stopAsked, sharing }: StartOptions,
+    { logger, stopAsked, sharing, clusterSecret = clusterSecretOf(config) }: StartOptions,
     tls: TlsService | null,
     localSecret: string,
   ) {
@@ -112,6 +114,7 @@ export class Front {
     this.tls = tls;
     this.#localSecret = localSecret;
     this.#sharing = sharing;
+    this.#clusterSecret = clusterSecret;
     this.#httpMetrics = metrics.edge("http");
     this.listener = new HttpListener({
       ...config,
@@ -235,7 +238,7 @@ export class Front {
       clock: systemClock,
       clientEvents,
       sockets,
-      clusterSecret: clusterSecretOf(config),
+      clusterSecret: this.#clusterSecret,
     };
   }
 

@@ -13,6 +13,7 @@ import { everyStep } from "../runtime/every-step.js";
 import { isCertified } from "../security/certificate-files.js";
 import { LocalSecretFile } from "../security/local-secret.js";
 import { EDGES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import { nodeOfWorker } from "../state-machine/effects.js";
 import { workerCount } from "../workers/sizing.js";
 import { Workers, type WorkersNode } from "../workers/workers.js";
 import { type Core, createCore, startCore, stopCore } from "./core.js";
@@ -26,7 +27,7 @@ import {
   type RunningNode,
   type StartOptions,
 } from "./front.js";
-import { sleep } from "./lifecycle.js";
+import { StoppedEarly, sleep } from "./lifecycle.js";
 import { memberSources } from "./monitoring.js";
 import { systemPorts } from "./ports.js";
 import { keepLimitsOfNode } from "./shared-limits.js";
@@ -62,11 +63,13 @@ export async function startNode(given: ServeConfig, options: StartOptions): Prom
         logger: options.logger,
         tls,
         localSecret: local.secret,
+        clusterSecret: clusterSecretOf(config),
         script: WORKER,
       });
     const sharing = workers === null ? undefined : { handingOut: workers.dispatcher };
     const front = new Front(config, { ...options, sharing }, tls, local.secret);
     workers?.fork();
+    void options.stopAsked?.then(() => workers?.abortStart(new StoppedEarly()));
     return await startInDirectory(front, { ...directory, unlock }, local, workers);
   } catch (error) {
     await workers?.stop();
@@ -85,6 +88,9 @@ async function startInDirectory(
   const edgeGate = createEdgeGate(front, () => core);
   const { core, storage } = await listenThenStartCore(front, directory, local);
   const { member, serving } = core;
+  // Those of an earlier start have died with it.
+  for (const { node } of member.replica.machine.nodesUp())
+    if (nodeOfWorker(node) === config.nodeId) endWorker(core, node);
   const { mqtt, gate, passwords } = front.wire({
     serving,
     cluster: member.cluster,
@@ -131,7 +137,15 @@ function createEdgeGate(front: Front, core: () => Core): EdgeGate {
   });
 }
 
-function workersNode({ member: { feeds, replica }, serving, ports }: Core, front: Front): WorkersNode {
+/** Without this the leader would miss the worker only after some seconds. */
+function endWorker({ member, serving }: Core, node: string): void {
+  const { incarnation } = member.replica.machine.lastProposalOf(node);
+  if (incarnation !== 0) serving.submitter.submit({ kind: "node-down", node, incarnation }, () => undefined);
+}
+
+function workersNode(core: Core, front: Front): WorkersNode {
+  const { serving, ports } = core;
+  const { feeds } = core.member;
   return {
     accept: (purpose, socket) => {
       if (purpose === "feed") feeds.attach(feedSocketOf(socket), true);
@@ -139,11 +153,7 @@ function workersNode({ member: { feeds, replica }, serving, ports }: Core, front
       else front.listener.server.emit("connection", socket.resume());
     },
     isFed: (name) => feeds.has(name),
-    end: (node) => {
-      const { incarnation } = replica.machine.lastProposalOf(node);
-      if (incarnation !== 0)
-        serving.submitter.submit({ kind: "node-down", node, incarnation }, () => undefined);
-    },
+    end: (name) => endWorker(core, name),
     obstacle: () => {
       if (serving.broker.behaviour < EDGES_SINCE)
         return "not every member has yet been seen to run a release that knows workers";

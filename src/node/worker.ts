@@ -24,7 +24,7 @@ import { StoppedEarly } from "./lifecycle.js";
 /** Closed connections are reported together. */
 const REPORT_MS = 20;
 
-const acceptors = new Map<PortName, (socket: Socket) => void>();
+const acceptors = new Map<PortName, (socket: Socket, waitedMs: number) => void>();
 let renewTls = (_tls: SentTls): void => undefined;
 let isServing = false;
 let closedCount = 0;
@@ -98,6 +98,7 @@ async function run(start: Start): Promise<void> {
   const options = {
     logger: loggerOf(config.logLevel),
     stopAsked,
+    clusterSecret: start.clusterSecret,
     sharing: { handedIn: handedIn(start) },
     ...(tls && { certificate: certificateOf(tls) }),
   };
@@ -119,7 +120,7 @@ async function run(start: Start): Promise<void> {
 function heard(message: ToWorker, socket: Socket | undefined): void {
   if (message.kind === "connection") {
     if (socket === undefined) noteClosed();
-    else acceptors.get(message.port)?.(socket.on("close", noteClosed));
+    else acceptors.get(message.port)?.(socket.on("close", noteClosed), message.waitedMs);
   } else if (message.kind === "tls") renewTls(unpack(message.tls));
   else if (message.kind === "stop") askToStop();
   else {

@@ -82,10 +82,10 @@ export class Child implements Taker {
     return this.#given - this.#closed;
   }
 
-  take(port: PortName, socket: Socket, done: (isTaken: boolean) => void): void {
+  take(port: PortName, socket: Socket, waitedMs: number, done: (isTaken: boolean) => void): void {
     this.#onTaken = done;
     this.#given += 1;
-    const message: ToWorker = { kind: "connection", port };
+    const message: ToWorker = { kind: "connection", port, waitedMs };
     // Kept open until it is sent, because Node forgets the sockets that wait for a child that dies.
     this.#process.send(message, socket, { keepOpen: true }, (error) => {
       if (error) this.kill(`a connection could not be passed to it: ${error.message}`);

@@ -9,13 +9,14 @@ export interface Taker {
   readonly isFree: boolean;
   readonly connections: number;
   /** Calls `done` later, with false if the worker is gone and the socket still whole. */
-  take(port: PortName, socket: Socket, done: (isTaken: boolean) => void): void;
+  take(port: PortName, socket: Socket, waitedMs: number, done: (isTaken: boolean) => void): void;
 }
 
 interface Waiting {
   readonly port: PortName;
   readonly socket: Socket;
   readonly keep: () => void;
+  readonly sinceMs: number;
 }
 
 /** Time enough to replace a worker. The clients that the node's own process takes stay there. */
@@ -44,7 +45,7 @@ export class Dispatcher implements HandingOut {
   give(port: PortName, socket: Socket, keep: () => void): void {
     // A starting node answers health checks itself.
     if (this.#phase === "starting" && port.startsWith("HTTP")) keep();
-    else this.#waiting.add({ port, socket, keep });
+    else this.#waiting.add({ port, socket, keep, sinceMs: this.#clock.monotonicMs() });
     this.dispatch();
   }
 
@@ -91,11 +92,16 @@ export class Dispatcher implements HandingOut {
     for (const taker of this.#takers())
       if (taker.isServing && taker.isFree && (best === undefined || taker.connections < best.connections))
         best = taker;
-    best?.take(waiting.port, waiting.socket, (isTaken) => {
-      if (isTaken) waiting.socket.destroy();
-      else this.#waiting.add(waiting);
-      this.dispatch();
-    });
+    best?.take(
+      waiting.port,
+      waiting.socket,
+      Math.round(this.#clock.monotonicMs() - waiting.sinceMs),
+      (isTaken) => {
+        if (isTaken) waiting.socket.destroy();
+        else this.#waiting.add(waiting);
+        this.dispatch();
+      },
+    );
     return best !== undefined;
   }
 }

@@ -19,6 +19,7 @@ export interface Start {
   readonly version: string;
   readonly config: ServeConfig;
   readonly localSecret: string;
+  readonly clusterSecret: Uint8Array | null;
   readonly member: PrivateAddress;
   readonly ports: ReadonlyMap<PortName, Bound>;
   readonly tls: SentTls | null;
@@ -31,7 +32,7 @@ export type ToWorker =
   | { readonly kind: "start"; readonly start: Packed<Start> }
   | { readonly kind: "tls"; readonly tls: Packed<SentTls> }
   /** Comes with a socket. */
-  | { readonly kind: "connection"; readonly port: PortName }
+  | { readonly kind: "connection"; readonly port: PortName; readonly waitedMs: number }
   | { readonly kind: "stop" };
 
 export type FromWorker =

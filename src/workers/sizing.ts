@@ -1,4 +1,4 @@
-/** How many workers a node has, and how they share its memory. */
+/** How many workers a node has, and with which memory and flags they run. */
 import type { ServeConfig } from "../config/config.js";
 import type { GivenMemory } from "../limits/limits.js";
 import { usableCores } from "../runtime/cores.js";
@@ -28,6 +28,17 @@ export function workerCount({ workers }: Pick<ServeConfig, "workers">): number {
 export function ownMemory(config: Pick<ServeConfig, "workers">): GivenMemory {
   const { heapBytes, totalBytes } = givenMemory();
   return { heapBytes, totalBytes: Math.floor(totalBytes / (workerCount(config) + 1)) };
+}
+
+/** Node's flags, without those that would make a worker run other code or take the port of the node's debugger. */
+export function inheritedFlags(flags: readonly string[]): readonly string[] {
+  let isKept = true;
+  return flags.filter((word) => {
+    // Any other word is the value of the flag before it.
+    if (word.startsWith("-"))
+      isKept = !/^-(?:[ep]+$|-eval|-print|-input-type|-inspect|-debug|-watch)/.test(word);
+    return isKept;
+  });
 }
 
 /** V8 sizes a heap by the whole container, and would let its garbage grow into the memory of the other processes. */

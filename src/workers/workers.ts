@@ -16,13 +16,14 @@ import { Child } from "./child.js";
 import { Dispatcher } from "./dispatcher.js";
 import { pack, sentTls } from "./messages.js";
 import { type PrivateAddress, PrivatePort, type PrivatePurpose } from "./private-port.js";
-import { heapFlags, ownMemory, workerCount } from "./sizing.js";
+import { heapFlags, inheritedFlags, ownMemory, workerCount } from "./sizing.js";
 
 export interface WorkersOptions {
   readonly config: ServeConfig;
   readonly logger: Logger;
   readonly tls: TlsService | null;
   readonly localSecret: string;
+  readonly clusterSecret: Uint8Array | null;
   /** The workers' program. */
   readonly script: URL;
 }
@@ -48,8 +49,6 @@ const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 30_000;
 /** A service manager sends SIGTERM to all processes of the node, in any order. */
 const SAME_SIGNAL_MS = 500;
-/** These would make a worker run other code, or take the port of the node's debugger. */
-const OWN_FLAGS = /^--(?:inspect|debug|watch|input-type)/;
 
 interface Place {
   child: Child;
@@ -67,7 +66,7 @@ export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
   readonly #places = new Map<number, Place>();
   #running: { readonly node: WorkersNode; readonly address: PrivateAddress } | null = null;
   #phase: "starting" | "serving" | "stopping" = "starting";
-  #failure: FatalError | null = null;
+  #failure: Error | null = null;
   #cancelWatch: Cancel | null = null;
 
   constructor(options: WorkersOptions) {
@@ -105,6 +104,11 @@ export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
     this.#cancelWatch = clock.every(WATCH_MS, () => this.#watch(node));
   }
 
+  /** Makes `start` reject, unless it has resolved. */
+  abortStart(error: Error): void {
+    this.#failure ??= error;
+  }
+
   stopAccepting(): void {
     this.#phase = "stopping";
     this.#cancelWatch?.();
@@ -140,10 +144,7 @@ export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
       name: `worker-${config.nodeId}-${number}-${systemRandom.tag(6)}`,
       number,
       script,
-      nodeFlags: [
-        ...process.execArgv.filter((flag) => !OWN_FLAGS.test(flag)),
-        ...heapFlags(ownMemory(config)),
-      ],
+      nodeFlags: [...inheritedFlags(process.execArgv), ...heapFlags(ownMemory(config))],
       logger,
       onChange: (changed) => this.#changed(changed),
       onTerminated: (terminated) => clock.after(SAME_SIGNAL_MS, () => terminated.stop()),
@@ -152,10 +153,17 @@ export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
   }
 
   #changed(child: Child): void {
-    const { config, localSecret, tls, logger } = this.#options;
+    const { config, localSecret, clusterSecret, tls, logger } = this.#options;
     const { name, number: worker, pid } = child;
     if (child.phase === "loaded" && this.#running !== null) {
-      const start = { name, version: version(), config, localSecret, member: this.#running.address };
+      const start = {
+        name,
+        version: version(),
+        config,
+        localSecret,
+        clusterSecret,
+        member: this.#running.address,
+      };
       const { ports } = this.dispatcher;
       child.tell({ kind: "start", start: pack({ ...start, ports, tls: tls && sentTls(tls) }) });
     } else if (child.phase === "ended") this.#ended(child);

@@ -142,7 +142,8 @@ export class Ports {
   async #listen(host: string, port: number, tls: TlsService | null): Promise<Bound> {
     const { logger, tcp, sharing } = this.#options;
     const name = this.#nameOf(tls);
-    if (sharing?.handedIn) return sharing.handedIn.open(name, (socket) => this.#adopt(socket, tls));
+    if (sharing?.handedIn)
+      return sharing.handedIn.open(name, (socket, waitedMs) => this.#adopt(socket, tls, waitedMs));
     // Half open: a client that has sent its last byte still gets its answers.
     const options = { allowHalfOpen: true, noDelay: true, pauseOnConnect: true, ...tcp };
     const create = (): Server => createServer(options, (socket) => this.#accept(socket, tls));
@@ -166,14 +167,14 @@ export class Ports {
   }
 
   /** A socket from another process has lost the listener's options, and is already being read into its buffer. */
-  #adopt(socket: Socket, tls: TlsService | null): void {
+  #adopt(socket: Socket, tls: TlsService | null, waitedMs: number): void {
     socket.allowHalfOpen = true;
     socket.pause().on("error", ignore);
-    if (this.#closed === null) this.#accept(socket, tls);
+    if (this.#closed === null) this.#accept(socket, tls, waitedMs);
     else socket.destroy();
   }
 
-  #accept(socket: Socket, tls: TlsService | null): void {
+  #accept(socket: Socket, tls: TlsService | null, waitedMs = 0): void {
     const { metrics, sockets, socketsMax, sharing, clock } = this.#options;
     if (this.#open >= socketsMax || !sockets.take()) {
       const code = "too_many_connections";
@@ -186,7 +187,7 @@ export class Ports {
     }
     this.#open += 1;
     socket.on("close", this.#release);
-    const accepted = { socket, tls, atMs: clock.monotonicMs() };
+    const accepted = { socket, tls, atMs: clock.monotonicMs() - waitedMs };
     if (sharing?.handingOut)
       sharing.handingOut.give(this.#nameOf(tls), socket, () => this.#intake.add(accepted));
     else this.#intake.add(accepted);

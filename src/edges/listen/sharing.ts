@@ -19,7 +19,8 @@ export interface HandingOut {
 
 /** A worker's side, which takes the place of listening. */
 export interface HandedIn {
-  open(name: PortName, accept: (socket: Socket) => void): Bound;
+  /** `waitedMs` is the time that the socket has spent in the node's own process. */
+  open(name: PortName, accept: (socket: Socket, waitedMs: number) => void): Bound;
 }
 
 export interface Sharing {
