@@ -1,13 +1,12 @@
 /** The program of a worker: an edge that gets its settings, its certificate and its connections from the node that started it. */
-import type { Socket } from "node:net";
+import type { Server, Socket } from "node:net";
 import { asError } from "../../common/errors.js";
-import type { HandedIn, PortName } from "../edges/listen/sharing.js";
-import { assertInvariant, FatalError } from "../errors.js";
-import { systemClock } from "../runtime/clock.js";
+import { FatalError } from "../errors.js";
 import { createLogger, type Logger, type LogLevel } from "../runtime/logger.js";
 import { version } from "../runtime/package.js";
 import { keepTickShape } from "../runtime/tick-shape.js";
 import type { ServedCertificate } from "../security/served-certificate.js";
+import { Arrivals } from "../workers/arrivals.js";
 import { EdgeRelay } from "../workers/edge-relay.js";
 import {
   type FromWorker,
@@ -21,21 +20,16 @@ import { dialNode } from "../workers/private-port.js";
 import { startEdge } from "./edge-node.js";
 import { StoppedEarly } from "./lifecycle.js";
 
-/** Closed connections are reported together. */
-const REPORT_MS = 20;
-
-const acceptors = new Map<PortName, (socket: Socket, waitedMs: number) => void>();
+let arrivals: Arrivals | undefined;
 let renewTls = (_tls: SentTls): void => undefined;
 let isServing = false;
-let closedCount = 0;
-let isReportDue = false;
 let askToStop = (): void => undefined;
 const stopAsked = new Promise<void>((resolve) => {
   askToStop = resolve;
 });
 
-function tell(message: FromWorker, then = (): void => undefined): void {
-  process.send?.(message, undefined, undefined, then);
+function tell(message: FromWorker, then = (): void => undefined, server?: Server): void {
+  process.send?.(message, server, undefined, then);
 }
 
 function fail(thrown: unknown): void {
@@ -67,27 +61,6 @@ function certificateOf(first: SentTls): ServedCertificate {
   };
 }
 
-function handedIn({ ports }: Start): HandedIn {
-  return {
-    open(name, accept) {
-      const bound = ports.get(name);
-      assertInvariant(bound !== undefined, "a worker has its node's ports");
-      acceptors.set(name, accept);
-      return bound;
-    },
-  };
-}
-
-function noteClosed(): void {
-  closedCount += 1;
-  if (isReportDue) return;
-  isReportDue = true;
-  systemClock.after(REPORT_MS, () => {
-    isReportDue = false;
-    tell({ kind: "closed", count: closedCount });
-  });
-}
-
 async function run(start: Start): Promise<void> {
   const { name, config, member, localSecret, tls } = start;
   if (start.version !== version())
@@ -95,11 +68,12 @@ async function run(start: Start): Promise<void> {
       "worker_failed",
       "another release was installed while the node ran: restart the node",
     );
+  arrivals = new Arrivals(start.ports, tell);
   const options = {
     logger: loggerOf(config.logLevel),
     stopAsked,
     clusterSecret: start.clusterSecret,
-    sharing: { handedIn: handedIn(start) },
+    sharing: { handedIn: arrivals },
     ...(tls && { certificate: certificateOf(tls) }),
   };
   const edge = await startEdge(config, options, {
@@ -117,13 +91,17 @@ async function run(start: Start): Promise<void> {
   await edge.stop();
 }
 
-function heard(message: ToWorker, socket: Socket | undefined): void {
-  if (message.kind === "connection") {
-    if (socket === undefined) noteClosed();
-    else acceptors.get(message.port)?.(socket.on("close", noteClosed), message.waitedMs);
-  } else if (message.kind === "tls") renewTls(unpack(message.tls));
-  else if (message.kind === "stop") askToStop();
-  else {
+function heard(message: ToWorker, handle: unknown): void {
+  if (message.kind === "connection")
+    arrivals?.take(message.port, handle as Socket | undefined, message.waitedMs);
+  else if (message.kind === "borrow")
+    arrivals?.borrow(message.listener, message.port, handle as Server | undefined);
+  else if (message.kind === "give-back") arrivals?.giveBack(message.listener);
+  else if (message.kind === "tls") renewTls(unpack(message.tls));
+  else if (message.kind === "stop") {
+    arrivals?.giveAllBack();
+    askToStop();
+  } else {
     const leave = (): void => tell({ kind: "failed", reason: "it was told to stop" }, () => process.exit(0));
     run(unpack(message.start)).then(leave, (error) =>
       error instanceof StoppedEarly ? leave() : fail(error),
@@ -138,5 +116,5 @@ process.on("SIGTERM", () => tell({ kind: "terminated" }));
 process.on("uncaughtException", fail).on("unhandledRejection", fail);
 // The channel closes however the node ends.
 process.on("disconnect", () => process.exit(1));
-process.on("message", (message, socket) => heard(message as ToWorker, socket as Socket | undefined));
+process.on("message", (message, handle) => heard(message as ToWorker, handle));
 tell({ kind: "loaded" });

@@ -1,9 +1,10 @@
 /** One worker's process, as its node sees it. */
 import { type ChildProcess, fork } from "node:child_process";
-import type { Socket } from "node:net";
+import type { Server, Socket } from "node:net";
 import type { PortName } from "../edges/listen/sharing.js";
 import type { Logger } from "../runtime/logger.js";
 import type { Taker } from "./dispatcher.js";
+import type { Borrower } from "./loan.js";
 import type { FromWorker, ToWorker } from "./messages.js";
 
 export interface ChildOptions {
@@ -15,6 +16,7 @@ export interface ChildOptions {
   readonly logger: Logger;
   /** `phase` has changed. */
   readonly onChange: (child: Child) => void;
+  readonly onReturned: (listener: number, server: Server) => void;
   /** It has got SIGTERM. */
   readonly onTerminated: (child: Child) => void;
 }
@@ -22,7 +24,7 @@ export interface ChildOptions {
 /** By pino's numbers, in tens. */
 const LEVELS = ["debug", "debug", "debug", "info", "warn", "error", "fatal"] as const;
 
-export class Child implements Taker {
+export class Child implements Taker, Borrower {
   readonly name: string;
   readonly number: number;
   readonly ended: Promise<void>;
@@ -34,7 +36,9 @@ export class Child implements Taker {
   readonly #options: ChildOptions;
   readonly #process: ChildProcess;
   #given = 0;
-  #closed = 0;
+  #accepted: Readonly<Record<number, number>> = {};
+  /** Those that it has accepted by itself, less all that have closed. */
+  #balance = 0;
   #onTaken: ((isTaken: boolean) => void) | null = null;
 
   constructor(options: ChildOptions) {
@@ -48,7 +52,7 @@ export class Child implements Taker {
       stdio: ["ignore", "ignore", "inherit", "ipc"],
     });
     this.#process = child;
-    child.on("message", (message: FromWorker) => this.#heard(message));
+    child.on("message", (message: FromWorker, handle) => this.#heard(message, handle as Server | undefined));
     this.ended = new Promise((resolve) => {
       const end = (reason: string): void => {
         this.reason ||= reason;
@@ -79,7 +83,24 @@ export class Child implements Taker {
   }
 
   get connections(): number {
-    return this.#given - this.#closed;
+    return this.#given + this.#balance;
+  }
+
+  get hasEnded(): boolean {
+    return this.phase === "ended";
+  }
+
+  acceptedAt(listener: number): number {
+    return this.#accepted[listener] ?? 0;
+  }
+
+  lend(listener: number, port: PortName, server: Server, done: () => void): void {
+    const message: ToWorker = { kind: "borrow", listener, port };
+    this.#process.send(message, server, (error) => error ?? done());
+  }
+
+  askBack(listener: number): void {
+    this.tell({ kind: "give-back", listener });
   }
 
   take(port: PortName, socket: Socket, waitedMs: number, done: (isTaken: boolean) => void): void {
@@ -122,9 +143,13 @@ export class Child implements Taker {
     this.#options.onChange(this);
   }
 
-  #heard(message: FromWorker): void {
-    if (message.kind === "closed") this.#closed = message.count;
-    else if (message.kind === "log") this.#log(message.line);
+  #heard(message: FromWorker, server: Server | undefined): void {
+    if (message.kind === "counts") {
+      this.#accepted = message.accepted;
+      this.#balance = Object.values(message.accepted).reduce((sum, count) => sum + count, -message.closed);
+    } else if (message.kind === "returned") {
+      if (server !== undefined) this.#options.onReturned(message.listener, server);
+    } else if (message.kind === "log") this.#log(message.line);
     else if (message.kind === "terminated") this.#options.onTerminated(this);
     else if (message.kind === "failed") {
       this.reason = message.reason;

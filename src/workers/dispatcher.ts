@@ -1,7 +1,9 @@
 /** Decides which process serves a new connection: the worker with the fewest, or the node's own while no worker can. */
-import type { Socket } from "node:net";
-import type { Bound, HandingOut, PortName } from "../edges/listen/sharing.js";
+import type { Server, Socket } from "node:net";
+import type { Bound, HandingOut, PortName, PortUse } from "../edges/listen/sharing.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
+import type { Logger } from "../runtime/logger.js";
+import { type Borrower, Loan } from "./loan.js";
 
 export interface Taker {
   readonly isServing: boolean;
@@ -24,7 +26,10 @@ const PATIENCE_MS = 3_000;
 
 export class Dispatcher implements HandingOut {
   readonly ports = new Map<PortName, Bound>();
-  readonly #takers: () => Iterable<Taker>;
+  readonly #takers: () => readonly (Taker & Borrower)[];
+  readonly #logger: Logger;
+  /** By the number of the listener. */
+  readonly #loans: Loan[] = [];
   readonly #clock: Clock;
   /** Oldest first. Their number is bounded by that of the node's sockets. */
   readonly #waiting = new Set<Waiting>();
@@ -33,35 +38,50 @@ export class Dispatcher implements HandingOut {
   #isAlone = true;
   #cancelPatience: Cancel | null = null;
 
-  constructor(takers: () => Iterable<Taker>, clock: Clock) {
+  constructor(takers: () => readonly (Taker & Borrower)[], clock: Clock, logger: Logger) {
+    this.#logger = logger;
     this.#takers = takers;
     this.#clock = clock;
   }
 
-  opened(name: PortName, bound: Bound): void {
+  opened(name: PortName, bound: Bound, servers: readonly Server[], use: PortUse): void {
     this.ports.set(name, bound);
+    const shared = { port: name, use, workers: this.#takers, clock: this.#clock, logger: this.#logger };
+    const waiting = (): number => this.#waiting.size;
+    for (const server of servers)
+      this.#loans.push(new Loan({ ...shared, listener: this.#loans.length, server, waiting }));
+  }
+
+  returned(listener: number, server: Server): void {
+    this.#loans[listener]?.returned(server);
+  }
+
+  /** To be called whenever a worker begins or ceases to serve. */
+  workersChanged(): void {
+    for (const loan of this.#loans) loan.check();
+    this.#dispatch();
   }
 
   give(port: PortName, socket: Socket, keep: () => void): void {
     // A starting node answers health checks itself.
     if (this.#phase === "starting" && port.startsWith("HTTP")) keep();
     else this.#waiting.add({ port, socket, keep, sinceMs: this.#clock.monotonicMs() });
-    this.dispatch();
+    this.#dispatch();
   }
 
   start(): void {
     if (this.#phase === "starting") this.#phase = "serving";
-    this.dispatch();
+    this.#dispatch();
   }
 
   close(): void {
     this.#phase = "closed";
+    for (const loan of this.#loans) loan.close();
     this.#cancelPatience?.();
-    this.dispatch();
+    this.#dispatch();
   }
 
-  /** To be called whenever a worker begins or ceases to serve. */
-  dispatch(): void {
+  #dispatch(): void {
     if (this.#phase === "starting") return;
     if (this.#phase === "serving") this.#lookForWorkers();
     for (const waiting of this.#waiting) {
@@ -83,7 +103,7 @@ export class Dispatcher implements HandingOut {
     if (this.#isAlone) return;
     this.#cancelPatience ??= this.#clock.after(PATIENCE_MS, () => {
       this.#isAlone = true;
-      this.dispatch();
+      this.#dispatch();
     });
   }
 
@@ -99,7 +119,7 @@ export class Dispatcher implements HandingOut {
       (isTaken) => {
         if (isTaken) waiting.socket.destroy();
         else this.#waiting.add(waiting);
-        this.dispatch();
+        this.#dispatch();
       },
     );
     return best !== undefined;

@@ -33,14 +33,19 @@ export type ToWorker =
   | { readonly kind: "tls"; readonly tls: Packed<SentTls> }
   /** Comes with a socket. */
   | { readonly kind: "connection"; readonly port: PortName; readonly waitedMs: number }
+  /** Comes with a listening server. */
+  | { readonly kind: "borrow"; readonly listener: number; readonly port: PortName }
+  | { readonly kind: "give-back"; readonly listener: number }
   | { readonly kind: "stop" };
 
 export type FromWorker =
   /** It has loaded its code, and handles signals and messages. */
   | { readonly kind: "loaded" }
   | { readonly kind: "serving" }
-  /** The number of its connections that have closed, since its start. */
-  | { readonly kind: "closed"; readonly count: number }
+  /** Since its start: the connections that it has accepted by itself, by listener, and all that have closed. */
+  | { readonly kind: "counts"; readonly accepted: Readonly<Record<number, number>>; readonly closed: number }
+  /** Comes with the server that it had borrowed. */
+  | { readonly kind: "returned"; readonly listener: number }
   /** A JSON line of its logger. */
   | { readonly kind: "log"; readonly line: string }
   | { readonly kind: "terminated" }

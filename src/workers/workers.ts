@@ -59,7 +59,7 @@ interface Place {
 }
 
 export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
-  readonly dispatcher = new Dispatcher(() => this.#children(), clock);
+  readonly dispatcher: Dispatcher;
   readonly #options: WorkersOptions;
   readonly #port = new PrivatePort((purpose, socket) => this.#running?.node.accept(purpose, socket));
   /** By number. */
@@ -72,6 +72,7 @@ export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
   constructor(options: WorkersOptions) {
     const { tls } = options;
     this.#options = options;
+    this.dispatcher = new Dispatcher(() => this.#children(), clock, options.logger);
     if (tls === null) return;
     tls.onRenewed = () => {
       for (const child of this.#children())
@@ -147,6 +148,7 @@ export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
       nodeFlags: [...inheritedFlags(process.execArgv), ...heapFlags(ownMemory(config))],
       logger,
       onChange: (changed) => this.#changed(changed),
+      onReturned: (listener, server) => this.dispatcher.returned(listener, server),
       onTerminated: (terminated) => clock.after(SAME_SIGNAL_MS, () => terminated.stop()),
     });
     this.#places.set(number, { child, sinceMs: clock.monotonicMs(), pauseMs, unfedLooks: 0, cancel: null });
@@ -169,7 +171,7 @@ export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
     } else if (child.phase === "ended") this.#ended(child);
     else if (child.isServing && this.#phase === "serving")
       logger.info({ worker, pid }, "a worker has started");
-    this.dispatcher.dispatch();
+    this.dispatcher.workersChanged();
   }
 
   #ended({ name, number: worker, pid, reason, stack, signal }: Child): void {

@@ -15,7 +15,7 @@ import type { EdgeMetrics } from "../../runtime/metrics.js";
 import type { SocketBudget } from "../socket-budget.js";
 import { Arrival, type Destination } from "./arrival.js";
 import { FAILURES, type Failure, misdirectionOf } from "./failures.js";
-import type { Bound, PortName, Sharing } from "./sharing.js";
+import type { Bound, PortName, PortUse, Sharing } from "./sharing.js";
 import type { TlsService } from "./tls-service.js";
 
 /** Settings that the edges pass through. */
@@ -142,11 +142,15 @@ export class Ports {
   async #listen(host: string, port: number, tls: TlsService | null): Promise<Bound> {
     const { logger, tcp, sharing } = this.#options;
     const name = this.#nameOf(tls);
-    if (sharing?.handedIn)
-      return sharing.handedIn.open(name, (socket, waitedMs) => this.#adopt(socket, tls, waitedMs));
     // Half open: a client that has sent its last byte still gets its answers.
     const options = { allowHalfOpen: true, noDelay: true, pauseOnConnect: true, ...tcp };
     const create = (): Server => createServer(options, (socket) => this.#accept(socket, tls));
+    const use: PortUse = {
+      adopt: (socket, waitedMs) => this.#adopt(socket, tls, waitedMs),
+      create,
+      onError: (error) => logger.error({ err: error }, `the ${name} listener failed`),
+    };
+    if (sharing?.handedIn) return sharing.handedIn.open(name, use);
     const [first, second] = [create(), create()];
     this.#servers.push(first, second);
     const backlog = limits.acceptBacklog;
@@ -155,10 +159,10 @@ export class Ports {
     });
     const bound = first.address() as AddressInfo;
     await listenOnSecondLoopback(second, { host, bound, backlog, logger });
-    for (const server of [first, second])
-      server.on("error", (error) => logger.error({ err: error }, `the ${name} listener failed`));
+    const servers = [first, second].filter(({ listening }) => listening);
+    for (const server of servers) server.on("error", use.onError);
     const opened = { host, address: bound.address, port: bound.port };
-    sharing?.handingOut?.opened(name, opened);
+    sharing?.handingOut?.opened(name, opened, servers, use);
     return opened;
   }
 
@@ -170,12 +174,13 @@ export class Ports {
   #adopt(socket: Socket, tls: TlsService | null, waitedMs: number): void {
     socket.allowHalfOpen = true;
     socket.pause().on("error", ignore);
-    if (this.#closed === null) this.#accept(socket, tls, waitedMs);
-    else socket.destroy();
+    this.#accept(socket, tls, waitedMs);
   }
 
   #accept(socket: Socket, tls: TlsService | null, waitedMs = 0): void {
     const { metrics, sockets, socketsMax, sharing, clock } = this.#options;
+    // A worker may get one more while it stops.
+    if (this.#closed !== null) return void socket.destroy();
     if (this.#open >= socketsMax || !sockets.take()) {
       const code = "too_many_connections";
       metrics.refused(code);

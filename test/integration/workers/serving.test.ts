@@ -18,6 +18,7 @@ import { eventually, mqttAt } from "../tls/support.js";
 import { type NodeWithWorkers, startWithWorkers } from "./real-node.js";
 
 const SMALL = ["--log-segment-bytes", "17MiB"];
+const [LENT, TAKEN_BACK] = [/accept them directly/, /to its workers again/];
 const folder = mkdtempSync(join(tmpdir(), "jangada-workers-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
@@ -49,6 +50,20 @@ async function statusOf(url: string, headers = {}): Promise<number | undefined> 
   return answer?.resume().statusCode;
 }
 
+function count({ lines }: NodeWithWorkers, pattern: RegExp): number {
+  return lines.filter(({ msg }) => pattern.test(String(msg))).length;
+}
+
+/** Every request must be answered, before the loan of the port and during it. */
+async function floodUntilLent(node: NodeWithWorkers): Promise<void> {
+  const flood = async (): Promise<void> => {
+    const statuses = await Promise.all(Array.from({ length: 100 }, () => statusOf(`${node.url}/healthz`)));
+    expect(new Set(statuses)).toEqual(new Set([200]));
+  };
+  while (count(node, LENT) === count(node, TAKEN_BACK)) await flood();
+  await flood();
+}
+
 /** A process whose parent has died may stay in the table until it is collected. */
 function isRunning(pid: number): boolean {
   try {
@@ -63,10 +78,10 @@ function isRunning(pid: number): boolean {
 async function shakeHands(address: Address | null, session?: Buffer) {
   const socket = connectTls({ host: "127.0.0.1", port: address?.port, ca: root.cert, session });
   onTestFinished(() => void socket.destroy());
-  const ticket = once(socket, "session");
+  const ticket = new Promise<Buffer>((resolve) => socket.once("session", resolve));
   await once(socket.resume(), "secureConnect");
   const name = socket.getPeerCertificate().subject?.CN;
-  return { isResumed: socket.isSessionReused(), name, ticket: (await ticket)[0] as Buffer };
+  return { isResumed: socket.isSessionReused(), name, ticket };
 }
 
 describe("a node with two workers", () => {
@@ -75,13 +90,13 @@ describe("a node with two workers", () => {
   beforeAll(async () => {
     writeFileSync(certificate, server.key + server.cert + middle.cert);
     const tls = ["--tls-cert", certificate, "--mqtts-port", "0", "--https-port", "0"];
-    const more = ["--proxy-protocol-from", "127.0.0.1", "--durability", "os", "--peer-port", "0"];
+    const more = ["--proxy-protocol-from", "127.0.0.1", "--durability", "os", "--log-level", "debug"];
     node = await startWithWorkers(2, [...SMALL, ...tls, ...more]);
   });
   afterAll(() => node.close());
 
   it("is ready once, with its public ports, and repeats no warning", async () => {
-    const texts = node.lines.map(({ msg }) => msg);
+    const texts = node.lines.filter(({ level }) => Number(level) > 20).map(({ msg }) => msg);
     expect(texts).toContain("ready");
     expect(texts).toEqual([...new Set(texts)]);
     expect(node.workerPids()).toHaveLength(2);
@@ -141,7 +156,7 @@ describe("a node with two workers", () => {
   });
 
   it("resumes a TLS session at any worker, until SIGHUP has given all a new certificate", async () => {
-    const { ticket } = await shakeHands(node.mqtts);
+    const ticket = await (await shakeHands(node.mqtts)).ticket;
     for (let nth = 0; nth < 6; nth += 1) expect((await shakeHands(node.mqtts, ticket)).isResumed).toBe(true);
 
     const next = await certify("CN=second", { by: middle, names: ["127.0.0.1"] });
@@ -150,29 +165,35 @@ describe("a node with two workers", () => {
     await eventually(() => expect(node.lines.some(({ signal }) => signal === "SIGHUP")).toBe(true));
     for (let nth = 0; nth < 6; nth += 1)
       expect(await shakeHands(node.https, ticket)).toMatchObject({ isResumed: false, name: "second" });
-    const { ticket: renewed } = await shakeHands(node.https);
+    const renewed = await (await shakeHands(node.https)).ticket;
     for (let nth = 0; nth < 6; nth += 1) expect((await shakeHands(node.mqtts, renewed)).isResumed).toBe(true);
     expect(node.lines.filter(({ msg }) => msg === "the new TLS certificate is served")).toHaveLength(1);
+  });
+
+  it("lets the workers accept a flood by themselves, and takes the port back afterwards", async () => {
+    await floodUntilLent(node);
+    await eventually(() => expect(count(node, TAKEN_BACK)).toBe(count(node, LENT)));
+    expect(await statusOf(`${node.url}/readyz`)).toBe(200);
   });
 
   it("keeps its ports when all workers die, replaces them, and publishes each will once", async () => {
     const names = ["w1", "w2", "w3", "w4"];
     for (const name of names) (await clientOf(node, name, willOf(name))).client.on("error", () => undefined);
-    await fetch(`${node.url}/topics/wills%2Fnone/messages`, { method: "POST", body: "first" });
     const edge = await edgeOf([node]);
     const wills = await subscribed(await clientAt(edge), "wills/#");
     const before = node.workerPids();
+    await floodUntilLent(node);
     for (const pid of before) process.kill(pid, "SIGKILL");
-    const count = (pattern: RegExp): number =>
-      node.lines.filter(({ msg }) => pattern.test(String(msg))).length;
-    await eventually(() => expect(count(/a worker has ended/)).toBe(2));
+    await eventually(() => expect(count(node, /a worker has ended/)).toBe(2));
 
-    expect(await statusOf(`${node.url}/readyz`)).toBe(200);
-    await eventually(() => expect(count(/a worker has started/)).toBe(2));
+    // The MQTT port has stayed with the node. The HTTP port, which was lent, is opened again.
+    const { client } = await clientOf(node, "after");
+    expect(await eventually(() => statusOf(`${node.url}/readyz`))).toBe(200);
+    await eventually(() => expect(count(node, /a worker has started/)).toBe(2));
     expect(node.workerPids().filter((pid) => !before.includes(pid))).toHaveLength(2);
-    await (await clientOf(node, "after")).client.publishAsync("wills/none", "zz", { qos: 1 });
+    await client.publishAsync("wills/none", "zz", { qos: 1 });
     await eventually(() => expect([...wills].sort()).toEqual([...names, "zz"]));
-    expect(count(/a node does not answer/)).toBe(0);
+    expect(count(node, /a node does not answer/)).toBe(0);
   });
 
   it("stops in order at Ctrl-C, which reaches all its processes", async () => {
@@ -195,8 +216,8 @@ it("a closed node takes its local administrator, a joining node and an edge thro
   const node = await startWithWorkers(1, flags);
   onTestFinished(() => node.close());
   const headers = { authorization: `Bearer ${readLocalSecret(node.dataDir)?.secret}` };
-  const user = { method: "PUT", body: JSON.stringify({ password: "a long password" }) };
-  const made = await fetch(`${node.url}/access/users/ana`, {
+  const user = { method: "POST", body: JSON.stringify({ name: "ana" }) };
+  const made = await fetch(`${node.url}/access/users`, {
     ...user,
     headers: { ...headers, "content-type": "application/json" },
   });

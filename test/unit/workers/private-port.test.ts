@@ -1,0 +1,21 @@
+import { once } from "node:events";
+import { text } from "node:stream/consumers";
+import { expect, it, onTestFinished } from "vitest";
+import { dialNode, PrivatePort } from "../../../src/workers/private-port.js";
+
+it("takes only connections with its secret, and loses no byte behind the greeting", async () => {
+  const taken: unknown[] = [];
+  const port = new PrivatePort((purpose, socket) => {
+    taken.push([purpose, socket.remoteAddress]);
+    socket.once("data", (bytes) => socket.end(bytes)).resume();
+  });
+  onTestFinished(() => port.close());
+  const address = await port.open();
+
+  await once((await dialNode({ ...address, secret: "0".repeat(64) }, "feed")).resume(), "close");
+  const socket = await dialNode(address, "edge", "2001:db8::7");
+  socket.write("hello");
+
+  expect(await text(socket)).toBe("hello");
+  expect(taken).toEqual([["edge", "2001:db8::7"]]);
+});
