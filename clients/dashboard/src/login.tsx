@@ -57,7 +57,7 @@ export function Admitted({ login, children }: AdmittedProps): VNode {
       </Form>
       <p class="foot">
         <small>
-          No user yet? Add one on the node's machine: <code>jangada user add NAME</code>
+          To get a login, run this on the node's machine: <code>jangada user add NAME</code>
         </small>
       </p>
     </section>

@@ -1,6 +1,7 @@
 /** The text that a node prints on a terminal when it is ready: its addresses, and commands that work as they stand. */
 
 import { realpathSync } from "node:fs";
+import { networkInterfaces } from "node:os";
 import { basename, delimiter, dirname, relative, resolve } from "node:path";
 import { quoted } from "../../../clients/format.js";
 import type { ServeConfig } from "../../config/config.js";
@@ -13,6 +14,15 @@ import { DEFAULT_DIRECTORY } from "../remote/local-nodes.js";
 /** The `host:port` at which a client on this machine reaches a listener. 0.0.0.0 and :: are not addresses to connect to. */
 export function localAddress(listening: string): string {
   return listening.replace(/^0\.0\.0\.0:/, "127.0.0.1:").replace(/^\[::\]:/, "[::1]:");
+}
+
+/** For a node that listens everywhere, the line with the addresses that a device needs. */
+export function networkLines(listening: string, interfaces = networkInterfaces()): readonly string[] {
+  if (localAddress(listening) === listening) return [];
+  const addresses = Object.values(interfaces)
+    .flat()
+    .flatMap((one) => (one?.family === "IPv4" && !one.internal ? [one.address] : []));
+  return addresses.length === 0 ? [] : [`  Network    other machines reach it at ${addresses.join(", ")}`];
 }
 
 /** The words that start `script` from another terminal in `folder`. `path` is the PATH variable. */
@@ -51,6 +61,7 @@ export function greeting(
           `  MQTTS      mqtts://${localAddress(tls.mqtts)}`,
           `  TLS names  ${tls.names.join(", ")}`,
         ]),
+    ...networkLines(mqtt),
     ...(peer === null ? [] : [`  Peer port  ${peer}`]),
     isEdge ? `  Edge of    ${edgeOf.join(", ")}` : `  Data       ${resolve(dataDir)}`,
     "",

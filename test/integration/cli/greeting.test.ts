@@ -4,7 +4,7 @@ import { mkdirSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { quoted } from "../../../clients/format.js";
-import { localAddress, programWords } from "../../../src/cli/serve/greeting.js";
+import { localAddress, networkLines, programWords } from "../../../src/cli/serve/greeting.js";
 import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
 import { node, outcomeOf, PROGRAM, saying, start } from "./support.js";
 
@@ -63,4 +63,13 @@ it("shows a loopback address for a node that listens on all", () => {
     "[::1]:1",
     "10.0.0.0:1",
   ]);
+});
+
+it("gives the address for devices only when the node listens everywhere", () => {
+  const card = (address: string, internal: boolean) => [
+    { address, internal, family: "IPv4" as const, netmask: "", mac: "", cidr: null },
+  ];
+  const interfaces = { lo: card("127.0.0.1", true), eth0: card("192.168.1.7", false) };
+  expect(networkLines("0.0.0.0:1883", interfaces)).toEqual([expect.stringMatching(/ at 192.168.1.7$/)]);
+  expect(networkLines("127.0.0.1:1883", interfaces)).toEqual([]);
 });
