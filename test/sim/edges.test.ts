@@ -20,7 +20,7 @@ const WAYS = [
 
 const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
   [1, { hasUsers: true, workers: 1, hostileMs: 2_000 }],
-  [1, { tabs: 4, roamers: 1, strokeMs: 6_000, hostileMs: 6_000 }],
+  [1, { tabs: 4, roamers: 1, hostileMs: 2_000 }],
   [3, { clients: 2, members: 2, hasFullDisks: true, strokeMs: 400, hostileMs: 2_000 }],
 ];
 

@@ -194,6 +194,7 @@ class Simulation {
     await this.#goesOnBesideACut();
     await this.#comesRight();
     await this.#edgeChangesMember();
+    await this.#edgeIsForgotten();
     await this.#restartsAll();
     await this.#comesRight();
   }
@@ -329,6 +330,8 @@ class Simulation {
     const edges = this.#edges;
     if (!(await world.runUntil(world.nowMs + SETTLING_MS, () => edges.difference === null)))
       world.fail(`after ${SETTLING_MS} ms, ${edges.difference}`);
+    for (const life of edges.serving())
+      await this.#commits(`a command of ${life.id} is committed`, [{ isServing: true, life }]);
   }
 
   async #edgeChangesMember(): Promise<void> {
@@ -338,6 +341,23 @@ class Simulation {
     await this.#until("every member serves again", () =>
       this.#group.members.every(({ isServing }) => isServing),
     );
+  }
+
+  /** An edge stands still until the leader has forgotten it. Among the faults, few edges outlive that by long. */
+  async #edgeIsForgotten(): Promise<void> {
+    const world = this.#world;
+    const chance = world.chance.stream("forgotten edge");
+    const edges = this.#edges.serving();
+    if (edges.length === 0 || world.violation !== null || chance.of(0.5)) return;
+    const { id, scope } = chance.pick(edges);
+    world.tell(id, "stands still until it is forgotten");
+    scope.pausedUntilMs = world.nowMs + SETTLING_MS;
+    await this.#until(
+      `the leader forgets ${id}`,
+      () => !this.#setting.history.edges.admitted.has(id),
+      SETTLING_MS,
+    );
+    world.wake(scope);
   }
 
   /** The presences become those of the open tabs, and follow one more tab that comes and goes while little else is written. */

@@ -7,7 +7,6 @@ import type { MqttEdge } from "../../../src/edges/mqtt/server.js";
 import { JangadaError, PAUSED } from "../../../src/errors.js";
 import type { FeedSocket } from "../../../src/feed/link.js";
 import type { Mirror } from "../../../src/feed/mirror.js";
-import type { MirrorStore } from "../../../src/feed/mirror-store.js";
 import { startCore, stopCore } from "../../../src/node/core.js";
 import { EdgeCore } from "../../../src/node/edge-core.js";
 import type { Presences } from "../../../src/presence/presences.js";
@@ -41,7 +40,6 @@ export class EdgeLife implements Life {
   readonly scope = new Scope();
   readonly node: MemberLife | null;
   readonly replica: Mirror;
-  readonly store: MirrorStore;
   readonly cluster: EdgeCore;
   readonly broker: LocalBroker;
   readonly consumers: Consumers;
@@ -55,6 +53,8 @@ export class EdgeLife implements Life {
   readonly #chance: Chance;
   readonly #clock: SimClock;
   readonly #mqtt: MqttEdge;
+  /** Those that it has been linked to. */
+  readonly #members = new Set<MemberLife>();
   #failedReads = 0;
 
   constructor(options: EdgeLifeOptions) {
@@ -86,7 +86,6 @@ export class EdgeLife implements Life {
     });
     this.cluster = core;
     this.replica = core.mirror;
-    this.store = core.store;
     this.broker = core.serving.broker;
     this.consumers = core.serving.consumers.pulls;
     this.presences = core.serving.presences;
@@ -101,6 +100,16 @@ export class EdgeLife implements Life {
       onError: (text, error) => world.check(this.explains(error), () => `${id}: ${text}`),
     });
     ports.lifecycle.onPause = () => this.#mqtt.sendAway(PAUSED);
+  }
+
+  /** A page shows what its member has trimmed, which the edge learns only after the member's round of retention. */
+  get store(): Life["store"] {
+    const { store } = this.cluster;
+    const stores = [store, ...[...this.#members].map((member) => member.store)];
+    return {
+      lastPosition: store.lastPosition,
+      trimmedThrough: (topics) => Math.max(...stores.map((one) => one.trimmedThrough(topics))),
+    };
   }
 
   /** As the edge itself knows it; 0 while it is not admitted. */
@@ -173,6 +182,7 @@ export class EdgeLife implements Life {
     if (this.isServing && this.link?.atMember.process.id !== member.id)
       world.counts["changes of member"] += 1;
     this.link = link;
+    this.#members.add(member);
     world.tell(this.id, `dials n${member.id} at entry ${this.replica.machine.appliedIndex}`);
     world.after(0, () => member.feeds.attach(link.atMember, this.node !== null), member.scope);
     return link.atEdge;

@@ -62,6 +62,15 @@ export class Edges {
     this.all = this.all.filter((other) => other !== edge);
     this.#onLifeEnded(edge);
     this.#startLater(edge.node);
+    // A node sees its worker's process end, and does not wait for the leader to miss it.
+    const { id, node } = edge;
+    const incarnation = node?.replica.machine.lastProposalOf(id).incarnation ?? 0;
+    if (node?.scope.alive === true && incarnation !== 0)
+      this.#setting.world.after(
+        0,
+        () => node.submit({ kind: "node-down", node: id, incarnation }, () => undefined),
+        node.scope,
+      );
   }
 
   stop(edge: EdgeLife): void {

@@ -71,7 +71,10 @@ class End implements FeedSocket {
       this.#wasFull = true;
       world.counts["links full"] += 1;
     }
-    this.#send();
+    const { scope } = this.process;
+    // Simulated clients call even a process that stands still, and that must not keep its link alive.
+    if (scope.pausedUntilMs > world.nowMs) world.after(0, () => this.#send(), scope);
+    else this.#send();
   }
 
   /** Also what the system does for a process that has died. */

@@ -6,8 +6,6 @@ const UPLINK = "dist/src/feed/uplink.js";
 const EDGE_CORE = "dist/src/node/edge-core.js";
 const SAME_STATE = "an edge has the state of the members";
 const STAYS = "the clients of an edge stay connected through a change of member";
-/** Long enough for the leader to forget an edge that stands still. */
-const FORGETTING = { hostileMs: 8_000, strokeMs: 8_000 } as const;
 
 export const FEED: readonly Mutant[] = [
   {
@@ -34,7 +32,7 @@ export const FEED: readonly Mutant[] = [
     name: "feed: an edge that is admitted anew goes on with its old batches",
     rule: "an edge that was forgotten serves again",
     nodes: 1,
-    conditions: withEdges(FORGETTING),
+    conditions: withEdges({ hostileMs: 1_000 }),
     edits: edit(EDGE_CORE, "submitter.restart();", ""),
     shows: /not within|is not served|does not stay/,
   },
@@ -42,12 +40,11 @@ export const FEED: readonly Mutant[] = [
     name: "feed: an edge that is admitted anew does not hold its presences again",
     rule: "a live holder at a connected node is present",
     nodes: 1,
-    conditions: withEdges({ ...FORGETTING, tabs: 6 }),
-    edits: edit(
-      "dist/src/node/serving.js",
-      "presences.holdAgain();\n        },\n        onApplied",
-      "{}\n        },\n        onApplied",
-    ).concat(edit(EDGE_CORE, "presences.holdAgain();", "{}")),
+    conditions: withEdges({ hostileMs: 2_000, tabs: 8 }, { apart: 1, workers: 0, strokeMs: 5_000 }),
+    edits: [
+      ...edit("dist/src/node/serving.js", "isSameOwner(effect.of, sessions.owner)", "false"),
+      ...edit(EDGE_CORE, "presences.holdAgain();", "{}"),
+    ],
     shows: /is open, and not present/,
   },
   {
