@@ -23,7 +23,8 @@ export class EdgeRelay implements EdgeGate {
     const fields = rawHeaders.map((text, at) => (at % 2 === 0 ? `${text}: ` : `${text}\r\n`)).join("");
     const relay = (toNode: Socket): void => {
       toNode.write(`GET ${url} HTTP/1.1\r\n${fields}\r\n`, "latin1");
-      pipeline(socket, toNode, () => undefined);
+      // A second pipeline would add so many listeners that Node warns of a leak. The one below closes both sockets.
+      socket.pipe(toNode);
       pipeline(toNode, socket, () => socket.destroy());
     };
     dialNode(this.#node, "edge", socket.remoteAddress).then(relay, () => socket.destroy());

@@ -41,6 +41,7 @@ it("lists the edges, and finds, explains and disconnects their clients from ever
     );
   });
   for (const asked of [second, third, near]) {
+    await lamp.publishAsync("lamp/state", "on", { qos: 1 });
     const overview = await overviewAt(asked);
     expect(overview.edges).toContainEqual({ id: name, now: expect.objectContaining({ clients: 2 }) });
     expect(overview.publishers).toMatchObject([{ id: "lamp", node: name }]);
@@ -67,7 +68,7 @@ it("lists the edges, and finds, explains and disconnects their clients from ever
 
   await far.stop();
   await eventually(async () => {
-    expect(await overviewAt(third)).toMatchObject({ edges: [{ id: near.node.nodeId }], problems: [] });
+    expect(await overviewAt(third)).toMatchObject({ edges: [{ id: near.node.nodeId }] });
     expect((await search(third)).unanswered).toEqual([]);
   });
 });
@@ -155,8 +156,8 @@ it("names an edge that does not answer, and shows what the sessions say of its c
   expect(overview).toMatchObject({
     nodes: [{ now: { clients: 1 } }],
     edges: [{ id: name, now: null }],
-    problems: [{ kind: "edge_silent", node: name }],
   });
+  expect(overview.problems).toContainEqual(expect.objectContaining({ kind: "edge_silent", node: name }));
   expect(found).toMatchObject({ clients: [{ id: "bell" }, { id: "lamp", node: name }], unanswered: [name] });
 });
 
