@@ -183,7 +183,9 @@ export class Uplink {
     this.#log.warn(
       `${kind} ${member}`,
       { member, reason },
-      "a member does not feed this edge; trying the members of --edge-of in turn",
+      this.#options.isWorker
+        ? "this worker has lost the link to its node's own process, and connects again"
+        : "a member does not feed this edge; trying the members of --edge-of in turn",
     );
     this.#cancelRetry = this.#options.clock.after(delayMs, () => void this.#dial());
   }

@@ -17,6 +17,7 @@ import {
   unpack,
 } from "../workers/messages.js";
 import { dialNode } from "../workers/private-port.js";
+import { workerConfig } from "../workers/sizing.js";
 import { startEdge } from "./edge-node.js";
 import { StoppedEarly } from "./lifecycle.js";
 
@@ -76,7 +77,7 @@ async function run(start: Start): Promise<void> {
     sharing: { handedIn: arrivals },
     ...(tls && { certificate: certificateOf(tls) }),
   };
-  const edge = await startEdge(config, options, {
+  const edge = await startEdge(workerConfig(config), options, {
     name,
     isWorker: true,
     members: [`node ${config.nodeId}`],

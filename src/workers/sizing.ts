@@ -24,6 +24,12 @@ export function workerCount({ workers }: Pick<ServeConfig, "workers">): number {
   return workers === "auto" ? autoWorkers(usableCores(), givenMemory().totalBytes) : workers;
 }
 
+/** `--admission-rate` is the whole node's. */
+export function workerConfig(config: ServeConfig): ServeConfig {
+  const { admissionsPerSecond: rate } = config;
+  return { ...config, admissionsPerSecond: rate === null ? null : rate / workerCount(config) };
+}
+
 /** The memory of this process: the node's own one and its workers get equal parts of the whole. */
 export function ownMemory(config: Pick<ServeConfig, "workers">): GivenMemory {
   const { heapBytes, totalBytes } = givenMemory();

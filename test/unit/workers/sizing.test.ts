@@ -1,7 +1,13 @@
 import { expect, it } from "vitest";
-import { loadConfig } from "../../../src/config/config.js";
+import { defaultConfig, loadConfig } from "../../../src/config/config.js";
 import { cpuQuota } from "../../../src/runtime/cores.js";
-import { autoWorkers, heapFlags, inheritedFlags, ownMemory } from "../../../src/workers/sizing.js";
+import {
+  autoWorkers,
+  heapFlags,
+  inheritedFlags,
+  ownMemory,
+  workerConfig,
+} from "../../../src/workers/sizing.js";
 
 const MIB = 1024 ** 2;
 
@@ -41,6 +47,12 @@ it("gives each process its part of the memory, and never raises a heap", () => {
   expect(ownMemory({ workers: 3 }).totalBytes).toBe(Math.floor(ownMemory({ workers: 0 }).totalBytes / 4));
   expect(heapFlags({ heapBytes: 1_024 * MIB, totalBytes: 400 * MIB })).toEqual(["--max-old-space-size=300"]);
   expect(heapFlags({ heapBytes: 200 * MIB, totalBytes: 400 * MIB })).toEqual([]);
+});
+
+it("divides the node's admission rate among its workers", () => {
+  const config = { ...defaultConfig(), workers: 4 };
+  expect(workerConfig(config).admissionsPerSecond).toBeNull();
+  expect(workerConfig({ ...config, admissionsPerSecond: 10 }).admissionsPerSecond).toBe(2.5);
 });
 
 it("passes Node's flags on, without the debugger's and a script's", () => {
