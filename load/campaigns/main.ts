@@ -14,9 +14,9 @@ await launch("campaign", {
   crash: here("crash", "kill -9 of one node under load"),
   faults: here(
     "faults",
-    "kills, pauses, partitions, clocks and failing disks in a cluster; in full as root on Linux",
+    "kills, pauses, partitions, clocks and failing disks in a cluster, also with edges; in full as root on Linux",
   ),
-  sessions: here("sessions", "kept sessions, QoS 2 and wills while nodes die"),
+  sessions: here("sessions", "kept sessions, QoS 2 and wills while nodes, edges and workers die"),
   delays: here("delays", "100,000 delayed messages while leaders die and all nodes restart"),
   presence: here("presence", "tabs and devices that hold presences while nodes are killed and frozen"),
   webhooks: here(

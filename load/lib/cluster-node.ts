@@ -31,6 +31,7 @@ export class ClusterNode {
   readonly #nodeArgs: readonly string[];
   #server: Server | undefined;
   #paused = false;
+  #memberId = 0;
 
   /** `flags` go to `jangada serve`, `nodeArgs` to Node itself. */
   constructor(id: number, place: Place, flags: readonly string[], nodeArgs: readonly string[] = []) {
@@ -64,6 +65,11 @@ export class ClusterNode {
 
   get isEdge(): boolean {
     return this.#flags.includes("--edge-of");
+  }
+
+  /** Of an edge: the member that began to feed it last, as its log says. */
+  get memberId(): number {
+    return this.#memberId;
   }
 
   /** Throws when it is not running. */
@@ -108,7 +114,10 @@ export class ClusterNode {
       program,
       nodeArgs: this.#nodeArgs,
       flags,
-      onLine: (line) => appendFileSync(logFile, `${line}\n`),
+      onLine: (line) => {
+        appendFileSync(logFile, `${line}\n`);
+        if (line.includes('"a member feeds this edge"')) this.#memberId = Number(JSON.parse(line).memberId);
+      },
     };
   }
 

@@ -8,6 +8,8 @@ import type { Place, Terrain } from "./terrain.js";
 export interface ClusterOptions {
   readonly size: number;
   readonly terrain: Terrain;
+  /** So many edges of all nodes are started too. */
+  readonly edges?: number;
   /** More flags of every node. */
   readonly flags?: readonly string[];
   /** Options of Node itself. */
@@ -48,6 +50,7 @@ export class Cluster {
     cluster.#nextId = options.size + 1;
     try {
       await Promise.all(cluster.nodes.map((node) => node.start()));
+      await Promise.all(Array.from({ length: options.edges ?? 0 }, () => cluster.addEdge()));
     } catch (error) {
       await cluster.close();
       throw error;

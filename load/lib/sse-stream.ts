@@ -24,8 +24,9 @@ export function openSse(
   path: string,
   lastEventId: string | null,
   handlers: SseHandlers,
+  moreHeaders: Readonly<Record<string, string>> = {},
 ): Promise<SseStream> {
-  const headers: Record<string, string> = { accept: "text/event-stream" };
+  const headers: Record<string, string> = { accept: "text/event-stream", ...moreHeaders };
   if (lastEventId !== null) headers["last-event-id"] = lastEventId;
   return new Promise((resolve, reject) => {
     const { host, port } = address;

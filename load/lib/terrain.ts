@@ -1,4 +1,6 @@
 /** Where a cluster's nodes live and how the links between them are cut: loopback, namespaces, proxies, file systems of their own. */
+import { randomBytes } from "node:crypto";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Address } from "./server.js";
 import { freePort } from "./support.js";
@@ -39,10 +41,19 @@ const LOOPBACK = "127.0.0.1";
 /** Everything on 127.0.0.1; nothing can be cut. */
 export class LoopbackTerrain implements Terrain {
   readonly #directory: string;
+  readonly #flags: readonly string[];
 
-  /** Data directories are made in `directory`. */
-  constructor(directory: string) {
+  /** Data directories are made in `directory`. Every process gets `flags`. */
+  constructor(directory: string, flags: readonly string[] = []) {
     this.#directory = directory;
+    this.#flags = flags;
+  }
+
+  /** With a cluster secret, which edges need as soon as the cluster has users. */
+  static withSecret(directory: string): LoopbackTerrain {
+    const file = join(directory, "cluster-secret");
+    writeFileSync(file, randomBytes(32).toString("hex"), { mode: 0o600 });
+    return new LoopbackTerrain(directory, ["--cluster-secret-file", file]);
   }
 
   async place(id: number): Promise<Place> {
@@ -56,7 +67,7 @@ export class LoopbackTerrain implements Terrain {
       dataDir: join(this.#directory, `node-${id}`),
       logFile: join(this.#directory, `node-${id}.log`),
       launcher: [],
-      flags: [],
+      flags: this.#flags,
     };
   }
 

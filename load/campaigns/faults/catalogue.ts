@@ -6,6 +6,15 @@ import { type Conditions, runCourse, type ScenarioReport } from "../harness/scen
 import { runFlapping, runLossy, runReplacedInPartition } from "./bad-links.js";
 import { ClockTerrain, clocksUnavailable, proveClocks, runClockJumps } from "./clock-jumps.js";
 import {
+  runEdgeBehind,
+  runEdgeCutOff,
+  runEdgeKilled,
+  runEdgePaused,
+  runMemberCutOff,
+  runMemberKilled,
+  runMemberPaused,
+} from "./edge-faults.js";
+import {
   FailingDiskTerrain,
   proveFailingDisk,
   proveSmallDisks,
@@ -20,6 +29,7 @@ import { NamespaceTerrain, namespacesUnavailable } from "./namespaces.js";
 import { runNewcomer } from "./newcomer.js";
 import { PowerTerrain, powerUnavailable, runPowerLoss, runPowerLossOfOne } from "./power.js";
 import { proveLossy, proveNamespaces, provePowerLoss } from "./proofs.js";
+import { runRevocation } from "./revocation.js";
 import { runRolling } from "./rolling.js";
 import {
   fewFiles,
@@ -76,6 +86,7 @@ function on<Ground extends Terrain>(
 }
 
 const onLoopback = (run: Run<Terrain>): Entry => on((path) => new LoopbackTerrain(path), run);
+const withSecret = (run: Run<Terrain>): Entry => on(LoopbackTerrain.withSecret, run);
 const inNamespaces = (run: Run<NamespaceTerrain>, prove = proveNamespaces): Entry =>
   on(NamespaceTerrain.create, run, prove, namespacesUnavailable);
 const lossy = (doubles: boolean): Entry =>
@@ -126,6 +137,14 @@ export const CATALOGUE = {
   newcomer: onLoopback(runNewcomer),
   rolling: onLoopback(runRolling),
   wiped: onLoopback(runWiped),
+  "edge-killed": withSecret(runEdgeKilled),
+  "edge-paused": withSecret(runEdgePaused),
+  "edge-behind": withSecret(runEdgeBehind),
+  "edge-cut-off": inNamespaces(runEdgeCutOff),
+  "edge-member-killed": withSecret(runMemberKilled),
+  "edge-member-paused": withSecret(runMemberPaused),
+  "edge-member-cut-off": inNamespaces(runMemberCutOff),
+  "edge-revocation": withSecret(runRevocation),
   // Gigabytes, so once: a second round would tell nothing new.
   snapshot: onLoopback((conditions) => runSnapshot({ ...conditions, rounds: 1 }, conditions.bulkBytes)),
 };

@@ -117,6 +117,12 @@ export class NamespaceTerrain implements Terrain {
     if (cut !== "hearing") await drop("OUTPUT", "-o", "eth0", "-d", nodes);
   }
 
+  /** Cuts the link between two nodes, and no other. */
+  async separate(id: number, otherId: number): Promise<void> {
+    await this.#filter(id, "-A", "INPUT", "-s", this.addressOf(otherId), "-j", "DROP");
+    await this.#filter(id, "-A", "OUTPUT", "-d", this.addressOf(otherId), "-j", "DROP");
+  }
+
   /** Drops the share `lost` of the packets from peers and duplicates a share of the rest, so TCP delivers late and in bursts. */
   async disturb(id: number, lost: number, doubled: number): Promise<void> {
     const nodes = `${this.#net}.0/${NODES_PREFIX_BITS}`;

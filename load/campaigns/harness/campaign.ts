@@ -14,6 +14,8 @@ export type ViolationKind =
   | "torn_batch"
   | "diverged"
   | "session_lost"
+  | "disconnected"
+  | "forbidden"
   | "protocol"
   | "late"
   | "grows"

@@ -54,7 +54,7 @@ export class Crew {
     this.#options = options;
   }
 
-  get #seats(): Seat[] {
+  get seats(): Seat[] {
     return [...this.subscribers, ...this.#publishers.map(({ seat }) => seat)];
   }
 
@@ -63,7 +63,7 @@ export class Crew {
   /** Connects the subscribers to the first node and the publishers to the second. */
   async begin(): Promise<void> {
     const { cluster, random, report } = this.#options;
-    const [first, second = first] = cluster.running;
+    const [first, second = first] = cluster.servers.filter(({ running }) => running);
     if (first === undefined || second === undefined) throw new Error("no node runs");
     const ackDelayMs = (): number => Math.floor(random() * ACK_DELAY_MS_MAX);
     const onDone = ({ payload }: { readonly payload: string }, reason: number): void =>
@@ -98,7 +98,7 @@ export class Crew {
   /** From now on the clients change to random nodes while the load is on, with or without a DISCONNECT. */
   wander(): void {
     this.#wanders = true;
-    for (const seat of this.#seats) seat.roam(this.#anyNode);
+    for (const seat of this.seats) seat.roam(this.#anyNode);
   }
 
   /** Keeps the subscribers offline until the returned function is called. */
@@ -112,7 +112,7 @@ export class Crew {
 
   startLoad(): void {
     this.#ticker = setInterval(() => this.#publish(), this.#options.pauseMs);
-    if (this.#wanders) for (const seat of this.#seats) this.#scheduleHop(seat);
+    if (this.#wanders) for (const seat of this.seats) this.#scheduleHop(seat);
   }
 
   #scheduleHop(seat: Seat): void {
@@ -191,12 +191,12 @@ export class Crew {
       sessionPublishes: this.history.acknowledgedCount,
       sessionDeliveries: this.#audits.reduce((sum, { delivered }) => sum + delivered, 0),
       sessionRepeatsAtQos1: this.#audits.reduce((sum, { again }) => sum + again, 0),
-      sessionsResumed: this.#seats.reduce((sum, { resumed }) => sum + resumed, 0),
+      sessionsResumed: this.seats.reduce((sum, { resumed }) => sum + resumed, 0),
     };
   }
 
   async close(): Promise<void> {
     this.#stopTimers();
-    await Promise.all(this.#seats.map((seat) => seat.leave()));
+    await Promise.all(this.seats.map((seat) => seat.leave()));
   }
 }

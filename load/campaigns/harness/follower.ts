@@ -25,6 +25,10 @@ export interface ResumeOptions {
 export class ResumingStream {
   #connection: SseStream | undefined;
   stopped = false;
+  /** Where it is open; `undefined` between two connections. */
+  address: Address | undefined;
+  /** The connections that it has had. */
+  opened = 0;
   readonly #options: ResumeOptions;
   #lastId: string | null = null;
   #failures = 0;
@@ -44,11 +48,14 @@ export class ResumingStream {
       },
       onClose: () => void this.#resume(),
     });
+    this.address = address;
+    this.opened += 1;
     if (this.stopped) this.#connection.close();
     else this.#options.onOpen?.(this.#connection);
   }
 
   async #resume(): Promise<void> {
+    this.address = undefined;
     await delay(RETRY_MS);
     if (this.stopped) return;
     await this.open().catch((error: Error) => {

@@ -84,6 +84,8 @@ export class Course {
 
 export interface CourseOptions {
   readonly size?: number;
+  /** With edges, all clients connect to those. */
+  readonly edges?: number;
   readonly flags?: readonly string[];
   /** Whether clients with kept sessions take part; they do. */
   readonly withSessions?: boolean;
@@ -95,9 +97,9 @@ const ROUND_WARM_UP_ACKNOWLEDGED = 200;
 export async function runCourse(
   conditions: Conditions,
   round: (course: Course, number: number) => Promise<string>,
-  { size = 3, flags = [], withSessions = true }: CourseOptions = {},
+  { size = 3, edges = 0, flags = [], withSessions = true }: CourseOptions = {},
 ): Promise<ScenarioReport> {
-  const cluster = await Cluster.start({ size, terrain: conditions.terrain, flags });
+  const cluster = await Cluster.start({ size, edges, terrain: conditions.terrain, flags });
   const trial = new Trial({ cluster, log: conditions.log, pauseMs: conditions.pauseMs });
   const { random } = conditions;
   const crew = withSessions
@@ -105,7 +107,7 @@ export async function runCourse(
     : null;
   const course = new Course(trial, crew, conditions);
   await trial.step(async () => {
-    for (const node of cluster.nodes) await trial.attend(node);
+    for (const node of cluster.servers) await trial.attend(node);
     await crew?.begin();
     crew?.wander();
   });

@@ -12,6 +12,7 @@ import {
   parser,
   type QoS,
 } from "mqtt-packet";
+import type { Account } from "../../lib/accounts.js";
 import type { Address } from "../../lib/server.js";
 
 /** A publish of the client's own, under way. */
@@ -84,6 +85,7 @@ export interface ClientOptions {
   /** How long, in 5.0, where it does; an hour when left out. */
   readonly expirySeconds?: number;
   readonly will?: Will;
+  readonly login?: Account;
   /** Between a message and its acknowledgement; 0 acknowledges at once. */
   readonly ackDelayMs?: () => number;
 }
@@ -172,12 +174,13 @@ export class StrictClient {
   }
 
   #connectPacket(): Packet {
-    const { level, clientId, clean, kept, will, expirySeconds = SESSION_SECONDS } = this.#options;
+    const { level, clientId, clean, kept, will, login, expirySeconds = SESSION_SECONDS } = this.#options;
     return {
       ...{ cmd: "connect", protocolId: "MQTT", protocolVersion: level, clientId, keepalive: 0 },
       // 3.1.1 knows one flag for both: a session that is not kept begins clean.
       clean: level === 5 ? clean : !kept,
       ...(level === 5 && kept ? { properties: { sessionExpiryInterval: expirySeconds } } : {}),
+      ...(login === undefined ? {} : { username: login.name, password: Buffer.from(login.password) }),
       ...(will === undefined ? {} : { will: { ...will, payload: Buffer.from(will.payload), retain: false } }),
     };
   }

@@ -7,7 +7,7 @@ import type { Address } from "../../lib/server.js";
 import { delay } from "../../lib/support.js";
 import { Campaign, waitForMore } from "./campaign.js";
 import type { Stored, StoredTopics } from "./checker.js";
-import { Follower } from "./follower.js";
+import { Follower, type ResumingStream } from "./follower.js";
 import { History } from "./history.js";
 import { checkStores, checkStreams, readStore } from "./inspect.js";
 import { httpPublisher, mqttPublisher, type Publisher } from "./publishers.js";
@@ -68,11 +68,26 @@ export class Trial extends Campaign {
     });
   }
 
+  /** The edges that run, or the nodes of a cluster without edges. */
+  get #running(): readonly ClusterNode[] {
+    return this.cluster.servers.filter(({ running }) => running);
+  }
+
+  /** The streams that are open at this node or edge. */
+  streamsAt({ http }: ClusterNode): readonly ResumingStream[] {
+    return this.#followers.map(({ follower }) => follower.stream).filter(({ address }) => address === http);
+  }
+
+  /** The connections that all streams have had. */
+  get streamsOpened(): number {
+    return this.#followers.reduce((sum, { follower }) => sum + follower.stream.opened, 0);
+  }
+
   /** Subscribers and publishers of a node that has none yet. */
   async attend(node: ClusterNode): Promise<void> {
-    const seat = this.cluster.running.indexOf(node);
+    const seat = this.#running.indexOf(node);
     const addressAt = (failures: number): Address | undefined => {
-      const { running } = this.cluster;
+      const running = this.#running;
       return running[(seat + failures) % running.length]?.http;
     };
     // A late subscriber replays from the start, so that all streams can be compared.
@@ -117,7 +132,7 @@ export class Trial extends Campaign {
       ...{ history: this.history, topics: LOAD_TOPICS, goOn },
       ...{ pauseMs: this.#options.pauseMs, refusedPauseMs: REFUSED_PAUSE_MS },
     };
-    let node = this.cluster.nodes.find(({ id }) => id === home) ?? this.#next(home);
+    let node = this.cluster.servers.find(({ id }) => id === home) ?? this.#next(home);
     while (this.#publishing) {
       if (node !== undefined) {
         this.#whereabouts.set(publisher.name, node.id);
@@ -132,7 +147,7 @@ export class Trial extends Campaign {
 
   /** The running node with the next higher id, round and round. */
   #next(id: number): ClusterNode | undefined {
-    const { running } = this.cluster;
+    const running = this.#running;
     return running.find((node) => node.id > id) ?? running[0];
   }
 
@@ -174,7 +189,7 @@ export class Trial extends Campaign {
     await waitForMore(count, [["acknowledged", () => this.history.acknowledgedCount]], timeoutMs);
   }
 
-  /** With the load stopped and all nodes running: every node and every subscriber has everything, once, in one order. */
+  /** With the load stopped and all nodes running: every node, edge and subscriber has everything, once, in one order. */
   async check(when: string): Promise<void> {
     const behind = await this.cluster.waitUntilEqual(EQUAL_TIMEOUT_MS);
     if (behind !== null) {
@@ -182,7 +197,7 @@ export class Trial extends Campaign {
       return;
     }
     const stores = new Map<number, StoredTopics>();
-    for (const { id, http } of this.cluster.nodes) {
+    for (const { id, http } of [...this.cluster.nodes, ...this.cluster.edges]) {
       const store = this.#stores.get(id) ?? new Map<string, Stored[]>();
       this.#stores.set(id, store);
       for (const [topic, pageLimit] of this.#extraTopics) await readStore(http, [topic], store, pageLimit);
@@ -199,7 +214,7 @@ export class Trial extends Campaign {
   /** Publishers and subscribers whose home belongs no more have been checked a last time. */
   #dismiss(): void {
     const belongs = ({ home }: { readonly home: number }): boolean =>
-      this.cluster.nodes.some(({ id }) => id === home);
+      this.cluster.servers.some(({ id }) => id === home);
     this.#seats = this.#seats.filter(belongs);
     for (const { follower } of this.#followers.filter((one) => !belongs(one))) follower.stream.stop();
     this.#followers = this.#followers.filter(belongs);

@@ -1,7 +1,6 @@
 /**
- * `npm run campaign sessions -- [--rounds 10] [--only kill-subscriber-node,kill-leader,both-move,graceful,wills] [--seed N] [--clients 1000]
- * [--json FILE]`: three nodes, sessions on one of them, and that node goes away; exit code 1 for anything lost, doubled at QoS 2, out of
- * order or late.
+ * `npm run campaign sessions -- [--rounds 10] [--only kill-leader,kill-edge,wills,...] [--seed N] [--clients 1000] [--json FILE]`:
+ * sessions at a node, an edge or a worker, which goes away; exit code 1 for anything lost, doubled at QoS 2, out of order or late.
  */
 
 import { writeFileSync } from "node:fs";
@@ -11,15 +10,20 @@ import { runMain, seededRandom, setDeadline } from "../../lib/support.js";
 import { formatMs, formatNumber, renderText, type Table } from "../../lib/table.js";
 import { LoopbackTerrain } from "../../lib/terrain.js";
 import { inDirectory, type Violation } from "../harness/campaign.js";
-import { MOVES, type Move, type MovesReport, runMoves } from "./moves.js";
+import { EDGES, NODES, WORKERS_OF_NODES } from "./deaths.js";
+import { EDGE_MOVES, type EdgeMove, runEdgeMoves } from "./edge-moves.js";
+import { MOVES, type MovesReport, runMoves } from "./moves.js";
 import { runWills, type WillsReport } from "./wills.js";
 
-const VARIANTS = [...MOVES, "wills"] as const;
+const MORTALS = { wills: NODES, "edge-wills": EDGES, "worker-wills": WORKERS_OF_NODES };
+type Wills = keyof typeof MORTALS;
+const VARIANTS = [...MOVES, ...EDGE_MOVES, ...(Object.keys(MORTALS) as Wills[])];
 type Variant = (typeof VARIANTS)[number];
 const VARIANT_SECONDS_MAX = 300;
 const ROUND_SECONDS_MAX = 120;
 
-const isMove = (variant: Variant): variant is Move => variant !== "wills";
+const isWills = (variant: Variant): variant is Wills => variant in MORTALS;
+const isEdgeMove = (variant: Variant): variant is EdgeMove => EDGE_MOVES.some((move) => move === variant);
 
 const worst = (values: readonly number[]): string =>
   formatMs(values.length === 0 ? Number.NaN : Math.max(...values));
@@ -28,7 +32,7 @@ function countOf({ violations }: MovesReport, kind: Violation["kind"]): string {
   return formatNumber(violations.filter((violation) => violation.kind === kind).length);
 }
 
-function moveRow(move: Move, report: MovesReport): readonly string[] {
+function moveRow(move: Variant, report: MovesReport): readonly string[] {
   return [
     move,
     formatNumber(report.rounds),
@@ -45,9 +49,9 @@ function moveRow(move: Move, report: MovesReport): readonly string[] {
   ];
 }
 
-function movesTable(moves: ReadonlyMap<Move, MovesReport>, seed: number): Table {
+function movesTable(moves: ReadonlyMap<Variant, MovesReport>, seed: number): Table {
   return {
-    title: `Sessions through a node's end, seed ${seed}`,
+    title: `Sessions through the end of a node, an edge or a worker, seed ${seed}`,
     columns: [
       ...["", "rounds", "acknowledged", "refused", "delivered", "again at QoS 1"],
       ...["lost", "doubled at QoS 2", "out of order", "resumed after, median", "worst", "violations"],
@@ -59,18 +63,16 @@ function movesTable(moves: ReadonlyMap<Move, MovesReport>, seed: number): Table 
   };
 }
 
-function willsTable({ rounds, wills, firstMs, lastMs, violations }: WillsReport, seed: number): Table {
+function willsTable(reports: ReadonlyMap<Wills, WillsReport>, seed: number): Table {
   return {
-    title: `Wills of a dead node's clients, seed ${seed}`,
+    title: `Wills of the clients of a dead process, seed ${seed}`,
     columns: ["", "rounds", "wills", "first, median", "last, median", "worst", "violations"],
-    rows: [
-      [
-        ...["wills", formatNumber(rounds), formatNumber(wills)],
-        ...[formatMs(median(firstMs)), formatMs(median(lastMs)), worst(lastMs)],
-        formatNumber(violations.length),
-      ],
-    ],
-    notes: ["From the kill to a will's arrival at a subscriber on another node; no client has a keep-alive."],
+    rows: [...reports].map(([name, { rounds, wills, firstMs, lastMs, violations }]) => [
+      ...[name, formatNumber(rounds), formatNumber(wills)],
+      ...[formatMs(median(firstMs)), formatMs(median(lastMs)), worst(lastMs)],
+      formatNumber(violations.length),
+    ]),
+    notes: ["From the fault to a will's arrival at a subscriber elsewhere; no client has a keep-alive."],
   };
 }
 
@@ -85,30 +87,36 @@ async function main(): Promise<number> {
   );
   console.log(`sessions campaign: ${variants.join(", ")}; ${rounds} rounds each, --seed ${seed}`);
   const shared = { rounds, random: seededRandom(seed), log: (line: string) => console.log(line) };
-  const moves = new Map<Move, MovesReport>();
-  let wills: WillsReport | null = null;
+  const moves = new Map<Variant, MovesReport>();
+  const wills = new Map<Wills, WillsReport>();
   for (const variant of variants) {
     console.log(`${variant}:`);
-    if (isMove(variant)) {
+    if (!isWills(variant)) {
       const figures = { pauseMs: given.number("pause-ms", 5), messages: given.number("messages", 300) };
       moves.set(
         variant,
         await inDirectory("sessions", (path) =>
-          runMoves([variant], { ...shared, ...figures, terrain: new LoopbackTerrain(path) }),
+          isEdgeMove(variant)
+            ? runEdgeMoves(variant, { ...shared, ...figures, terrain: LoopbackTerrain.withSecret(path) })
+            : runMoves([variant], { ...shared, ...figures, terrain: new LoopbackTerrain(path) }),
         ),
       );
     } else {
       const clients = given.number("clients", 1_000);
-      wills = await inDirectory("sessions", (path) =>
-        runWills({ ...shared, clients, terrain: new LoopbackTerrain(path) }),
+      wills.set(
+        variant,
+        await inDirectory("sessions", (path) =>
+          runWills({ ...shared, clients, terrain: LoopbackTerrain.withSecret(path) }, MORTALS[variant]),
+        ),
       );
     }
   }
   if (moves.size > 0) console.log(`\n${renderText(movesTable(moves, seed))}`);
-  if (wills !== null) console.log(`\n${renderText(willsTable(wills, seed))}`);
+  if (wills.size > 0) console.log(`\n${renderText(willsTable(wills, seed))}`);
   const file = given.text("json", "");
-  if (file !== "") writeFileSync(file, `${JSON.stringify({ seed, moves: [...moves], wills }, null, 2)}\n`);
-  const reports = [...moves.values(), ...(wills === null ? [] : [wills])];
+  if (file !== "")
+    writeFileSync(file, `${JSON.stringify({ seed, moves: [...moves], wills: [...wills] }, null, 2)}\n`);
+  const reports = [...moves.values(), ...wills.values()];
   return reports.every(({ violations, roundsNotRun }) => violations.length + roundsNotRun === 0) ? 0 : 1;
 }
 

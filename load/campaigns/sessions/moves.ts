@@ -68,7 +68,7 @@ export async function runMoves(
   const { terrain, random, log, pauseMs, messages } = conditions;
   const cluster = await Cluster.start({ size: 3, terrain });
   const campaign = new Campaign(log);
-  const { report, violations } = campaign;
+  const { report } = campaign;
   const crew = new Crew({ cluster, random, report, pauseMs, window: 20 });
   const resumesMs: number[] = [];
   await campaign.step(() => crew.begin());
@@ -98,9 +98,18 @@ export async function runMoves(
   });
   await crew.close();
   await cluster.close();
+  return movesReport(campaign, crew, conditions.rounds, resumesMs);
+}
+
+export function movesReport(
+  { rounds, violations }: Campaign,
+  crew: Crew,
+  roundsDue: number,
+  resumesMs: readonly number[],
+): MovesReport {
   return {
-    rounds: campaign.rounds,
-    roundsNotRun: conditions.rounds - campaign.rounds,
+    rounds,
+    roundsNotRun: roundsDue - rounds,
     delivered: crew.figures.sessionDeliveries,
     again: crew.figures.sessionRepeatsAtQos1,
     acknowledged: crew.history.acknowledgedCount,

@@ -1,15 +1,17 @@
 /**
- * A node dies with many clients that have a will and no keep-alive. Each will has to be published once, and soon.
- * A client that sent DISCONNECT before leaves none.
+ * A node, an edge or a node's workers die with many clients that have a will and no keep-alive. Each will has to be published once, and
+ * soon. A client that sent DISCONNECT before leaves none. The presences of the streams there end once too.
  */
 
 import { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { askOnce } from "../../lib/http-client.js";
+import { eventsOf, openTab } from "../../lib/presence.js";
 import { delay, inParallel, waitUntil } from "../../lib/support.js";
 import type { Terrain } from "../../lib/terrain.js";
 import { Campaign, pick, type Violation } from "../harness/campaign.js";
 import { ClientStore, type Level, StrictClient } from "../harness/strict-client.js";
+import { type Death, type Mortal, NODES } from "./deaths.js";
 
 export interface WillConditions {
   readonly terrain: Terrain;
@@ -30,14 +32,14 @@ export interface WillsReport {
   readonly violations: readonly Violation[];
 }
 
-/** The promised time from a node's death to its clients' wills. */
-const WITHIN_MS = 5_000;
 /** A duplicate arrives within this time. */
 const QUIET_MS = 2_000;
 const TIMEOUT_MS = 30_000;
 const WIDTH = 50;
 /** One in so many says goodbye before. */
 const POLITE_EACH = 20;
+const TABS = 5;
+const GRACE_SECONDS = 1;
 
 /** Hears all wills on one node; how often each came, and when first. */
 class Watcher {
@@ -76,11 +78,13 @@ class WillsCourse extends Campaign {
   wills = 0;
   readonly #cluster: Cluster;
   readonly #conditions: WillConditions;
+  readonly #mortal: Mortal;
 
-  constructor(cluster: Cluster, conditions: WillConditions) {
+  constructor(cluster: Cluster, conditions: WillConditions, mortal: Mortal) {
     super(conditions.log);
     this.#cluster = cluster;
     this.#conditions = conditions;
+    this.#mortal = mortal;
   }
 
   async #connectAll(node: ClusterNode, round: number, count: number): Promise<StrictClient[]> {
@@ -98,10 +102,10 @@ class WillsCourse extends Campaign {
 
   async round(number: number): Promise<string> {
     const { clients: count, random } = this.#conditions;
-    const { nodes } = this.#cluster;
-    const victim = pick(nodes, random);
+    const { servers } = this.#cluster;
+    const victim = pick(servers, random);
     const watchers: Watcher[] = [];
-    for (const node of nodes.filter((one) => one !== victim)) {
+    for (const node of servers.filter((one) => one !== victim)) {
       const watcher = new Watcher();
       await watcher.begin(node, `watcher-${number}-${node.id}`, `wills/${number}/#`);
       watchers.push(watcher);
@@ -111,23 +115,46 @@ class WillsCourse extends Campaign {
     for (const client of polite) client.disconnect();
     await waitUntil(() => polite.every((client) => !client.isOpen), TIMEOUT_MS);
     // Nothing answers DISCONNECT: only the group can say that it knows.
-    const survivor = nodes.find((one) => one !== victim) ?? victim;
+    const survivor = servers.find((one) => one !== victim) ?? victim;
     for (let at = 0; at < count; at += POLITE_EACH) await closed(survivor, `mortal-${number}-${at}`);
     const due = count - polite.length;
-    const killedAtMs = performance.now();
-    await victim.kill();
+    const topics = Array.from({ length: TABS }, (_, at) => `online/${number}/${at}`);
+    const tabs = await Promise.all(topics.map((topic) => openTab(victim.http, topic, GRACE_SECONDS)));
+    await this.#presences(survivor, topics, "arrives");
+    const death = await this.#mortal.die(this.#cluster, victim, number);
     await waitUntil(() => watchers.every(({ heardAtMs }) => heardAtMs.size >= due), TIMEOUT_MS, 5);
-    await delay(QUIET_MS);
-    for (const watcher of watchers) this.#judge(watcher, due, killedAtMs, number);
-    await victim.start();
+    await this.#presences(survivor, topics, "arrives, ends");
+    await death.undo();
     await this.#cluster.leader();
+    // A client whose will is out must not believe that it is still connected.
+    const open = (): number => clients.filter(({ isOpen }) => isOpen).length;
+    if (!(await waitUntil(() => open() === 0, TIMEOUT_MS)))
+      this.report("stuck", `${open()} clients outlived their wills`);
+    await delay(QUIET_MS);
+    for (const watcher of watchers) this.#judge(watcher, due, death, number);
+    await this.#presences(survivor, topics, death.keepsStreams ? "arrives, ends, arrives" : "arrives, ends");
+    for (const tab of tabs) tab.close();
     this.wills += due;
     const [first, last] = [this.firstMs.at(-1) ?? Number.NaN, this.lastMs.at(-1) ?? Number.NaN];
-    return `node ${victim.id} died, ${due} wills, the first after ${first.toFixed(0)} ms, the last after ${last.toFixed(0)} ms`;
+    return `${death.told}, ${due} wills, the first after ${first.toFixed(0)} ms, the last after ${last.toFixed(0)} ms`;
   }
 
-  #judge({ heardAtMs, again }: Watcher, due: number, killedAtMs: number, round: number): void {
-    const times = [...heardAtMs.values()].map((ms) => ms - killedAtMs);
+  /** Waits until each topic has exactly these events. */
+  async #presences({ http }: ClusterNode, topics: readonly string[], expected: string): Promise<void> {
+    for (const topic of topics) {
+      let events = "";
+      const isReached = async (): Promise<boolean> => {
+        // A read fails during an election.
+        events = await eventsOf(http, topic).catch(() => events);
+        return events === expected;
+      };
+      if (!(await waitUntil(isReached, TIMEOUT_MS, 50)))
+        throw new Error(`${topic} has [${events}], not [${expected}]`);
+    }
+  }
+
+  #judge({ heardAtMs, again }: Watcher, due: number, { atMs, withinMs }: Death, round: number): void {
+    const times = [...heardAtMs.values()].map((ms) => ms - atMs);
     const last = Math.max(...times);
     this.firstMs.push(Math.min(...times));
     this.lastMs.push(last);
@@ -136,13 +163,13 @@ class WillsCourse extends Campaign {
     const polite = mine.filter((payload) => Number(payload.split("-")[2]) % POLITE_EACH === 0);
     if (polite.length > 0) this.report("phantom", `${polite.join(", ")}: said goodbye, and left a will`);
     if (again.length > 0) this.report("doubled", `${again.slice(0, 5).join(", ")} came twice`);
-    if (last > WITHIN_MS) this.report("late", `the last will came after ${last.toFixed(0)} ms`);
+    if (last > withinMs) this.report("late", `the last will came after ${last.toFixed(0)} ms`);
   }
 }
 
-export async function runWills(conditions: WillConditions): Promise<WillsReport> {
-  const cluster = await Cluster.start({ size: 3, terrain: conditions.terrain });
-  const course = new WillsCourse(cluster, conditions);
+export async function runWills(conditions: WillConditions, mortal = NODES): Promise<WillsReport> {
+  const cluster = await Cluster.start({ ...mortal.cluster, terrain: conditions.terrain });
+  const course = new WillsCourse(cluster, conditions, mortal);
   await course.run(conditions.rounds, (number) => course.round(number));
   await cluster.close();
   const { firstMs, lastMs, wills, violations, rounds } = course;

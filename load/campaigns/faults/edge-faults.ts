@@ -1,0 +1,157 @@
+/** All clients are at edges, while an edge or the member that feeds it is killed, paused or cut off. */
+
+import { readFileSync } from "node:fs";
+import type { ClusterNode } from "../../lib/cluster-node.js";
+import { delay, waitUntil } from "../../lib/support.js";
+import { pick } from "../harness/campaign.js";
+import {
+  FORGIVEN_MS,
+  GIVEN_UP_MS,
+  memberAs,
+  roleIn,
+  waitForOtherMember,
+  waitUntilReady,
+} from "../harness/edges.js";
+import {
+  type Conditions,
+  type Course,
+  type CourseOptions,
+  runCourse,
+  type ScenarioReport,
+} from "../harness/scenario.js";
+import { BULK_PAGE, BULK_TOPIC, publishBulk } from "./bulk.js";
+import type { NamespaceTerrain } from "./namespaces.js";
+
+type Heal = () => unknown;
+
+/** Resolves when the fault has lasted long enough, with what happened and with the function that heals it. */
+type Inject = (
+  course: Course,
+  edge: ClusterNode,
+  round: number,
+) => Promise<readonly [told: string, heal: Heal]>;
+
+const EDGES = 3;
+const JITTER_MS = 300;
+const AFTERMATH_ACKNOWLEDGED = 200;
+const TIMEOUT_MS = 60_000;
+
+/** Members with these flags have compacted their log after `BULK_BYTES`. */
+export const SHORT_LOG_FLAGS = ["--snapshot-log-bytes", "1MiB", "--log-segment-bytes", "17MiB"];
+export const BULK_BYTES = 40 * 1024 * 1024;
+
+/** How often the members have sent the state to an edge that was behind their log. */
+export function statesSentAgain(members: readonly ClusterNode[]): number {
+  const logs = members.map(({ place }) => readFileSync(place.logFile, "utf8"));
+  return logs.join("").split("gets the whole state again").length - 1;
+}
+
+function runAtEdges(
+  conditions: Conditions,
+  inject: Inject,
+  options: CourseOptions = {},
+): Promise<ScenarioReport> {
+  const round = async (course: Course, number: number): Promise<string> => {
+    const { trial, cluster } = course;
+    const edge = pick(cluster.edges, conditions.random);
+    await delay(conditions.random() * JITTER_MS);
+    trial.beginStall(cluster.edges.filter((other) => other !== edge));
+    const [told, heal] = await inject(course, edge, number);
+    await heal();
+    await waitUntilReady(cluster.edges);
+    await delay(conditions.aftermathMs);
+    const stallMs = course.endStall();
+    await trial.waitForAcknowledged(AFTERMATH_ACKNOWLEDGED);
+    return `edge ${edge.id}: ${told}, stall ${stallMs.toFixed(0)} ms`;
+  };
+  return runCourse(conditions, round, { ...options, edges: EDGES });
+}
+
+/** In odd rounds the cluster gives the edge up, and in even ones the edge is back in time. */
+const silenceMsIn = (round: number): number => (round % 2 === 1 ? GIVEN_UP_MS : FORGIVEN_MS);
+
+export function runEdgeKilled(conditions: Conditions): Promise<ScenarioReport> {
+  return runAtEdges(conditions, async ({ trial }, edge) => {
+    const streams = trial.streamsAt(edge);
+    await edge.kill();
+    await delay(conditions.holdMs);
+    const hasMoved = (): boolean => streams.every(({ address }) => address !== undefined);
+    if (!(await waitUntil(hasMoved, TIMEOUT_MS))) trial.report("stuck", "a stream did not resume elsewhere");
+    return [`killed, ${streams.length} streams resumed at other edges`, () => edge.start()];
+  });
+}
+
+export function runEdgePaused(conditions: Conditions): Promise<ScenarioReport> {
+  return runAtEdges(conditions, async (_, edge, round) => {
+    edge.pause();
+    await delay(silenceMsIn(round));
+    return [`paused for ${silenceMsIn(round)} ms`, () => edge.resume()];
+  });
+}
+
+/** The log is compacted while the edge is paused, so its clients go on across a new load of the state. */
+export function runEdgeBehind(conditions: Conditions): Promise<ScenarioReport> {
+  const inject: Inject = async ({ cluster, trial }, edge) => {
+    const before = statesSentAgain(cluster.nodes);
+    trial.include(BULK_TOPIC, BULK_PAGE);
+    edge.pause();
+    await publishBulk(await cluster.leader(), trial.history, BULK_BYTES);
+    await delay(FORGIVEN_MS);
+    const heal = async (): Promise<void> => {
+      edge.resume();
+      if (await waitUntil(() => statesSentAgain(cluster.nodes) > before, TIMEOUT_MS, 200)) return;
+      throw new Error(`edge ${edge.id} did not get the state again, so the round proves nothing`);
+    };
+    return ["paused until the log was compacted", heal];
+  };
+  return runAtEdges(conditions, inject, { flags: SHORT_LOG_FLAGS });
+}
+
+export function runEdgeCutOff(conditions: Conditions): Promise<ScenarioReport> {
+  const cuts = ["both", "hearing", "speaking"] as const;
+  return runAtEdges(conditions, async ({ cluster: { terrain } }, edge, round) => {
+    const cut = cuts[(round - 1) % cuts.length] ?? "both";
+    await terrain.cut(edge.id, cut);
+    await delay(silenceMsIn(round));
+    return [`cut off (${cut}) for ${silenceMsIn(round)} ms`, () => terrain.heal()];
+  });
+}
+
+/** The member is the leader in odd rounds. The edge must take another one, and its streams must stay open meanwhile. */
+function onMember(harm: (member: ClusterNode, course: Course) => Promise<Heal>): Inject {
+  return async (course, edge, round) => {
+    const { cluster, trial, conditions } = course;
+    const member = await memberAs(roleIn(round), cluster, edge);
+    const before = trial.streamsOpened;
+    const heal = await harm(member, course);
+    await Promise.all([waitForOtherMember(edge, member), delay(conditions.holdMs)]);
+    const broken = trial.streamsOpened - before;
+    if (broken > 0) trial.report("disconnected", `${broken} streams broke, although no edge was harmed`);
+    return [`went from the ${roleIn(round)} ${member.id} to node ${edge.memberId}`, heal];
+  };
+}
+
+export function runMemberKilled(conditions: Conditions): Promise<ScenarioReport> {
+  const kill = async (member: ClusterNode): Promise<Heal> => {
+    await member.kill();
+    return () => member.start();
+  };
+  return runAtEdges(conditions, onMember(kill));
+}
+
+export function runMemberPaused(conditions: Conditions): Promise<ScenarioReport> {
+  const pause = async (member: ClusterNode): Promise<Heal> => {
+    member.pause();
+    return () => member.resume();
+  };
+  return runAtEdges(conditions, onMember(pause));
+}
+
+/** The edge still reaches its member, and has to find out that the member has lost the others. */
+export function runMemberCutOff(conditions: Conditions, terrain: NamespaceTerrain): Promise<ScenarioReport> {
+  const separate = async (member: ClusterNode, { cluster }: Course): Promise<Heal> => {
+    for (const other of cluster.nodes) if (other !== member) await terrain.separate(member.id, other.id);
+    return () => terrain.heal();
+  };
+  return runAtEdges(conditions, onMember(separate));
+}

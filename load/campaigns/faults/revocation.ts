@@ -1,0 +1,245 @@
+/**
+ * A right is revoked while the reader's edge is up to date, lags, or changes its member. No message that is published after the
+ * revocation may reach the reader, over MQTT or on a stream, at that edge or when it comes back at another.
+ */
+
+import { type Account, Administrator, basic, post } from "../../lib/accounts.js";
+import { Cluster } from "../../lib/cluster.js";
+import type { ClusterNode } from "../../lib/cluster-node.js";
+import { askOnce, topicPath } from "../../lib/http-client.js";
+import { openSse, type SseStream } from "../../lib/sse-stream.js";
+import { delay, waitUntil } from "../../lib/support.js";
+import { Campaign, messageOf, pick } from "../harness/campaign.js";
+import { FORGIVEN_MS, GIVEN_UP_MS, waitForOtherMember, waitUntilReady } from "../harness/edges.js";
+import type { Conditions, ScenarioReport } from "../harness/scenario.js";
+import { ClientStore, type Level, StrictClient } from "../harness/strict-client.js";
+import { BULK_BYTES, SHORT_LOG_FLAGS, statesSentAgain } from "./edge-faults.js";
+
+const TROUBLES = [
+  "nothing happens",
+  "the edge is paused",
+  "its member is killed",
+  "its member is paused",
+  "the edge is paused and its member killed",
+  "the edge is paused until it is given up",
+  "the edge is paused until the log is compacted",
+] as const;
+type Trouble = (typeof TROUBLES)[number];
+
+/** Messages in each phase. */
+const MESSAGES = 30;
+const TIMEOUT_MS = 60_000;
+const RETRY_MS = 100;
+/** A message that must not come would arrive within this time. */
+const QUIET_MS = 500;
+const BULK_MESSAGE_BYTES = 200 * 1024;
+
+/** The connections of one user to one topic: MQTT 3.1.1 and 5.0 with kept sessions, and a stream. */
+class Reader {
+  /** The payloads that have arrived on each of the three. */
+  readonly got = { 4: new Set<string>(), 5: new Set<string>(), stream: new Set<string>() };
+  readonly #account: Account;
+  readonly #topic: string;
+  readonly #stores = { 4: new ClientStore(), 5: new ClientStore() };
+  readonly #clients = new Map<Level, StrictClient>();
+  #stream: SseStream | null = null;
+  #lastId: string | null = null;
+
+  constructor(account: Account, topic: string) {
+    this.#account = account;
+    this.#topic = topic;
+  }
+
+  get openCount(): number {
+    return [...this.#clients.values()].filter(({ isOpen }) => isOpen).length + Number(this.#stream !== null);
+  }
+
+  async subscribe(edge: ClusterNode): Promise<void> {
+    await this.connect(edge);
+    for (const [level, client] of this.#clients) await client.subscribe([this.#topic], level === 4 ? 1 : 2);
+  }
+
+  /** Opens those of its connections that are closed. Rejects if one is refused; the stream is tried last. */
+  async connect({ mqtt, http }: ClusterNode): Promise<void> {
+    const login = this.#account;
+    for (const level of [4, 5] as const) {
+      if (this.#clients.get(level)?.isOpen === true) continue;
+      const clientId = `${login.name}-${this.#topic}-${level}`;
+      const options = { clientId, level, clean: false, kept: true, login };
+      const onMessage = (payload: string): void => void this.got[level].add(payload);
+      const { client } = await StrictClient.open(mqtt, options, this.#stores[level], { onMessage });
+      this.#clients.set(level, client);
+    }
+    const handlers = {
+      onEvent: ({ id, data }: { readonly id?: string | undefined; readonly data: string }): void => {
+        this.#lastId = id ?? this.#lastId;
+        this.got.stream.add(data);
+      },
+      onClose: (): void => {
+        this.#stream = null;
+      },
+    };
+    const path = `${topicPath(this.#topic)}/stream`;
+    this.#stream ??= await openSse(http, path, this.#lastId, handlers, { authorization: basic(login) });
+  }
+
+  /** For each connection, how many of its payloads have this word. */
+  counts(word: string): (readonly [name: string, read: () => number])[] {
+    return Object.entries(this.got).map(([kind, payloads]) => [
+      `${this.#account.name} (${kind === "stream" ? kind : `MQTT level ${kind}`})`,
+      () => [...payloads].filter((payload) => payload.includes(word)).length,
+    ]);
+  }
+
+  close(): void {
+    for (const client of this.#clients.values()) client.disconnect();
+    this.#stream?.close();
+  }
+}
+
+class RevocationCourse extends Campaign {
+  published = 0;
+  readonly #cluster: Cluster;
+  readonly #root: Administrator;
+  readonly #random: () => number;
+
+  constructor(cluster: Cluster, root: Administrator, { log, random }: Conditions) {
+    super(log);
+    this.#cluster = cluster;
+    this.#root = root;
+    this.#random = random;
+  }
+
+  /** Repeats a request at the members that run until it succeeds, through an election too. */
+  async #insist(what: string, ask: (member: ClusterNode) => Promise<unknown>): Promise<void> {
+    let last: unknown;
+    const succeeds = async (): Promise<boolean> => {
+      const members = this.#cluster.running.filter(({ paused }) => !paused);
+      try {
+        await ask(pick(members, this.#random));
+        return true;
+      } catch (error) {
+        last = error;
+        return false;
+      }
+    };
+    if (!(await waitUntil(succeeds, TIMEOUT_MS, RETRY_MS))) throw new Error(`${what}: ${messageOf(last)}`);
+  }
+
+  async #publish(topic: string, phase: string, count = MESSAGES): Promise<void> {
+    for (let number = 0; number < count; number++) {
+      const path = `${topicPath(topic)}/messages?qos=2`;
+      await this.#insist(path, ({ http }) => post(http, path, { phase, number }, this.#root.account));
+      this.published += 1;
+    }
+  }
+
+  #revoke(user: string, topic: string): Promise<void> {
+    const path = `/access/grants?${new URLSearchParams({ to: user, rights: "read", filter: topic })}`;
+    const login = { authorization: basic(this.#root.account) };
+    return this.#insist("the revocation", async ({ http }) => {
+      const { status, body } = await askOnce(http, "DELETE", path, undefined, login);
+      // 404: an earlier attempt got through without an answer.
+      if (status !== 204 && status !== 404) throw new Error(`${status} ${body}`);
+    });
+  }
+
+  /** Resolves with the function that ends the trouble. */
+  async #begin(trouble: Trouble, edge: ClusterNode): Promise<() => Promise<void>> {
+    const { nodes } = this.#cluster;
+    const member = this.#cluster.node(edge.memberId);
+    const statesBefore = statesSentAgain(nodes);
+    if (trouble.startsWith("the edge is paused")) edge.pause();
+    if (trouble.endsWith("killed")) await member.kill();
+    if (trouble === "its member is paused") member.pause();
+    return async () => {
+      if (trouble.endsWith("given up")) await delay(GIVEN_UP_MS);
+      if (trouble.endsWith("compacted")) {
+        await this.#publish("bulk", "x".repeat(BULK_MESSAGE_BYTES), BULK_BYTES / BULK_MESSAGE_BYTES);
+        await delay(FORGIVEN_MS);
+      }
+      if (edge.paused) edge.resume();
+      if (member.paused || !member.running) await waitForOtherMember(edge, member);
+      if (member.paused) member.resume();
+      if (!member.running) await member.start();
+      const hasState = (): boolean => statesSentAgain(nodes) > statesBefore;
+      if (trouble.endsWith("compacted") && !(await waitUntil(hasState, TIMEOUT_MS, RETRY_MS)))
+        throw new Error(`edge ${edge.id} did not get the state again, so the round proves nothing`);
+      await waitUntilReady([...nodes, edge]);
+    };
+  }
+
+  /** Waits until the reader has all messages of a phase. It connects again where the edge has closed a connection. */
+  async #hasAll(reader: Reader, phase: string, edge: ClusterNode): Promise<void> {
+    const behind = (): string[] =>
+      reader.counts(phase).flatMap(([name, read]) => (read() < MESSAGES ? [`${name} has ${read()}`] : []));
+    const hasAll = async (): Promise<boolean> => {
+      await reader.connect(edge).catch(() => undefined);
+      return behind().length === 0;
+    };
+    if (!(await waitUntil(hasAll, TIMEOUT_MS, RETRY_MS)))
+      this.report("missing", `of ${MESSAGES} messages "${phase}": ${behind().join(", ")}`);
+  }
+
+  async try(trouble: Trouble, name: string): Promise<void> {
+    const { edges } = this.#cluster;
+    const edge = pick(edges, this.#random);
+    const topic = `secrets/${name}`;
+    const account = await this.#root.addUser(name);
+    await this.#root.grant(name, ["read"], topic);
+    // The witness keeps its right, and shows that the later messages did reach this edge.
+    const [revoked, witness] = [new Reader(account, topic), new Reader(this.#root.account, topic)];
+    for (const reader of [revoked, witness]) await this.#insist("subscribing", () => reader.subscribe(edge));
+    await this.#publish(topic, "before");
+    for (const reader of [revoked, witness]) await this.#hasAll(reader, "before", edge);
+    const end = await this.#begin(trouble, edge);
+    await this.#publish(topic, "meanwhile");
+    await this.#revoke(name, topic);
+    await this.#publish(topic, "after");
+    await end();
+    for (const phase of ["meanwhile", "after"]) await this.#hasAll(witness, phase, edge);
+    if (!(await waitUntil(() => revoked.openCount === 0, TIMEOUT_MS)))
+      this.report("stuck", `${trouble}: ${revoked.openCount} connections outlived their right`);
+    for (const next of edges) {
+      const refusal = await revoked.connect(next).then(() => "it was opened", messageOf);
+      if (!refusal.endsWith("answered 403"))
+        this.report("wrong_answer", `${trouble}: the stream at edge ${next.id}: ${refusal}`);
+      await this.#publish(topic, "after, again", 1);
+      await delay(QUIET_MS);
+      revoked.close();
+      await waitUntil(() => revoked.openCount === 0, TIMEOUT_MS);
+    }
+    witness.close();
+    for (const [who, read] of revoked.counts("after"))
+      if (read() > 0)
+        this.report("forbidden", `${trouble}: ${who} got ${read()} messages after the revocation`);
+  }
+}
+
+/** Each round tries every trouble. */
+export async function runRevocation(conditions: Conditions): Promise<ScenarioReport> {
+  const cluster = await Cluster.start({
+    size: 3,
+    terrain: conditions.terrain,
+    flags: SHORT_LOG_FLAGS,
+    edges: 2,
+  });
+  try {
+    const course = new RevocationCourse(cluster, await Administrator.first(cluster.node(1).http), conditions);
+    await course.run(conditions.rounds, async (round) => {
+      for (const [at, trouble] of TROUBLES.entries()) {
+        conditions.log(`    ${trouble}`);
+        await course.try(trouble, `reader-${round}-${at}`);
+      }
+      return `${TROUBLES.length} revocations`;
+    });
+    const { rounds, published, violations } = course;
+    return {
+      ...{ rounds, roundsNotRun: conditions.rounds - rounds, violations },
+      ...{ attempted: published, acknowledged: published, refused: 0 },
+      ...{ stallsMs: [], oneNodeStallsMs: [], notes: [], figures: { revocations: rounds * TROUBLES.length } },
+    };
+  } finally {
+    await cluster.close();
+  }
+}

@@ -1,0 +1,63 @@
+/** What the scenarios with edges and workers have in common: who feeds an edge, and the processes of a node's workers. */
+
+import type { Cluster } from "../../lib/cluster.js";
+import type { ClusterNode } from "../../lib/cluster-node.js";
+import { runCommand } from "../../lib/commands.js";
+import { JSON_BODY } from "../../lib/consumer-api.js";
+import { askOnce } from "../../lib/http-client.js";
+import { isReady, waitUntil } from "../../lib/support.js";
+
+export type Role = "leader" | "follower";
+
+/** An edge that is silent this long has been given up: its member drops it after 5 s, and the leader waits 6.5 s more at most. */
+export const GIVEN_UP_MS = 13_000;
+/** An edge that is silent no longer than this keeps its clients. */
+export const FORGIVEN_MS = 3_000;
+export const WORKERS = 2;
+export const WORKER_FLAGS = ["--workers", String(WORKERS)];
+
+const TIMEOUT_MS = 60_000;
+const POLL_MS = 100;
+
+/** Rounds count from 1. */
+export const roleIn = (round: number): Role => (round % 2 === 1 ? "leader" : "follower");
+
+export async function waitUntilReady(nodes: readonly ClusterNode[]): Promise<void> {
+  for (const { id, http } of nodes) {
+    const url = `http://${http.host}:${http.port}`;
+    if (!(await waitUntil(() => isReady(url), TIMEOUT_MS, POLL_MS))) throw new Error(`${id} is not ready`);
+  }
+}
+
+/** The member that feeds the edge. The leadership is moved until that member has the role. */
+export async function memberAs(role: Role, cluster: Cluster, edge: ClusterNode): Promise<ClusterNode> {
+  const hasRole = async (): Promise<boolean> => {
+    await waitUntilReady([edge]);
+    const leader = await cluster.leader();
+    if ((leader.id === edge.memberId) === (role === "leader")) return true;
+    const next = role === "leader" ? { id: String(edge.memberId) } : {};
+    await askOnce(leader.http, "POST", "/cluster/leader", JSON.stringify(next), JSON_BODY);
+    return false;
+  };
+  if (await waitUntil(hasRole, TIMEOUT_MS, POLL_MS)) return cluster.node(edge.memberId);
+  throw new Error(`node ${edge.memberId}, which feeds edge ${edge.id}, did not become a ${role}`);
+}
+
+/** Rejects unless another member than `former` feeds the edge in time. */
+export async function waitForOtherMember(edge: ClusterNode, former: ClusterNode): Promise<void> {
+  if (await waitUntil(() => edge.memberId !== former.id, TIMEOUT_MS)) return;
+  throw new Error(`edge ${edge.id} did not leave node ${former.id} for ${TIMEOUT_MS} ms`);
+}
+
+/** The process ids of a node's workers, once it has all of them and none of `dead`. */
+export async function workersOf(node: ClusterNode, dead: readonly number[] = []): Promise<number[]> {
+  let pids: number[] = [];
+  const hasAll = async (): Promise<boolean> => {
+    // `pgrep` fails when it finds nothing.
+    const listed = await runCommand("pgrep", "-P", String(node.child.pid)).catch(() => "");
+    pids = (listed.match(/\d+/g) ?? []).map(Number).filter((pid) => !dead.includes(pid));
+    return pids.length === WORKERS;
+  };
+  if (await waitUntil(hasAll, TIMEOUT_MS, POLL_MS)) return pids;
+  throw new Error(`node ${node.id} has ${pids.length} of ${WORKERS} workers`);
+}

@@ -1,0 +1,80 @@
+/** The ways in which the process that has a client's connection dies: a node, an edge, or the workers of a node. */
+
+import type { Cluster, ClusterOptions } from "../../lib/cluster.js";
+import type { ClusterNode } from "../../lib/cluster-node.js";
+import { memberAs, WORKER_FLAGS, waitUntilReady, workersOf } from "../harness/edges.js";
+
+export interface Death {
+  readonly told: string;
+  readonly atMs: number;
+  /** The time in which the wills have to come. */
+  readonly withinMs: number;
+  /** The process wakes up again, and its streams are still open. */
+  readonly keepsStreams: boolean;
+  readonly undo: () => Promise<unknown>;
+}
+
+export interface Mortal {
+  readonly cluster: Omit<ClusterOptions, "terrain">;
+  /** `round` counts from 1. */
+  readonly die: (cluster: Cluster, victim: ClusterNode, round: number) => Promise<Death>;
+}
+
+/** The promised time from a node's death to its clients' wills. */
+const NODE_WITHIN_MS = 5_000;
+/** The leader waits longer for an edge, which may be on its way to another member. */
+const EDGE_WITHIN_MS = 10_000;
+/** A member needs this much longer to miss an edge whose connection stays open, and a new leader to be elected and begin to wait. */
+const UNNOTICED_MS = 5_000;
+
+async function kill(told: string, withinMs: number, ...victims: readonly ClusterNode[]): Promise<Death> {
+  const atMs = performance.now();
+  await Promise.all(victims.map((victim) => victim.kill()));
+  const undo = (): Promise<unknown> => Promise.all(victims.map((victim) => victim.start()));
+  return { told, atMs, withinMs, keepsStreams: false, undo };
+}
+
+function pause(edge: ClusterNode): Death {
+  edge.pause();
+  const undo = (): Promise<void> => {
+    edge.resume();
+    return waitUntilReady([edge]);
+  };
+  const withinMs = EDGE_WITHIN_MS + UNNOTICED_MS;
+  return { told: `edge ${edge.id} was paused`, atMs: performance.now(), withinMs, keepsStreams: true, undo };
+}
+
+export const NODES: Mortal = {
+  cluster: { size: 3 },
+  die: (_, node) => kill(`node ${node.id} died`, NODE_WITHIN_MS, node),
+};
+
+/** By turns the edge is killed, is paused until it is given up, and is killed together with the leader that feeds it. */
+export const EDGES: Mortal = {
+  cluster: { size: 3, edges: 2 },
+  async die(cluster, edge, round) {
+    if (round % 3 === 1) return kill(`edge ${edge.id} died`, EDGE_WITHIN_MS, edge);
+    if (round % 3 === 2) return pause(edge);
+    const leader = await memberAs("leader", cluster, edge);
+    return kill(`edge ${edge.id} died with the leader`, EDGE_WITHIN_MS + UNNOTICED_MS, edge, leader);
+  },
+};
+
+/** In odd rounds all workers of a node are killed, and in even ones the node's own process, which they must not outlive. */
+export const WORKERS_OF_NODES: Mortal = {
+  cluster: { size: 3, flags: WORKER_FLAGS },
+  async die(_, node, round) {
+    if (round % 2 === 0) return kill(`node ${node.id} died above its workers`, NODE_WITHIN_MS, node);
+    const pids = await workersOf(node);
+    const atMs = performance.now();
+    for (const pid of pids) process.kill(pid, "SIGKILL");
+    const undo = (): Promise<void> => workersOf(node, pids).then(() => waitUntilReady([node]));
+    return {
+      told: `the workers of node ${node.id} died`,
+      atMs,
+      withinMs: NODE_WITHIN_MS,
+      keepsStreams: false,
+      undo,
+    };
+  },
+};

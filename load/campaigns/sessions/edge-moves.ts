@@ -1,0 +1,188 @@
+/**
+ * Rounds in which sessions are at an edge or at the workers of a node. When their process ends they go on elsewhere, and when the
+ * member behind their edge fails they stay connected. Nothing is lost, doubled or out of order.
+ */
+
+import { Cluster } from "../../lib/cluster.js";
+import type { ClusterNode } from "../../lib/cluster-node.js";
+import { delay, waitUntil } from "../../lib/support.js";
+import { Campaign, pick, type Report } from "../harness/campaign.js";
+import { Crew } from "../harness/crew.js";
+import {
+  FORGIVEN_MS,
+  GIVEN_UP_MS,
+  memberAs,
+  roleIn,
+  WORKER_FLAGS,
+  waitForOtherMember,
+  waitUntilReady,
+  workersOf,
+} from "../harness/edges.js";
+import { stopCleanly } from "../harness/node-ends.js";
+import { type Conditions, type MovesReport, movesReport } from "./moves.js";
+
+export const EDGE_MOVES = [
+  "kill-edge",
+  "stop-edge",
+  "pause-edge",
+  "kill-member",
+  "pause-member",
+  "kill-worker",
+] as const;
+export type EdgeMove = (typeof EDGE_MOVES)[number];
+
+/** One round, with all clients at `home` and the load on. */
+interface Round {
+  readonly number: number;
+  readonly cluster: Cluster;
+  readonly crew: Crew;
+  readonly report: Report;
+  readonly home: ClusterNode;
+  readonly refuge: ClusterNode;
+  /** Resolves when every subscriber has got more messages. */
+  readonly flows: () => Promise<void>;
+}
+
+interface Outcome {
+  readonly told: string;
+  /** From the fault to each subscriber's new connection; empty where they stayed connected. */
+  readonly awayMs: readonly number[];
+}
+
+const JITTER_MS = 300;
+const TIMEOUT_MS = 60_000;
+
+/** Waits until all clients have a connection to `node` that is newer than `sinceMs`. */
+async function reconnected({ crew, report }: Round, node: ClusterNode, sinceMs: number): Promise<number[]> {
+  const away = (): string[] =>
+    crew.seats
+      .filter(({ home, connectedAtMs }) => home !== node || connectedAtMs < sinceMs)
+      .map(({ name }) => name);
+  if (!(await waitUntil(() => away().length === 0, TIMEOUT_MS, 5)))
+    report("late", `${away().join(", ")}: not let in at ${node.id}`);
+  return crew.subscribers.map(({ connectedAtMs }) => connectedAtMs - sinceMs);
+}
+
+async function leaveEdge(round: Round, end: () => Promise<void>): Promise<Outcome> {
+  const { crew, home, refuge } = round;
+  await crew.move(refuge, refuge, false);
+  const goneAtMs = performance.now();
+  await end();
+  const awayMs = await reconnected(round, refuge, goneAtMs);
+  await round.flows();
+  await home.start();
+  return { told: `from edge ${home.id} to ${refuge.id}`, awayMs };
+}
+
+/**
+ * The edge wakes up with packets of clients that have long gone on elsewhere, and must not act on them. In odd rounds the cluster has
+ * given it up by then.
+ */
+async function leavePausedEdge(round: Round): Promise<Outcome> {
+  const { crew, home, refuge, number } = round;
+  const pausedMs = number % 2 === 1 ? GIVEN_UP_MS : FORGIVEN_MS;
+  await crew.move(refuge, refuge, false);
+  const goneAtMs = performance.now();
+  home.pause();
+  const isOver = delay(pausedMs);
+  await delay(JITTER_MS);
+  for (const seat of crew.seats) seat.hop(false);
+  const awayMs = await reconnected(round, refuge, goneAtMs);
+  await isOver;
+  const checkStayed = watchConnections(round);
+  home.resume();
+  await waitUntilReady([home]);
+  await round.flows();
+  checkStayed(`edge ${home.id} woke up`);
+  return { told: `from edge ${home.id}, paused for ${pausedMs} ms, to ${refuge.id}`, awayMs };
+}
+
+/** The returned function reports the clients whose connection has ended since. */
+function watchConnections({ crew, report }: Round): (when: string) => void {
+  const before = new Map(crew.seats.map((seat) => [seat, seat.client]));
+  return (when) => {
+    const names = crew.seats.filter((seat) => seat.client !== before.get(seat)).map(({ name }) => name);
+    if (names.length > 0) report("disconnected", `${names.join(", ")} lost the connection when ${when}`);
+  };
+}
+
+/** The member is the leader in odd rounds. */
+async function loseMember(round: Round, how: "killed" | "paused"): Promise<Outcome> {
+  const { cluster, home, number } = round;
+  const role = roleIn(number);
+  const member = await memberAs(role, cluster, home);
+  await round.flows();
+  const checkStayed = watchConnections(round);
+  const goneAtMs = performance.now();
+  if (how === "killed") await member.kill();
+  else member.pause();
+  await waitForOtherMember(home, member);
+  const changeMs = performance.now() - goneAtMs;
+  await round.flows();
+  if (how === "killed") await member.start();
+  else member.resume();
+  await round.flows();
+  checkStayed(`the ${role} ${member.id} was ${how}`);
+  const told = `edge ${home.id} went from the ${role} ${member.id} to node ${home.memberId} in ${changeMs.toFixed(0)} ms`;
+  return { told, awayMs: [] };
+}
+
+/** Each worker in turn, because a client cannot tell which one has its connection. */
+async function killWorkers(round: Round): Promise<Outcome> {
+  const { crew, home } = round;
+  const pids = await workersOf(home);
+  const firstAtMs = performance.now();
+  const awayMs: number[] = [];
+  for (const pid of pids) {
+    const goneAtMs = performance.now();
+    process.kill(pid, "SIGKILL");
+    await workersOf(home, [pid]);
+    await round.flows();
+    awayMs.push(
+      ...crew.subscribers.map(({ connectedAtMs }) => connectedAtMs - goneAtMs).filter((ms) => ms > 0),
+    );
+  }
+  await reconnected(round, home, firstAtMs);
+  return { told: `${pids.length} workers of node ${home.id} were killed and replaced`, awayMs };
+}
+
+const FAULTS: Readonly<Record<EdgeMove, (round: Round) => Promise<Outcome>>> = {
+  "kill-edge": (round) => leaveEdge(round, () => round.home.kill()),
+  "stop-edge": (round) => leaveEdge(round, () => stopCleanly(round.home, round.report)),
+  "pause-edge": leavePausedEdge,
+  "kill-member": (round) => loseMember(round, "killed"),
+  "pause-member": (round) => loseMember(round, "paused"),
+  "kill-worker": killWorkers,
+};
+
+/** Three members with two edges, or one node with workers. */
+export async function runEdgeMoves(move: EdgeMove, conditions: Conditions): Promise<MovesReport> {
+  const { terrain, random, log, pauseMs, messages } = conditions;
+  const cluster = await Cluster.start(
+    move === "kill-worker" ? { size: 1, terrain, flags: WORKER_FLAGS } : { size: 3, terrain, edges: 2 },
+  );
+  const campaign = new Campaign(log);
+  const { report } = campaign;
+  const crew = new Crew({ cluster, random, report, pauseMs, window: 20 });
+  const flows = (): Promise<void> => crew.waitForDelivered(messages);
+  const resumesMs: number[] = [];
+  await campaign.step(() => crew.begin());
+  await campaign.run(conditions.rounds, async (number) => {
+    const home = pick(cluster.servers, random);
+    const refuge = cluster.servers.find((other) => other !== home) ?? home;
+    await crew.move(home, home, true);
+    crew.startLoad();
+    await flows();
+    await delay(random() * JITTER_MS);
+    const { told, awayMs } = await FAULTS[move]({ number, cluster, crew, report, home, refuge, flows });
+    resumesMs.push(...awayMs);
+    await crew.stopLoad();
+    const behind = await cluster.waitUntilEqual(TIMEOUT_MS);
+    if (behind !== null) report("stuck", behind);
+    await crew.check();
+    return `${told}; ${crew.history.acknowledgedCount} acknowledged`;
+  });
+  await crew.close();
+  await cluster.close();
+  return movesReport(campaign, crew, conditions.rounds, resumesMs);
+}
