@@ -14,14 +14,21 @@ const BATCH = 10;
 const BATCH_BYTES = PAYLOAD_BYTES * BATCH;
 const LANES = 3;
 
-/** Publishes so many bytes at a node, as fast as it takes them. Rejects when it refuses some. */
-export async function publishBulk(node: ClusterNode, history: History, bytes: number): Promise<void> {
+/** Publishes so many bytes at a node, as fast as it takes them. Rejects when it refuses some. A history takes each `name` once. */
+export async function publishBulk(
+  node: ClusterNode,
+  history: History,
+  bytes: number,
+  name = "bulk",
+): Promise<void> {
   let left = Math.ceil(bytes / BATCH_BYTES);
   const takeOne = (): boolean => {
     left -= 1;
     return left >= 0;
   };
-  const lanes = Array.from({ length: LANES }, (_, at) => publishLane(node, history, `bulk-${at}`, takeOne));
+  const lanes = Array.from({ length: LANES }, (_, at) =>
+    publishLane(node, history, `${name}-${at}`, takeOne),
+  );
   await Promise.all(lanes);
 }
 

@@ -91,11 +91,11 @@ export function runEdgePaused(conditions: Conditions): Promise<ScenarioReport> {
 
 /** The log is compacted while the edge is paused, so its clients go on across a new load of the state. */
 export function runEdgeBehind(conditions: Conditions): Promise<ScenarioReport> {
-  const inject: Inject = async ({ cluster, trial }, edge) => {
+  const inject: Inject = async ({ cluster, trial }, edge, round) => {
     const before = statesSentAgain(cluster.nodes);
     trial.include(BULK_TOPIC, BULK_PAGE);
     edge.pause();
-    await publishBulk(await cluster.leader(), trial.history, BULK_BYTES);
+    await publishBulk(await cluster.leader(), trial.history, BULK_BYTES, `bulk-${round}`);
     await delay(FORGIVEN_MS);
     const heal = async (): Promise<void> => {
       edge.resume();

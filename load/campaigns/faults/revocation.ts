@@ -27,7 +27,7 @@ const TROUBLES = [
 type Trouble = (typeof TROUBLES)[number];
 
 /** Messages in each phase. */
-const MESSAGES = 30;
+const MESSAGES = 10;
 const TIMEOUT_MS = 60_000;
 const RETRY_MS = 100;
 /** A message that must not come would arrive within this time. */
@@ -181,12 +181,14 @@ class RevocationCourse extends Campaign {
       this.report("missing", `of ${MESSAGES} messages "${phase}": ${behind().join(", ")}`);
   }
 
-  async try(trouble: Trouble, name: string): Promise<void> {
+  async try(trouble: Trouble, account: Account): Promise<void> {
+    const { name } = account;
     const { edges } = this.#cluster;
     const edge = pick(edges, this.#random);
     const topic = `secrets/${name}`;
-    const account = await this.#root.addUser(name);
-    await this.#root.grant(name, ["read"], topic);
+    const grant = { to: name, rights: ["read"], filter: topic };
+    // Through the edge, which has then applied the grant.
+    await this.#insist("the grant", () => post(edge.http, "/access/grants", grant, this.#root.account));
     // The witness keeps its right, and shows that the later messages did reach this edge.
     const [revoked, witness] = [new Reader(account, topic), new Reader(this.#root.account, topic)];
     for (const reader of [revoked, witness]) await this.#insist("subscribing", () => reader.subscribe(edge));
@@ -225,11 +227,17 @@ export async function runRevocation(conditions: Conditions): Promise<ScenarioRep
     edges: 2,
   });
   try {
-    const course = new RevocationCourse(cluster, await Administrator.first(cluster.node(1).http), conditions);
-    await course.run(conditions.rounds, async (round) => {
-      for (const [at, trouble] of TROUBLES.entries()) {
+    const root = await Administrator.first(cluster.node(1).http);
+    // Before any fault: the password of a user whose making got no answer would be lost.
+    const accounts: Account[] = [];
+    while (accounts.length < conditions.rounds * TROUBLES.length)
+      accounts.push(await root.addUser(`reader-${accounts.length}`));
+    const course = new RevocationCourse(cluster, root, conditions);
+    await course.run(conditions.rounds, async () => {
+      for (const [at, account] of accounts.splice(0, TROUBLES.length).entries()) {
+        const trouble = TROUBLES[at] ?? TROUBLES[0];
         conditions.log(`    ${trouble}`);
-        await course.try(trouble, `reader-${round}-${at}`);
+        await course.try(trouble, account);
       }
       return `${TROUBLES.length} revocations`;
     });

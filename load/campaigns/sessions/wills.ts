@@ -45,6 +45,7 @@ const GRACE_SECONDS = 1;
 class Watcher {
   readonly heardAtMs = new Map<string, number>();
   readonly again: string[] = [];
+  isConnected = true;
 
   async begin(node: ClusterNode, name: string, filter: string): Promise<void> {
     const { client } = await StrictClient.open(
@@ -52,6 +53,9 @@ class Watcher {
       { clientId: name, level: 5, clean: true, kept: false },
       new ClientStore(),
       {
+        onClose: () => {
+          this.isConnected = false;
+        },
         onMessage: (payload) => {
           if (this.heardAtMs.has(payload)) this.again.push(payload);
           else this.heardAtMs.set(payload, performance.now());
@@ -153,7 +157,13 @@ class WillsCourse extends Campaign {
     }
   }
 
-  #judge({ heardAtMs, again }: Watcher, due: number, { atMs, withinMs }: Death, round: number): void {
+  #judge(
+    { heardAtMs, again, isConnected }: Watcher,
+    due: number,
+    { atMs, withinMs }: Death,
+    round: number,
+  ): void {
+    if (!isConnected) this.report("disconnected", "a subscriber to the wills lost its connection");
     const times = [...heardAtMs.values()].map((ms) => ms - atMs);
     const last = Math.max(...times);
     this.firstMs.push(Math.min(...times));
