@@ -58,6 +58,8 @@ export interface RaftNodeOptions {
   /** The state comes from a backup: without a log, a new group begins from it. */
   readonly isRestored?: boolean;
   readonly space?: Space | undefined;
+  /** The lowest entry that a reader of the log outside the group still needs; `null` for none. */
+  readonly readersNeedFrom?: () => LogIndex | null;
   /** The newest behaviour that the state machine knows; see behaviours.ts. */
   readonly behaviour: number;
   /** The group's behaviour, as applied here. */
@@ -333,6 +335,7 @@ export class RaftNode {
           status: this.#core.status(),
           isAlive: (member) => this.#isAlive(member) && this.diskPressure.keepsLogFor(member),
           ofTransfers: this.#sender.neededFrom(),
+          ofReaders: this.#options.readersNeedFrom?.() ?? null,
         }),
       isAlone: () => this.#membership.isOnlyMember(id),
       isReceiving: () => this.#receiver.isReceiving || this.#loop?.isInstalling === true,

@@ -264,12 +264,20 @@ export interface LogNeeds {
   readonly isAlive: (id: NodeId) => boolean;
   /** The lowest entry needed after a snapshot that is on its way; `null` when none is. */
   readonly ofTransfers: LogIndex | null;
+  /** See `RaftNodeOptions.readersNeedFrom`. */
+  readonly ofReaders?: LogIndex | null;
 }
 
-/** The lowest entry that a live member or a snapshot's recipient still needs; `null` for none, and on a node that does not lead. */
-export function neededFrom({ id, status, isAlive, ofTransfers }: LogNeeds): LogIndex | null {
-  if (status.role !== "leader") return null;
-  const needed: LogIndex[] = ofTransfers === null ? [] : [ofTransfers];
+/** The lowest entry that a reader, a live member or a snapshot's recipient still needs; `null` for none. Only a leader serves members. */
+export function neededFrom({
+  id,
+  status,
+  isAlive,
+  ofTransfers,
+  ofReaders = null,
+}: LogNeeds): LogIndex | null {
+  if (status.role !== "leader") return ofReaders;
+  const needed = [ofTransfers, ofReaders].filter((index) => index !== null);
   for (const [member, { match, awaitsSnapshot }] of status.progress) {
     if (member !== id && !awaitsSnapshot && match > 0 && isAlive(member)) needed.push(match + 1);
   }

@@ -22,6 +22,8 @@ interface Vouched {
 const VALID_BEATS = 3;
 
 export class EdgeList {
+  /** While this member does not take edges yet, their silence says nothing: the whole cluster may have restarted. */
+  isStarting = false;
   readonly #options: EdgeListOptions;
   /** By member. */
   readonly #vouched = new Map<string, Vouched>();
@@ -45,7 +47,7 @@ export class EdgeList {
   /** Asks the members only while it is called, so a cluster without edges pays nothing. */
   isVouchedFor(name: string): boolean {
     const { feeds, peers, clock, beatMs } = this.#options;
-    if (feeds.has(name)) return true;
+    if (this.isStarting || feeds.has(name)) return true;
     const nowMs = clock.monotonicMs();
     if (nowMs - this.#askedMs >= beatMs) {
       this.#askedMs = nowMs;

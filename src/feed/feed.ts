@@ -62,6 +62,8 @@ export interface FeedEvents {
 
 const NO_DATA = new Uint8Array(0);
 const LOG_READ_BYTES = 1024 * 1024;
+/** An edge loads the state in one turn, and says nothing meanwhile. Even a slow one loads this much in a beat. */
+const LOADED_BYTES_PER_BEAT = 1024 * 1024;
 
 export class Feed {
   readonly link: Link;
@@ -76,6 +78,8 @@ export class Feed {
   readonly #events: FeedEvents;
   /** The last entry that the edge has or that is on its way; `null` while it needs the state. */
   #sentIndex: number | null = null;
+  /** The index of the state that is on its way, until the edge says that it has loaded it. */
+  #stateIndex: number | null = null;
   #lastBeat = { atMs: Number.NEGATIVE_INFINITY, lag: 0 };
   #isWelcomed = false;
   #isCatchingUp = false;
@@ -106,6 +110,11 @@ export class Feed {
     const { replica, clock, limits } = this.#source;
     const isOverdue = clock.monotonicMs() - this.#lastBeat.atMs > 2 * limits.beatMs;
     return Math.max(0, isOverdue ? replica.appliedIndex - this.appliedIndex : this.#lastBeat.lag);
+  }
+
+  /** The next entry that the edge will be sent; infinity while that is open. */
+  get neededFrom(): number {
+    return (this.#sentIndex ?? this.#stateIndex ?? Number.POSITIVE_INFINITY) + 1;
   }
 
   /** Sends entries that are about to be applied, if they are the edge's next ones and it keeps up. */
@@ -149,6 +158,10 @@ export class Feed {
       this.#lastBeat = { atMs: clock.monotonicMs(), lag: replica.appliedIndex - notice.index };
       this.appliedIndex = notice.index;
       this.facts = notice.facts;
+      if (this.#sentIndex !== null && notice.index >= (this.#stateIndex ?? Number.POSITIVE_INFINITY)) {
+        this.#stateIndex = null;
+        this.link.excusedBeats = 0;
+      }
     }
   }
 
@@ -224,7 +237,7 @@ export class Feed {
   }
 
   async #sendFromLog(from: number): Promise<void> {
-    const { replica, log } = this.#source;
+    const { replica, log, logger } = this.#source;
     // Entries beyond it may still be replaced.
     const through = replica.appliedIndex;
     try {
@@ -242,7 +255,12 @@ export class Feed {
       this.link.write([entriesFrame(entries)]);
     } catch (error) {
       // Compacted meanwhile: the next round sends the state.
-      if (from >= log.firstIndex()) throw error;
+      if (from < log.firstIndex()) return;
+      logger.warn(
+        { name: this.name, reason: asError(error).message },
+        "the log cannot be read for an edge that is behind, so the edge gets the whole state again",
+      );
+      this.#sentIndex = null;
     }
   }
 
@@ -254,11 +272,15 @@ export class Feed {
         { name: this.name },
         "an edge is further behind than the log reaches, and gets the whole state again",
       );
+    this.#sentIndex = null;
     const { index, records } = await replica.view();
+    this.#stateIndex = index;
     try {
       link.tell({ kind: "state-begins" });
       for await (const chunk of records.entries()) {
-        link.write([encodeLinkFrame(WireKind.Records, encodeRecords(chunk))]);
+        const frame = encodeLinkFrame(WireKind.Records, encodeRecords(chunk));
+        link.write([frame]);
+        link.excusedBeats += frame.byteLength / LOADED_BYTES_PER_BEAT;
         if (!link.hasRoom) await this.#room();
         if (!link.isOpen) return;
       }
@@ -302,6 +324,8 @@ export class Feed {
     handle("barrier", () => barrier().then(() => undefined));
     handle("admit", () => this.#admit());
     handle("read", async (params) => {
+      // Pages whose calls have timed out may still be queued. The edge asks again.
+      if (!this.link.hasRoom) throw new JangadaError("not_ready", "the link to this edge is full");
       const query = this.#queryOf<ReadQuery>(params);
       const { messages, next, trimmedThrough } = store.readRecent(query) ?? (await store.read(query));
       this.#assertHas(query.through);

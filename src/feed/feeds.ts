@@ -50,6 +50,12 @@ export class Feeds {
     });
   }
 
+  /** The lowest entry that an edge has yet to get; `null` for none. */
+  neededFrom(): number | null {
+    const lowest = Math.min(...Array.from(this.#byName.values(), (feed) => feed.neededFrom));
+    return Number.isFinite(lowest) ? lowest : null;
+  }
+
   /** Puts a question to an edge, which answers it with `Uplink.handle`. Rejects if there is no answer in time. */
   async ask(name: string, method: string, params: CallParams = {}, timeoutMs?: number): Promise<Answer> {
     const feed = this.#byName.get(name);
@@ -84,10 +90,8 @@ export class Feeds {
 
   /** Tells the edges of the floors that a round of retention has moved. */
   retained(): void {
-    const before = this.#floors;
-    if (before === null) return;
-    this.#floors = this.#presentFloors();
-    const frames = framesOf([...this.#floors].filter(([id, floor]) => before.get(id) !== floor));
+    if (this.#floors === null) return;
+    const frames = framesOf(this.#updateFloors(this.#floors));
     if (frames.length > 0) for (const { link } of this.#byName.values()) link.write(frames);
   }
 
@@ -107,8 +111,13 @@ export class Feeds {
       if (!feed.isWorker) this.#options.logger.info({ name }, "an edge has connected");
     },
     floors: () => {
-      this.#floors ??= this.#presentFloors();
-      return framesOf(this.#floors);
+      if (this.#floors === null) {
+        this.#floors = new Map();
+        return framesOf(this.#updateFloors(this.#floors));
+      }
+      const numbers: number[] = [];
+      for (const [id, floor] of this.#floors) numbers.push(id, floor);
+      return framesOf(numbers);
     },
     // A flood can fill the disk between two beats.
     onProposal: () => {
@@ -126,19 +135,28 @@ export class Feeds {
     },
   };
 
-  #presentFloors(): Map<number, number> {
+  /** Gives the ids and floors that have moved, in turns. It passes over all topics, so it builds nothing for the others. */
+  #updateFloors(floors: Map<number, number>): readonly number[] {
     const { replica, store } = this.#options;
-    const floors = new Map<number, number>();
+    const moved: number[] = [];
+    const one = { ids: [0] };
+    let trimmed = 0;
     for (const { id } of replica.machine.allTopics()) {
-      const floor = store.trimmedThrough({ ids: [id] });
-      if (floor > 0) floors.set(id, floor);
+      one.ids[0] = id;
+      const floor = store.trimmedThrough(one);
+      if (floor === 0) continue;
+      trimmed += 1;
+      if (floors.get(id) === floor) continue;
+      floors.set(id, floor);
+      moved.push(id, floor);
     }
-    return floors;
+    if (floors.size > trimmed)
+      for (const id of floors.keys()) if (replica.machine.topicById(id) === undefined) floors.delete(id);
+    return moved;
   }
 }
 
-function framesOf(floors: Iterable<readonly [number, number]>): readonly Uint8Array[] {
-  const numbers = [...floors].flat();
+function framesOf(numbers: readonly number[]): readonly Uint8Array[] {
   const frames: Uint8Array[] = [];
   for (let at = 0; at < numbers.length; at += FLOOR_NUMBERS_MAX)
     frames.push(floorsFrame(numbers.slice(at, at + FLOOR_NUMBERS_MAX)));

@@ -70,10 +70,13 @@ export type Answer = Awaited<ReturnType<Calls["call"]>>;
 const OTHER_END = "at the other end";
 
 export class Link {
+  /** The other end may be silent for so many beats longer. */
+  excusedBeats = 0;
   readonly #options: LinkOptions;
   readonly #calls: Calls;
   readonly #decoder = new FrameDecoder(BODY_BYTES_MAX);
-  readonly #cancelBeats: Cancel;
+  #cancelBeats: Cancel;
+  #beatMs: number;
   /** Beats are counted, not time, so that a pause of this process is not taken for the other's silence. */
   #silentBeats = 0;
   #isOpen = true;
@@ -87,6 +90,7 @@ export class Link {
       send: (_to, frame) => this.write(encodeFrame(frame).parts),
       after: (delayMs, task) => clock.after(delayMs, task),
     });
+    this.#beatMs = limits.beatMs;
     this.#cancelBeats = clock.every(limits.beatMs, () => this.#beat());
     socket.listen({
       onData: (chunk) => this.#read(chunk),
@@ -101,6 +105,14 @@ export class Link {
 
   get hasRoom(): boolean {
     return this.#options.socket.queuedBytes < this.#options.limits.queueBytesMax;
+  }
+
+  /** Ends with different paces would take each other for dead. */
+  beatEvery(beatMs: number): void {
+    if (beatMs === this.#beatMs || !this.#isOpen) return;
+    this.#beatMs = beatMs;
+    this.#cancelBeats();
+    this.#cancelBeats = this.#options.clock.every(beatMs, () => this.#beat());
   }
 
   write(parts: readonly Uint8Array[]): void {
@@ -134,9 +146,10 @@ export class Link {
   }
 
   #beat(): void {
-    const { silenceBeats, limits, onBeat } = this.#options;
+    const { silenceBeats, onBeat } = this.#options;
     this.#silentBeats += 1;
-    if (this.#silentBeats > silenceBeats) this.close(`it was silent for ${silenceBeats * limits.beatMs} ms`);
+    if (this.#silentBeats > silenceBeats + this.excusedBeats)
+      this.close(`it was silent for ${(this.#silentBeats - 1) * this.#beatMs} ms`);
     else onBeat();
   }
 

@@ -27,13 +27,14 @@ interface InMemory {
 
 /** Bounds the pages that the member holds for one edge. */
 const READS_AT_ONCE_MAX = 16;
+/** A search of the past may take long, and must not hold up the readers that catch up. */
+const SEARCHES_AT_ONCE_MAX = 4;
 const UNKNOWN: TopicStats = { messages: 0, bytes: 0, firstPosition: 0 };
 
 export class MirrorStore {
   readonly #options: MirrorStoreOptions;
-  readonly #waiting: (() => void)[] = [];
+  readonly #turns = { read: new Turns(READS_AT_ONCE_MAX), past: new Turns(SEARCHES_AT_ONCE_MAX) };
   #inMemory: InMemory;
-  #reads = 0;
 
   constructor(options: MirrorStoreOptions) {
     this.#options = options;
@@ -124,21 +125,41 @@ export class MirrorStore {
     return { recent, table, reader: new RecentReader(table, recent) };
   }
 
-  async #ask(method: string, query: ReadQuery | PastQuery, more: CallParams): Promise<Answer> {
+  #ask(method: "read" | "past", query: ReadQuery | PastQuery, more: CallParams): Promise<Answer> {
     // The member may be ahead, and a reader must not get a message before this edge has applied it.
     const params = {
       ...more,
       topics: sent(query.topics),
       through: Math.min(query.through, this.lastPosition),
     };
-    if (this.#reads < READS_AT_ONCE_MAX) this.#reads += 1;
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    return this.#turns[method].take(() => this.#options.ask(method, params));
+  }
+}
+
+/** Lets only so many calls run at once. */
+class Turns {
+  readonly #waiting = new Set<{ resolve(): void; reject(error: unknown): void }>();
+  #free: number;
+
+  constructor(most: number) {
+    this.#free = most;
+  }
+
+  /** A call fails only after long without a member. Those that wait fail with it, instead of waiting as long one after the other. */
+  async take(call: () => Promise<Answer>): Promise<Answer> {
+    if (this.#free > 0) this.#free -= 1;
+    else await new Promise<void>((resolve, reject) => void this.#waiting.add({ resolve, reject }));
     try {
-      return await this.#options.ask(method, params);
+      return await call();
+    } catch (error) {
+      for (const { reject } of this.#waiting) reject(error);
+      this.#waiting.clear();
+      throw error;
     } finally {
-      const next = this.#waiting.shift();
-      if (next === undefined) this.#reads -= 1;
-      else next();
+      const [next] = this.#waiting;
+      if (next === undefined) this.#free += 1;
+      else this.#waiting.delete(next);
+      next?.resolve();
     }
   }
 }

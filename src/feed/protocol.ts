@@ -52,6 +52,10 @@ export interface MemberStatus {
   readonly isPaused: boolean;
   /** The commands that are refused for lack of disk space: those that add data, or all that free none. */
   readonly refuses: "nothing" | "growth" | "all";
+  /** An edge's share of the room on the member's disk, for commands that are submitted and not yet applied. */
+  readonly spareBytes: number;
+  /** The member's `FeedLimits.beatMs`, which the edge takes over. */
+  readonly beatMs: number;
   readonly memories: readonly (readonly [string, MemberMemory])[];
   /** See `Broker.otherNode`. */
   readonly otherNode: string | null;

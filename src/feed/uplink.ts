@@ -256,6 +256,7 @@ export class Uplink {
         logger.info({ member, memberId: notice.status.cluster.nodeId }, "a member feeds this edge");
       this.#member = member;
       this.#status = notice.status;
+      this.#link?.beatEvery(notice.status.beatMs);
       onStatus(notice.status);
     }
   }

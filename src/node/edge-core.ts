@@ -2,6 +2,7 @@
  * Everything behind the protocols of an edge: the serving half (serving.ts) on a mirror of the state, which a member feeds.
  * Real edges, workers and the simulator all run this.
  */
+import { COPIES } from "../../cluster/disk-pressure.js";
 import type { NodeStatus } from "../broker.js";
 import type { Command } from "../commands/command.js";
 import { freesRoom, needsRoom } from "../commands/disk-space.js";
@@ -152,7 +153,7 @@ export class EdgeCore implements Half {
       store: this.store,
       propose: (payload) => this.uplink.propose(payload),
       leads: () => false,
-      refusal: (command) => this.#refusal(command),
+      refusal: (command, pendingBytes) => this.#refusal(command, pendingBytes),
       memories: () => new Map(this.#status?.memories),
       // An edge's clients come through a balancer, and must not be sent to the members behind it.
       liveness: { otherNode: () => (this.ports.isWorker ? (this.#status?.otherNode ?? null) : null) },
@@ -160,10 +161,12 @@ export class EdgeCore implements Half {
     };
   }
 
-  #refusal(command: Command): ErrorCode | null {
+  #refusal(command: Command, pendingBytes: number): ErrorCode | null {
     if (this.#incarnation === 0) return "not_ready";
-    const refuses = this.#status?.refuses ?? "nothing";
-    if (refuses === "nothing") return null;
+    if (this.#status === null) return null;
+    const { refuses, spareBytes } = this.#status;
+    if (refuses === "nothing")
+      return COPIES * pendingBytes > spareBytes && needsRoom(command) ? "disk_full" : null;
     const isRefused =
       this.ports.lifecycle.isPaused || (refuses === "all" ? !freesRoom(command) : needsRoom(command));
     return isRefused ? "disk_full" : null;

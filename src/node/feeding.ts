@@ -48,6 +48,10 @@ export function createFeeding(
       cluster: cluster.localStatus(),
       isPaused: diskPressure.isPaused,
       refuses: refuses(),
+      // JSON has no infinity.
+      spareBytes:
+        Math.min(space.bytesAbove("pause"), Number.MAX_SAFE_INTEGER) / (replica.machine.edgeCount + 1),
+      beatMs: limits.feed.beatMs,
       memories: [[nodeId, serving.memory.report()], ...diskPressure.memories],
       otherNode: otherNode(),
     }),

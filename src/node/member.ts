@@ -136,13 +136,16 @@ export class Member {
   #createRaft(): RaftNode {
     const ports = this.#ports;
     const { config, logger, directory, storage, metrics, lifecycle, crashPoint } = ports;
+    const space = { ...spaceOf(storage, this.replica, ports), memory: () => this.serving.memory.report() };
     return new RaftNode({
       id: config.nodeId,
       tag: directory.tag,
       isRestored: directory.restoredFrom !== "",
       log: storage.log,
       snapshots: storage.snapshots,
-      space: { ...spaceOf(storage, this.replica, ports), memory: () => this.serving.memory.report() },
+      space,
+      // On a tight disk an edge that is behind gets the state again instead.
+      readersNeedFrom: () => (space.tightLogBytes() === null ? this.feeds.neededFrom() : null),
       machine: this.replica,
       behaviour: ports.behaviour,
       groupBehaviour: () => this.replica.machine.behaviour,

@@ -115,6 +115,7 @@ async function startInDirectory(
       await workers?.start(workersNode(core, front));
     });
     workers?.dispatcher.start();
+    member.edges.isStarting = false;
     void member.upkeep.liveness.announce(reachable(config, mqtt.secureAddress ?? started.mqtt, front.tls));
     return { ...started, peer: member.peers.address(), failed: lifecycle.failed, stop };
   } catch (error) {
@@ -182,6 +183,7 @@ async function listenThenStartCore(
   try {
     const storage = await createStorage(parts, GROUP);
     const core = createCore(systemPorts(parts, storage));
+    core.member.edges.isStarting = true;
     await keptAlive(startCore(core).then(() => firstBehaviour(core)));
     return { core, storage };
   } catch (error) {

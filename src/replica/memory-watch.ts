@@ -21,7 +21,7 @@ export interface MemoryWatchOptions {
   readonly nodeId: string;
   readonly limitBytes: number;
   /** A getter because a snapshot replaces the machine. */
-  readonly machine: () => Pick<Machine, "size" | "growthOf" | "appliedIndex">;
+  readonly machine: () => Pick<Machine, "size" | "growthOf" | "appliedIndex" | "edgeCount">;
   /** See `DiskPressure.memories`. */
   readonly peers: () => ReadonlyMap<string, MemberMemory>;
   readonly logger: Logger;
@@ -135,9 +135,10 @@ export class MemoryWatch {
       });
       return null;
     }
-    // Every member may have as much in flight as this one.
+    // Every member and every edge may have as much in flight as this process.
+    const processes = uses.length + this.#options.machine().edgeCount;
     const most = ALLOWANCES[kind] + IN_FLIGHT_SHARE;
-    const roomBytes = Math.min(...uses.map((use) => most * use.limitBytes - use.usedBytes)) / uses.length;
+    const roomBytes = Math.min(...uses.map((use) => most * use.limitBytes - use.usedBytes)) / processes;
     if (this.#bookedBytes > roomBytes) {
       // Not `memory_full`: bookings are upper bounds, and the caller's next attempt finds out whether there was room.
       done({ kind: "failed", code: "overloaded" });

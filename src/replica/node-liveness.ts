@@ -8,7 +8,7 @@ import type { Command } from "../commands/command.js";
 import type { ErrorCode } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
-import { isEdge } from "../state-machine/effects.js";
+import { isEdge, nodeOfWorker } from "../state-machine/effects.js";
 import type { Done } from "./submitter.js";
 
 export interface NodeUp {
@@ -137,10 +137,14 @@ export class NodeLiveness {
     const nowMs = clock.monotonicMs();
     const silent = new Map<string, number>();
     for (const { node, incarnation } of nodesUp()) {
-      if (node === nodeId || isAlive(node)) continue;
+      // A paused member still vouches for its workers, but they cannot report the end of their connections.
+      const member = nodeOfWorker(node) ?? nodeId;
+      const isOrphan = member !== nodeId && !isAlive(member);
+      if (node === nodeId || (!isOrphan && isAlive(node))) continue;
       const sinceMs = this.#silentSinceMs.get(node) ?? nowMs;
       silent.set(node, sinceMs);
-      if (nowMs - sinceMs >= (isEdge(node) ? edgeGoneAfterMs : goneAfterMs)) this.#end(node, incarnation);
+      if (nowMs - sinceMs >= (isEdge(node) && !isOrphan ? edgeGoneAfterMs : goneAfterMs))
+        this.#end(node, incarnation);
     }
     this.#silentSinceMs = silent;
   }

@@ -294,6 +294,10 @@ export class Machine {
     return this.#state.nodes.up();
   }
 
+  get edgeCount(): number {
+    return this.#state.nodes.edgeCount;
+  }
+
   /** Wills are counted since this machine was constructed. */
   sessionCounts(): SessionCounts {
     const { sessions, counters } = this.#state;

@@ -4,6 +4,7 @@
  */
 import type { Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
+import { asError } from "../../common/errors.js";
 import type { ServeConfig } from "../config/config.js";
 import type { Edge } from "../edges/edge.js";
 import type { TlsService } from "../edges/listen/tls-service.js";
@@ -49,6 +50,10 @@ const PAUSE_MS_MIN = 250;
 const PAUSE_MS_MAX = 30_000;
 /** A service manager sends SIGTERM to all processes of the node, in any order. */
 const SAME_SIGNAL_MS = 500;
+
+function longer(pauseMs: number): number {
+  return Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, 2 * pauseMs));
+}
 
 interface Place {
   child: Child;
@@ -185,13 +190,27 @@ export class Workers implements Pick<Edge, "stopAccepting" | "stop"> {
       return;
     }
     const pauseMs = clock.monotonicMs() - place.sinceMs < STEADY_MS ? place.pauseMs : 0;
-    const nextMs = Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, 2 * pauseMs));
     if (this.#phase === "serving")
       this.#options.logger.error(
         { worker, pid, reason, stack, pauseMs },
         "a worker has ended and is replaced; its clients have to connect again",
       );
-    place.cancel = clock.after(pauseMs, () => this.#fork(worker, nextMs));
+    place.cancel = clock.after(pauseMs, () => this.#replace(place, longer(pauseMs)));
+  }
+
+  /** Node throws when the system has no memory for a process, which is just when workers die. */
+  #replace(place: Place, pauseMs: number): void {
+    const { number: worker } = place.child;
+    try {
+      this.#fork(worker, pauseMs);
+    } catch (error) {
+      const reason = asError(error).message;
+      this.#options.logger.error(
+        { worker, reason, pauseMs },
+        "a worker cannot be started; the node tries again",
+      );
+      place.cancel = clock.after(pauseMs, () => this.#replace(place, longer(pauseMs)));
+    }
   }
 
   #watch({ isFed }: WorkersNode): void {

@@ -28,6 +28,12 @@ export interface NodeState {
 export class Nodes {
   readonly #byName = new Map<string, NodeState>();
   readonly #changed = new Set<string>();
+  #edgeCount = 0;
+
+  /** Workers included. */
+  get edgeCount(): number {
+    return this.#edgeCount;
+  }
 
   get(node: string): NodeState | undefined {
     return this.#byName.get(node);
@@ -43,6 +49,7 @@ export class Nodes {
   start(node: string, incarnation: number, mqtt: string): NodeState {
     const owner = Object.freeze({ node, incarnation });
     const known = this.#byName.get(node);
+    if (known === undefined && isEdge(node)) this.#edgeCount += 1;
     const state = known ?? { owner, mqtt, isUp: true, sessions: new Set() };
     state.owner = owner;
     state.mqtt = mqtt;
@@ -65,9 +72,9 @@ export class Nodes {
     this.#changed.add(state.owner.node);
   }
 
-  /** The caller has already ended its connections. */
+  /** Forgets an edge, whose connections the caller has already ended. */
   forget(node: string): void {
-    this.#byName.delete(node);
+    if (this.#byName.delete(node)) this.#edgeCount -= 1;
     this.#changed.add(node);
   }
 

@@ -32,7 +32,7 @@ function proposalOf(payload: Uint8Array): readonly Uint8Array[] {
 }
 
 /** A member whose log has one entry, of term 1. */
-function member(behaviour = EDGES_SINCE) {
+function member(behaviour = EDGES_SINCE, value = new Uint8Array(1)) {
   const driver = new Driver();
   driver.apply({ kind: "genesis", streamTag: "abcd" }, { kind: "adopt-behaviour", behaviour });
   const { machine } = driver;
@@ -44,11 +44,28 @@ function member(behaviour = EDGES_SINCE) {
       machine,
       appliedIndex: 1,
       needsSnapshot: false,
-      view: unused,
+      view: async () => ({
+        index: 1,
+        records: {
+          async *entries() {
+            yield [{ key: "a", value }];
+          },
+          release: () => undefined,
+        },
+      }),
       canRead: Replica.prototype.canRead,
     },
-    log: { firstIndex: () => 1, term: () => 1, entries: unused, isCached: unused, load: unused },
-    store: { read: unused, readRecent: unused, startOfPast: unused, trimmedThrough: unused, lastPosition: 0 },
+    log: {
+      ...{ firstIndex: () => 1, term: () => 1, entries: unused, isCached: () => false },
+      load: () => Promise.reject(new Error("the log is damaged")),
+    },
+    store: {
+      read: unused,
+      readRecent: unused,
+      startOfPast: unused,
+      trimmedThrough: () => 0,
+      lastPosition: 0,
+    },
     selection: unused,
     propose: (payload) => proposed.push(payload) > 0,
     submit: unused,
@@ -172,5 +189,35 @@ describe("a member", () => {
     expect(edge.isClosed).toBe(false);
     clock.advance(LIMITS.beatMs);
     expect(edge).toMatchObject({ isClosed: true, frames: [] });
+  });
+});
+
+describe("an edge that is behind", () => {
+  const NEW = { streamTag: "", index: 0, term: 0 };
+
+  it("holds the log back from its next entry, for as long as it is connected", async () => {
+    const { feeds, clock, connect } = member();
+    const edge = connect();
+    edge.queuedBytes = LIMITS.queueBytesMax;
+    await edge.tell({ ...HELLO, index: 0, term: 0 });
+    expect(feeds.neededFrom()).toBe(1);
+    clock.advance(20 * LIMITS.beatMs);
+    expect(feeds.neededFrom()).toBeNull();
+  });
+
+  it("gets the state when the log cannot be read", async () => {
+    const edge = await member().greeted({ index: 0, term: 0 });
+    expect(edge.notices.map(({ kind }) => kind)).toEqual(["status", "state-begins", "state-ends"]);
+  });
+
+  it("may be silent for as long as a large state takes to load, and no longer once it has", async () => {
+    const { clock, greeted } = member(EDGES_SINCE, new Uint8Array(10 * 1024 ** 2));
+    const edge = await greeted(NEW);
+    await edge.tell({ kind: "beat", index: 0, facts: FACTS });
+    clock.advance(19 * LIMITS.beatMs);
+    expect(edge.isClosed).toBe(false);
+    await edge.tell({ kind: "beat", index: 1, facts: FACTS });
+    clock.advance(11 * LIMITS.beatMs);
+    expect(edge.isClosed).toBe(true);
   });
 });

@@ -25,6 +25,8 @@ export const STATUS: MemberStatus = {
   cluster: { nodeId: "1", leaderId: "1", term: 1, commitIndex: 2, appliedIndex: 2, members: [] },
   isPaused: false,
   refuses: "nothing",
+  spareBytes: 1e9,
+  beatMs: LIMITS.beatMs,
   memories: [],
   otherNode: null,
 };

@@ -113,6 +113,22 @@ describe("an edge", () => {
     expect(edge.member.notices).toMatchObject([{ kind: "hello", streamTag: "abcd", index: 3, term: 3 }]);
   });
 
+  it("takes over the pace of a member with a longer election timeout", async () => {
+    const edge = await fed();
+    await edge.member.tell({ kind: "status", status: { ...STATUS, beatMs: 10 * LIMITS.beatMs } });
+    await edge.pass(20 * LIMITS.beatMs);
+    expect(edge.dialled).toEqual(["one"]);
+    expect(edge.member.isClosed).toBe(false);
+  });
+
+  it("fails all reads that wait, when no member has answered the first ones", async () => {
+    const edge = await fed();
+    const query = { topics: { ids: [1] }, through: 0, last: 1, sinceMs: 0, nowMs: 0, isWanted: () => true };
+    const searches = Promise.allSettled(Array.from({ length: 50 }, () => edge.store.startOfPast(query)));
+    await edge.pass(LIMITS.patienceMs);
+    expect(new Set((await searches).map(({ status }) => status))).toEqual(new Set(["rejected"]));
+  });
+
   it("passes over the notices of a later release", async () => {
     const edge = await fed();
     await edge.member.tell({ kind: "of-a-later-release" });

@@ -130,6 +130,17 @@ describe("a node", () => {
     expect((members * chargedBytesOf(driver.machine.size)) / LIMIT).toBeCloseTo(1.03, 1);
   });
 
+  it("shares the room for commands in flight with the edges", () => {
+    const takenBeside = (edges: number): number => {
+      const { driver, answerTo } = watched();
+      for (let n = 0; n < edges; n += 1) driver.apply({ kind: "admit-edge", name: `edge-${n}` });
+      let taken = 0;
+      while (answerTo(publish(name(taken + 1))) === "taken") taken += 1;
+      return taken;
+    };
+    expect(takenBeside(0) / takenBeside(3)).toBeCloseTo(4, 0);
+  });
+
   it("stops publishers before it has to refuse them, until its commands are answered", () => {
     const { watch, answerTo } = watched();
     const answer = watch.admit(

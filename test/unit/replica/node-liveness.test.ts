@@ -67,6 +67,13 @@ describe("liveness", () => {
   describe("of nodes that vanish", () => {
     beforeEach(() => liveness.start());
 
+    it("ends a worker with its member, although that member still vouches for it", () => {
+      up.push(nodeUp("worker-3-1-abcdef"), nodeUp("worker-1-1-abcdef"));
+      alive = new Set(["2", "worker-3-1-abcdef", "worker-1-1-abcdef"]);
+      clock.advance(1_500);
+      expect(submitted).toMatchObject([{ node: "3" }, { node: "worker-3-1-abcdef" }]);
+    });
+
     it("says so once, a second after they were last thought alive", () => {
       alive.delete("3");
       clock.advance(1_000);
