@@ -1,6 +1,6 @@
 /**
  * The commands of the recipe for Kubernetes, as they are written, in a namespace of their own of the cluster that `kubectl` speaks to: three
- * machines with room for a CPU each, disks for whoever claims one, and the image `jangada:0.1.0`.
+ * machines with room for two CPUs each, disks for whoever claims one, and the image `jangada:0.1.0`.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -86,6 +86,20 @@ describe("the cluster of the recipe", () => {
     await kubectl("rollout", "restart", "statefulset/jangada");
     await settled();
     for (const pod of PODS) expect(await ask(pod, MESSAGES)).toContain("meanwhile");
+  });
+
+  it("serves at edges that the autoscaler starts, and goes on when they are killed", async () => {
+    const commands = commandsOf(readText("docs/deploying.md"), "Edges that scale by themselves");
+    expect(commands).toHaveLength(2);
+    for (const command of commands) await type(command);
+    const ready = ["--for=jsonpath={.status.readyReplicas}=3", "--timeout=5m", "deployment/jangada-edges"];
+    await kubectl("wait", ...ready);
+    expect(await publish("jangada-0", "by an edge", "jangada-edges")).toMatch(/^201/);
+    await kubectl("delete", "pods", "--selector=app=jangada-edge", "--force", "--grace-period=0");
+    const isBack = (): Promise<boolean> => isServing(ask("jangada-0", "/readyz", "jangada-edges"));
+    expect(await waitUntil(isBack, READY_MS_MAX)).toBe(true);
+    expect(await ask("jangada-0", MESSAGES, "jangada-edges")).toMatch(/kept[\s\S]*by an edge/);
+    await kubectl("delete", "--filename=docs/recipes/kubernetes-edges.yaml");
   });
 
   it("takes a pod whose disk was lost back as another node, which stays that when all are killed", async () => {

@@ -11,7 +11,7 @@ const dockerfile = readText("Dockerfile").replaceAll("\\\n", "");
 const argumentsOf = (pattern: RegExp): string[] =>
   [...dockerfile.matchAll(pattern)].map(([, text = ""]) => text);
 
-it("the image's files make a node that passes the health check", async () => {
+it("the image's files make a node, a node with workers and an edge that pass the health check", async () => {
   const [stage, app] = [emptyFolder(), join(emptyFolder(), "app")];
   for (const file of argumentsOf(/^COPY (?!--from)(.+) \S+$/gm).flatMap((files) => files.split(" "))) {
     cpSync(join(repositoryRoot(), file), join(stage, file), { recursive: true });
@@ -27,4 +27,12 @@ it("the image's files make a node that passes the health check", async () => {
   const check = words.map((word) => `'${word}'`).join(" ");
   await sh(app, `JANGADA_HTTP_PORT=${new URL(url).port} ${check}`);
   await expect(sh(app, `JANGADA_HTTP_PORT=${await freePort()} ${check}`)).rejects.toMatchObject({ code: 1 });
+
+  const entryPoint: string[] = JSON.parse(argumentsOf(/^ENTRYPOINT (.+)$/gm).join(""));
+  const command = `${entryPoint.join(" ").replace("/app/", "./")} serve`;
+  for (const flags of ["--workers 2", `--edge-of ${url}`]) {
+    const other = await serve(app, `${command} ${flags}`);
+    await expectWorking(other);
+    await sh(app, `JANGADA_HTTP_PORT=${new URL(other).port} ${check}`);
+  }
 });

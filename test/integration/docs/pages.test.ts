@@ -119,6 +119,9 @@ const CHAPTERS: readonly Chapter[] = [
   { page: "docs/tutorial.md", sections: ["A page"], begins: "with nothing" },
   { page: "docs/tutorial.md", sections: ["Three nodes"], begins: "with nothing" },
   { page: "clients/chat/README.md", sections: ["Chat"], begins: "with one node" },
+  { page: "docs/edges.md", sections: ["Starting workers"], begins: "with nothing" },
+  { page: "docs/edges.md", sections: ["Starting an edge"], begins: "with nothing" },
+  { page: "docs/edges.md", sections: ["Edges on other machines"], begins: "with three machines" },
   { page: "docs/deploying.md", sections: ["Behind nginx or Caddy"], begins: "with nothing" },
 ];
 

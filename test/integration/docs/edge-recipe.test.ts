@@ -1,0 +1,82 @@
+/** docs/recipes/kubernetes-edges.yaml without Kubernetes: how its objects fit those of the members, and an edge with its variables. */
+import { existsSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect, it, onTestFinished } from "vitest";
+import { parseAllDocuments } from "yaml";
+import { Child } from "../../../load/lib/children.js";
+import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { loadConfig } from "../../../src/config/config.js";
+import { startTestNode } from "../../support/test-node.js";
+import { readText } from "../../tidy/source.js";
+import { PROGRAM } from "../cli/support.js";
+
+const objectsOf = (file: string) =>
+  parseAllDocuments(readText(`docs/recipes/${file}`)).map((document) => document.toJS());
+
+const [service, budget, scaler, deployment] = objectsOf("kubernetes-edges.yaml");
+const members = objectsOf("kubernetes.yaml").find(({ kind }) => kind === "StatefulSet");
+const { metadata, spec: pod } = deployment.spec.template;
+const [container] = pod.containers;
+const variables: Record<string, string> = Object.fromEntries(
+  container.env.map(({ name, value }: Record<string, string>) => [name, value]),
+);
+/** Kubernetes describes each Service to every pod. */
+const OF_SERVICE = {
+  JANGADA_EDGES_PORT: "tcp://10.0.0.9:1883",
+  JANGADA_EDGES_PORT_8080_TCP_ADDR: "10.0.0.9",
+  JANGADA_EDGES_SERVICE_PORT_MQTT: "1883",
+};
+
+it("selects the edges, and no member", () => {
+  for (const labels of [service.spec.selector, budget.spec.selector.matchLabels, deployment.spec.selector.matchLabels])
+    expect(labels).toEqual(metadata.labels);
+  expect(metadata.labels.app).not.toBe(members.spec.template.metadata.labels.app);
+  const { apiVersion, kind } = deployment;
+  expect(scaler.spec.scaleTargetRef).toEqual({ apiVersion, kind, name: deployment.metadata.name });
+});
+
+it("names each member, and has their image and their secret as its only volume", () => {
+  const { serviceName, replicas, template } = members.spec;
+  const urls = Array.from({ length: replicas }, (_, at) => `http://jangada-${at}.${serviceName}:8080`);
+  const config = loadConfig({ argv: [], environment: variables, readFile: () => "" });
+  expect(config).toMatchObject({
+    edgeOf: urls,
+    clusterSecretFile: `${container.volumeMounts[0].mountPath}/secret`,
+  });
+  expect(container.image).toBe(template.spec.containers[0].image);
+  expect(pod.volumes).toEqual([template.spec.volumes[0]]);
+});
+
+it("an edge with these variables is alive without a member, ready with one, and writes no file", async () => {
+  const directory = temporaryDirectory("edge-recipe");
+  onTestFinished(() => removeDirectory(directory));
+  const [clusterSecretFile, dataDir] = [join(directory, "secret"), join(directory, "data")];
+  writeFileSync(clusterSecretFile, "0123456789abcdef".repeat(4), { mode: 0o440 });
+  const [memberPort, edgePort] = [await freePort(), await freePort()];
+  const flags = ["--http-port", String(edgePort), "--mqtt-port", "0"];
+  const edge = await Child.start(process.execPath, [PROGRAM, "serve", ...flags], {
+    env: {
+      ...variables,
+      ...OF_SERVICE,
+      JANGADA_DATA_DIR: dataDir,
+      JANGADA_EDGE_OF: `http://127.0.0.1:${memberPort}`,
+      JANGADA_CLUSTER_SECRET_FILE: clusterSecretFile,
+    },
+  });
+  onTestFinished(async () => void (await edge.stop("SIGKILL")));
+  const probe = (name: string): Promise<number | null> =>
+    fetch(`http://127.0.0.1:${edgePort}${container[name].httpGet.path}`).then(
+      ({ status }) => status,
+      () => null,
+    );
+  await expect.poll(() => probe("livenessProbe"), { timeout: 20_000 }).toBe(200);
+  expect(await probe("readinessProbe")).toBe(503);
+
+  const member = await startTestNode({ httpPort: memberPort, clusterSecretFile });
+  onTestFinished(member.close);
+  await expect.poll(() => probe("readinessProbe"), { timeout: 20_000 }).toBe(200);
+  await fetch(`http://127.0.0.1:${edgePort}/topics/a/messages`, { method: "POST", body: "by an edge" });
+  expect(await (await fetch(`${member.url}/topics/a/messages`)).text()).toContain("by an edge");
+  expect(await edge.stop("SIGTERM")).toBe(0);
+  expect(existsSync(dataDir)).toBe(false);
+});
