@@ -174,7 +174,11 @@ function watch(name: string, server: Server, warnings: Map<string, number>): Wat
   server.child.onLine((line) => {
     watched.lines += 1;
     if (line.includes('"level":30')) return;
-    const text = /"msg":"(.*?)"[,}]/.exec(line)?.[1] ?? line;
+    const text =
+      line
+        .match(/(?<="(?:reason|msg)":")[^"]*/g)
+        ?.reverse()
+        .join(": ") ?? line;
     warnings.set(text, (warnings.get(text) ?? 0) + 1);
   });
   return watched;

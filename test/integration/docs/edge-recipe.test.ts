@@ -28,7 +28,11 @@ const OF_SERVICE = {
 };
 
 it("selects the edges, and no member", () => {
-  for (const labels of [service.spec.selector, budget.spec.selector.matchLabels, deployment.spec.selector.matchLabels])
+  for (const labels of [
+    service.spec.selector,
+    budget.spec.selector.matchLabels,
+    deployment.spec.selector.matchLabels,
+  ])
     expect(labels).toEqual(metadata.labels);
   expect(metadata.labels.app).not.toBe(members.spec.template.metadata.labels.app);
   const { apiVersion, kind } = deployment;

@@ -42,7 +42,8 @@ function address(ports: Ports, host: string, port: string): string {
 
 /** Flags that a node on a machine of its own does without: it has the ports to itself, and its own directory. */
 function nodeFlags(text: string, ports: Ports): string {
-  const machine = Number(/--node-id (\d+)/.exec(text)?.[1] ?? 1);
+  // An edge has no id, and gets the machine after those of three members.
+  const machine = Number(/--node-id (\d+)/.exec(text)?.[1] ?? (text.includes("--edge-of") ? 4 : 1));
   const missing = [
     ["--mqtt-port", portFor(ports, 1883, machine)],
     ["--http-port", portFor(ports, 8080, machine)],
