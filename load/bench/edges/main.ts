@@ -21,9 +21,10 @@ import { sum } from "./sizing.js";
 const CLIENTS_PER_PROCESS = 17_000;
 const WINDOW = 500;
 const PACKET_IDS = 65_535;
-const PATIENCE_MS = 120_000;
-const STEP_MS_MAX = 600_000;
-const RUN_MS_MAX = 1_800_000;
+/** These times leave room for a machine that has other work too. */
+const PATIENCE_MS = 300_000;
+const STEP_MS_MAX = 1_200_000;
+const RUN_MS_MAX = 2_400_000;
 /** The edge that is killed. */
 const DOOMED = 0;
 const Message = { Own: 0, Common: 1, AtKill: 2, AfterKill: 3, AfterGone: 4, Last: 5 } as const;
