@@ -24,6 +24,7 @@ const measureMs = options.number("seconds", 6) * 1000;
 const handshakes = options.number("handshakes", 5_000);
 
 const COMPUTED_CORES = [4, 8, 16, 32];
+const BEHIND_MS = 100;
 const PATIENCE_MS = 300_000;
 
 interface Run extends FleetReport {
@@ -90,8 +91,8 @@ function pairsAtEdges(busy: number): Promise<Run> {
   });
 }
 
-function spreadOf({ cores }: Run): Spread {
-  const [member = 0, ...edges] = cores.map((core) => (core * 1e6) / rate);
+function spreadOf({ cores, delivered }: Run): Spread {
+  const [member = 0, ...edges] = cores.map((core) => (core * 1e6) / delivered);
   return { member, busy: edges.slice(0, -1), idle: edges.at(-1) ?? 0 };
 }
 
@@ -163,5 +164,9 @@ runMain(async () => {
   }
   if (parts.includes("tls")) tables.push(await tlsTable());
   for (const table of tables) console.log(`\n${renderText(table)}`);
+  if (runs.some(({ p50 }) => p50 > BEHIND_MS))
+    console.log(
+      "\nThe machine did not keep up, which makes a message look too cheap. Lower --rate, or stop other work.",
+    );
   return runs.every(({ proof }) => proof === "ok") ? 0 : 1;
 });

@@ -95,7 +95,11 @@ function running(plan: Plan, warmUpMs: number, measureMs: number): Measure<Targe
       warmUpMs,
       measureMs,
     };
-    const { cores: _, ...report } = await runLoader<FleetReport>("fleet/main", args);
+    const {
+      cores: _cores,
+      delivered: _delivered,
+      ...report
+    } = await runLoader<FleetReport>("fleet/main", args);
     return { ...report, memory: pids.reduce((sum, pid) => sum + peakResidentMib(pid), 0) };
   };
 }

@@ -28,6 +28,8 @@ type Entry = Record<"entry" | "entryCpu", number>;
 export interface FleetReport extends Entry, Record<"p50" | "p99" | "processor" | "loadCpu", number> {
   /** The share of a core that each of the servers' processes used; `processor` is their sum. */
   readonly cores: readonly number[];
+  /** Deliveries a second while `cores` was measured. Servers that fall behind do less than the plan asks. */
+  readonly delivered: number;
   readonly proof: string;
 }
 
@@ -75,13 +77,14 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
   const countAfter = (ms: number): number => Math.ceil((plan.rate * ms) / 1000);
   const [firstMeasured, messages] = [countAfter(warmUpMs), countAfter(warmUpMs + measureMs)];
   const [tally, latencies] = [new FleetTally(plan, messages), new LatencyHistogram()];
-  let startMs = 0;
+  let [startMs, deliveries] = [0, 0];
   const dueMs = (message: number): number => startMs + (message * 1000) / plan.rate;
   const events: FleetEvents = {
     onAcknowledged: () => tally.acknowledge(),
     onFailure: (reason) => tally.fail(reason),
     onDelivered(subscriber, sequence) {
       if (sequence === BYSTANDER_SEQUENCE) return;
+      deliveries += 1;
       const message = sequence - FIRST_SEQUENCE;
       if (tally.deliver(subscriber, message) && message >= firstMeasured)
         latencies.add(performance.now() - dueMs(message));
@@ -96,7 +99,9 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
   publishAll(clients, messages, dueMs);
   await delay(warmUpMs);
   const [servers, load] = [pids.map(threadMeter), coreMeter([process.pid])];
+  const [before, beganMs] = [deliveries, performance.now()];
   await delay(measureMs);
+  const delivered = ((deliveries - before) * 1000) / (performance.now() - beganMs);
   const [cores, loadCpu] = [servers.map((read) => read().core), load()];
   await waitUntil(() => tally.isOver, DRAIN_MS_MAX);
   const [p50, p99] = [latencies.percentile(0.5), latencies.percentile(0.99)];
@@ -105,6 +110,7 @@ async function run({ plan, nodes, dialect, pids, warmUpMs, measureMs }: FleetArg
     p99,
     processor: cores.reduce((sum, core) => sum + core, 0),
     cores,
+    delivered,
     loadCpu,
     ...entry,
     proof: tally.proof,
