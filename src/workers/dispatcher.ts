@@ -47,9 +47,8 @@ export class Dispatcher implements HandingOut {
   opened(name: PortName, bound: Bound, servers: readonly Server[], use: PortUse): void {
     this.ports.set(name, bound);
     const shared = { port: name, use, workers: this.#takers, clock: this.#clock, logger: this.#logger };
-    const waiting = (): number => this.#waiting.size;
     for (const server of servers)
-      this.#loans.push(new Loan({ ...shared, listener: this.#loans.length, server, waiting }));
+      this.#loans.push(new Loan({ ...shared, listener: this.#loans.length, server }));
   }
 
   returned(listener: number, server: Server): void {

@@ -1,6 +1,6 @@
 /**
  * Lends a listening socket to the workers during a flood of connections. Handing each one out spreads them exactly, but costs the
- * node's own process a tenth of a TLS handshake and a round trip. Workers that accept by themselves cost it nothing, but the operating
+ * node's own process work and a round trip. Workers that accept by themselves cost it nothing, but the operating
  * system may favour some, so the loan ends when they drift apart.
  */
 import type { AddressInfo, Server } from "node:net";
@@ -27,16 +27,14 @@ export interface LoanOptions {
   readonly server: Server;
   readonly use: Pick<PortUse, "create" | "onError">;
   readonly workers: () => readonly Borrower[];
-  /** The number of accepted connections that wait for a worker. */
-  readonly waiting: () => number;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const LOOK_MS = 250;
-/** So many connections between two looks, or waiting at once, are a flood. Half as many keep it going. */
+const LOOKS_PER_SECOND = 1_000 / LOOK_MS;
+/** So many connections in a second are a flood. Half as many keep it going. */
 const FLOOD = 50;
-const CALM_LOOKS = 4;
 /** The loan ends when two workers differ by both this number of connections and this share. A new one begins below half of it. */
 const DRIFT = 200;
 const DRIFT_SHARE = 0.15;
@@ -50,7 +48,7 @@ export class Loan {
   #borrowers: readonly Borrower[] = [];
   #arrivals = 0;
   #accepted = 0;
-  #calmLooks = 0;
+  #looks = 0;
   #isOpening = false;
   #cancelLooks: Cancel | null = null;
 
@@ -88,10 +86,10 @@ export class Loan {
   }
 
   #arrived(): void {
-    const { clock, waiting, workers } = this.#options;
+    const { clock, workers } = this.#options;
     this.#arrivals += 1;
     this.#cancelLooks ??= clock.every(LOOK_MS, () => this.#look());
-    if (this.#phase !== "kept" || Math.max(this.#arrivals, waiting()) < FLOOD) return;
+    if (this.#phase !== "kept" || this.#arrivals < FLOOD) return;
     const all = workers();
     if (all.every(({ isServing }) => isServing) && driftOf(all) < 1 / 2) this.#lend(all);
   }
@@ -103,7 +101,7 @@ export class Loan {
     logger.debug({ port }, "many clients connect, and the workers accept them directly");
     this.#phase = "lent";
     this.#borrowers = borrowers;
-    this.#calmLooks = 0;
+    this.#looks = 0;
     this.#accepted = this.#acceptedByWorkers();
     let left = borrowers.length;
     const sent = (): void => {
@@ -116,14 +114,14 @@ export class Loan {
   }
 
   #look(): void {
+    if (this.#phase === "asked back") this.#listenAgain();
+    if (this.#phase === "lent" && driftOf(this.#borrowers) > 1) this.#askBack();
+    this.#looks += 1;
+    if (this.#looks % LOOKS_PER_SECOND !== 0) return;
     const accepted = this.#acceptedByWorkers();
-    const arrivals = this.#arrivals + accepted - this.#accepted;
+    if (this.#phase === "lent" && this.#arrivals + accepted - this.#accepted < FLOOD / 2) this.#askBack();
     this.#arrivals = 0;
     this.#accepted = accepted;
-    this.#calmLooks = arrivals < FLOOD / 2 ? this.#calmLooks + 1 : 0;
-    if (this.#phase === "lent" && (this.#calmLooks >= CALM_LOOKS || driftOf(this.#borrowers) > 1))
-      this.#askBack();
-    if (this.#phase === "asked back") this.#listenAgain();
     if (this.#phase !== "kept") return;
     this.#cancelLooks?.();
     this.#cancelLooks = null;

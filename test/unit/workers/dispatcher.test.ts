@@ -91,19 +91,29 @@ it("keeps connections in the node's own process when no worker has served for a 
 it("lends its socket while a flood lasts, until the workers drift apart", async () => {
   const { clock, first, second, server, flood } = await stage();
   flood(49);
-  clock.advance(250);
+  clock.advance(1_000);
   flood(49);
   expect(first.isBorrowing).toBe(false);
   flood(1);
   expect([first.isBorrowing, second.isBorrowing, server.listening]).toEqual([true, true, false]);
   for (let look = 0; look < 10; look += 1) {
-    first.accepted += 30;
+    first.accepted += 7;
     clock.advance(250);
   }
   expect(first.isBorrowing).toBe(true);
   first.connections = 201;
   clock.advance(250);
   expect([first.isBorrowing, second.isBorrowing]).toEqual([false, false]);
+});
+
+it("takes its socket back when the flood is over", async () => {
+  const { clock, first, flood } = await stage();
+  flood(50);
+  clock.advance(1_000);
+  expect(first.isBorrowing).toBe(true);
+  first.accepted += 24;
+  clock.advance(1_000);
+  expect(first.isBorrowing).toBe(false);
 });
 
 it("lends nothing to workers that are far apart", async () => {
