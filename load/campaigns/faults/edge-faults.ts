@@ -1,10 +1,10 @@
 /** All clients are at edges, while an edge or the member that feeds it is killed, paused or cut off. */
 
-import { readFileSync } from "node:fs";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import { pick } from "../harness/campaign.js";
 import {
+  countInLogs,
   FORGIVEN_MS,
   GIVEN_UP_MS,
   memberAs,
@@ -42,8 +42,7 @@ export const BULK_BYTES = 40 * 1024 * 1024;
 
 /** How often the members have sent the state to an edge that was behind their log. */
 export function statesSentAgain(members: readonly ClusterNode[]): number {
-  const logs = members.map(({ place }) => readFileSync(place.logFile, "utf8"));
-  return logs.join("").split("gets the whole state again").length - 1;
+  return countInLogs(members, "gets the whole state again");
 }
 
 function runAtEdges(

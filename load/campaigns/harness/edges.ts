@@ -1,5 +1,6 @@
 /** What the scenarios with edges and workers have in common: who feeds an edge, and the processes of a node's workers. */
 
+import { readFileSync } from "node:fs";
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { runCommand } from "../../lib/commands.js";
@@ -13,7 +14,7 @@ export type Role = "leader" | "follower";
 export const GIVEN_UP_MS = 13_000;
 /** An edge that is silent no longer than this keeps its clients. */
 export const FORGIVEN_MS = 3_000;
-export const WORKERS = 2;
+const WORKERS = 2;
 export const WORKER_FLAGS = ["--workers", String(WORKERS)];
 
 const TIMEOUT_MS = 60_000;
@@ -49,15 +50,29 @@ export async function waitForOtherMember(edge: ClusterNode, former: ClusterNode)
   throw new Error(`edge ${edge.id} did not leave node ${former.id} for ${TIMEOUT_MS} ms`);
 }
 
-/** The process ids of a node's workers, once it has all of them and none of `dead`. */
-export async function workersOf(node: ClusterNode, dead: readonly number[] = []): Promise<number[]> {
-  let pids: number[] = [];
-  const hasAll = async (): Promise<boolean> => {
-    // `pgrep` fails when it finds nothing.
-    const listed = await runCommand("pgrep", "-P", String(node.child.pid)).catch(() => "");
-    pids = (listed.match(/\d+/g) ?? []).map(Number).filter((pid) => !dead.includes(pid));
-    return pids.length === WORKERS;
+/** How often the logs of these nodes have the text. */
+export function countInLogs(nodes: readonly ClusterNode[], text: string): number {
+  const logs = nodes.map(({ place }) => readFileSync(place.logFile, "utf8"));
+  return logs.join("").split(text).length - 1;
+}
+
+/** The process ids of a node's workers. */
+export async function workersOf(node: ClusterNode): Promise<number[]> {
+  const pids = (await runCommand("pgrep", "-P", String(node.child.pid))).trim().split("\n").map(Number);
+  if (pids.length !== WORKERS) throw new Error(`node ${node.id} has ${pids.length} of ${WORKERS} workers`);
+  return pids;
+}
+
+/**
+ * Kills workers, and returns a function that waits until their successors serve. A round must wait for that, because a node without
+ * any worker takes new clients in its own process, where the next kill would miss them.
+ */
+export function killWorkers(node: ClusterNode, pids: readonly number[]): () => Promise<void> {
+  const started = (): number => countInLogs([node], "a worker has started");
+  const due = started() + pids.length;
+  for (const pid of pids) process.kill(pid, "SIGKILL");
+  return async () => {
+    if (!(await waitUntil(() => started() >= due, TIMEOUT_MS, POLL_MS)))
+      throw new Error(`node ${node.id} did not replace its workers within ${TIMEOUT_MS} ms`);
   };
-  if (await waitUntil(hasAll, TIMEOUT_MS, POLL_MS)) return pids;
-  throw new Error(`node ${node.id} has ${pids.length} of ${WORKERS} workers`);
 }

@@ -2,7 +2,7 @@
 
 import type { Cluster, ClusterOptions } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
-import { memberAs, WORKER_FLAGS, waitUntilReady, workersOf } from "../harness/edges.js";
+import { killWorkers, memberAs, WORKER_FLAGS, waitUntilReady, workersOf } from "../harness/edges.js";
 
 export interface Death {
   readonly told: string;
@@ -67,8 +67,7 @@ export const WORKERS_OF_NODES: Mortal = {
     if (round % 2 === 0) return kill(`node ${node.id} died above its workers`, NODE_WITHIN_MS, node);
     const pids = await workersOf(node);
     const atMs = performance.now();
-    for (const pid of pids) process.kill(pid, "SIGKILL");
-    const undo = (): Promise<void> => workersOf(node, pids).then(() => waitUntilReady([node]));
+    const undo = killWorkers(node, pids);
     return {
       told: `the workers of node ${node.id} died`,
       atMs,

@@ -11,6 +11,7 @@ import { Crew } from "../harness/crew.js";
 import {
   FORGIVEN_MS,
   GIVEN_UP_MS,
+  killWorkers,
   memberAs,
   roleIn,
   WORKER_FLAGS,
@@ -128,15 +129,15 @@ async function loseMember(round: Round, how: "killed" | "paused"): Promise<Outco
 }
 
 /** Each worker in turn, because a client cannot tell which one has its connection. */
-async function killWorkers(round: Round): Promise<Outcome> {
+async function killEachWorker(round: Round): Promise<Outcome> {
   const { crew, home } = round;
   const pids = await workersOf(home);
   const firstAtMs = performance.now();
   const awayMs: number[] = [];
   for (const pid of pids) {
     const goneAtMs = performance.now();
-    process.kill(pid, "SIGKILL");
-    await workersOf(home, [pid]);
+    const replaced = killWorkers(home, [pid]);
+    await replaced();
     await round.flows();
     awayMs.push(
       ...crew.subscribers.map(({ connectedAtMs }) => connectedAtMs - goneAtMs).filter((ms) => ms > 0),
@@ -152,7 +153,7 @@ const FAULTS: Readonly<Record<EdgeMove, (round: Round) => Promise<Outcome>>> = {
   "pause-edge": leavePausedEdge,
   "kill-member": (round) => loseMember(round, "killed"),
   "pause-member": (round) => loseMember(round, "paused"),
-  "kill-worker": killWorkers,
+  "kill-worker": killEachWorker,
 };
 
 /** Three members with two edges, or one node with workers. */
