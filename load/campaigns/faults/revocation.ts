@@ -203,9 +203,11 @@ class RevocationCourse extends Campaign {
     if (!(await waitUntil(() => revoked.openCount === 0, TIMEOUT_MS)))
       this.report("stuck", `${trouble}: ${revoked.openCount} connections outlived their right`);
     for (const next of edges) {
-      const refusal = await revoked.connect(next).then(() => "it was opened", messageOf);
-      if (!refusal.endsWith("answered 403"))
-        this.report("wrong_answer", `${trouble}: the stream at edge ${next.id}: ${refusal}`);
+      // An edge that was given up refuses connections until it is admitted again.
+      await this.#insist(`${trouble}: the stream at edge ${next.id} must be refused`, async () => {
+        const refusal = await revoked.connect(next).then(() => "it was opened", messageOf);
+        if (!refusal.endsWith("answered 403")) throw new Error(refusal);
+      });
       await this.#publish(topic, "after, again", 1);
       await delay(QUIET_MS);
       revoked.close();
