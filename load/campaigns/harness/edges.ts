@@ -56,6 +56,18 @@ export function countInLogs(nodes: readonly ClusterNode[], text: string): number
   return logs.join("").split(text).length - 1;
 }
 
+/** The nodes of a new cluster may be ready before their workers, and take clients in their own process until then. */
+export async function waitForWorkers(cluster: Cluster): Promise<void> {
+  for (const { id, http } of cluster.nodes) {
+    const hasAll = async (): Promise<boolean> => {
+      const { body } = await askOnce(http, "GET", "/cluster?consistency=local");
+      const { members = [] } = JSON.parse(body) as { members?: { id: string; workers?: number }[] };
+      return members.find((member) => member.id === String(id))?.workers === WORKERS;
+    };
+    if (!(await waitUntil(hasAll, TIMEOUT_MS, POLL_MS))) throw new Error(`node ${id} lacks workers`);
+  }
+}
+
 /** The process ids of a node's workers. */
 export async function workersOf(node: ClusterNode): Promise<number[]> {
   const pids = (await runCommand("pgrep", "-P", String(node.child.pid))).trim().split("\n").map(Number);

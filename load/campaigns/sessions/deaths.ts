@@ -2,7 +2,14 @@
 
 import type { Cluster, ClusterOptions } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
-import { killWorkers, memberAs, WORKER_FLAGS, waitUntilReady, workersOf } from "../harness/edges.js";
+import {
+  killWorkers,
+  memberAs,
+  WORKER_FLAGS,
+  waitForWorkers,
+  waitUntilReady,
+  workersOf,
+} from "../harness/edges.js";
 
 export interface Death {
   readonly told: string;
@@ -16,6 +23,8 @@ export interface Death {
 
 export interface Mortal {
   readonly cluster: Omit<ClusterOptions, "terrain">;
+  /** Called before the clients of each round connect. */
+  readonly prepare?: (cluster: Cluster) => Promise<void>;
   /** `round` counts from 1. */
   readonly die: (cluster: Cluster, victim: ClusterNode, round: number) => Promise<Death>;
 }
@@ -63,6 +72,7 @@ export const EDGES: Mortal = {
 /** In odd rounds all workers of a node are killed, and in even ones the node's own process, which they must not outlive. */
 export const WORKERS_OF_NODES: Mortal = {
   cluster: { size: 3, flags: WORKER_FLAGS },
+  prepare: waitForWorkers,
   async die(_, node, round) {
     if (round % 2 === 0) return kill(`node ${node.id} died above its workers`, NODE_WITHIN_MS, node);
     const pids = await workersOf(node);

@@ -106,6 +106,7 @@ class WillsCourse extends Campaign {
 
   async round(number: number): Promise<string> {
     const { clients: count, random } = this.#conditions;
+    await this.#mortal.prepare?.(this.#cluster);
     const { servers } = this.#cluster;
     const victim = pick(servers, random);
     const watchers: Watcher[] = [];
