@@ -19,9 +19,9 @@ const WAYS = [
 ] as const;
 
 const KINDS: readonly (readonly [Size, Partial<Profile>])[] = [
-  [1, { hasUsers: true, workers: 1, hostileMs: 2_000 }],
-  [1, { tabs: 4, roamers: 1, hostileMs: 2_000 }],
-  [3, { clients: 2, members: 2, hasFullDisks: true, strokeMs: 400, hostileMs: 2_000 }],
+  [1, { hasUsers: true, workers: 1, whimMs: 400, hostileMs: 2_500 }],
+  [1, { tabs: 6, announcesClients: true, roamers: 1, hostileMs: 2_000 }],
+  [3, { clients: 2, members: 2, hasFullDisks: true, strokeMs: 400, hostileMs: 1_500 }],
 ];
 
 test("every rule holds for the clients of edges and workers", { timeout: SLICE_TIMEOUT_MS }, async () => {
@@ -29,7 +29,7 @@ test("every rule holds for the clients of edges and workers", { timeout: SLICE_T
   const unseen = (): string[] => WAYS.filter((way) => total(results, way) === 0);
   // A change of the program changes what happens in a seed, so the run goes on until each way has been seen.
   for (let seed = 1; seed <= SEEDS || (seed <= 8 * SEEDS && unseen().length > 0); seed += 1) {
-    const [nodes, more] = KINDS[seed % KINDS.length]!;
+    const [nodes, more] = KINDS[(seed - 1) % KINDS.length]!;
     results.push(await run({ length: "short", seed, nodes, ...withEdges(more) }));
   }
   expect(violations(results)).toEqual([]);

@@ -19,7 +19,7 @@ import type { LocalBroker } from "../../src/replica/local-broker.js";
 import type { Replica } from "../../src/replica/replica.js";
 import type { StorageSpace } from "../../src/replica/storage.js";
 import type { Done } from "../../src/replica/submitter.js";
-import type { MessageStore } from "../../src/store/message-store.js";
+import type { MessageStore, ReadPage } from "../../src/store/message-store.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { Scope } from "./event-queue.js";
 import { changeAt } from "./history.js";
@@ -48,6 +48,8 @@ export class MemberLife implements Life {
   takesEdges = false;
   /** Restores that began and restores that are over: odd while a snapshot replaces the state. */
   restores = 0;
+  /** By topic id, how far it had trimmed when one of its pages last showed a gap. Kept only for edges. */
+  readonly shownFloors = new Map<number, number>();
   readonly #host: Host;
   readonly #core: Core;
   readonly #mqtt: MqttEdge;
@@ -77,6 +79,7 @@ export class MemberLife implements Life {
     this.consumers = serving.consumers.pulls;
     this.presences = serving.presences;
     this.#watchEntries();
+    if (profile.hasEdges) this.#watchGaps();
     watchEffects(host.setting, this, serving);
     this.#mqtt = createSimEdge({
       broker: this.broker,
@@ -143,6 +146,18 @@ export class MemberLife implements Life {
     if (error instanceof ClusterError && EXPELLING.has(error.code)) host.onExpelled(error.code);
     else if (host.explains(error)) host.onDiskFailed(error);
     else host.setting.world.fail(`node ${host.id} stopped by itself: ${error.message}`);
+  }
+
+  #watchGaps(): void {
+    const { store, replica } = this;
+    const noted = <Page extends ReadPage | null>(page: Page): Page => {
+      if (page === null || page.trimmedThrough === 0) return page;
+      for (const { id } of replica.machine.allTopics())
+        this.shownFloors.set(id, store.trimmedThrough({ ids: [id] }));
+      return page;
+    };
+    intercept(store, "readRecent", (readRecent) => (query) => noted(readRecent(query)));
+    intercept(store, "read", (read) => (query) => read(query).then(noted));
   }
 
   /** Every entry goes into the history before it is applied. */

@@ -105,10 +105,11 @@ export class EdgeLife implements Life {
   /** A page shows what its member has trimmed, which the edge learns only after the member's round of retention. */
   get store(): Life["store"] {
     const { store } = this.cluster;
-    const stores = [store, ...[...this.#members].map((member) => member.store)];
+    const shown = (id: number): number[] => [...this.#members].map((it) => it.shownFloors.get(id) ?? 0);
     return {
       lastPosition: store.lastPosition,
-      trimmedThrough: (topics) => Math.max(...stores.map((one) => one.trimmedThrough(topics))),
+      trimmedThrough: (topics) =>
+        Math.max(store.trimmedThrough(topics), ...("ids" in topics ? topics.ids.flatMap(shown) : [])),
     };
   }
 
