@@ -42,8 +42,8 @@ export class History {
   readonly #entries: CommittedEntry[] = [];
   readonly #changes = new Map<number, string>();
   readonly #ceilings: Profile["ceilings"];
-  /** It goes through the history again, as far as `stateHashAt` asks. */
-  #past: Machine | null = null;
+  /** They go through the history again, as far as `stateHashAt` asks, and are sorted by their last entry. */
+  readonly #pasts: Machine[] = [];
 
   constructor(world: World, profile: Profile) {
     const { voters, ceilings } = profile;
@@ -128,8 +128,9 @@ export class History {
 
   stateHashAt(index: number): string {
     if (index === this.lastIndex) return this.machine.stateHash();
-    if (this.#past === null || this.#past.appliedIndex > index) this.#past = new Machine(this.#ceilings);
-    const past = this.#past;
+    const nearest = this.#pasts.findLast(({ appliedIndex }) => appliedIndex <= index);
+    const past = nearest ?? new Machine(this.#ceilings);
+    if (nearest === undefined) this.#pasts.unshift(past);
     const from = Math.max(0, past.appliedIndex + 1 - FIRST_INDEX);
     for (const entry of this.#entries.slice(from, index + 1 - FIRST_INDEX)) {
       if (entry.data.byteLength === 0) past.skip(entry.index);
