@@ -8,17 +8,25 @@ import type { Address } from "../../lib/server.js";
 import { inParallel } from "../../lib/support.js";
 import { SEQUENCES } from "../deviations.js";
 import { type Failure, notRun, type SuiteReport } from "../report.js";
-import { readSequences, type Sequence } from "./files.js";
+import { readSequences, type Sequence, type Step } from "./files.js";
 import { perform } from "./perform.js";
 
 const WIDTH = 8;
 const PATIENCE_MS = 5_000;
 const SUBACK_FIRST = 0x90;
+/** The bits of a packet's first byte that say PUBLISH with RETAIN. */
+const RETAINED = { mask: 0xf1, bits: 0x31 } as const;
+
+/** One sequence retains a message and the next deletes it. At the same time, they could leave it behind for later subscribers. */
+function retains(step: Step): boolean {
+  return step.kind === "send" && ((step.bytes[0] ?? 0) & RETAINED.mask) === RETAINED.bits;
+}
 
 /** Whether another sequence at the same time could change the outcome. */
 function isSociable({ connects, steps }: Sequence): boolean {
   return (
     !connects ||
+    steps.some(retains) ||
     steps.some(
       (step) => step.kind === "publish" || (step.kind === "receive" && step.bytes[0] === SUBACK_FIRST),
     )
