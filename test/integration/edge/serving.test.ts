@@ -33,6 +33,15 @@ it("serves MQTT, streams and what was stored before it came, and writes no file"
   expect(readdirSync(first.dataDir)).toEqual([]);
 });
 
+it("begins a stream with the last messages, or those since a time, also if only its member has them", async () => {
+  const member = await started();
+  for (const payload of ["1", "2", "3"]) await post(member, "a/1", payload);
+  const edge = await edgeOf([member]);
+  await post(edge, "a/1", "4");
+  expect((await (await streamAt(edge, "topic=a/1&last=3")).count(3)).data).toEqual(["2", "3", "4"]);
+  expect((await (await streamAt(edge, "topic=a/1&since=1h")).count(4)).data).toEqual(["1", "2", "3", "4"]);
+});
+
 it("a stream and a session go on at another edge when theirs has stopped", async () => {
   const member = await started();
   const [first, second] = await Promise.all([edgeOf([member]), edgeOf([member])]);
