@@ -1,4 +1,4 @@
-/** What the docs, the alerts and the dashboard say of metrics, against the answer of a real node. */
+/** What the docs, the alerts and the dashboard say of metrics, against the answers of a real node and its edge. */
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
@@ -6,12 +6,15 @@ import { expect, it } from "vitest";
 import { parse } from "yaml";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { ask, startTlsNode } from "../../integration/tls/support.js";
+import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 
 const node = await startTlsNode();
+const edge = await startTestNode({ edgeOf: [`http://${node.node.http}`] });
+const ofEdge = await (await fetch(`${edge.url}/metrics`)).text().finally(edge.close);
 const exposed = await ask(node.https, "/metrics").then(text).finally(node.close);
 const known = new Set(
-  [...exposed.matchAll(/^# TYPE (\w+) (\w+)$/gm)].flatMap(([, name, type]) =>
+  [...`${exposed}\n${ofEdge}`.matchAll(/^# TYPE (\w+) (\w+)$/gm)].flatMap(([, name, type]) =>
     (type === "histogram" ? ["", "_bucket", "_sum", "_count"] : [""]).map((suffix) => name + suffix),
   ),
 );

@@ -157,10 +157,10 @@ describe("catching up", () => {
   });
 
   test.each([
-    ["few topics", 5, 5, "ids"],
-    ["few that match among many", 300, 9_000, "ids"],
-    ["very many that match", 5_000, 5_000, "accepts"],
-  ])("%s", async (_, matching, count, kind) => {
+    ["few topics", 5, 5, ["ids"]],
+    ["few that match among many", 300, 9_000, ["ids"]],
+    ["very many that match", 5_000, 5_000, ["accepts", "filters"]],
+  ])("%s", async (_, matching, count, keys) => {
     const bench = new Bench();
     const asked: string[] = [];
     const { readRecent } = bench.store;
@@ -174,7 +174,7 @@ describe("catching up", () => {
     const { sink } = subscribe(bench, "a/+", 0);
     await bench.settle();
     expect(sink.positions).toHaveLength(matching);
-    expect(new Set(asked)).toEqual(new Set([kind]));
+    expect(new Set(asked)).toEqual(new Set(keys));
   });
 
   test("a question to the store names the topics that filters match, or tests each", () => {
