@@ -99,7 +99,7 @@ export class Mirror {
 
   /** The machine lists its changes for a checkpoint. An edge writes none, so it must drop them from time to time. */
   dropChanges(): void {
-    this.#machine.takeChanges();
+    this.#machine.dropChanges();
   }
 
   #wake(): void {

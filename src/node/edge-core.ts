@@ -38,7 +38,7 @@ const START_POLL_MS = 5;
 const PROPOSE_AGAIN_MS = 50;
 /** A barrier outlasts an election and a change of member, but not a lost majority. */
 const BARRIER_BEATS = 10;
-/** Dropping a change costs as much as storing it, and a record that changes often is dropped once. */
+/** A record that changes often between two drops is listed only once. */
 const STATUSES_PER_DROP = 6;
 
 /** Started and stopped by `startCore` and `stopCore`. */

@@ -372,6 +372,13 @@ export class Machine {
     return this.takeSomeChanges(Number.POSITIVE_INFINITY).changes;
   }
 
+  /** Forgets the changes, for a copy of the state that is not stored. */
+  dropChanges(): void {
+    const out = new RecordBatch(HASH_CHUNK_BYTES);
+    out.isDropped = true;
+    for (const part of this.#storedParts()) part.writeChanges(out);
+  }
+
   /**
    * `takeChanges` in parts of about `recordsMax` records, between which entries may be applied: a record that changes again comes
    * again. All parts up to one that `isLast` make one transaction, in their order, with the state as of that last call.

@@ -24,6 +24,8 @@ export class RecordBatch {
   #written = 0;
   /** Writers of many records stop at this number, and keep the rest for another batch. */
   recordsMax = Number.POSITIVE_INFINITY;
+  /** No store will get these records, so writers of many may leave them out. */
+  isDropped = false;
 
   /** `onChunk` receives the collected records whenever they reach `chunkBytes`. */
   constructor(

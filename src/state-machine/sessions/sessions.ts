@@ -178,7 +178,7 @@ export class Sessions {
       if (isKept) out.remove(recordKey("p", number));
     });
     out.drain(this.#changed, (session) => {
-      if (!session.isOver) {
+      if (!session.isOver && !out.isDropped) {
         if ((session.marks & CHANGED_SESSION) !== 0) writeSession(out, session);
         if ((session.marks & CHANGED_PROGRESS) !== 0) writeProgress(out, session);
       }

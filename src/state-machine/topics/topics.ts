@@ -128,7 +128,7 @@ export class Topics {
     out.drain(this.#deleted, (id) => out.remove(recordKey("t", id)));
     out.drain(this.#changed, (topic) => {
       topic.changed = false;
-      if (this.#byId.get(topic.id) === topic) writeTopic(out, topic);
+      if (!out.isDropped && this.#byId.get(topic.id) === topic) writeTopic(out, topic);
     });
   }
 

@@ -9,6 +9,7 @@ import { EDGES_SINCE } from "../../../src/state-machine/behaviour.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { encodeEnvelope, envelopeOf } from "../commands/arbitrary-command.js";
 import { Driver } from "../state-machine/driver.js";
+import { open, publish, subscribe } from "../state-machine/fleet-commands.js";
 import { damagedFrame, FACTS, LIMITS, PlayedEnd, STATUS } from "./played-end.js";
 
 const HELLO: Hello = {
@@ -220,4 +221,14 @@ describe("an edge that is behind", () => {
     clock.advance(11 * LIMITS.beatMs);
     expect(edge.isClosed).toBe(true);
   });
+});
+
+it("a copy of the state that drops its changes lists none, and stays the same state", () => {
+  const driver = new Driver();
+  driver.apply(publish("a", { retain: true }), open(0), subscribe(0, ["a"]), publish("a"));
+  const { machine } = driver;
+  const hash = machine.stateHash();
+  expect(machine.changedCount).toBeGreaterThan(2);
+  machine.dropChanges();
+  expect([machine.changedCount, machine.stateHash()]).toEqual([0, hash]);
 });
