@@ -173,11 +173,12 @@ export class SessionClient {
 
   /** Nobody else speaks for its session meanwhile. Of several nodes another may have taken this one for gone before it heard. */
   #rest(life: Life, will: string | null): void {
-    const { world, ledger } = this.#setting;
+    const { world, ledger, profile } = this.#setting;
     this.#restsUntilMs = world.nowMs + REST_MS;
     // What it waits for may be refused and cost it the connection before it is heard.
     const mayBeCutOff = !this.#outbox.isEmpty || this.#asking !== undefined || !life.isServing;
-    if (will === null || !life.isAlone || mayBeCutOff) return;
+    // As among members, a CONNECT that waited at an edge that was cut off may take the session over first.
+    if (will === null || !life.isAlone || profile.hasEdges || mayBeCutOff) return;
     // A node that stops publishes the wills of those whose goodbye it has not heard.
     const isUnsaid = (): boolean => !life.isServing || ledger.find(will) === undefined;
     world.after(

@@ -76,10 +76,11 @@ export async function changesMember(setting: Setting, group: Group, edge: EdgeLi
   visitor.connection.end();
 }
 
-function takeMember({ history }: Setting, group: Group, { link }: EdgeLife, chance: Chance): string {
+function takeMember({ history, profile }: Setting, group: Group, { link }: EdgeLife, chance: Chance): string {
   const member = group.nodes.find(({ life }) => life === link?.atMember.process);
   if (link === null || member === undefined) return "it has none";
-  if (history.voters.size >= 3 && chance.of(0.6)) {
+  // An edge has one address for each founder, so it knows no second member of a cluster that began with one.
+  if (history.voters.size >= 3 && chance.of(0.6) && profile.voters.length >= 3) {
     member.crash("under its edge");
     return "its member dies";
   }
