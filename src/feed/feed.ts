@@ -57,6 +57,7 @@ export interface FeedEvents {
   /** The frames with all floors. */
   floors(): readonly Uint8Array[];
   onProposal(): void;
+  onLeaving(feed: Feed): void;
   onClosed(feed: Feed, reason: string): void;
 }
 
@@ -139,20 +140,13 @@ export class Feed {
     if (this.#isWelcomed) this.link.tell({ kind: "status", status: this.#source.status() });
   }
 
-  /** Ends the connections that the edge still has in the state, without waiting for the leader to miss it. */
-  end(): void {
-    const { incarnation } = this.#source.replica.machine.lastProposalOf(this.name);
-    if (incarnation !== 0)
-      this.#source.submit({ kind: "node-down", node: this.name, incarnation }, () => undefined);
-  }
-
   readonly #giveUp = (error: unknown): void =>
     this.link.close(`the member could not feed it: ${asError(error).message}`);
 
   #noticed(notice: Notice): void {
     if (!isWellFormed(notice)) this.link.close("it sent a malformed frame");
     else if (notice.kind === "hello" && this.name === "") this.#greet(notice).catch(this.#giveUp);
-    else if (notice.kind === "leaving" && this.#isWelcomed) this.end();
+    else if (notice.kind === "leaving" && this.#isWelcomed) this.#events.onLeaving(this);
     else if (notice.kind === "beat") {
       const { replica, clock } = this.#source;
       this.#lastBeat = { atMs: clock.monotonicMs(), lag: replica.appliedIndex - notice.index };

@@ -56,6 +56,13 @@ export class Feeds {
     return Number.isFinite(lowest) ? lowest : null;
   }
 
+  /** Ends the connections that an edge or a worker still has in the state, without waiting for the leader to miss it. */
+  end(name: string): void {
+    const { replica, submit } = this.#options;
+    const { incarnation } = replica.machine.lastProposalOf(name);
+    if (incarnation !== 0) submit({ kind: "node-down", node: name, incarnation }, () => undefined);
+  }
+
   /** Puts a question to an edge, which answers it with `Uplink.handle`. Rejects if there is no answer in time. */
   async ask(name: string, method: string, params: CallParams = {}, timeoutMs?: number): Promise<Answer> {
     const feed = this.#byName.get(name);
@@ -125,6 +132,7 @@ export class Feeds {
       this.#refuses = this.#options.refuses();
       if (this.#refuses !== before) this.tellStatus();
     },
+    onLeaving: ({ name }) => this.end(name),
     onClosed: (feed, reason) => {
       const { name } = feed;
       this.#all.delete(feed);

@@ -90,7 +90,7 @@ async function startInDirectory(
   const { member, serving } = core;
   // Those of an earlier start have died with it.
   for (const { node } of member.replica.machine.nodesUp())
-    if (nodeOfWorker(node) === config.nodeId) endWorker(core, node);
+    if (nodeOfWorker(node) === config.nodeId) member.feeds.end(node);
   const { mqtt, gate, passwords } = front.wire({
     serving,
     cluster: member.cluster,
@@ -138,12 +138,6 @@ function createEdgeGate(front: Front, core: () => Core): EdgeGate {
   });
 }
 
-/** Without this the leader would miss the worker only after some seconds. */
-function endWorker({ member, serving }: Core, node: string): void {
-  const { incarnation } = member.replica.machine.lastProposalOf(node);
-  if (incarnation !== 0) serving.submitter.submit({ kind: "node-down", node, incarnation }, () => undefined);
-}
-
 function workersNode(core: Core, front: Front): WorkersNode {
   const { serving, ports } = core;
   const { feeds } = core.member;
@@ -154,7 +148,7 @@ function workersNode(core: Core, front: Front): WorkersNode {
       else front.listener.server.emit("connection", socket.resume());
     },
     isFed: (name) => feeds.has(name),
-    end: (name) => endWorker(core, name),
+    end: (name) => feeds.end(name),
     obstacle: () => {
       if (serving.broker.behaviour < EDGES_SINCE)
         return "not every member has yet been seen to run a release that knows workers";
