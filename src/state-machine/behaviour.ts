@@ -10,12 +10,13 @@
  *     5   snapshots may have message files with very sparse groups, and ranges of dropped segments
  *     6   a command does nothing after the revocation of its right; logouts; delayed publishes; consumers; presence; edges; a user can take the client id that is its name; a bridge's state
  *         is a topic; a share gives a member only as many messages as its node reports room for, and takes back those that were not sent
+ *     7   a command does nothing after its deadline or its connection; the leader dates the entries; the user who takes most loses first
  */
 import { FatalError } from "../errors.js";
 
 /** A new group starts here, because its members may run any release. */
 export const FIRST_BEHAVIOUR = 1;
-export const NEWEST_BEHAVIOUR = 6;
+export const NEWEST_BEHAVIOUR = 7;
 export const ENDING_TOPICS_SINCE = 2;
 export const ROOM_SINCE = 2;
 export const INFLIGHT_TABLE_SINCE = 3;
@@ -29,6 +30,8 @@ export const CONSUMERS_SINCE = 6;
 export const PRESENCE_SINCE = 6;
 export const TICKETS_SINCE = 6;
 export const EDGES_SINCE = 6;
+export const DEADLINES_SINCE = 7;
+export const FAIR_SHARES_SINCE = 7;
 
 export function unknownBehaviour(code: "command_version" | "store_version", behaviour: number): FatalError {
   return new FatalError(

@@ -105,7 +105,7 @@ export class EnvelopeEncoder {
     const isSame = last !== null && last.revision === actor.revision && last.login === actor.login;
     this.#writer.byte(isSame ? format.SAME_ACTOR : format.ACTOR);
     if (!isSame) writeActor(this.#writer, actor);
-    this.#version = format.FORMAT_VERSION;
+    this.#version = format.FORMAT_VERSION_ACTORS;
   }
 }
 
@@ -136,7 +136,7 @@ function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string |
       return format.FORMAT_VERSION_UPKEEP;
     case "admit-edge":
       encodeUpkeep(writer, command);
-      return format.FORMAT_VERSION;
+      return format.FORMAT_VERSION_ACTORS;
     case "change-access":
       writer.byte(format.CHANGE_ACCESS);
       writeChanges(writer, command.changes);
@@ -146,15 +146,15 @@ function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string |
       writer.text(command.user);
       writer.text(command.cookie);
       writer.varint(command.expiresAtMs);
-      return format.FORMAT_VERSION;
+      return format.FORMAT_VERSION_ACTORS;
     case "delay":
       encodeDelay(writer, command);
-      return format.FORMAT_VERSION;
+      return format.FORMAT_VERSION_ACTORS;
     case "cancel-delay":
       writer.byte(format.CANCEL_DELAY);
       writer.text(command.topic);
       writer.text(command.key);
-      return format.FORMAT_VERSION;
+      return format.FORMAT_VERSION_ACTORS;
     case "put-consumer":
     case "delete-consumer":
     case "pull":
@@ -165,12 +165,12 @@ function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string |
     case "claim-push":
     case "report-push":
       encodeConsumerCommand(writer, command);
-      return format.FORMAT_VERSION;
+      return format.FORMAT_VERSION_ACTORS;
     case "hold-presence":
     case "release-presence":
     case "announce-clients":
       encodePresenceCommand(writer, command);
-      return format.FORMAT_VERSION;
+      return format.FORMAT_VERSION_ACTORS;
     default:
       encodeSessionCommand(writer, command);
       return versionOfSessionCommand(command);
@@ -182,12 +182,13 @@ function versionOfSessionCommand(command: SessionCommand): number {
   if (command.kind === "progress") {
     const { entries } = command;
     if (entries.some(({ window, begun }) => window !== undefined || begun !== undefined))
-      return format.FORMAT_VERSION;
+      return format.FORMAT_VERSION_ACTORS;
     if (entries.some(({ inflight }) => inflight !== undefined)) return format.FORMAT_VERSION_INFLIGHT;
   } else if (command.kind === "open-session") {
-    if (command.withoutTopic) return format.FORMAT_VERSION;
+    if (command.withoutTopic) return format.FORMAT_VERSION_ACTORS;
     if (command.login !== undefined) return format.FORMAT_VERSION_ACCESS;
-  } else if (command.kind === "close-session" && command.reason !== undefined) return format.FORMAT_VERSION;
+  } else if (command.kind === "close-session" && command.reason !== undefined)
+    return format.FORMAT_VERSION_ACTORS;
   return format.FORMAT_VERSION_BASE;
 }
 

@@ -27,8 +27,9 @@
  * An envelope is written in the oldest version from 2 on that can say it, so that older nodes read it.
  */
 
-/** The newest version that this code reads; it is written for actors and logouts. */
-export const FORMAT_VERSION = 6;
+/** The newest version that this code reads; it is written from behaviour 7 on. */
+export const FORMAT_VERSION = 7;
+export const FORMAT_VERSION_ACTORS = 6;
 export const FORMAT_VERSION_ACCESS = 5;
 export const FORMAT_VERSION_INFLIGHT = 4;
 export const FORMAT_VERSION_UPKEEP = 3;
