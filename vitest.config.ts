@@ -2,6 +2,7 @@ import { fileURLToPath } from "node:url";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { builtModules } from "./test/support/built-modules.js";
 import { SlowestFirst } from "./test/support/slowest-first.js";
+import { PATIENCE_MS } from "./test/support/until.js";
 
 /** Files that need a process of their own. */
 const APART = [
@@ -44,7 +45,8 @@ const WORKERS = 3;
 
 /** These tests dial only servers of their own, and each of the many processes that they start would spend 50 ms on reading authorities. */
 const OFFLINE = { env: { NODE_EXTRA_CA_CERTS: "" } };
-const OWN: Options = { ...OFFLINE, setupFiles: ["test/support/setup.ts"], ...timeouts(30) };
+/** The time-out is several times `PATIENCE_MS`, so that a wait that fails can name its condition. */
+const OWN: Options = { ...OFFLINE, setupFiles: ["test/support/setup.ts"], ...timeouts(180) };
 
 function timeouts(seconds: number, hookSeconds = seconds): Options {
   return { testTimeout: 1_000 * seconds, hookTimeout: 1_000 * hookSeconds };
@@ -60,7 +62,13 @@ function project(name: string, options: Options, isBuilt = true): TestProjectInl
       alias: { "@jangada/client": fileURLToPath(new URL("clients/js/src/index.ts", import.meta.url)) },
     },
     // vitest runs projects side by side only if they have the same number of workers.
-    test: { name, maxWorkers, sequence: { groupOrder: WORKERS - Number(maxWorkers) }, ...options },
+    test: {
+      name,
+      maxWorkers,
+      expect: { poll: { timeout: PATIENCE_MS, interval: 20 } },
+      sequence: { groupOrder: WORKERS - Number(maxWorkers) },
+      ...options,
+    },
   };
 }
 

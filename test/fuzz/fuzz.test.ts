@@ -26,7 +26,7 @@ const INPUTS: Readonly<Record<string, number>> = {
 };
 
 describe("the kept inputs, and changes of them", () => {
-  it.each(TARGETS)("$name", { timeout: 60_000 }, async ({ name, module }) => {
+  it.each(TARGETS)("$name", async ({ name, module }) => {
     const path = fileURLToPath(new URL(`./targets/${module}.ts`, import.meta.url));
     const { target } = (await import(path)) as { target: Target };
     const kept = readCorpus(name);

@@ -146,23 +146,21 @@ describe("a process that is watched", () => {
     return [result, found];
   }
 
-  it("is ended when it does not come back, and the input is known", { timeout: 60_000 }, async () => {
+  it("is ended when it does not come back, and the input is known", async () => {
     const [result, found] = await campaign("hang", 2_000);
     expect([result.findings, result.isCutShort, found.length]).toEqual([1, true, 1]);
     expect(found[0]?.what).toBe("an input did not come back within 1500 ms");
     expect(found[0]?.input.toString("latin1", 0, 4)).toBe("loop");
   });
 
-  it("may die by a signal: the input is known, and all others were tried", { timeout: 60_000 }, async () => {
+  it("may die by a signal: the input is known, and all others were tried", async () => {
     const [result, found] = await campaign("crash", 20_000, 2);
     expect(found.map(({ what }) => what)).toEqual(["the process died of SIGKILL"]);
     expect(found[0]?.input.toString("latin1", 0, 3)).toBe("die");
     expect([result.figures.inputs, result.findings, result.isCutShort]).toEqual([20_000, 1, false]);
   });
 
-  it("is not begun again for ever: what was tried and found until then is told", {
-    timeout: 60_000,
-  }, async () => {
+  it("is not begun again for ever: what was tried and found until then is told", async () => {
     const [result, found] = await campaign("fatal", 50_000, 3);
     expect(found.map(({ what }) => what)).toEqual(Array(3).fill("the process died of SIGKILL"));
     expect(found.map(({ input }) => input.toString("latin1", 0, 3))).toEqual(Array(3).fill("die"));
@@ -171,7 +169,7 @@ describe("a process that is watched", () => {
     expect(result.figures.inputs).toBeLessThan(50_000);
   });
 
-  it("tells when a decoder takes more room than it may", { timeout: 60_000 }, async () => {
+  it("tells when a decoder takes more room than it may", async () => {
     const [result, found] = await campaign("greedy", 5_000);
     expect(result.findings).toBeGreaterThan(0);
     expect(found[0]?.what).toMatch(/bytes were taken at once for an input of \d+/);

@@ -8,12 +8,13 @@ import { askOnce } from "../../load/lib/http-client.js";
 import { removeDirectory, temporaryDirectory } from "../../load/lib/support.js";
 import { LoopbackTerrain } from "../../load/lib/terrain.js";
 
-const PATIENCE = { timeout: 20_000 };
+/** With its usual young generation beside so small an old one, V8 spends half of its time on full collections. */
+const SMALL_HEAP = ["--max-old-space-size=56", "--max-semi-space-size=1"];
 
 it("refuses what grows with a reason, starts again on all that it took, and is freed by deleting", async () => {
   const directory = temporaryDirectory("memory");
   const place = await new LoopbackTerrain(directory).place(1);
-  const node = new ClusterNode(1, place, [], ["--max-old-space-size=56"]);
+  const node = new ClusterNode(1, place, [], SMALL_HEAP);
   onTestFinished(() => node.kill().then(() => removeDirectory(directory)));
   const get = async (path: string): Promise<string> => (await askOnce(node.http, "GET", path)).body;
   const post = (topic: string) => askOnce(node.http, "POST", `/topic/messages?topic=${topic}`, "x");
@@ -53,9 +54,9 @@ it("refuses what grows with a reason, starts again on all that it took, and is f
   const subscriptions = [{ topic: "#", qos: 1 as const }];
   reader.write(generate(limited));
   reader.write(generate({ cmd: "subscribe", messageId: 1, subscriptions }, { protocolVersion: 5 }));
-  await expect.poll(clientBytes, PATIENCE).toBeGreaterThan(20 * fleet.acknowledged.size);
+  await expect.poll(clientBytes).toBeGreaterThan(20 * fleet.acknowledged.size);
   reader.destroy();
-  await expect.poll(clientBytes, PATIENCE).toBeLessThan(20 * fleet.acknowledged.size);
+  await expect.poll(clientBytes).toBeLessThan(20 * fleet.acknowledged.size);
 
   // Filters use up the allowance for clients.
   const client = await connectTo(node);

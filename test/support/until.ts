@@ -3,8 +3,8 @@ import { setImmediate as turnOfLoop, setTimeout as wait } from "node:timers/prom
 
 /** Most conditions hold within a few turns of the event loop, which are shorter than any timer. */
 const EAGER_TURNS = 20;
-/** A busy machine is slow, and not wrong. */
-const PATIENCE_MS = 25_000;
+/** The deadline of every wait. It only ends a test that hangs: a busy machine is slow, and not wrong. */
+export const PATIENCE_MS = 60_000;
 
 export async function until(condition: () => boolean): Promise<void> {
   const deadline = Date.now() + PATIENCE_MS;

@@ -9,6 +9,7 @@ import { Cluster } from "../../../load/lib/cluster.js";
 import type { Address } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { PATIENCE_MS } from "../../support/until.js";
 
 export interface Ports {
   readonly http: Address;
@@ -22,7 +23,7 @@ export type Proof = Account | string | null;
 export type Transport = "3.1.1" | "5.0" | "WebSocket";
 
 export const NOT_AUTHORIZED = 0x87;
-export const PATIENT = { timeout: 20_000, interval: 25 };
+export const PATIENT = { timeout: PATIENCE_MS, interval: 25 };
 
 export function urlOf({ http, http2 }: Ports, path: string): string {
   return `${http2 === undefined ? "http" : "https"}://${http.host}:${http.port}${path}`;

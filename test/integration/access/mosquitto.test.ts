@@ -15,8 +15,8 @@ import {
   waitUntil,
 } from "../../../load/lib/support.js";
 import { startTestNode } from "../../support/test-node.js";
+import { PATIENCE_MS } from "../../support/until.js";
 
-const PATIENCE_MS = 20_000;
 const USERS = ["ana", "zoë b", "dev-1", "dev-2", "audit", "site/7"];
 const ACL = `# Without a name
 topic read news

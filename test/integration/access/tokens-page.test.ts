@@ -37,4 +37,4 @@ it("the commands of docs/tokens.md work as they are written", async ({ skip, onT
   expect((await cart("bob")).status).toBe(403);
   await run(block);
   expect((await cart("ana")).status).toBe(401);
-}, 60_000);
+});

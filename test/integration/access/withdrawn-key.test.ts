@@ -61,4 +61,4 @@ test("a withdrawn key ends the connections, streams and cookies of its tokens, a
   expect((await ask("GET /topics/news/retained", root)).statusCode).toBe(404);
   const metrics = await (await fetch(`${admin.url}/metrics`, { headers: root })).text();
   expect(metrics).toContain('jangada_jwks_fetch_failures_total{issuer="idp"} 0');
-}, 60_000);
+});

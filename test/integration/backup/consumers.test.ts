@@ -9,8 +9,6 @@ import { emptyFolder } from "../cli/pseudo-terminal.js";
 import { node as standIn } from "../cli/support.js";
 import { nodeIn, said } from "./support.js";
 
-const PATIENT = { timeout: 20_000, interval: 20 };
-
 async function ask<Shape>({ url }: TestNode, line: string, json?: unknown): Promise<Shape> {
   const [method = "", path] = line.split(" ");
   const sent =
@@ -80,10 +78,10 @@ it.each(WAYS)("a %s node pushes only after a resume, with the old secret and ids
   const settings = { filters: ["orders"], to: endpoint.url, ackWaitSeconds: 600 };
   const { secret } = await ask<{ secret: string }>(original, "PUT /consumers/crm", settings);
   await ask(original, "POST /topics/orders/messages", 1);
-  await expect.poll(() => ask(original, "GET /consumers/crm"), PATIENT).toMatchObject({ done: 1 });
+  await expect.poll(() => ask(original, "GET /consumers/crm")).toMatchObject({ done: 1 });
   hangs = true;
   for (const order of [2, 3]) await ask(original, "POST /topics/orders/messages", order);
-  await expect.poll(() => calls.length, PATIENT).toBe(2);
+  await expect.poll(() => calls.length).toBe(2);
   const open = calls.splice(0)[1]!;
 
   const node = await replace();
@@ -92,7 +90,7 @@ it.each(WAYS)("a %s node pushes only after a resume, with the old secret and ids
   // The push of another consumer shows that the node has had its chance to call.
   const witness = await standIn((_, response) => void response.end());
   await ask(node, "PUT /consumers/witness", { filters: ["orders"], to: witness.url, from: "earliest" });
-  await expect.poll(() => ask(node, "GET /consumers/witness"), PATIENT).toMatchObject({ done: 4 });
+  await expect.poll(() => ask(node, "GET /consumers/witness")).toMatchObject({ done: 4 });
   expect(calls).toEqual([]);
   const lastError = { message: expect.stringContaining("resume the consumer") };
   expect(await ask(node, "GET /consumers/crm")).toMatchObject({
@@ -103,7 +101,7 @@ it.each(WAYS)("a %s node pushes only after a resume, with the old secret and ids
   });
 
   await ask(node, "PATCH /consumers/crm", { paused: false });
-  await expect.poll(() => ask(node, "GET /consumers/crm"), PATIENT).toMatchObject({ done: 4, lag: 0 });
+  await expect.poll(() => ask(node, "GET /consumers/crm")).toMatchObject({ done: 4, lag: 0 });
   const verified = calls.map(({ body, headers }) => new Webhook(secret).verify(body, headers));
   expect(verified).toMatchObject([{ payload: "2" }, { payload: "3" }, { payload: "4" }]);
   expect(calls[0]!.headers["webhook-id"]).toBe(open.headers["webhook-id"]);
@@ -115,7 +113,7 @@ it.each(WAYS)("a %s node goes on with pulls, dead letters and delayed messages",
   for (const job of [1, 2, 3, 4, 5]) await ask(original, "POST /topics/jobs/messages", job);
   const [done, dead, held] = (await pull(original, "max=3")).receipts;
   await ask(original, "POST /consumers/jobs/ack", { done: [done], dead: [dead] });
-  await expect.poll(() => ask(original, "GET /consumers/jobs"), PATIENT).toMatchObject({ dead: 1 });
+  await expect.poll(() => ask(original, "GET /consumers/jobs")).toMatchObject({ dead: 1 });
   const letters = await records(original, "$dead/jobs");
   await ask(original, "POST /topics/lamp/messages", 0);
   const far = await ask<object>(original, "POST /topic/messages?topic=lamp&delay=600&key=far", 2);
@@ -142,7 +140,7 @@ it.each(WAYS)("a %s node goes on with pulls, dead letters and delayed messages",
   expect(await ask(node, "POST /consumers/jobs/redrive")).toEqual({ redriven: 1 });
   expect((await pull(node, "max=9&wait=20")).jobs).toEqual(["job 2, attempt 1"]);
 
-  await expect.poll(() => ask(node, "GET /delayed"), PATIENT).toMatchObject({ delayed: [far] });
+  await expect.poll(() => ask(node, "GET /delayed")).toMatchObject({ delayed: [far] });
   const lamp = await records(node, "lamp");
   expect(lamp.map(({ payload }) => payload)).toEqual(["0", "1"]);
   expect(new Date(lamp[1]!.timestamp).getTime()).toBeGreaterThanOrEqual(due);

@@ -64,9 +64,7 @@ class Operator {
   }
 }
 
-it("one node is restored as one and as three, of which one recovers and grows", {
-  timeout: 120_000,
-}, async () => {
+it("one node is restored as one and as three, of which one recovers and grows", async () => {
   const operator = new Operator();
   for (const port of PORTS) operator.ports.set(port, String(await freePort()));
   await operator.type("npx jangada serve --data-dir data/first");

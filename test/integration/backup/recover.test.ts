@@ -37,7 +37,7 @@ beforeAll(async () => {
   await log.append({ entries: [{ index: lastIndex + 1, term: log.term(lastIndex), kind: 0, data }] });
   await log.close();
   expected = [`${id} first`, `${id.replace("1", "2")} tail`];
-}, 60_000);
+});
 afterAll(() => removeDirectory(dir));
 afterEach(() => void vi.restoreAllMocks());
 

@@ -10,13 +10,13 @@ import { startNode } from "../../../src/node/node.js";
 import { openDataDirectory } from "../../../src/replica/data-directory.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
 import { Machine } from "../../../src/state-machine/machine.js";
+import { eventually } from "../../support/eventually.js";
 import { readGolden } from "../../unit/golden/read-golden.js";
 import { emptyFolder } from "../cli/pseudo-terminal.js";
 import { run, node as standIn } from "../cli/support.js";
 import { history, nodeIn, publish, SMALL, said } from "./support.js";
 
 const GOLDEN = readGolden("backup-v1.txt").get("backup")!;
-const PATIENT = { timeout: 20_000 };
 const BASE = { ...defaultConfig(), ...SMALL, mqttPort: 0, httpPort: 0 };
 
 it("keeps ids, keys and shares, and tells a reader that was ahead, though the old node's clock was too", async () => {
@@ -56,7 +56,7 @@ it("keeps ids, keys and shares, and tells a reader that was ahead, though the ol
   expect(stderr).toContain("gap: the cluster was restored or recovered");
   const got: string[] = [];
   const back = connect(`mqtt://${node.mqtt}`, kept).on("message", (_, payload) => got.push(String(payload)));
-  await expect.poll(() => got, PATIENT).toEqual(["first", "will"]);
+  await expect.poll(() => got).toEqual(["first", "will"]);
   await back.endAsync();
 });
 
@@ -95,10 +95,7 @@ it("founders with a backup and without refuse each other, and neither serves", a
   for (const id of ["1", "2"]) initialCluster.push({ id, peer: `127.0.0.1:${await freePort()}` });
   const config = { ...BASE, initialCluster };
   const warn = vi.fn();
-  const stopAsked = vi.waitFor(
-    () => expect(String(warn.mock.calls)).toContain("same restored backup"),
-    PATIENT,
-  );
+  const stopAsked = eventually(() => expect(String(warn.mock.calls)).toContain("same restored backup"));
   const options = { logger: { ...silentLogger, warn }, stopAsked };
   const starts = ["1", "2"].map((nodeId) =>
     startNode({ ...config, nodeId, dataDir: `${dir}/${nodeId}` }, options),

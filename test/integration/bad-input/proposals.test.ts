@@ -1,7 +1,7 @@
 /** What a member may hand the leader for the log: bytes that no node could read again never get there. */
 import { randomBytes } from "node:crypto";
 import { connect, type Socket } from "node:net";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import {
   encodeFrame,
   encodeLinkFrame,
@@ -10,6 +10,7 @@ import {
 } from "../../../cluster/transport/frame-codec.js";
 import { DialerHandshake } from "../../../cluster/transport/handshake.js";
 import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { publishOf } from "../../unit/commands/arbitrary-command.js";
@@ -97,7 +98,7 @@ describe("a proposal of a peer", () => {
       const socket = await member();
       socket.write(frame(payload));
       socket.write(frame(whole));
-      await vi.waitFor(async () => expect(await texts()).toEqual(["from a peer"]));
+      await eventually(async () => expect(await texts()).toEqual(["from a peer"]));
       await node.stop();
       node = await startTestNode({ ...PEER, dataDir: node.dataDir });
       expect(await texts()).toEqual(["from a peer"]);

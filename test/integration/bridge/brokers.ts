@@ -17,6 +17,7 @@ import {
   waitUntil,
 } from "../../../load/lib/support.js";
 import { startTestNode } from "../../support/test-node.js";
+import { PATIENCE_MS } from "../../support/until.js";
 
 /** Listens on a free port until the test ends, and gives `127.0.0.1:PORT`. */
 export async function listening(server: Server): Promise<string> {
@@ -59,7 +60,7 @@ export async function startMosquitto(
   for (const [name, text] of Object.entries({ ...files, conf })) writeFileSync(join(directory, name), text);
   const mosquitto = await Child.start(program, ["-c", join(directory, "conf")]);
   onTestFinished(async () => void (await mosquitto.stop("SIGKILL")));
-  expect(await waitUntil(() => accepts(port), 20_000, 5), mosquitto.tail).toBe(true);
+  expect(await waitUntil(() => accepts(port), PATIENCE_MS, 5), mosquitto.tail).toBe(true);
   return `127.0.0.1:${port}`;
 }
 

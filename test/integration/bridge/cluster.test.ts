@@ -12,7 +12,7 @@ import { eventually } from "../tls/support.js";
 import { PlayedBroker } from "./brokers.js";
 import { CONNECTED } from "./support.js";
 
-it("what comes in is acknowledged only when a majority has it", { timeout: 60_000 }, async () => {
+it("what comes in is acknowledged only when a majority has it", async () => {
   const directory = temporaryDirectory("bridge");
   onTestFinished(() => removeDirectory(directory));
   const cluster = await Cluster.start({ size: 2, terrain: new LoopbackTerrain(directory) });

@@ -127,7 +127,7 @@ it("the password behind *** is the one that is sent", async () => {
   onTestFinished(async () => void (await api.do("DELETE /consumers/starred")));
   await api.add("starred", { to: other.url, username: "bo", password: "***" });
   await expect
-    .poll(() => other.got("connect").at(-1), { timeout: 20_000 })
+    .poll(() => other.got("connect").at(-1))
     .toMatchObject({ username: "bo", password: Buffer.from("sesame") });
 });
 

@@ -65,7 +65,7 @@ it("stops on Ctrl-C, with what it has measured and without its topic", async () 
   const whole = outcomeOf(child);
   const topics = async (): Promise<number> =>
     ((await (await fetch(`${broker.url}/topics`)).json()) as { topics: unknown[] }).topics.length;
-  await expect.poll(topics, { timeout: 20_000 }).toBe(1);
+  await expect.poll(topics).toBe(1);
   child.kill("SIGINT");
   expect(await whole).toMatchObject({ code: 0, stderr: "" });
   expect((await whole).stdout.toString()).toMatch(/^[\d,]+ published, /);

@@ -54,7 +54,7 @@ it("the device logs in with its certificate, and later keys are RSA too", async 
   const verify = ["verify", "-x509_strict", "-check_ss_sig", "-CAfile", at("ca.pem"), "-purpose"];
   expect(spawnSync("openssl", [...verify, "sslserver", at("server.pem")]).status).toBe(0);
   expect(spawnSync("openssl", [...verify, "sslclient", at("clients/dev-1.pem")]).status).toBe(0);
-}, 60_000);
+});
 
 it("without the flag the device fails, and the node's log names the remedy", async () => {
   const { https, lines, read } = await nodeAfter("init");
@@ -62,4 +62,4 @@ it("without the flag the device fails, and the node's log names the remedy", asy
     "handshake failure",
   );
   await eventually(() => expect(JSON.stringify(lines)).toContain("certs init --rsa"));
-}, 60_000);
+});

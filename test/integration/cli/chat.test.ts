@@ -53,7 +53,7 @@ it("two people talk, and each sees the other come and leave", async () => {
 
   // Whoever comes later sees what was said; nobody is there any more, and no session is left.
   const here = `${node.url}/topics/chat%2Flobby%2Fhere%2Fana/retained`;
-  await expect.poll(async () => (await fetch(here)).status, { timeout: 15_000 }).toBe(404);
+  await expect.poll(async () => (await fetch(here)).status).toBe(404);
   const later = enter(node, "caio");
   await saying(later.stdout, "bia: olá, ana");
   later.stdin.end("/who\n");

@@ -50,7 +50,7 @@ describe("connections that are closed as soon as they are accepted", () => {
     removeDirectory(dataDir);
     expect(code).toBe(1);
     expect(stdout.toString()).toContain('"code":"join_refused"');
-  }, 40_000);
+  });
 
   test("fail a request at once", async () => {
     const asking = sendRequest(new URL(await closing(1_000)), { silenceMsMax: 60_000 });

@@ -101,31 +101,27 @@ it.for([
   ["bash", "--norc", 'eval "$(jangada completion bash)"'],
   ["zsh", "-f", 'eval "$(jangada completion zsh)"'],
   ["fish", "--no-config", "jangada completion fish | source"],
-] as const)(
-  "Tab in %s gives the command the exact name",
-  { timeout: 90_000 },
-  async ([shell, flag, setup], context) => {
-    needs(context, "script", shell);
-    const folder = emptyFolder();
-    // Completes as the program does, and prints the arguments of any other call.
-    const program = `#!/bin/sh\n[ "$1" = completion ] && exec ${quoted(process.execPath)} ${quoted(PROGRAM)} "$@"\nprintf '<%s>' "$@"; echo\n`;
-    writeFileSync(join(folder, "jangada"), program, { mode: 0o755 });
-    writeFileSync(join(folder, "my file"), "");
-    const terminal = inTerminal([shell, flag], folder, {
-      PATH: `${folder}:${process.env["PATH"]}`,
-      JANGADA_URL: broker.url,
-    });
-    terminal.type(`${setup}; jangada begun\n`);
-    await terminal.shows("<begun>");
-    for (const [keys, words] of [
-      ["topics sh\tmac:0\t", "<topics><show><mac:0a=1@b/c>"],
-      ["sub a\\ \t", `<sub><${AWKWARD}>`],
-      ["sub 1 'a \t", `<sub><1><${AWKWARD}>`],
-      ['sub 2 "a\t', `<sub><2><${AWKWARD}>`],
-      ["pub --file my\t", "<pub><--file><my file>"],
-    ]) {
-      terminal.type(`jangada ${keys}\n`);
-      await terminal.shows(`${words}\n`);
-    }
-  },
-);
+] as const)("Tab in %s gives the command the exact name", async ([shell, flag, setup], context) => {
+  needs(context, "script", shell);
+  const folder = emptyFolder();
+  // Completes as the program does, and prints the arguments of any other call.
+  const program = `#!/bin/sh\n[ "$1" = completion ] && exec ${quoted(process.execPath)} ${quoted(PROGRAM)} "$@"\nprintf '<%s>' "$@"; echo\n`;
+  writeFileSync(join(folder, "jangada"), program, { mode: 0o755 });
+  writeFileSync(join(folder, "my file"), "");
+  const terminal = inTerminal([shell, flag], folder, {
+    PATH: `${folder}:${process.env["PATH"]}`,
+    JANGADA_URL: broker.url,
+  });
+  terminal.type(`${setup}; jangada begun\n`);
+  await terminal.shows("<begun>");
+  for (const [keys, words] of [
+    ["topics sh\tmac:0\t", "<topics><show><mac:0a=1@b/c>"],
+    ["sub a\\ \t", `<sub><${AWKWARD}>`],
+    ["sub 1 'a \t", `<sub><1><${AWKWARD}>`],
+    ['sub 2 "a\t', `<sub><2><${AWKWARD}>`],
+    ["pub --file my\t", "<pub><--file><my file>"],
+  ]) {
+    terminal.type(`jangada ${keys}\n`);
+    await terminal.shows(`${words}\n`);
+  }
+});

@@ -8,7 +8,7 @@ import { Agent, fetch } from "undici";
 import { expect, it } from "vitest";
 import { PROGRAM, saying } from "./support.js";
 
-it("survives connections without end, and goes on writing", { timeout: 60_000 }, async () => {
+it("survives connections without end, and goes on writing", async () => {
   const directory = await mkdtemp(join(tmpdir(), "jangada-files-"));
   const segments = "--log-segment-bytes 17MiB --message-segment-bytes 17MiB --snapshot-log-bytes 34MiB";
   const flags = `--mqtt-port 0 --http-port 0 --data-dir ${directory} --retention-bytes 100MiB ${segments}`;

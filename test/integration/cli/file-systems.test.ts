@@ -68,7 +68,7 @@ async function serve(features: string): Promise<{ url: string; log: string; kill
   child.stdout.on("data", (chunk) => {
     log += chunk;
   });
-  await expect.poll(() => log, { timeout: 20_000 }).toContain('"ready"');
+  await expect.poll(() => log).toContain('"ready"');
   return { url: `http://${/"http":"(.+?)"/.exec(log)?.[1]}/topics/t/messages`, log, kill };
 }
 

@@ -7,7 +7,7 @@ import { jangada } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 import { outcomeOf, run, saying, start } from "./support.js";
 
-it("and a restart changes nothing, also for a running subscriber", { timeout: 90_000 }, async (context) => {
+it("and a restart changes nothing, also for a running subscriber", async (context) => {
   if (spawnSync("mosquitto_pub", ["--help"]).error) context.skip("mosquitto_pub is not installed here");
   const [mqtt, http] = [String(await freePort()), String(await freePort())];
   const env = { JANGADA_DATA_DIR: emptyFolder() };

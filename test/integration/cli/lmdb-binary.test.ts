@@ -5,6 +5,7 @@ import { dirname, join } from "node:path";
 import { beforeEach, describe, expect, it } from "vitest";
 import { repositoryRoot } from "../../../load/lib/paths.js";
 import { GLIBC_MIN } from "../../../src/store/state/lmdb-binary.js";
+import { PATIENCE_MS } from "../../support/until.js";
 import { readText } from "../../tidy/source.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 import { PROGRAM } from "./support.js";
@@ -38,7 +39,7 @@ function run(
   ...args: readonly string[]
 ): { status: number | null; stdout: string; stderr: string } {
   const env = { JANGADA_MQTT_PORT: "0", JANGADA_HTTP_PORT: "0" };
-  const options = { cwd: folder, env, encoding: "utf8", timeout: 25_000 } as const;
+  const options = { cwd: folder, env, encoding: "utf8", timeout: PATIENCE_MS } as const;
   const { status, stdout, stderr } = spawnSync(process.execPath, ["dist/jangada.js", ...args], options);
   return { status, stdout, stderr };
 }

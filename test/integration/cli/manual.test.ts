@@ -9,7 +9,7 @@ import { commandsIn } from "../docs/doc-commands.js";
 import { emptyFolder } from "./pseudo-terminal.js";
 import { PROGRAM } from "./support.js";
 
-it("all succeed", { timeout: 90_000 }, async () => {
+it("all succeed", async () => {
   const { url, close } = await startTestNode();
   onTestFinished(close);
   const lines = commandsIn(readText("docs/cli.md")).map(({ text }) =>

@@ -43,7 +43,7 @@ it.for([
   ["bash", "--norc"],
   ["zsh", "-f"],
   ["fish", "--no-config"],
-] as const)("%s gives the programs the exact text", { timeout: 90_000 }, async ([shell, flag], context) => {
+] as const)("%s gives the programs the exact text", async ([shell, flag], context) => {
   needs(context, "script", shell);
   const folder = emptyFolder();
   // Hexadecimal passes the terminal unchanged.

@@ -51,7 +51,7 @@ export function inTerminal(
     exitCode,
     type: (keys) => void child.stdin.write(keys),
     async shows(text) {
-      await expect.poll(screen, { timeout: 25_000, interval: 10 }).toContain(text);
+      await expect.poll(screen).toContain(text);
       return screen();
     },
   };

@@ -26,7 +26,7 @@ it("the commands escape names and payloads for a terminal, and leave them to a p
     expect(await terminal.shows(ESCAPED), line).not.toMatch(/[\u202e\u2028]/);
   }
   expect(String((await run([...sub.split(" "), "--url", url])).stdout)).toBe(`${NAME}\n`);
-}, 60_000);
+});
 
 it("an error message escapes what it repeats", async () => {
   expect((await run(["sessions", "ls", `${NAME}\u009b`])).stderr).toContain(`${ESCAPED}\\u009b`);
@@ -43,7 +43,7 @@ it("a node on a terminal escapes its log", async (context) => {
   expect(await terminal.shows(ESCAPED)).not.toMatch(/[\u202e\u2028]/);
   terminal.type("\u0003");
   await terminal.exitCode;
-}, 60_000);
+});
 
 it("completion sends no parameter that the node would log as unknown", async () => {
   const { node, lines, close } = await startTlsNode();

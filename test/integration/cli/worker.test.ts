@@ -30,7 +30,6 @@ function worker(name: string, flags: readonly string[], env: Record<string, stri
 }
 
 const stateOf = (name: string) => askConsumer(broker.url, name);
-const PATIENT = { timeout: 20_000, interval: 20 };
 
 describe("printing", () => {
   it("acknowledges what it has printed, and takes no more than --count", async () => {
@@ -53,7 +52,7 @@ describe("printing", () => {
     const child = worker("unread", []);
     await once(child.stdout, "readable");
     child.kill("SIGTERM");
-    await expect.poll(() => stateOf("unread"), PATIENT).toMatchObject({ done: 0, open: 0, lag: 1 });
+    await expect.poll(() => stateOf("unread")).toMatchObject({ done: 0, open: 0, lag: 1 });
     child.stdout.destroy();
     expect((await outcomeOf(child)).code).toBe(0);
   });
@@ -118,7 +117,7 @@ describe("--exec", () => {
     await saying(child.stdout, "begun");
     // Its output closes only when `sleep` has ended too.
     const outcome = outcomeOf(child);
-    await expect.poll(() => !child.kill("SIGINT"), PATIENT).toBe(true);
+    await expect.poll(() => !child.kill("SIGINT")).toBe(true);
     expect((await outcome).stdout.toString()).toBe("");
     expect(await stateOf("stuck")).toMatchObject({ done: 0, open: 0, lag: 1 });
   });

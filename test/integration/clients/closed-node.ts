@@ -1,7 +1,7 @@
 /** Users, grants and tokens for the tests of clients and pages, made over HTTP as an administrator does. */
 import { randomBytes } from "node:crypto";
 import { SignJWT } from "jose";
-import { vi } from "vitest";
+import { eventually } from "../../support/eventually.js";
 
 export interface Account {
   readonly user: string;
@@ -28,7 +28,7 @@ export class Admin {
   /** Adds the first user, as soon as a fresh node takes one. */
   static async close(url: string): Promise<Admin> {
     const admin = new Admin(url);
-    admin.account = await vi.waitFor(() => admin.addUser("root"), 30_000);
+    admin.account = await eventually(() => admin.addUser("root"));
     return admin;
   }
 

@@ -55,7 +55,7 @@ describe("a job", () => {
     await queue("stale", ["1", "2"], { ackWaitSeconds: 0.3 });
     for await (const job of client.consume("stale", { max: 2 })) {
       await askConsumer(node.url, "stale", "PATCH", { seek: "latest" });
-      await expect.poll(() => job.signal.reason?.code, { timeout: 10_000 }).toBe("lease_lost");
+      await expect.poll(() => job.signal.reason?.code).toBe("lease_lost");
       expect(await job.done()).toBe(false);
       break;
     }
@@ -86,10 +86,10 @@ describe("the loop", () => {
     await addConsumer(node.url, "idle");
     const ended = new AbortController();
     const next = client.consume("idle", { signal: ended.signal }).next();
-    await expect.poll(() => stateOf("idle"), { timeout: 10_000 }).toMatchObject({ waitingPulls: 1 });
+    await expect.poll(() => stateOf("idle")).toMatchObject({ waitingPulls: 1 });
     ended.abort();
     expect((await next).done).toBe(true);
-    await expect.poll(() => stateOf("idle"), { timeout: 10_000 }).toMatchObject({ waitingPulls: 0 });
+    await expect.poll(() => stateOf("idle")).toMatchObject({ waitingPulls: 0 });
   });
 
   it("answers and pulls at another address when its own is gone", async () => {

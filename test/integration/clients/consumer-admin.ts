@@ -1,5 +1,4 @@
-/** Consumers for the tests of clients and commands, made over HTTP at an open node. */
-import { vi } from "vitest";
+import { eventually } from "../../support/eventually.js";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -18,5 +17,5 @@ export async function askConsumer(url: string, name: string, method = "GET", bod
 /** Reads the topics `NAME/#`, and retries without a wait. Waits until a fresh node takes consumers. */
 export async function addConsumer(url: string, name: string, settings: object = {}): Promise<void> {
   const body = { filters: [`${name}/#`], backoffSeconds: [0], ...settings };
-  await vi.waitFor(() => askConsumer(url, name, "PUT", body), 20_000);
+  await eventually(() => askConsumer(url, name, "PUT", body));
 }

@@ -2,8 +2,10 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { type ConnectionState, Jangada } from "../../../clients/js/src/index.js";
 import { freePort } from "../../../load/lib/support.js";
+import { eventually } from "../../support/eventually.js";
 import { TcpProxy } from "../../support/tcp-proxy.js";
 import { startTestNode } from "../../support/test-node.js";
+import { until } from "../../support/until.js";
 import { answer, hangUp, playNode, saysNothing, stream } from "./played-node.js";
 import { read } from "./reading.js";
 
@@ -48,7 +50,7 @@ describe("a publish", () => {
     vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
     const [first, second] = [await playNode(saysNothing), await playNode(committed)];
     const publishing = new Jangada([first.url, second.url]).publish("t", "x");
-    await vi.waitFor(() => expect(first.asked).toHaveLength(1));
+    await until(() => first.asked.length === 1);
     await vi.advanceTimersByTimeAsync(12_001);
     expect(await publishing).toEqual(PUBLISHED);
   });
@@ -143,7 +145,7 @@ it("an answer takes as long as it needs while something of it comes", async () =
     response.writeHead(200).flushHeaders();
   });
   const reading = read(new Jangada(node.url).history("t"));
-  await vi.waitFor(() => expect(sent).toHaveLength(4));
+  await until(() => sent.length === 4);
   for (const send of sent) {
     send();
     for (let turn = 0; turn < 10; turn += 1) await new Promise((resolve) => setImmediate(resolve));
@@ -219,7 +221,7 @@ describe("a subscription", () => {
         // Two of the three die under it.
         if (i !== 100 && i !== 200) continue;
         // The wait before a reconnect is random, and may outlast a hundred publishes.
-        await expect.poll(() => open, { timeout: 10_000 }).toHaveLength(i / 100);
+        await expect.poll(() => open).toHaveLength(i / 100);
         await doors.get(open.at(-1) ?? "")?.close();
       }
       expect((await reading).map((message) => message.text())).toEqual(texts);
@@ -247,8 +249,8 @@ describe("a subscription", () => {
     const states: ConnectionState[] = [];
     const onConnection = (state: ConnectionState) => states.push(state);
     const reading = read(new Jangada(node.url).subscribe("t", { onConnection }), 2);
-    await vi.waitFor(() => expect(states).toHaveLength(1));
-    await vi.waitFor(async () => {
+    await until(() => states.length === 1);
+    await eventually(async () => {
       await vi.advanceTimersByTimeAsync(15_000);
       expect(states).toHaveLength(2);
     });

@@ -353,9 +353,7 @@ async function live(seed: number): Promise<void> {
   vi.clearAllTimers();
 }
 
-it("in whatever order things happen, nobody misses anything or has it twice", {
-  timeout: 120_000,
-}, async () => {
+it("in whatever order things happen, nobody misses anything or has it twice", async () => {
   for (let seed = 1; seed <= 200; seed += 1) {
     await live(seed).catch((failure: unknown) => {
       throw new Error(`seed ${seed}`, { cause: failure });

@@ -23,4 +23,4 @@ it("a node without a majority exits 0 on SIGTERM, and acknowledges nothing on th
     await cluster.close();
     removeDirectory(directory);
   }
-}, 60_000);
+});

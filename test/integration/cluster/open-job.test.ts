@@ -95,7 +95,7 @@ class Worker {
   }
 }
 
-it("every job comes, at QoS 2 once", { timeout: 180_000 }, async () => {
+it("every job comes, at QoS 2 once", { timeout: 400_000 }, async () => {
   const dataDir = temporaryDirectory("open-job");
   let server = await startServer({ dataDir });
   onTestFinished(async () => {

@@ -3,9 +3,9 @@ import { connect, createServer, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { delay, waitUntil } from "../../../load/lib/support.js";
 import type { Cut, Place } from "../../../load/lib/terrain.js";
+import { PATIENCE_MS } from "../../support/until.js";
 import { ProxyTerrain } from "./proxy-terrain.js";
 
-const WAIT_MS = 5_000;
 const QUIET_MS = 50;
 
 /** Node 2 answers each byte with "!"; node 1 dials it. */
@@ -34,7 +34,7 @@ describe("ProxyTerrain", () => {
       heard.byOne += bytes.toString();
     });
     dialer.write('{"id":"1"}');
-    await waitUntil(() => heard.byOne.length === 10, WAIT_MS, 1);
+    await waitUntil(() => heard.byOne.length === 10, PATIENCE_MS, 1);
   });
 
   afterEach(async () => {
@@ -60,12 +60,13 @@ describe("ProxyTerrain", () => {
     async (id, cut, what) => {
       await terrain.cut(id, cut);
       dialer.write("more");
-      if (what === "all") expect(await waitUntil(() => heard.byTwo.endsWith("more"), WAIT_MS, 1)).toBe(true);
+      if (what === "all")
+        expect(await waitUntil(() => heard.byTwo.endsWith("more"), PATIENCE_MS, 1)).toBe(true);
       await delay(QUIET_MS);
       expect(heard.byTwo.endsWith("more")).toBe(what === "all");
       expect(heard.byOne.length === 14).toBe(id === 3);
       await terrain.heal();
-      expect(await waitUntil(() => heard.byOne.length === 14, WAIT_MS, 1)).toBe(true);
+      expect(await waitUntil(() => heard.byOne.length === 14, PATIENCE_MS, 1)).toBe(true);
       expect(heard.byTwo).toBe('{"id":"1"}more');
     },
   );

@@ -11,7 +11,6 @@ import { LoopbackTerrain } from "../../../load/lib/terrain.js";
 import { sample } from "../../support/effort.js";
 
 const SEED = 4;
-const TIMEOUT_MS = 120_000;
 
 let directory: string;
 let lines: string[];
@@ -26,9 +25,7 @@ const conditions = () => ({
   log: (line: string) => lines.push(line),
 });
 
-it("kept sessions go on elsewhere, with nothing lost, doubled or out of order", {
-  timeout: TIMEOUT_MS,
-}, async () => {
+it("kept sessions go on elsewhere, with nothing lost, doubled or out of order", async () => {
   const moves = sample<readonly [Move, ...Move[]]>(["kill-leader", "graceful"], MOVES);
   const report = await runMoves(moves, { ...conditions(), rounds: moves.length, pauseMs: 10, messages: 100 });
   expect(report.violations, lines.join("\n")).toEqual([]);
@@ -36,15 +33,11 @@ it("kept sessions go on elsewhere, with nothing lost, doubled or out of order", 
   expect(report.delivered).toBe(4 * report.acknowledged);
 });
 
-it(
-  "the wills of a dead node's clients are published once, and not those of who said goodbye",
-  async () => {
-    const report = await runWills({ ...conditions(), clients: 100 });
-    expect(
-      report.violations.filter(({ kind }) => kind !== "late"),
-      lines.join("\n"),
-    ).toEqual([]);
-    expect(report.wills).toBe(95);
-  },
-  TIMEOUT_MS,
-);
+it("the wills of a dead node's clients are published once, and not those of who said goodbye", async () => {
+  const report = await runWills({ ...conditions(), clients: 100 });
+  expect(
+    report.violations.filter(({ kind }) => kind !== "late"),
+    lines.join("\n"),
+  ).toEqual([]);
+  expect(report.wills).toBe(95);
+});

@@ -1,6 +1,7 @@
 /** The routes of consumers as one login calls them at one node. */
-import { expect, vi } from "vitest";
+import { expect } from "vitest";
 import type { ConsumerJson } from "../../../src/edges/http/consumers/consumer-json.js";
+import { eventually } from "../../support/eventually.js";
 import { ask, type Headers } from "../http/access/closed-host.js";
 
 export interface Job {
@@ -10,8 +11,6 @@ export interface Job {
   readonly receipt: string;
   readonly attempt: number;
 }
-
-const PATIENT = { timeout: 20_000, interval: 10 };
 
 export const payloadsOf = (jobs: readonly Pick<Job, "payload">[]): string[] =>
   jobs.map(({ payload }) => payload);
@@ -53,7 +52,7 @@ export class Api {
 
   /** Waits until the consumer has these fields. */
   async shows(name: string, fields: object): Promise<void> {
-    await vi.waitFor(async () => expect(await this.show(name)).toMatchObject(fields), PATIENT);
+    await eventually(async () => expect(await this.show(name)).toMatchObject(fields));
   }
 
   /** One after the other; gives their ids. */

@@ -60,4 +60,4 @@ it("a restored backup gives no event id twice, and leads the readers of before p
   expect(await readAfter(fourth, anew[0] ?? "")).toEqual(["eight"]);
   await fourth.child.stop();
   removeDirectory(root);
-}, 60_000);
+});

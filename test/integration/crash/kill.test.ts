@@ -26,5 +26,5 @@ describe("kill -9 in the middle of publishes over HTTP and MQTT", () => {
     expect(report.acknowledged).toBeGreaterThanOrEqual(ROUNDS * PUBLISHES);
     expect(report.stored).toBe(report.acknowledged + report.storedUnanswered);
     removeDirectory(dataDir);
-  }, 60_000);
+  });
 });

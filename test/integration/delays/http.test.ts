@@ -1,9 +1,9 @@
 /** Delayed publishes over HTTP, on a whole node. */
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { as, ask, type Headers } from "../http/access/closed-host.js";
 
-const PATIENT = { timeout: 20_000, interval: 10 };
 const NDJSON = { "content-type": "application/x-ndjson" };
 
 let node: TestNode;
@@ -17,11 +17,11 @@ const post = (query: string, body = "x", headers: Headers = {}) =>
 const waiting = async (query: string) => (await ask(node.url, `GET /delayed?${query}`)).json;
 
 function historyOf(topic: string, count: number, url = node.url) {
-  return vi.waitFor(async () => {
+  return eventually(async () => {
     const { messages } = (await ask(url, `GET /topic/messages?topic=${topic}`)).json;
     expect(messages).toHaveLength(count);
     return messages as { payload: string; timestamp: number }[];
-  }, PATIENT);
+  });
 }
 
 it("is published when it is due, with its options; a repeat stores nothing", async () => {

@@ -22,7 +22,6 @@ describe("a disk call that fails", () => {
       if (failure === "short") expect(report.wentOn).toBe(report.hits);
       else expect(report.stoppedItself + report.didNotStart).toBeGreaterThan(0);
     },
-    60_000,
   );
 });
 

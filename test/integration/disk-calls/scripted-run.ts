@@ -13,6 +13,7 @@ import type { HistoryRecord } from "../../../load/lib/http-client.js";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { type RunningNode, startNode } from "../../../src/node/node.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
+import { PATIENCE_MS } from "../../support/until.js";
 import { FailingCalls, type Failure } from "./failing-calls.js";
 
 /** The error codes allowed after a disk failure. */
@@ -22,7 +23,6 @@ const TOPICS = ["t/a", "t/b", "t/c"];
 const ROUNDS = 6;
 const ROUND_PAUSE_MS = 110;
 const PADDING = ".".repeat(1_495);
-const STOP_MS = 5_000;
 const ANSWER_MS = 3_000;
 
 /** Small enough that everything comes to be done in a second. */
@@ -93,9 +93,9 @@ class ScriptedRun {
           return true;
         },
       ),
-      wait(STOP_MS, false, { ref: false }),
+      wait(PATIENCE_MS, false, { ref: false }),
     ]);
-    if (!isStopped) this.#violations.push(`it does not stop within ${STOP_MS} ms`);
+    if (!isStopped) this.#violations.push(`it does not stop within ${PATIENCE_MS} ms`);
     return failure === null ? "went on" : "stopped itself";
   }
 

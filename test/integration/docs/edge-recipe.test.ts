@@ -73,12 +73,12 @@ it("an edge with these variables is alive without a member, ready with one, and 
       ({ status }) => status,
       () => null,
     );
-  await expect.poll(() => probe("livenessProbe"), { timeout: 20_000 }).toBe(200);
+  await expect.poll(() => probe("livenessProbe")).toBe(200);
   expect(await probe("readinessProbe")).toBe(503);
 
   const member = await startTestNode({ httpPort: memberPort, clusterSecretFile });
   onTestFinished(member.close);
-  await expect.poll(() => probe("readinessProbe"), { timeout: 20_000 }).toBe(200);
+  await expect.poll(() => probe("readinessProbe")).toBe(200);
   await fetch(`http://127.0.0.1:${edgePort}/topics/a/messages`, { method: "POST", body: "by an edge" });
   expect(await (await fetch(`${member.url}/topics/a/messages`)).text()).toContain("by an edge");
   expect(await edge.stop("SIGTERM")).toBe(0);

@@ -178,7 +178,7 @@ it("the shortcut steps aside where Node's listeners are not as it expects, and s
 });
 
 describe.each([false, true])("with TLS: %s", (isTls) => {
-  it("each request gets the same answer, and the same is stored", { timeout: 60_000 }, async () => {
+  it("each request gets the same answer, and the same is stored", async () => {
     for (const request of [...TAKEN, ...OTHERS]) {
       const [one, other] = await Promise.all([
         answerOf(short, isTls, request),

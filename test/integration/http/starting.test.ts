@@ -10,8 +10,8 @@ import {
   temporaryDirectory,
   waitUntil,
 } from "../../../load/lib/support.js";
+import { PATIENCE_MS } from "../../support/until.js";
 
-const START_MS = 30_000;
 const root = temporaryDirectory("starting");
 const nodes: Child[] = [];
 afterEach(async () => {
@@ -19,7 +19,7 @@ afterEach(async () => {
   removeDirectory(root);
 });
 
-it("says so until the others are there", { timeout: 3 * START_MS }, async () => {
+it("says so until the others are there", async () => {
   const peers = [await freePort(), await freePort(), await freePort()];
   const members = peers.map((port, at) => `${at + 1}=127.0.0.1:${port}`).join(",");
   const start = async (id: number): Promise<string> => {
@@ -31,7 +31,7 @@ it("says so until the others are there", { timeout: 3 * START_MS }, async () => 
   const first = await start(1);
   const lives = async (): Promise<boolean> =>
     (await fetch(`${first}/healthz`).catch(() => null))?.ok === true;
-  expect(await waitUntil(lives, START_MS)).toBe(true);
+  expect(await waitUntil(lives, PATIENCE_MS)).toBe(true);
 
   const publish = { method: "POST", body: "x", headers: { "content-type": "text/plain" } };
   for (const [path, options] of [["/readyz"], ["/"], ["/topics/a/messages", publish]] as const) {
@@ -45,11 +45,11 @@ it("says so until the others are there", { timeout: 3 * START_MS }, async () => 
 
   // For its first write a group waits for all who found it.
   await Promise.all([start(2), start(3)]);
-  expect(await waitUntil(() => isReady(first), START_MS)).toBe(true);
+  expect(await waitUntil(() => isReady(first), PATIENCE_MS)).toBe(true);
   expect((await fetch(`${first}/topics/a/messages`, publish)).status).toBe(201);
 });
 
-it("ends when it is told to", { timeout: 2 * START_MS }, async () => {
+it("ends when it is told to", async () => {
   const httpPort = await freePort();
   const members = `1=127.0.0.1:${await freePort()},2=127.0.0.1:${await freePort()}`;
   const flags = ["--node-id", "1", "--initial-cluster", members];
@@ -57,6 +57,6 @@ it("ends when it is told to", { timeout: 2 * START_MS }, async () => {
   nodes.push(node);
   const asked = async (): Promise<boolean> =>
     (await fetch(`http://127.0.0.1:${httpPort}/readyz`).catch(() => null))?.status === 503;
-  expect(await waitUntil(asked, START_MS)).toBe(true);
+  expect(await waitUntil(asked, PATIENCE_MS)).toBe(true);
   expect(await node.stop()).toBe(0);
 });

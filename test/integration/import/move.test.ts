@@ -69,9 +69,7 @@ function shellOf(site: Site, plain: number) {
   };
 }
 
-it("moves a mosquitto with TLS, passwords, an ACL, retained messages and a bridge", {
-  timeout: 120_000,
-}, async ({ skip }) => {
+it("moves a mosquitto with TLS, passwords, an ACL, retained messages and a bridge", async ({ skip }) => {
   const program = mosquittoOr(skip);
   const commands = commandsOf(readText("docs/mosquitto.md"), "The move");
   expect(commands).toHaveLength(5);

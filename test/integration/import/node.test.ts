@@ -62,9 +62,7 @@ keyfile @/certs/server.key\nrequire_certificate true\nuse_identity_as_username t
   expect((await site.import()).out).toContain("nothing to change");
 });
 
-it("says why a bridge is down, and takes the correction with --replace", { timeout: 60_000 }, async ({
-  skip,
-}) => {
+it("says why a bridge is down, and takes the correction with --replace", async ({ skip }) => {
   const program = mosquittoOr(skip);
   const port = await freePort(2);
   const [site, other] = [new Site(), new Site()];

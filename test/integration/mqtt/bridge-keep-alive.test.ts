@@ -44,6 +44,6 @@ it("keeps a connection over which messages come, but no PINGRESP", async ({ onTe
     body: JSON.stringify({ to, in: ["a"], protocol: "3.1.1", keepAliveSeconds: 1 }),
   });
   expect(made.status).toBe(201);
-  await expect.poll(() => acknowledged, { timeout: 20_000 }).toBeGreaterThanOrEqual(MESSAGES);
+  await expect.poll(() => acknowledged).toBeGreaterThanOrEqual(MESSAGES);
   expect(connections).toBe(1);
 });

@@ -7,8 +7,7 @@ import { Child } from "../../../load/lib/children.js";
 import { findProgram } from "../../../load/lib/paths.js";
 import { freePort, removeDirectory, temporaryDirectory, waitUntil } from "../../../load/lib/support.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
-
-const PATIENCE_MS = 20_000;
+import { PATIENCE_MS } from "../../support/until.js";
 
 /** A mosquitto whose bridge to the node is up and has subscribed. */
 async function startMosquitto(

@@ -11,7 +11,6 @@ import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { PAHO_SESSION } from "./support/paho-session.js";
 
 const run = promisify(execFile);
-const TIMEOUT_MS = 60_000;
 
 let node: TestNode;
 beforeAll(async () => {
@@ -28,7 +27,6 @@ describe.each([4, 5] as const)("MQTT.js, protocol level %i,", (version) => {
     "%s",
     (_, specification) =>
       runSpecification({ host: "127.0.0.1", port: node.mqttPort }, version, specification),
-    TIMEOUT_MS,
   );
 });
 
@@ -84,35 +82,31 @@ describe.each([
   [4, "3.1.1"],
   [5, "5.0"],
 ])("paho-mqtt, protocol level %i (%s)", (version) => {
-  it(
-    "a kept session, QoS 0, 1 and 2, a retained message, a will",
-    async (context) => {
-      const python = programOr(context, "python3");
-      const found = await run(python, ["-c", "import paho.mqtt.client"]).then(
-        () => true,
-        () => false,
-      );
-      if (!found) context.skip("paho-mqtt is not installed here");
-      const args = ["-c", PAHO_SESSION, "127.0.0.1", String(node.mqttPort), String(version)];
-      const { stdout } = await run(python, args);
-      const line = stdout.split("\n").find((text) => text.startsWith("@"));
-      expect(JSON.parse(line!.slice(1))).toEqual({
-        first: { code: 0, present: 0 },
-        again: { code: 0, present: 1 },
-        missed: [
-          ["missed", "at 1", 1, 0],
-          ["missed", "at 2", 2, 0],
-          ["state", "on", 1, 0],
-          ["will", "gone", 1, 0],
-        ],
-        live: [
-          ["live", "at 0", 0, 0],
-          ["live", "at 1", 1, 0],
-          ["live", "at 2", 2, 0],
-        ],
-        late: [["state", "on", 1, 1]],
-      });
-    },
-    TIMEOUT_MS,
-  );
+  it("a kept session, QoS 0, 1 and 2, a retained message, a will", async (context) => {
+    const python = programOr(context, "python3");
+    const found = await run(python, ["-c", "import paho.mqtt.client"]).then(
+      () => true,
+      () => false,
+    );
+    if (!found) context.skip("paho-mqtt is not installed here");
+    const args = ["-c", PAHO_SESSION, "127.0.0.1", String(node.mqttPort), String(version)];
+    const { stdout } = await run(python, args);
+    const line = stdout.split("\n").find((text) => text.startsWith("@"));
+    expect(JSON.parse(line!.slice(1))).toEqual({
+      first: { code: 0, present: 0 },
+      again: { code: 0, present: 1 },
+      missed: [
+        ["missed", "at 1", 1, 0],
+        ["missed", "at 2", 2, 0],
+        ["state", "on", 1, 0],
+        ["will", "gone", 1, 0],
+      ],
+      live: [
+        ["live", "at 0", 0, 0],
+        ["live", "at 1", 1, 0],
+        ["live", "at 2", 2, 0],
+      ],
+      late: [["state", "on", 1, 1]],
+    });
+  });
 });

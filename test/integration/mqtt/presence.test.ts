@@ -1,10 +1,10 @@
 /** Presence by the user properties of CONNECT, and the announcements of clients under $clients/, on a whole node. */
 import mqtt, { type IClientOptions } from "mqtt";
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from "vitest";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { ask } from "../http/access/closed-host.js";
 
-const PATIENT = { timeout: 20_000, interval: 10 };
 let node: TestNode;
 beforeEach(async () => {
   node = await startTestNode();
@@ -21,12 +21,12 @@ async function connect(userProperties: Record<string, string | string[]> = {}, m
 
 /** The payloads of a topic, parsed, once there are so many. */
 function history(topic: string, count: number) {
-  return vi.waitFor(async () => {
+  return eventually(async () => {
     const { messages = [] } = (await ask(node.url, `GET /topic/messages?topic=${encodeURIComponent(topic)}`))
       .json;
     expect(messages).toHaveLength(count);
     return messages.map(({ payload }: { payload: string }) => (payload === "" ? "" : JSON.parse(payload)));
-  }, PATIENT);
+  });
 }
 
 const announce = (enabled: boolean) =>
@@ -96,7 +96,7 @@ describe("$clients/", () => {
     await client.subscribeAsync("#");
     await client.subscribeAsync("$clients/+");
     await client.publishAsync("last", "x", { qos: 1 });
-    await vi.waitFor(() => expect(topics).toEqual(["$clients/watcher", "last"]), PATIENT);
+    await eventually(() => expect(topics).toEqual(["$clients/watcher", "last"]));
     await expect(client.publishAsync("$clients/watcher", "x", { qos: 1 })).rejects.toMatchObject({
       code: 0x90,
     });

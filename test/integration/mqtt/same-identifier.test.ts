@@ -5,8 +5,9 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import mqtt from "mqtt";
-import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, expect, it } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
+import { eventually } from "../../support/eventually.js";
 import { startEdge, type TestEdge } from "./support/edge.js";
 import { connected, publish } from "./support/v5.js";
 
@@ -35,7 +36,7 @@ it.each([
   await client.subscribeAsync("x/a", { qos: 1, properties });
   await client.publishAsync("x/a", "1", { qos: 1 });
   await client.publishAsync("x/b", "2", { qos: 1 });
-  await vi.waitFor(() => expect(got).toContain("x/b QoS 1 identifier 7"), 10_000);
+  await eventually(() => expect(got).toContain("x/b QoS 1 identifier 7"));
   expect(got).toEqual(["x/a QoS 1 identifier 7", "x/a QoS 1 identifier 7", "x/b QoS 1 identifier 7"]);
   await client.endAsync();
 });

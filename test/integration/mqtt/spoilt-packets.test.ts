@@ -47,7 +47,7 @@ async function play(
   await client.leave();
 }
 
-it("harm nobody", { timeout: 60_000 }, async () => {
+it("harm nobody", async () => {
   const bystander = await RawClient.connected(server.port, "bystander");
   bystander.send(subscribePacket(1, 0, "bystander"));
   await bystander.expect("90 03 00 01 00");

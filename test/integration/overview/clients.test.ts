@@ -2,11 +2,12 @@
 import { once } from "node:events";
 import { connect } from "node:net";
 import mqtt, { type IClientOptions, type MqttClient } from "mqtt";
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { connectPacket, packet } from "../../../load/lib/mqtt-packets.js";
 import { freePort } from "../../../load/lib/support.js";
 import { clientList, clientReport } from "../../../src/overview/clients/shapes.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { placeOf, startTlsNode } from "../tls/support.js";
 
@@ -17,7 +18,7 @@ let root: Administrator;
 let device: Account;
 let watcher: Account;
 
-const soon = (check: () => Promise<unknown>) => vi.waitFor(check, { timeout: 25_000, interval: 50 });
+const soon = (check: () => Promise<unknown>) => eventually(check, 50);
 
 beforeAll(async () => {
   first = await startTestNode({ peerPort: await freePort() });
@@ -31,7 +32,7 @@ beforeAll(async () => {
     await soon(async () =>
       expect((await ask("/topics/house%2Fhall/retained", watcher, node)).status).toBe(404),
     );
-}, 90_000);
+});
 
 afterAll(() => Promise.all([first, second, third].map((node) => node.close())));
 

@@ -1,10 +1,11 @@
 /** The overview, lag and deleting by prefix on two whole nodes. Clients use the second, and the first is asked. */
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
 import { connectMqtt } from "../../../load/bench/clients/mqtt-socket.js";
 import { type Account, Administrator, basic } from "../../../load/lib/accounts.js";
 import { publishPacket } from "../../../load/lib/mqtt-packets.js";
 import { freePort } from "../../../load/lib/support.js";
 import { shapes } from "../../../src/overview/report.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "../cli/support.js";
 
@@ -20,7 +21,7 @@ beforeAll(async () => {
 
 afterAll(() => Promise.all([first.close(), second.close()]));
 
-const soon = (check: () => Promise<unknown>) => vi.waitFor(check, { timeout: 25_000, interval: 100 });
+const soon = (check: () => Promise<unknown>) => eventually(check, 100);
 const login = (as = account) => (as === undefined ? {} : { authorization: basic(as) });
 
 async function get(path: string, as = account, { url } = first): Promise<unknown> {

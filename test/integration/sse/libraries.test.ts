@@ -150,7 +150,7 @@ describe.each(Object.entries(RECONNECTING))("%s misses nothing when the connecti
     (host.edge.clients()[0] as EventStream).destroy();
     commit();
     await published;
-    await expect.poll(() => messages, { timeout: 10_000 }).toEqual([...first, "missed"]);
+    await expect.poll(() => messages).toEqual([...first, "missed"]);
   });
 });
 

@@ -1,8 +1,9 @@
 /** Named events and streams that end, on two real nodes. */
 import { EventSource } from "eventsource";
 import { connectAsync } from "mqtt";
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { expectProblem } from "../../support/answers.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
 import { ProxyTerrain } from "../cluster/proxy-terrain.js";
@@ -20,8 +21,8 @@ beforeAll(async () => {
     const joinUrl = nodes[0]?.url ?? null;
     nodes.push(await startTestNode({ nodeId: String(id), joinUrl, peerPort: peer.port, peerAdvertise }));
   }
-  await vi.waitFor(() => other.publish("ready", ""), { timeout: 20_000 });
-}, 60_000);
+  await eventually(() => other.publish("ready", ""));
+});
 
 afterAll(async () => {
   await Promise.all(nodes.map((node) => node.close()));

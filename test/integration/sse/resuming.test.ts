@@ -345,7 +345,7 @@ describe("an EventSource of somebody else's making", () => {
     await expect.poll(() => received).toEqual([`${ids[0]} 0`]);
     for (const { id } of host.edge.clients()) host.edge.kick(id);
     ids.push(...(await publish("s/es", ["1", "2"])));
-    await expect.poll(() => received, { timeout: 10_000 }).toHaveLength(3);
+    await expect.poll(() => received).toHaveLength(3);
     ids.push(...(await publish("s/es", ["3\nlines"])));
     await expect.poll(() => received).toHaveLength(4);
     expect(received).toEqual(["0", "1", "2", "3\nlines"].map((data, at) => `${ids[at]} ${data}`));

@@ -54,7 +54,7 @@ describe("a reader that does not read", () => {
     expect(view?.lag).toBeGreaterThan(0);
     for (let i = 0; i < 100; i += 1) await broker.perform(command("stall", i));
     await quick.count(1_100);
-    await expect.poll(async () => (await slowest())?.lag, { timeout: 10_000 }).toBe((view?.lag ?? 0) + 100);
+    await expect.poll(async () => (await slowest())?.lag).toBe((view?.lag ?? 0) + 100);
     quick.close();
     slow.close();
   });

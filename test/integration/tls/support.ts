@@ -7,10 +7,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { connectAsync, type IClientOptions, type MqttClient } from "mqtt";
-import { onTestFinished, vi } from "vitest";
+import { onTestFinished } from "vitest";
 import { defaultConfig, type ServeConfig } from "../../../src/config/config.js";
 import { type RunningNode, startNode } from "../../../src/node/node.js";
 import { createLogger, type Logger } from "../../../src/runtime/logger.js";
+import { eventually } from "../../support/eventually.js";
 import { middle, root, server } from "./certificates.js";
 
 export type Line = Record<string, unknown>;
@@ -28,9 +29,7 @@ export function loggerInto(lines: Line[]): Logger {
   return createLogger("info", { write: (line) => void lines.push(JSON.parse(line)) });
 }
 
-export function eventually<Result>(check: () => Result | Promise<Result>): Promise<Result> {
-  return vi.waitFor(check, { timeout: 20_000, interval: 10 });
-}
+export { eventually };
 
 export function placeOf(address: string): { host: string; port: number } {
   return { host: "127.0.0.1", port: Number(address.split(":").at(-1)) };

@@ -39,7 +39,7 @@ beforeAll(async () => {
   const publish = (client: MqttClient, at: number) =>
     Array.from({ length: PUBLISHES[at] ?? 0 }, () => client.publishAsync("t", "x", { qos: 1, retain: true }));
   await Promise.all(devices.flatMap(publish));
-}, 90_000);
+});
 
 afterAll(async () => {
   for (const client of devices) client.end(true);

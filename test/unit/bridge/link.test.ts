@@ -53,7 +53,7 @@ it("waits for the SUBACK for as long as messages come", async ({ onTestFinished 
     socket.write(
       generate({ cmd: "publish", topic: "a", payload: "", qos: 1, messageId, dup: false, retain: false }),
     );
-    await expect.poll(() => listener.received.mock.calls.length, { timeout: 20_000 }).toBe(messageId);
+    await expect.poll(() => listener.received.mock.calls.length).toBe(messageId);
     clock.advance(3 * limits.bridgeConnectMs);
     expect(listener.ended).not.toHaveBeenCalled();
   }

@@ -11,6 +11,7 @@ import {
 } from "../../../cluster/base/types.js";
 import { fromEngineEntry, pb, toEngineChange } from "../../../cluster/engine.js";
 import { type CoreOptions, type CoreReady, RaftCore } from "../../../cluster/raft-core.js";
+import { eventually } from "../../support/eventually.js";
 import { emptyLogImage, MemoryLog } from "../../support/memory-log.js";
 
 const MIB = 1024 * 1024;
@@ -172,7 +173,7 @@ test("entries that are only on the disk are read outside the engine's step", asy
   expect(await leader.appends()).toEqual([]);
   expect(load.mock.calls).toEqual([[8, MIB]]);
   resolve(leader.log.entries(8, 9, MIB));
-  await vi.waitFor(() => expect(leader.core.hasReady()).toBe(true));
+  await eventually(() => expect(leader.core.hasReady()).toBe(true));
   expect(await leader.appends()).toEqual([1]);
 });
 

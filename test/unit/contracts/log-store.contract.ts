@@ -279,7 +279,7 @@ export function describeLogStore(name: string, createPlace: () => Promise<LogPla
       }
     });
 
-    it("agrees with a list, whatever is done to it", { timeout: 60_000 }, async () => {
+    it("agrees with a list, whatever is done to it", async () => {
       await fc.assert(
         fc.asyncProperty(fc.array(stepArbitrary, { minLength: 1, maxLength: 40 }), async (steps) => {
           const place = await createPlace();

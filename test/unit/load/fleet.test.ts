@@ -64,6 +64,5 @@ if (process.platform === "linux") {
       expect(report.proof).toBe("ok");
       expect(report.p50).toBeGreaterThan(0);
     },
-    30_000,
   );
 }

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { memoryOf, probeArgs } from "../../../load/campaigns/soak/memory.js";
 import { Child } from "../../../load/lib/children.js";
+import { PATIENCE_MS } from "../../support/until.js";
 
 const PROGRAM = `
 const held = [];
@@ -15,12 +16,11 @@ require("node:readline").createInterface({ input: process.stdin }).on("line", (l
 });
 console.log("done");
 `;
-const TIMEOUT_MS = 30_000;
 
 describe("the probe", () => {
   let child: Child;
   const done = (): Promise<true> =>
-    child.waitForLine((line) => (line === "done" ? true : undefined), TIMEOUT_MS, "its word");
+    child.waitForLine((line) => (line === "done" ? true : undefined), PATIENCE_MS, "its word");
   const tell = async (line: string): Promise<void> => {
     const heard = done();
     child.write(line);

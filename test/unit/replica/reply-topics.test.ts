@@ -76,4 +76,4 @@ it("topics and state are as large after a day as after a third of it", async () 
   expect(late.topics).toBeLessThanOrEqual(RETENTION_S + EMPTY_S + 2 * LOOK_S);
   expect(late.topics).toBeGreaterThanOrEqual(RETENTION_S + EMPTY_S);
   expect(late.bytes / early.bytes).toBeLessThan(1.01);
-}, 120_000);
+});

@@ -3,6 +3,7 @@ import { monitorEventLoopDelay } from "node:perf_hooks";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { LoopDelay } from "../../../src/runtime/loop-delay.js";
 import { ManualClock } from "../../support/manual-clock.js";
+import { PATIENCE_MS } from "../../support/until.js";
 
 function watched() {
   const clock = new ManualClock();
@@ -18,7 +19,7 @@ function watched() {
   };
   const nextSample = async (): Promise<void> => {
     const { count } = monitor;
-    await vi.waitUntil(() => monitor.count > count, { interval: 2, timeout: 20_000 });
+    await vi.waitUntil(() => monitor.count > count, { interval: 2, timeout: PATIENCE_MS });
   };
   return { clock, monitor, delay, pass, nextSample };
 }

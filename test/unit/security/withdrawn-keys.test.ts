@@ -1,6 +1,7 @@
 import { expect, it, vi } from "vitest";
 import type { Login } from "../../../src/access/model.js";
 import { loginLimits } from "../../../src/limits/limits.js";
+import { eventually } from "../../support/eventually.js";
 import { EC, type Provider, RSA, startProvider } from "./provider.js";
 import { outcome, Stage } from "./support.js";
 
@@ -51,7 +52,7 @@ it.each([401, 403, 429, 500])("status %i is an outage, which is counted and ends
   provider.answer = status;
   for (const count of [1, 2]) {
     stage.clock.advance(jwksFreshMs);
-    await vi.waitFor(() => expect(failures()).toEqual([["idp", count]]));
+    await eventually(() => expect(failures()).toEqual([["idp", count]]));
   }
   expect(await outcome(() => stage.bearer(token))).toBe("ana");
   expect(isEnded()).toBe(false);
@@ -72,7 +73,7 @@ it("a 404 ends open logins only when it lasts", async () => {
   provider.answer = 404;
   for (const count of [1, 2]) {
     stage.clock.advance(jwksFreshMs);
-    await vi.waitFor(() => expect(failures()).toEqual([["idp", count]]));
+    await eventually(() => expect(failures()).toEqual([["idp", count]]));
     expect(isEnded()).toBe(count === 2);
   }
 });

@@ -125,5 +125,5 @@ describe("a node that is restarted now and then", () => {
       ),
       { numRuns: 100 },
     );
-  }, 60_000);
+  });
 });

@@ -265,5 +265,5 @@ describe("shared subscriptions", () => {
       }),
       { numRuns: 150 },
     );
-  }, 60_000);
+  });
 });

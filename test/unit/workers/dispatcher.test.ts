@@ -5,6 +5,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { silentLogger } from "../../../src/runtime/logger.js";
 import { Dispatcher, type Taker } from "../../../src/workers/dispatcher.js";
 import type { Borrower } from "../../../src/workers/loan.js";
+import { eventually } from "../../support/eventually.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 class PlayedWorker implements Taker, Borrower {
@@ -128,5 +129,5 @@ it("listens again at the same port when all borrowers have died", async () => {
   flood(50);
   for (const worker of [first, second]) Object.assign(worker, { isServing: false, hasEnded: true });
   dispatcher.workersChanged();
-  await vi.waitFor(() => expect(made.map((server) => server.address())).toMatchObject([{ port }]));
+  await eventually(() => expect(made.map((server) => server.address())).toMatchObject([{ port }]));
 });

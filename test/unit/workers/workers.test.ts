@@ -8,6 +8,7 @@ import { expect, it, onTestFinished, vi } from "vitest";
 import { defaultConfig } from "../../../src/config/config.js";
 import { createLogger } from "../../../src/runtime/logger.js";
 import { Workers } from "../../../src/workers/workers.js";
+import { eventually } from "../../support/eventually.js";
 
 /** `onStart` is the script's answer to its node's first message. It ignores all others. */
 function workersThat(onStart: string, obstacle: string | null = null) {
@@ -42,10 +43,7 @@ it("does not wait for workers that the cluster cannot admit, and pauses longer f
   const { started, lines, end } = workersThat("process.exit(3)", "the disk is full");
   await started;
   expect(lines).toMatchObject([{ level: 40, reason: "the disk is full" }]);
-  await vi.waitFor(
-    () => expect(lines.slice(1, 4).map(({ pauseMs }) => pauseMs)).toEqual([0, 250, 500]),
-    20_000,
-  );
+  await eventually(() => expect(lines.slice(1, 4).map(({ pauseMs }) => pauseMs)).toEqual([0, 250, 500]));
   expect(lines[1]).toMatchObject({ worker: 1, reason: "it exited with code 3" });
   expect(new Set(end.mock.calls.flat()).size).toBe(end.mock.calls.length);
   expect(end.mock.calls.length).toBe(lines.length - 1);

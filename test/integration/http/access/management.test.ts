@@ -132,7 +132,7 @@ it("takes a password file and a document of 50,000 users", async () => {
   });
   expect(host.lines.flatMap(({ changes }) => changes).length).toBe(50_000);
   expect((await host.admin("PUT /access", (await host.admin("GET /access")).json)).json.changes).toEqual([]);
-}, 30_000);
+});
 
 it("a node that is behind shows the newest rules and does not obey a dismissed administrator", async () => {
   const host = await closedHost();

@@ -3,17 +3,17 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connectAsync } from "mqtt";
-import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { joinCluster } from "../../../../src/node/join.js";
 import { silentLogger } from "../../../../src/runtime/logger.js";
 import { JOIN_PROOF_HEADER, joinProof } from "../../../../src/security/join-proof.js";
+import { eventually } from "../../../support/eventually.js";
 import { StreamClient } from "../../../support/stream-client.js";
 import { startTestNode, type TestNode } from "../../../support/test-node.js";
 import { ProxyTerrain } from "../../cluster/proxy-terrain.js";
 import { as, ask, type Headers } from "./closed-host.js";
 
 const SECRET = Buffer.from("the secret of this test's cluster");
-const PATIENT = { timeout: 20_000 };
 const terrain = new ProxyTerrain("/nowhere");
 const nodes: TestNode[] = [];
 let folder: string;
@@ -43,17 +43,17 @@ beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), "jangada-test-"));
   await writeFile(join(folder, "secret"), SECRET, { mode: 0o600 });
   first = await start(1, null);
-  root = await vi.waitFor(async () => {
+  root = await eventually(async () => {
     const { outcome, json } = await admin("POST /access/users", { name: "root" });
     expect(outcome).toBe(201);
     return as("root", json.password);
-  }, PATIENT);
+  });
   third = await start(3, await start(2, first));
-  await vi.waitFor(async () => {
+  await eventually(async () => {
     const { members } = (await admin("GET /cluster")).json;
     expect(members.map(({ role }: { role: string }) => role).sort()).toEqual(["leader", "voter", "voter"]);
-  }, PATIENT);
-}, 60_000);
+  });
+});
 
 afterAll(async () => {
   await Promise.all(nodes.map((node) => node.close()));
@@ -122,10 +122,10 @@ async function behindItsBack<Answer>(change: () => Promise<unknown>, begin: () =
   await terrain.cut(3, "hearing");
   await change();
   const answer = begin();
-  await vi.waitFor(async () => {
+  await eventually(async () => {
     const metrics = await (await fetch(`${third}/metrics`, { headers: root })).text();
     expect(metrics).toMatch(/^jangada_commands_pending\S* [1-9]/m);
-  }, PATIENT);
+  });
   await terrain.heal();
   return answer;
 }

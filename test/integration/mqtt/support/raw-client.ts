@@ -3,6 +3,7 @@
  * written as hex with spaces; text in quotes stands for its UTF-8.
  */
 import { connect, type Socket } from "node:net";
+import { PATIENCE_MS } from "../../../support/until.js";
 
 /** `"10 05 'ab' 00"` and so on. */
 export function bytes(script: string): Buffer {
@@ -15,8 +16,6 @@ export function bytes(script: string): Buffer {
     }),
   );
 }
-
-const DEADLINE_MS = 10_000;
 
 export class RawClient {
   readonly #socket: Socket;
@@ -140,7 +139,7 @@ export class RawClient {
   #until(condition: () => boolean, complaint: () => string): Promise<void> {
     if (condition()) return Promise.resolve();
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => reject(new Error(complaint())), DEADLINE_MS);
+      const timer = setTimeout(() => reject(new Error(complaint())), PATIENCE_MS);
       this.#changed = () => {
         if (!condition() && !this.#isEnded) return;
         clearTimeout(timer);

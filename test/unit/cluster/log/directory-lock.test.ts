@@ -93,7 +93,7 @@ describe("the directory lock", () => {
     await expect(lockDirectory(directory)).rejects.toMatchObject(locked);
   });
 
-  it("goes to one of several processes that start together after a crash", { timeout: 60_000 }, async () => {
+  it("goes to one of several processes that start together after a crash", async () => {
     await kill((await contend()).child);
     const outcomes = await Promise.all(Array.from({ length: 5 }, contend));
     expect(outcomes.map(({ said }) => said).sort()).toEqual([...Array(4).fill("directory_locked"), "held"]);

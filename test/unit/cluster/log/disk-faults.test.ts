@@ -89,7 +89,7 @@ describe("a log whose Nth disk call fails", () => {
     ["lost", "power loss"],
     ["freeze", "power loss"],
     ["short", "power loss"],
-  ])("%s, then %s: everything acknowledged is there", { timeout: 60_000 }, async (kind, then) => {
+  ])("%s, then %s: everything acknowledged is there", async (kind, then) => {
     const calls = await callsOfTheScript();
     expect(calls).toBeGreaterThan(100);
     let failures = 0;
@@ -108,7 +108,7 @@ describe("a log whose Nth disk call fails", () => {
     if (kind !== "short") expect(failures).toBeGreaterThan(calls / step / 3);
   });
 
-  it("fails again while it recovers, and still loses nothing", { timeout: 60_000 }, async () => {
+  it("fails again while it recovers, and still loses nothing", async () => {
     for (let seed = 1; seed <= sample(10, 40); seed += 1) {
       const random = seededRandom(seed);
       const disk = new SimulatedDisk(random);

@@ -86,7 +86,7 @@ function framesOf(content: Buffer): number[] {
 }
 
 describe("a torn last write", () => {
-  it("is cut at whatever byte it ends, and the log goes on there", { timeout: 60_000 }, async () => {
+  it("is cut at whatever byte it ends, and the log goes on there", async () => {
     const disk = await written(3);
     const content = Buffer.from(disk.content(segment(1)));
     const [, , last] = framesOf(content);

@@ -8,6 +8,7 @@ import {
   StrictClient,
 } from "../../../../load/campaigns/harness/strict-client.js";
 import { waitUntil } from "../../../../load/lib/support.js";
+import { PATIENCE_MS } from "../../../support/until.js";
 
 /** Accepts every connection, and leaves the rest to the test. */
 class Played {
@@ -42,7 +43,7 @@ class Played {
   /** Names of what it heard since it was asked last, without CONNECT. */
   async hears(count: number): Promise<string[]> {
     const rest = (): Packet[] => this.heard.filter(({ cmd }) => cmd !== "connect");
-    await waitUntil(() => rest().length >= count, 5_000);
+    await waitUntil(() => rest().length >= count, PATIENCE_MS);
     const names = rest().map((packet) => {
       const dup = packet.cmd === "publish" && packet.dup ? " dup" : "";
       return `${packet.cmd} ${packet.messageId}${dup}`;
@@ -93,7 +94,7 @@ async function open(): Promise<StrictClient> {
 async function breakOff(): Promise<void> {
   const before = closed;
   server.hangUp();
-  await waitUntil(() => closed > before, 5_000);
+  await waitUntil(() => closed > before, PATIENCE_MS);
   server.sessionPresent = true;
 }
 
@@ -114,7 +115,7 @@ describe("a client with a store", () => {
     expect(await server.hears(3)).toEqual(["pubrel 2", "publish 3 dup", "publish 4 dup"]);
     server.say({ cmd: "pubcomp", messageId: 2 });
     server.say({ cmd: "puback", messageId: 4 });
-    await waitUntil(() => done.length === 3, 5_000);
+    await waitUntil(() => done.length === 3, PATIENCE_MS);
     expect(done).toEqual(["p1 0", "p2 0", "p4 0"]);
     expect(store.outbound.map(({ packetId }) => packetId)).toEqual([3]);
   });
@@ -159,7 +160,7 @@ describe("a client complains of", () => {
     const client = await open();
     client.publish("t", "p", 2);
     for (const packet of packets) server.say(packet);
-    await waitUntil(() => complaints.length > 0, 5_000);
+    await waitUntil(() => complaints.length > 0, PATIENCE_MS);
     expect(complaints[0]).toMatch(complaint);
   });
 });
