@@ -8,7 +8,8 @@ import { PATIENCE_MS } from "./test/support/until.js";
 const APART = [
   // Replaces modules (`vi.mock`).
   "test/unit/mqtt/delivery/exactly-once.test.ts",
-  // Replaces the clock under the metrics, which a process sets up only once.
+  // Replace the clock under the metrics, which a process sets up only once.
+  "test/integration/edge/cut-off.test.ts",
   "test/unit/node/rest.test.ts",
   // Measure the memory of their process.
   "test/fuzz/**/*.test.ts",

@@ -19,6 +19,8 @@ interface Running extends PullRequest {
   /** How many leases to ask for. It grows while all are passed over, so that a run of expired jobs takes few commits. */
   asks: number;
   isCancelled: boolean;
+  /** Its wait was ended by `askAgain`, and not by its time. */
+  isInterrupted: boolean;
   /** Ends the present wait. */
   withdraw: Cancel;
 }
@@ -30,6 +32,8 @@ export class Pulls implements Consumers {
   /** By the number of the consumer. Each is called after every change of it. */
   readonly #watchers = new Map<number, Set<() => void>>();
   #lastPull = 0;
+  /** Counts the calls of `askAgain`. */
+  #round = 0;
 
   constructor(parts: ConsumerParts) {
     this.#parts = parts;
@@ -49,6 +53,7 @@ export class Pulls implements Consumers {
       consumer: number,
       asks: request.max,
       isCancelled: false,
+      isInterrupted: false,
       withdraw: () => undefined,
     };
     return {
@@ -86,6 +91,15 @@ export class Pulls implements Consumers {
     for (const consumer of this.#watchers.keys()) this.changed(consumer);
   }
 
+  /**
+   * The state may have lost the pulls that wait here: it passes over those of a process that counts as down, and a snapshot hides
+   * which ones it has served. Each is withdrawn, and made anew for the rest of its time.
+   */
+  askAgain(): void {
+    this.#round += 1;
+    this.lookAtAll();
+  }
+
   /** A receipt of an earlier stream, or of an earlier consumer of this name, names the job 0, which never exists. */
   #ackOf(consumer: number, { receipt: text, outcome, afterMs, reason = "" }: Answer): Acknowledgement {
     const { streamTag, consumers } = this.#parts.machine();
@@ -104,10 +118,12 @@ export class Pulls implements Consumers {
     const { clock } = this.#parts;
     const endsMs = clock.monotonicMs() + running.waitMs;
     while (!running.isCancelled) {
+      running.isInterrupted = false;
       let leases = await this.#ask(running, Math.max(0, Math.round(endsMs - clock.monotonicMs())));
       // "Nothing" would be a wrong answer while there is a backlog that the leader has yet to read.
       if (leases.length === 0 && !running.isCancelled && isFilling(this.#present(running)))
         leases = await this.#ask(running, LEADER_WAIT_MS, (consumer) => !isFilling(consumer));
+      if (leases.length === 0 && running.isInterrupted) continue;
       if (leases.length === 0) break;
       const deliveries = await this.#open(running, leases).catch((error: unknown) => {
         this.#release(running.consumer, leases);
@@ -155,9 +171,12 @@ export class Pulls implements Consumers {
           broker.submit({ kind: "pull", consumer, pull, max: 0, waitMs: 0 }, () => undefined);
         take([]);
       };
+      const round = this.#round;
       const look = (): void => {
         const present = machine().consumers.byNumber(consumer);
-        if (present?.settings.destination !== "" || isOver(present)) running.withdraw();
+        running.isInterrupted ||= round !== this.#round;
+        if (round !== this.#round || present?.settings.destination !== "" || isOver(present))
+          running.withdraw();
       };
       this.#waiting.set(pull, take);
       const command = { kind: "pull", consumer, pull, max, waitMs } as const;

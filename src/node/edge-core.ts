@@ -213,7 +213,7 @@ export class EdgeCore implements Half {
    * it, and the edge is then admitted as a new one.
    */
   #followState(): void {
-    const { submitter, presences, clock } = this.serving;
+    const { submitter, listener, clock } = this.serving;
     // The log's clock learns the time when it is read.
     clock.nowMs();
     const { incarnation } = this.mirror.machine.lastProposalOf(this.ports.config.nodeId);
@@ -225,7 +225,7 @@ export class EdgeCore implements Half {
         );
       this.#incarnation = incarnation;
       submitter.restart();
-      if (incarnation !== 0) presences.holdAgain();
+      listener.onForgotten();
     }
     this.#askForAdmission();
   }

@@ -16,7 +16,7 @@ import { MemoryWatch, type MemoryWatchOptions } from "../replica/memory-watch.js
 import type { ReplicaOptions } from "../replica/replica.js";
 import { Submitter, type SubmitterOptions } from "../replica/submitter.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
-import { isSameOwner, nodeOf } from "../state-machine/effects.js";
+import { isEdge, isSameOwner, nodeOf } from "../state-machine/effects.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";
 
@@ -38,6 +38,8 @@ export interface StateListener
   extends Required<Pick<ReplicaOptions, "onEffect" | "onApplied" | "watched" | "onRestored">> {
   /** The leader changed; "" when there is none. */
   readonly onLeader: (leaderId: string) => void;
+  /** The state may have lost the holds and the waiting pulls of this process. */
+  readonly onForgotten: () => void;
 }
 
 export interface Serving {
@@ -180,12 +182,19 @@ function listenerOf(
   { brokers, submitter, sessions }: Parts,
   { consumers, presences }: Pick<Serving, "consumers" | "presences">,
 ): StateListener {
+  const onForgotten = (): void => {
+    // An edge can submit nothing until it is admitted again, and is told once more then.
+    if (isEdge(config.nodeId) && replica.machine.lastProposalOf(config.nodeId).incarnation === 0) return;
+    presences.holdAgain();
+    consumers.pulls.askAgain();
+  };
   return {
+    onForgotten,
     onEffect: (effect) => {
       brokers.happened(effect);
       if ("owner" in effect) sessions.happened(effect);
       else if (effect.kind !== "holds-released") consumers.happened(effect);
-      else if (isSameOwner(effect.of, sessions.owner)) presences.holdAgain();
+      else if (isSameOwner(effect.of, sessions.owner)) onForgotten();
     },
     onApplied: (applied) => submitter.applied(applied),
     watched: () => ({ owner: sessions.owner, topics: brokers.exactTopics() }),
@@ -195,7 +204,7 @@ function listenerOf(
       brokers.restored(topicsBefore(before, replica.machine));
       sessions.restored(before, replica.machine);
       consumers.lookAtAll();
-      presences.holdAgain();
+      onForgotten();
     },
     onLeader: (leaderId) => {
       lifecycle.leaderIs(leaderId);

@@ -126,7 +126,7 @@ export type Effect =
       readonly pull: number;
       readonly leases: readonly Lease[];
     }
-  /** The group has taken this process for dead, and has released its holds on presences. */
+  /** The group has taken this process for dead, and has released its holds on presences or passes over its pulls. */
   | { readonly kind: "holds-released"; readonly of: SessionOwner }
   /** The consumer of this number was made, changed in any way, or deleted. */
   | { readonly kind: "consumer-changed"; readonly consumer: number };

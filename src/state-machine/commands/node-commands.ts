@@ -37,13 +37,17 @@ export function applyNodeDown(state: State, command: NodeDownCommand, effects: E
   const sessions = sessionsOf(node);
   for (const session of sessions) displace(state, session, "node_down", effects);
   loseConnections(state, sessions, effects);
-  if (state.presences.releaseAll(command.node, state.timeMs))
+  if (state.presences.releaseAll(command.node, state.timeMs) || hasPulls(state, command.node))
     effects.atEnd({ kind: "holds-released", of: node.owner });
   if (isEdge(command.node)) {
     state.nodes.forget(command.node);
     state.origins.forget(command.node);
   } else state.nodes.down(node);
   return DONE;
+}
+
+function hasPulls({ consumers }: State, node: string): boolean {
+  return [...consumers.all()].some(({ pulls }) => pulls.some(({ owner }) => owner.node === node));
 }
 
 /** An edge has no disk on which to count its starts, so its incarnation is a number that the state has never given out. */

@@ -61,6 +61,19 @@ describe("a pull", () => {
     expect(short(await node.pull())).toBe("1#1");
   });
 
+  it("that is made anew after a snapshot waits once, and only for the rest of its time", async () => {
+    const node = new Node();
+    await node.put();
+    const pull = node.service.pulls.pull(node.consumer, { max: 1, waitMs: 9_000 });
+    await node.run();
+    await node.pass(5_000);
+    node.service.pulls.askAgain();
+    await node.run();
+    expect([node.consumer.waitingPulls(node.clock.nowMs()), node.clock.nextTimerMs]).toEqual([1, 4_000]);
+    await node.pass(4_000);
+    expect(await pull.deliveries).toEqual([]);
+  });
+
   it("gives back what was leased just as its worker left", async () => {
     const node = new Node();
     await node.put();

@@ -1,0 +1,135 @@
+/**
+ * Three whole members and their edges in this process, with links that a test can cut. Their clock moves only while the test waits,
+ * and stands still while a disk works. A minute therefore passes quickly, and a busy machine changes no outcome.
+ */
+import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
+import { onTestFinished, vi } from "vitest";
+import { TcpTransport } from "../../../cluster/transport/tcp-transport.js";
+import { systemClock } from "../../../src/runtime/clock.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { TcpProxy } from "../../support/tcp-proxy.js";
+import { edgeOf, type Logged, type Settings, threeMembers } from "./stage.js";
+
+const STEP_MS = 25;
+/** A round trip over the loopback takes two turns of the event loop. */
+const TURNS_PER_STEP = 4;
+
+/** A "mute" member hears its peers, which do not hear it. */
+export type Cut = "isolated" | "mute";
+
+export class SteppedCluster {
+  members: readonly Logged[] = [];
+  readonly #clock = new ManualClock(Date.now());
+  readonly #cuts = new Map<string, Cut>();
+  readonly #cables = new Map<Logged, readonly TcpProxy[]>();
+  #runsFreely = false;
+
+  static async start(settings: Settings = {}): Promise<SteppedCluster> {
+    const cluster = new SteppedCluster();
+    cluster.#takeClock();
+    cluster.#takeLinks();
+    cluster.members = await cluster.#started(threeMembers({ durability: "os", ...settings }));
+    // The leader adopts the newest behaviour meanwhile.
+    await cluster.pass(3_000);
+    return cluster;
+  }
+
+  async edge(): Promise<Logged> {
+    const cables = await Promise.all(this.members.map(({ node }) => TcpProxy.to(node.http)));
+    for (const cable of cables) onTestFinished(() => cable.close());
+    const edge = await this.#started(edgeOf(cables.map(({ address }) => ({ url: `http://${address}` }))));
+    this.#cables.set(edge, cables);
+    return edge;
+  }
+
+  async status(): Promise<{ leaderId: string; edges: { member: string }[] }> {
+    const { url } = this.members.find(({ node }) => !this.#cuts.has(node.nodeId))!;
+    return JSON.parse(await this.during(fetch(`${url}/cluster`).then((answer) => answer.text())));
+  }
+
+  /** The leader comes first. */
+  async byRole(): Promise<readonly [Logged, Logged, Logged]> {
+    const at = Number((await this.status()).leaderId) - 1;
+    return [this.members[at]!, this.members[(at + 1) % 3]!, this.members[(at + 2) % 3]!];
+  }
+
+  /** Cuts a member off from its peers, or an edge from all members. */
+  cut(node: Logged, cut: Cut = "isolated"): void {
+    this.#cuts.set(node.node.nodeId, cut);
+    for (const cable of this.#cables.get(node) ?? []) cable.swallow(true);
+  }
+
+  heal(): void {
+    this.#cuts.clear();
+    for (const cable of [...this.#cables.values()].flat()) cable.swallow(false);
+  }
+
+  async pass(ms: number): Promise<void> {
+    for (let left = ms; left > 0; left -= STEP_MS) await this.#step();
+  }
+
+  /** Lets time pass until `work` is done. */
+  async during<Result>(work: Promise<Result>): Promise<Result> {
+    let isDone = false;
+    const end = (): void => {
+      isDone = true;
+    };
+    work.then(end, end);
+    for (await wait(1); !isDone; await wait(1)) await this.#step();
+    return work;
+  }
+
+  async #step(): Promise<void> {
+    this.#clock.advance(STEP_MS);
+    for (let turn = 0; turn < TURNS_PER_STEP; turn += 1) {
+      await nextTurn();
+      while (process.getActiveResourcesInfo().some((kind) => /^(FSReq|CloseReq)/.test(kind))) await wait(1);
+    }
+  }
+
+  /** A stop needs time too, and the hooks of a test run in reverse order. */
+  async #started<Result>(start: Promise<Result>): Promise<Result> {
+    const result = await this.during(start);
+    onTestFinished(() => void this.#runFreely());
+    return result;
+  }
+
+  async #runFreely(): Promise<void> {
+    if (this.#runsFreely) return;
+    this.heal();
+    for (this.#runsFreely = true; this.#runsFreely; await wait(1)) await this.#step();
+  }
+
+  #takeClock(): void {
+    const clock = this.#clock;
+    const real = { ...systemClock };
+    for (const name of ["nowMs", "monotonicMs", "after", "every"] as const)
+      Object.assign(systemClock, { [name]: clock[name].bind(clock) });
+    const timeout = vi.spyOn(AbortSignal, "timeout").mockImplementation((delayMs) => {
+      const controller = new AbortController();
+      clock.after(delayMs, () => controller.abort());
+      return controller.signal;
+    });
+    onTestFinished(() => {
+      this.#runsFreely = false;
+      Object.assign(systemClock, real);
+      timeout.mockRestore();
+    });
+  }
+
+  #takeLinks(): void {
+    const { prototype } = TcpTransport;
+    const { send, peers } = prototype;
+    const idOf = ({ address }: TcpTransport): string =>
+      this.members.find(({ node }) => node.peer === address)?.node.nodeId ?? "";
+    const isOpen = (from: string, to: string): boolean =>
+      !this.#cuts.has(from) && this.#cuts.get(to) !== "isolated";
+    prototype.send = function (to, frame) {
+      if (isOpen(idOf(this), to)) send.call(this, to, frame);
+    };
+    prototype.peers = function () {
+      return peers.call(this).map((it) => ({ ...it, isAlive: it.isAlive && isOpen(it.id, idOf(this)) }));
+    };
+    onTestFinished(() => void Object.assign(prototype, { send, peers }));
+  }
+}
