@@ -21,7 +21,7 @@ export const ERROR_CODES = {
   access_full:
     "the limit of users and grants is reached; remove some, or replace many grants by one for a group, with %u in its filter",
   upgrade_pending:
-    "not every member is known to run a release that can do this; upgrade or start the others, then retry",
+    "not every member is known to run a release that can do this, or an edge runs an older one; upgrade or start the others, then retry",
   quota_exceeded:
     "the user's limit of connections or subscriptions is reached; close some, or raise it with `jangada user limit`",
   rate_limited:

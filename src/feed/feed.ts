@@ -71,6 +71,8 @@ export class Feed {
   /** A worker runs this member's own build, so its proposals need no check. */
   readonly isWorker: boolean;
   name = "";
+  /** The newest that the edge's build knows. */
+  behaviour = 0;
   facts: EdgeFacts = { version: "", mqtt: "", http: "", clients: 0 };
   /** As of the edge's last beat. */
   appliedIndex = 0;
@@ -178,6 +180,7 @@ export class Feed {
     }
     if (!this.link.isOpen) return;
     this.#isWelcomed = true;
+    this.behaviour = hello.behaviour;
     this.facts = hello.facts;
     this.appliedIndex = hello.index;
     this.sinceMs = clock.nowMs();

@@ -50,6 +50,11 @@ export class Feeds {
     });
   }
 
+  /** The newest behaviour that each edge knows. */
+  behaviours(): readonly (readonly [name: string, behaviour: number])[] {
+    return Array.from(this.#byName.values(), ({ name, behaviour }) => [name, behaviour]);
+  }
+
   /** The lowest entry that an edge has yet to get; `null` for none. */
   neededFrom(): number | null {
     const lowest = Math.min(...Array.from(this.#byName.values(), (feed) => feed.neededFrom));

@@ -4,6 +4,7 @@
  */
 import type { RaftNode } from "../../cluster/node.js";
 import type { LogClock } from "../commands/log-clock.js";
+import { EdgeBehaviours } from "../feed/edge-behaviours.js";
 import type { EdgeList } from "../feed/edge-list.js";
 import type { Feeds } from "../feed/feeds.js";
 import { BehaviourKeeper } from "../replica/behaviour-keeper.js";
@@ -23,8 +24,8 @@ export interface Group {
   readonly replica: Replica;
   readonly submitter: Submitter;
   readonly clock: LogClock;
-  readonly feeds: Pick<Feeds, "retained">;
-  readonly edges: Pick<EdgeList, "isVouchedFor">;
+  readonly feeds: Pick<Feeds, "retained" | "behaviours">;
+  readonly edges: Pick<EdgeList, "isVouchedFor" | "isStarting">;
 }
 
 export interface Upkeep {
@@ -59,13 +60,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     edgeGoneAfterMs: limits.edgeGoneAfterMs,
     goneAfterMs: limits.nodeGoneAfterMs,
   });
-  const behaviours = new BehaviourKeeper({
-    ...shared,
-    behaviour: () => replica.machine.behaviour,
-    newest: ports.behaviour,
-    common: () => raft.behaviours.common(),
-    periodMs: limits.behaviourLookPeriodMs,
-  });
+  const behaviours = createBehaviourKeeper(ports, group);
   const topics = new TopicKeeper({
     ...shared,
     // Without auto-creation every topic was made by name and stays, even if the first release did not record that.
@@ -103,6 +98,35 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
 function isServing(raft: RaftNode, member: string): boolean {
   const isAlive = raft.peers().some(({ id, isAlive }) => id === member && isAlive);
   return isAlive && raft.diskPressure.diskOf(member)?.state !== "paused";
+}
+
+function createBehaviourKeeper(
+  { behaviour: newest, config, limits, logger }: MemberPorts,
+  { raft, replica, submitter, clock, feeds, edges }: Group,
+): BehaviourKeeper {
+  const ofEdges = new EdgeBehaviours({
+    feeds,
+    clock,
+    calls: raft.calls,
+    peers: () => {
+      const { voters, learners } = raft.status();
+      return [...voters, ...learners].filter((id) => id !== config.nodeId);
+    },
+    nodesUp: () => replica.machine.nodesUp(),
+    isStarting: () => edges.isStarting,
+    returnMs: limits.edgeGoneAfterMs,
+  });
+  return new BehaviourKeeper({
+    clock,
+    logger,
+    newest,
+    submit: (command, done) => submitter.submit(command, done),
+    isLeader: () => raft.isLeader,
+    behaviour: () => replica.machine.behaviour,
+    common: () => raft.behaviours.common(),
+    edgesLacking: (behaviour) => ofEdges.lacking(behaviour),
+    periodMs: limits.behaviourLookPeriodMs,
+  });
 }
 
 function createHousekeeping(

@@ -1,11 +1,11 @@
 /**
- * Makes the group adopt the next behaviour (state-machine/behaviour.ts) once every member supports it. The leader asks
- * them, and all have to answer: an absent member may return with its old release.
+ * Makes the group adopt the next behaviour (state-machine/behaviour.ts) once every member and every live edge supports it.
+ * The leader asks the members, and all have to answer: an absent member may return with its old release.
  */
 import type { Command } from "../commands/command.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
-import { FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
+import { EDGES_SINCE, FIRST_BEHAVIOUR } from "../state-machine/behaviour.js";
 import type { Done } from "./submitter.js";
 
 export interface BehaviourKeeperOptions {
@@ -18,13 +18,19 @@ export interface BehaviourKeeperOptions {
   readonly newest: number;
   /** The newest behaviour that all members support; `null` when one does not answer. */
   readonly common: () => Promise<number | null>;
+  /** See `EdgeBehaviours.lacking`. */
+  readonly edgesLacking: (behaviour: number) => Promise<readonly string[] | null>;
   readonly periodMs: number;
   readonly logger: Logger;
 }
 
+/** A forgotten edge holds the upgrade back for good, so the log repeats its name. */
+const REMINDER_MS = 10 * 60_000;
+
 export class BehaviourKeeper {
   readonly #options: BehaviourKeeperOptions;
   #isBusy = false;
+  #logged = { edges: "", atMs: 0 };
   #cancel: Cancel = () => undefined;
 
   constructor(options: BehaviourKeeperOptions) {
@@ -50,8 +56,26 @@ export class BehaviourKeeper {
     if (this.#isBusy || !isLeader()) return;
     this.#isBusy = true;
     const known = await common();
-    if (known !== null && known > behaviour() && isLeader()) await this.#adopt(known);
+    if (known !== null && known > behaviour() && (await this.#suitsEdges(known)) && isLeader())
+      await this.#adopt(known);
     this.#isBusy = false;
+  }
+
+  async #suitsEdges(next: number): Promise<boolean> {
+    const { behaviour, edgesLacking, clock, logger } = this.#options;
+    if (behaviour() < EDGES_SINCE) return true;
+    const edges = await edgesLacking(next);
+    if (edges === null) return false;
+    if (edges.length === 0) return true;
+    const now = { edges: edges.join(), atMs: clock.monotonicMs() };
+    if (now.edges !== this.#logged.edges || now.atMs - this.#logged.atMs >= REMINDER_MS) {
+      this.#logged = now;
+      logger.warn(
+        { edges },
+        "the upgrade waits for edges that have not reported the members' release: upgrade or stop them",
+      );
+    }
+    return false;
   }
 
   #adopt(behaviour: number): Promise<void> {

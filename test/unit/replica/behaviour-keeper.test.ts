@@ -1,4 +1,4 @@
-/** The leader lets the group adopt what every member knows, once. */
+/** The leader lets the group adopt what every member and edge knows, once. */
 import { beforeEach, expect, it, vi } from "vitest";
 import type { Command } from "../../../src/commands/command.js";
 import { BehaviourKeeper } from "../../../src/replica/behaviour-keeper.js";
@@ -8,6 +8,7 @@ import { ManualClock } from "../../support/manual-clock.js";
 let clock: ManualClock;
 let submitted: Command[];
 let known: number | null;
+let edges: readonly string[] | null;
 let isLeader: boolean;
 let behaviour: number;
 
@@ -22,6 +23,7 @@ beforeEach(() => {
   clock = new ManualClock();
   submitted = [];
   known = 2;
+  edges = [];
   isLeader = true;
   behaviour = 1;
 });
@@ -38,6 +40,7 @@ function start(logger: Logger = silentLogger): void {
     behaviour: () => behaviour,
     newest: behaviour + 1,
     common: async () => known,
+    edgesLacking: async () => edges,
     periodMs: 1_000,
     logger,
   }).start();
@@ -66,6 +69,33 @@ it("no other node does", async () => {
   start();
   await pass(3);
   expect(submitted).toEqual([]);
+});
+
+it("waits for older edges, and names them when they change and every ten minutes", async () => {
+  [behaviour, known, edges] = [6, 7, null];
+  const warn = vi.fn();
+  start({ ...silentLogger, warn });
+  await pass(3);
+  edges = ["edge-a", "edge-b"];
+  await pass(3);
+  edges = ["edge-b"];
+  await pass(700);
+  expect(submitted).toEqual([]);
+  expect(warn.mock.calls.map(([facts]) => facts.edges)).toEqual([
+    ["edge-a", "edge-b"],
+    ["edge-b"],
+    ["edge-b"],
+  ]);
+  edges = [];
+  await pass(2);
+  expect(submitted).toEqual([{ kind: "adopt-behaviour", behaviour: 7 }]);
+});
+
+it("a new cluster, which has no edges yet, does not wait for any", async () => {
+  edges = null;
+  start();
+  await pass(1);
+  expect(behaviour).toBe(2);
 });
 
 it.each([
