@@ -1,4 +1,7 @@
-/** Consumers and delays in an upgrade: refused while a member does not know them, and afterwards good for the messages of before too. */
+/**
+ * Consumers and delays in an upgrade. If the older build has them, they work throughout. Otherwise they are refused while it is there, and
+ * afterwards good for the messages of before too.
+ */
 import mqtt from "mqtt";
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
@@ -47,7 +50,8 @@ export class ConsumersAndDelays {
   readonly #report: (detail: string) => void;
   #isNew = true;
   #storedByOld = 0;
-  #dueMs = 0;
+  /** A delayed message's payload is its place in this list. */
+  readonly #dueMs: number[] = [];
   /** The ids of the pulled messages. */
   readonly #pulled: string[] = [];
 
@@ -62,11 +66,12 @@ export class ConsumersAndDelays {
     this.#isNew = (await askOnce(leader.http, "GET", "/consumers")).status === 404;
     this.#storedByOld = (await this.#storedIds(leader)).length;
     if (this.#storedByOld === 0) throw new Error("the older build has stored nothing");
+    if (!this.#isNew) await this.#useAt(leader);
   }
 
   /** At a replaced node, while an older one is left. An older node would stop at a command that it does not know. */
-  async expectRefusal(node: ClusterNode): Promise<void> {
-    if (!this.#isNew) return;
+  async tryMidway(node: ClusterNode): Promise<void> {
+    if (!this.#isNew) return this.#useAt(node);
     const answers = { "a consumer": await putConsumer(node), "a delay": await postDelayed(node, "refused") };
     for (const [what, { status, body }] of Object.entries(answers)) {
       if (status !== 503 || !body.includes('"upgrade_pending"'))
@@ -79,20 +84,25 @@ export class ConsumersAndDelays {
       );
   }
 
-  /** When all nodes are replaced: makes the consumer, finishes its first jobs, and delays a message. */
+  /** When all nodes are replaced. */
   async use(): Promise<void> {
-    const node = await this.#cluster.follower();
+    await this.#useAt(await this.#cluster.follower());
+  }
+
+  /** Puts the consumer, finishes some jobs, and delays a message. */
+  async #useAt(node: ClusterNode): Promise<void> {
     let made: Answer | undefined;
     const isDecided = async (): Promise<boolean> => {
       made = await putConsumer(node);
       return made.status !== 503;
     };
     await waitUntil(isDecided, PATIENCE_MS, POLL_MS);
-    if (made?.status !== 201) throw new Error(`no consumer after the upgrade: ${made?.status} ${made?.body}`);
+    if (made?.status !== (this.#dueMs.length === 0 ? 201 : 200))
+      throw new Error(`no consumer at node ${node.id}: ${made?.status} ${made?.body}`);
     await this.#work(node, Math.ceil(this.#storedByOld / 2));
-    const { status, body } = await postDelayed(node, "delayed");
-    if (status !== 201) throw new Error(`no delay after the upgrade: ${status} ${body}`);
-    this.#dueMs = (JSON.parse(body) as { due: number }).due;
+    const { status, body } = await postDelayed(node, String(this.#dueMs.length));
+    if (status !== 201) throw new Error(`no delay at node ${node.id}: ${status} ${body}`);
+    this.#dueMs.push((JSON.parse(body) as { due: number }).due);
   }
 
   /** With the load stopped. Resolves with a line for the log. */
@@ -111,16 +121,13 @@ export class ConsumersAndDelays {
     const records: HistoryRecord[] = [];
     await readHistory(connection, DELAYED_TOPIC, (record) => records.push(record));
     connection.close();
-    const [first] = records;
-    if (
-      records.length !== 1 ||
-      first?.payload !== "delayed" ||
-      new Date(first.timestamp).getTime() < this.#dueMs
-    )
+    const isRight = ({ payload, timestamp }: HistoryRecord, at: number): boolean =>
+      payload === String(at) && new Date(timestamp).getTime() >= Number(this.#dueMs[at]);
+    if (records.length !== this.#dueMs.length || !records.every(isRight))
       this.#report(
-        `one delayed message was due at ${this.#dueMs}, but its topic has ${JSON.stringify(records)}`,
+        `delayed messages were due at ${this.#dueMs}, but their topic has ${JSON.stringify(records)}`,
       );
-    return `a consumer got ${this.#pulled.length} messages, ${this.#storedByOld} from before the first restart; ${records.length} delayed message came`;
+    return `a consumer got ${this.#pulled.length} messages, ${this.#storedByOld} from before the first restart; delayed messages: ${records.length}`;
   }
 
   /** Resolves with the number of finished jobs. */

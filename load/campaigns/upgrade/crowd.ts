@@ -128,9 +128,10 @@ export class Crowd {
     if (!this.#isOver) this.#campaign.report(kind, detail);
   }
 
-  /** All nodes, beginning elsewhere for each client. */
+  /** All edges and members in turns, beginning elsewhere for each client. */
   #nodesFrom(seat: number): readonly ClusterNode[] {
-    const { nodes } = this.#cluster;
+    const { nodes: members, edges } = this.#cluster;
+    const nodes = members.flatMap((member, at) => [...edges.slice(at, at + 1), member]);
     return nodes.map((_, at) => nodes[(at + seat) % nodes.length]).filter((node) => node !== undefined);
   }
 
@@ -255,7 +256,7 @@ export class Crowd {
     const behind = await this.#cluster.waitUntilEqual(CATCH_UP_TIMEOUT_MS);
     if (behind !== null) this.report(behind, "stuck");
     const stores = new Map<number, StoredTopics>();
-    for (const node of this.#cluster.nodes) {
+    for (const node of [...this.#cluster.nodes, ...this.#cluster.edges]) {
       const store = await readStore(node.http, ALL_TOPICS);
       stores.set(node.id, new Map([...store].map(([topic, stored]) => [topic, book.tellApart(stored)])));
       await this.checkRetained(node);

@@ -1,6 +1,7 @@
 /**
  * `npm run campaign upgrade -- [--old REF_OR_PATH] [--rounds 1] [--only ORDERS] [--seed N]`: three nodes of the last release under load are
- * replaced by this build, one after the other. Exit code 1 when something was lost, doubled or out of order, or a client was turned away.
+ * replaced by this build, one after the other, in some orders with edges and workers. Exit code 1 when something was lost, doubled or out
+ * of order, or a client was turned away.
  */
 import { existsSync, symlinkSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -11,7 +12,7 @@ import { builtFile, findProgram, repositoryRoot } from "../../lib/paths.js";
 import { runMain, seededRandom, setDeadline, temporaryDirectory } from "../../lib/support.js";
 import { formatMs, formatNumber, renderText } from "../../lib/table.js";
 import { inDirectory } from "../harness/campaign.js";
-import { ORDERS, type RoundReport, runRound } from "./round.js";
+import { hasEdges, ORDERS, type RoundReport, runRound } from "./round.js";
 
 const PROGRAM = ["dist", "jangada.js"] as const;
 
@@ -40,7 +41,7 @@ async function oldProgram(refOrPath: string, log: (line: string) => void): Promi
   return join(directory, ...PROGRAM);
 }
 
-const LAST_RELEASE = "098de97";
+const LAST_RELEASE = "4b71903";
 const ROUND_SECONDS_MAX = 900;
 const BUILD_SECONDS_MAX = 600;
 
@@ -53,9 +54,13 @@ async function main(): Promise<number> {
   log(`rolling upgrade, ${rounds} x ${orders.join(", ")}, --seed ${seed}`);
   const to = builtFile("jangada.js");
   const from = await oldProgram(given.text("old", LAST_RELEASE), log);
+  const knowsEdges = (await runCommand(process.execPath, from, "serve", "--help")).includes("--edge-of");
+  const possible = orders.filter((order) => knowsEdges || !hasEdges(order));
+  if (!knowsEdges) log("the older build has no edges, so the orders with edges are left out");
+  if (possible.length === 0) return 1;
   const reports: (readonly [string, RoundReport])[] = [];
   for (let round = 1; round <= rounds; round++) {
-    for (const order of orders) {
+    for (const order of possible) {
       log(`round ${round}, ${order}`);
       // A round of its own can be run again with the same seed, whatever else ran.
       const random = seededRandom(seed + round);

@@ -10,6 +10,7 @@ import type { Address } from "../../lib/server.js";
 import { freePort, isReady, waitUntil } from "../../lib/support.js";
 import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
 import { Campaign, type Violation } from "../harness/campaign.js";
+import { countInLogs, WORKER_FLAGS } from "../harness/edges.js";
 import { stopCleanly } from "../harness/node-ends.js";
 import { ConsumersAndDelays } from "./consumers.js";
 import { admitMortal, Crowd } from "./crowd.js";
@@ -81,8 +82,11 @@ class Wiretap {
   }
 }
 
-export const ORDERS = ["leader-first", "leader-last", "killed"] as const;
+export const ORDERS = ["leader-first", "leader-last", "killed", "edges-first", "edges-last"] as const;
 export type Order = (typeof ORDERS)[number];
+
+/** In these orders the cluster has edges, and a node with workers. */
+export const hasEdges = (order: Order): boolean => order.startsWith("edges-");
 
 export interface RoundOptions {
   readonly order: Order;
@@ -106,7 +110,9 @@ export interface RoundReport {
 }
 
 const NODES = 3;
-const NEWCOMER = NODES + 1;
+const EDGES = 2;
+const NODE_WITH_WORKERS = 1;
+const NEWCOMER = NODES + EDGES + 1;
 const READY_TIMEOUT_MS = 60_000;
 /** Messages of each client between two steps. */
 const BETWEEN = 30;
@@ -116,10 +122,12 @@ class BuildTerrain extends LoopbackTerrain {
   readonly #programs = new Map<number, string>();
   readonly #first: string;
   readonly #secretFile: string;
+  readonly #hasWorkers: boolean;
   readonly wiretap = new Wiretap();
 
-  constructor(directory: string, first: string) {
+  constructor(directory: string, first: string, hasWorkers: boolean) {
     super(directory);
+    this.#hasWorkers = hasWorkers;
     this.#first = first;
     this.#secretFile = join(directory, "cluster-secret");
     writeFileSync(this.#secretFile, "a secret of the upgrade campaign", { mode: 0o600 });
@@ -131,7 +139,11 @@ class BuildTerrain extends LoopbackTerrain {
     return {
       ...place,
       advertised: await this.wiretap.before(place.peer),
-      flags: ["--cluster-secret-file", this.#secretFile],
+      flags: [
+        "--cluster-secret-file",
+        this.#secretFile,
+        ...(this.#hasWorkers && id === NODE_WITH_WORKERS ? WORKER_FLAGS : []),
+      ],
       get program() {
         return programOf();
       },
@@ -157,7 +169,7 @@ class Round {
   }
 
   async run(): Promise<void> {
-    const { order, random, to } = this.#options;
+    const { order, random } = this.#options;
     await this.#crowd.begin();
     this.#crowd.startLoad();
     await this.#crowd.waitForProgress(BETWEEN);
@@ -165,15 +177,15 @@ class Round {
     await consumers.begin();
     const presence = new Presence(this.#cluster, (detail) => this.#crowd.report(detail));
     await presence.begin();
+    if (order === "edges-first") for (const edge of this.#cluster.edges) await this.#replace(edge, false);
     const killedAt = order === "killed" ? Math.floor(random() * NODES) : -1;
     const left = new Set(this.#cluster.nodes);
     for (let step = 0; left.size > 0; step++) {
       const node = await this.#next(left);
       left.delete(node);
-      this.#terrain.give(node.id, to);
-      await this.#restart(node, step === killedAt);
+      await this.#replace(node, step === killedAt);
       if (left.size > 0) {
-        await consumers.expectRefusal(node);
+        await consumers.tryMidway(node);
         this.#options.log(`  ${await presence.expectNothing(node)}`);
         await this.#crowd.waitForProgress(BETWEEN);
         for (const { id, running } of left)
@@ -184,6 +196,7 @@ class Round {
         this.#crowd.report(`node ${node.id} cannot go back, though others have not been replaced yet`);
       }
     }
+    if (order === "edges-last") await this.#replaceLastEdges();
     const behaviour = await adoptedBehaviour(this.#cluster.nodes);
     if (behaviour === null)
       this.#crowd.report("the group adopted no behaviour, though all its members know one");
@@ -200,6 +213,25 @@ class Round {
     this.#options.log(`  ${await presence.check()}`);
   }
 
+  /** Each older edge holds the upgrade back, also while its member restarts. The last one is killed, and so never says that it leaves. */
+  async #replaceLastEdges(): Promise<void> {
+    const { nodes, edges } = this.#cluster;
+    const isAdopted = (): boolean => countInLogs(nodes, "the upgrade is complete") > 0;
+    const isDecided = (): boolean => isAdopted() || countInLogs(nodes, "the upgrade waits for edges") > 0;
+    if (!(await waitUntil(isDecided, ADOPTED_TIMEOUT_MS, 500)))
+      throw new Error("the leader does not say that the upgrade waits for edges");
+    for (const edge of edges) {
+      await this.#restart(this.#cluster.node(edge.memberId), false);
+      if (isAdopted() || !edge.running) throw new Error(`the upgrade did not wait for edge ${edge.id}`);
+      await this.#replace(edge, edge === edges.at(-1));
+    }
+  }
+
+  #replace(node: ClusterNode, isKilled: boolean): Promise<void> {
+    this.#terrain.give(node.id, this.#options.to);
+    return this.#restart(node, isKilled);
+  }
+
   /** The leader comes first, or as late as can be; where a node is killed, chance decides. */
   async #next(left: ReadonlySet<ClusterNode>): Promise<ClusterNode> {
     const { order, random } = this.#options;
@@ -213,7 +245,9 @@ class Round {
     await this.#end(node, isKilled);
     await this.#begin(node);
     const how = isKilled ? "killed" : "stopped";
-    this.#options.log(`  node ${node.id} ${how} and ready again in ${Math.round(node.readyMs)} ms`);
+    this.#options.log(
+      `  ${node.isEdge ? "edge" : "node"} ${node.id} ${how} and ready again in ${Math.round(node.readyMs)} ms`,
+    );
     await this.#crowd.checkRetained(node);
     await this.#crowd.waitForProgress(BETWEEN);
   }
@@ -272,8 +306,8 @@ class Round {
 
 /** A round that cannot be carried through is a violation too. */
 export async function runRound(options: RoundOptions): Promise<RoundReport> {
-  const terrain = new BuildTerrain(options.directory, options.from);
-  const cluster = await Cluster.start({ size: NODES, terrain });
+  const terrain = new BuildTerrain(options.directory, options.from, hasEdges(options.order));
+  const cluster = await Cluster.start({ size: NODES, terrain, edges: hasEdges(options.order) ? EDGES : 0 });
   const campaign = new Campaign(options.log);
   const crowd = new Crowd(cluster, campaign);
   await campaign.step(async () => {
