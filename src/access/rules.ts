@@ -48,6 +48,14 @@ export class AccessRules {
     return this.#users.size + this.#grantCount + this.#limits.size + this.#issuers.size + this.logouts.size;
   }
 
+  /** Whether more than one user may have rights. Tokens and certificates bring users without a record, but those need a grant. */
+  get hasSeveralUsers(): boolean {
+    if (!this.isClosed) return false;
+    if (this.#users.size > 1 || this.#grants.size > 1) return true;
+    const [grantee] = this.#grants.keys();
+    return grantee !== undefined && !this.#users.has(grantee);
+  }
+
   user(name: string): Revised<User> | undefined {
     return this.#users.get(name);
   }
@@ -113,7 +121,18 @@ export class AccessRules {
   /** Independent of `admits`: a session that is away keeps its rights across a new password. */
   rightsOf(login: Login, clientId: string): Rights {
     if (login.by === "local" || (login.by === "open" && !this.isClosed)) return ALL_RIGHTS;
-    const subjects = this.subjectsOf(login);
+    return this.#compile(this.subjectsOf(login), login, clientId);
+  }
+
+  /** The rights without the grants that need no login. */
+  privateRightsOf(login: Login): Rights {
+    const subjects = this.subjectsOf(login).filter(
+      (subject) => subject !== EVERYONE && subject !== ANONYMOUS,
+    );
+    return this.#compile(subjects, login, "");
+  }
+
+  #compile(subjects: readonly string[], login: Login, clientId: string): Rights {
     if (subjects.length === 0) return NO_RIGHTS;
     // The user is the first subject. All clients of a user share one object unless a grant names the client id.
     const key = JSON.stringify(subjects);

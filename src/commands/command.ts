@@ -326,6 +326,8 @@ export interface ConsumerSettings {
   readonly filters: readonly string[];
   /** The user with whose grants it reads; "" to read everything. */
   readonly user: string;
+  /** The users and groups that may pull, besides `user` and administrators. Without it the grants decide. Since behaviour 7. */
+  readonly workers?: readonly string[];
   /** "topic": each topic has at most one open job, and its messages come in order. */
   readonly order: "none" | "topic";
   readonly maxOpen: number;

@@ -5,6 +5,7 @@
 
 import { assertInvariant } from "../errors.js";
 
+export * from "./fair-share.js";
 export * from "./memory.js";
 
 const KIB = 1024;
@@ -56,7 +57,7 @@ const stateLimits = {
   /** The forwarded MQTT 5 properties of one message. They are stored with it, but do not count as payload. */
   messagePropertiesBytesMax: 64 * KIB,
   idempotencyKeyBytesMax: 255,
-  /** Idempotency keys remembered: past it the oldest are forgotten first. */
+  /** Idempotency keys remembered: past it the user that has most loses its oldest. */
   idempotencyKeysMax: 100_000,
   idempotencyAgeMs: 24 * HOUR_MS,
 
@@ -78,6 +79,8 @@ const stateLimits = {
 const consumerLimits = {
   consumersMax: 10_000,
   consumerFiltersMax: 64,
+  /** The users and groups that one consumer names as its workers. */
+  consumerWorkersMax: 1_000,
   /** The highest `maxOpen`. */
   consumerOpenMax: 10_000,
   /** The longest lease, and the longest pause between two attempts. */

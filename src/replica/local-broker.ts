@@ -20,6 +20,7 @@ import {
   ACCESS_SINCE,
   CONSUMERS_SINCE,
   DELAYS_SINCE,
+  FAIR_SHARES_SINCE,
   PRESENCE_SINCE,
   REVOCATIONS_SINCE,
 } from "../state-machine/behaviour.js";
@@ -96,7 +97,7 @@ export class LocalBroker implements Broker, Management {
   submit(command: Command, done: Done, login?: Login): void {
     if (this.#wouldExceedTopics(command)) done({ kind: "failed", code: "too_many_topics" });
     // An older member could not read the entry.
-    else if (command.kind !== "publish" && this.behaviour < (SINCE[command.kind] ?? 0))
+    else if (command.kind !== "publish" && this.behaviour < behaviourFor(command))
       done({ kind: "failed", code: "upgrade_pending" });
     else {
       const { memory, submitter } = this.#options;
@@ -349,6 +350,11 @@ export class LocalBroker implements Broker, Management {
     const { id, name, createdAtMs, retention, nextOffset, newestPosition } = topic;
     return { id, name, createdAtMs, retention, messages, bytes, nextOffset, newestPosition };
   }
+}
+
+function behaviourFor(command: Command): number {
+  if (command.kind === "put-consumer" && command.settings.workers !== undefined) return FAIR_SHARES_SINCE;
+  return SINCE[command.kind] ?? 0;
 }
 
 export function withActor(machine: Machine, command: Command, login: Login | undefined): Command {

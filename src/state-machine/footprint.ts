@@ -23,6 +23,9 @@ export const COSTS = Object.freeze({
   key: 200,
   /** The table of a topic's idempotency keys. */
   keysOfTopic: 230,
+  /** The queue of a user's idempotency keys, and the sums of what a user holds. */
+  keysOfUser: 400,
+  holding: 200,
   session: 480,
   subscription: 70,
   /** An unfinished pass over retained messages, and each of its filters. */
@@ -132,6 +135,7 @@ export function subscriptionsCost(subscriptions: readonly SubscriptionOptions[])
 
 export function consumerCost({ name, settings }: { name: string; settings: ConsumerSettings }): number {
   let bytes = COSTS.consumer + 2 * textCost(name) + textCost(settings.destination);
+  for (const worker of settings.workers ?? []) bytes += textCost(worker);
   for (const filter of settings.filters) bytes += COSTS.consumerFilter + textCost(filter);
   return bytes;
 }

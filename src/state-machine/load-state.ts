@@ -127,7 +127,7 @@ class Parts implements StateSize {
   }
 
   #takeRetained(id: number, record: RetainedRecord): void {
-    this.retained.push(new RetainedMessage({ id, name: "" }, record));
+    this.retained.push(new RetainedMessage({ id, name: "" }, record, record.user));
     this.#waitingBytes += retainedCost(record) + COSTS.leaf;
     this.#waitingOutsideBytes += retainedOutside(record);
   }

@@ -2,6 +2,7 @@
  * The replicated state machine: envelopes go in, in log order, and results and effects come out, the same on every node. It uses no
  * clock, randomness or I/O. The replica stores the records from `takeChanges`.
  */
+
 import type { AccessRules } from "../access/rules.js";
 import type { Command, Envelope } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
@@ -22,6 +23,7 @@ import {
 } from "./effects.js";
 import { type Growth, growthOf } from "./growth.js";
 import { RecordSetHash } from "./hash.js";
+import type { BacklogHold, Holdings } from "./holdings.js";
 import { leaveCluster } from "./leave-cluster.js";
 import { loadState } from "./load-state.js";
 import type { Presences } from "./presence/presences.js";
@@ -50,7 +52,7 @@ export interface ConsumersView {
   /** Oldest first. */
   all(): Iterable<Consumer>;
   /** As `sharedHolds`. */
-  holds(): Iterable<{ readonly filter: string; readonly position: number }>;
+  holds(): Iterable<BacklogHold>;
 }
 
 /** Session figures for metrics. */
@@ -167,6 +169,10 @@ export class Machine {
 
   growthOf(command: Command): Growth | null {
     return growthOf(this.#state, command);
+  }
+
+  get holdings(): Pick<Holdings, "of" | "all"> {
+    return this.#state.holdings;
   }
 
   get idempotencyKeyCount(): number {
@@ -317,7 +323,7 @@ export class Machine {
   }
 
   /** The messages that retention must keep for shares: all that match the filter, from the position on. */
-  sharedHolds(): Iterable<{ readonly filter: string; readonly position: number }> {
+  sharedHolds(): Iterable<BacklogHold> {
     return this.#state.shares.holds();
   }
 

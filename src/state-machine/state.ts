@@ -1,10 +1,12 @@
 /** The whole replicated state. `Machine` owns it and passes it to the functions that apply commands. */
+
 import { AccessRules } from "../access/rules.js";
 import { limits } from "../limits/limits.js";
 import { ROOM_SINCE } from "./behaviour.js";
 import { Consumers } from "./consumers/consumers.js";
 import { Delays } from "./delays/delays.js";
 import { COSTS } from "./footprint.js";
+import { Holdings } from "./holdings.js";
 import { Presences } from "./presence/presences.js";
 import { AccessRecords } from "./records/access-records.js";
 import type { FormerTag } from "./records/records.js";
@@ -42,13 +44,14 @@ export class State {
   readonly sessionsMax: number;
   readonly subscriptionsMax: number;
   readonly willBytesMax: number;
-  readonly topics = new Topics();
+  readonly holdings = new Holdings();
+  readonly topics = new Topics(this.holdings);
   readonly pastTopics = new PastTopics();
   readonly retained: RetainedMessages;
   readonly idempotency: IdempotencyTable;
   readonly delays: Delays;
   readonly origins = new Origins();
-  readonly sessions = new Sessions();
+  readonly sessions = new Sessions(this.holdings, this.topics);
   readonly passes = new OpenPasses(this.sessions);
   readonly nodes = new Nodes();
   readonly access = new AccessRules();
@@ -79,15 +82,21 @@ export class State {
     this.retained = new RetainedMessages(
       () => retainedCeiling(this.behaviour, options),
       (message) => this.passes.gone(message),
+      this.holdings,
     );
     this.idempotency = new IdempotencyTable(
       options.idempotencyKeysMax ?? limits.idempotencyKeysMax,
       options.idempotencyAgeMs ?? limits.idempotencyAgeMs,
+      this.holdings,
     );
-    this.delays = new Delays({
-      messagesMax: options.delayedMessagesMax ?? limits.delayedMessagesMax,
-      bytesMax: options.delayedBytesMax ?? limits.delayedBytesMax,
-    });
+    this.delays = new Delays(
+      {
+        messagesMax: options.delayedMessagesMax ?? limits.delayedMessagesMax,
+        bytesMax: options.delayedBytesMax ?? limits.delayedBytesMax,
+      },
+      this.holdings,
+      this.topics,
+    );
     this.consumers = new Consumers(options.jobsMax ?? limits.jobsInStateMax);
     this.shares = new SharedGroups(
       {
@@ -113,7 +122,7 @@ export class State {
       topics.memoryBytes + pastTopics.memoryBytes + retained.memoryBytes + idempotency.memoryBytes;
     const ofSessions = sessions.memoryBytes + passes.memoryBytes + shares.memoryBytes;
     const ofWork = this.delays.memoryBytes + this.consumers.memoryBytes + this.presences.memoryBytes;
-    return ofTopics + ofSessions + ofWork + COSTS.accessRule * access.size;
+    return ofTopics + ofSessions + ofWork + this.holdings.memoryBytes + COSTS.accessRule * access.size;
   }
 
   /** The part of `memoryBytes` that lies outside the heap. */

@@ -43,6 +43,10 @@ export const settings = {
     kind: printable("USER"),
     help: "deliver only what this user may read, and let this user pull (default: all topics are delivered)",
   },
+  worker: repeatable(
+    printable("USER|@GROUP"),
+    "let only these pull, besides --as and administrators; repeat the flag for several (default: the logins that may read all filters)",
+  ),
   order: {
     kind: oneOf(["none", "topic"]),
     help: "with topic, a message waits until the one before it in its topic is done (default: topic for a webhook, otherwise none)",
@@ -75,6 +79,7 @@ export async function bodyOf(given: Given<typeof settings>): Promise<Readonly<Re
     ...(await bridgeBodyOf(given)),
     body: given.body,
     as: given.as,
+    workers: given.worker,
     order: given.order,
     maxOpen: given["max-open"],
     ackWaitSeconds: given["ack-wait"],

@@ -1,35 +1,47 @@
 /**
  * The bytes of the values that the commands about consumers and their records share.
  *
- *     settings   count filter... user isOrdered maxOpen ackWaitMs maxAttempts count backoffMs... destination
+ *     settings   count filter... user flags maxOpen ackWaitMs maxAttempts count backoffMs... destination [count worker...]
  *     job        position topicId lane bytes
  */
 import type { ConsumerSettings, JobSource } from "../command.js";
 import type { ByteReader } from "./byte-reader.js";
 import type { ByteWriter } from "./byte-writer.js";
 
+const ORDERED = 1;
+/** Since version 7. */
+const HAS_WORKERS = 2;
+
 export function writeSettings(writer: ByteWriter, settings: ConsumerSettings): void {
   writer.texts(settings.filters);
   writer.text(settings.user);
-  writer.byte(Number(settings.order === "topic"));
+  writer.byte(
+    (settings.order === "topic" ? ORDERED : 0) | (settings.workers === undefined ? 0 : HAS_WORKERS),
+  );
   writer.varint(settings.maxOpen);
   writer.varint(settings.ackWaitMs);
   writer.varint(settings.maxAttempts);
   writer.varint(settings.backoffMs.length);
   for (const ms of settings.backoffMs) writer.varint(ms);
   writer.text(settings.destination);
+  if (settings.workers !== undefined) writer.texts(settings.workers);
 }
 
 export function readSettings(reader: ByteReader): ConsumerSettings {
+  const filters = reader.texts();
+  const user = reader.text();
+  const flags = reader.byte();
+  if (flags > (ORDERED | HAS_WORKERS)) throw reader.malformed("unknown flag");
   return {
-    filters: reader.texts(),
-    user: reader.text(),
-    order: readFlag(reader) ? "topic" : "none",
+    filters,
+    user,
+    order: (flags & ORDERED) !== 0 ? "topic" : "none",
     maxOpen: reader.varint(),
     ackWaitMs: reader.varint(),
     maxAttempts: reader.varint(),
     backoffMs: reader.list(() => reader.varint()),
     destination: reader.text(),
+    ...((flags & HAS_WORKERS) !== 0 && { workers: reader.texts() }),
   };
 }
 

@@ -105,7 +105,7 @@ export class EnvelopeEncoder {
     const isSame = last !== null && last.revision === actor.revision && last.login === actor.login;
     this.#writer.byte(isSame ? format.SAME_ACTOR : format.ACTOR);
     if (!isSame) writeActor(this.#writer, actor);
-    this.#version = format.FORMAT_VERSION_ACTORS;
+    this.#version = Math.max(this.#version, format.FORMAT_VERSION_ACTORS);
   }
 }
 
@@ -156,6 +156,8 @@ function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string |
       writer.text(command.key);
       return format.FORMAT_VERSION_ACTORS;
     case "put-consumer":
+      encodeConsumerCommand(writer, command);
+      return command.settings.workers === undefined ? format.FORMAT_VERSION_ACTORS : format.FORMAT_VERSION;
     case "delete-consumer":
     case "pull":
     case "ack":

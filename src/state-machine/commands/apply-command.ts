@@ -3,7 +3,8 @@
 import type { Login } from "../../access/model.js";
 import type { Actor, Command, Envelope } from "../../commands/command.js";
 import { LOGIN_ENDED } from "../../errors.js";
-import { mayPull } from "../consumers/consumer-view.js";
+import { FAIR_SHARES_SINCE } from "../behaviour.js";
+import { mayPull, mayPullByAnyGrant } from "../consumers/consumer-view.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList, type SessionOwner } from "../effects.js";
 import type { State } from "../state.js";
 import { applyChangeAccess, applyLogOut } from "./access-commands.js";
@@ -133,14 +134,20 @@ function refusalOfActor(
     : { kind: "failed", code: "not_authorized" };
 }
 
-function mayAct({ access, consumers }: State, command: Command, login: Login, clientId: string): boolean {
+function mayAct(
+  { access, consumers, behaviour }: State,
+  command: Command,
+  login: Login,
+  clientId: string,
+): boolean {
   if (!access.admits(login)) return false;
   if (command.kind === "delay" || command.kind === "hold-presence")
     return access.rightsOf(login, command.clientId).mayWrite(command.topic, command.clientId);
   if (command.kind === "cancel-delay") return access.rightsOf(login, "").mayWrite(command.topic);
   if (command.kind === "pull" || command.kind === "ack") {
     const consumer = consumers.byNumber(command.consumer);
-    return consumer === undefined || mayPull(access, login, consumer.settings);
+    const rule = behaviour < FAIR_SHARES_SINCE ? mayPullByAnyGrant : mayPull;
+    return consumer === undefined || rule(access, login, consumer.settings);
   }
   const rights = access.rightsOf(login, clientId);
   return command.kind === "publish" ? rights.mayWrite(command.topic, clientId) : rights.isAdmin;

@@ -14,6 +14,7 @@ const REMOVED = "@removed";
 export function fitConsumers(state: State, removed: ReadonlySet<string>): void {
   const { consumers, access, timeMs } = state;
   for (const consumer of consumers.all()) {
+    dropWorkers(state, consumer, removed);
     const { settings, isUnauthorized } = consumer;
     if (settings.user === "") continue;
     if (removed.has(settings.user)) {
@@ -25,6 +26,15 @@ export function fitConsumers(state: State, removed: ReadonlySet<string>): void {
     consumer.fitToRights(access);
     if (consumer.isUnauthorized !== isUnauthorized) consumers.touch(consumer);
   }
+}
+
+/** A later user of the same name must not inherit the right to pull. */
+function dropWorkers(state: State, consumer: ConsumerState, removed: ReadonlySet<string>): void {
+  const { settings } = consumer;
+  if (!settings.workers?.some((name) => removed.has(name))) return;
+  state.consumers.touch(consumer);
+  consumer.settings = { ...settings, workers: settings.workers.filter((name) => !removed.has(name)) };
+  consumer.revision = state.takeSource();
 }
 
 /** Deleting the topic of a consumer's dead letters discards them. */

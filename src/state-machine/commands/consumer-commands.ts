@@ -11,7 +11,7 @@ import type {
   ReportPushCommand,
 } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
-import { CONSUMERS_SINCE } from "../behaviour.js";
+import { CONSUMERS_SINCE, FAIR_SHARES_SINCE } from "../behaviour.js";
 import type { ConsumerState } from "../consumers/consumer-state.js";
 import { problemOfName, problemOfSettings, publisherOf, refusalOf } from "../consumers/consumer-view.js";
 import { type CommandResult, DONE, type EffectList, isSameOwner, type SessionOwner } from "../effects.js";
@@ -66,6 +66,8 @@ export function applyConsumerCommand(
 function applyPut(state: State, command: PutConsumerCommand): CommandResult {
   const { name, settings, revision, seek, isPaused, redrives } = command;
   const { consumers, head } = state;
+  if (settings.workers !== undefined && state.behaviour < FAIR_SHARES_SINCE)
+    return { kind: "failed", code: "upgrade_pending" };
   const detail = problemOfName(name) ?? problemOfSettings(settings);
   if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
   let consumer = consumers.byName(name);

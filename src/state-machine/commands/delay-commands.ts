@@ -1,4 +1,5 @@
 /** Accepting and cancelling delayed publishes, and publishing them when they are due. */
+
 import { OPEN_LOGIN } from "../../access/model.js";
 import type { Actor, CancelDelayCommand, DelayCommand, PublishCommand } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
@@ -9,6 +10,7 @@ import { type CommandResult, DONE, type EffectList } from "../effects.js";
 import type { IdempotencyRecord } from "../records/records.js";
 import type { State } from "../state.js";
 import { DELAYS_TOPIC_ID } from "../topics/idempotency.js";
+import { type Charged, chargedUser } from "./charged-user.js";
 import { applyPublish, withReceipt } from "./publish.js";
 import { isValidName } from "./topic-commands.js";
 
@@ -55,7 +57,13 @@ function delay(state: State, command: ActedDelay): CommandResult {
   const count = messages.length;
   if (idempotency !== null) {
     const answer = { count, firstPosition: dueMs, firstOffset: 0, timestampMs: timeMs };
-    state.idempotency.remember(DELAYS_TOPIC_ID, `${topic}\n${idempotency.key}`, idempotency.digest, answer);
+    state.idempotency.remember(
+      DELAYS_TOPIC_ID,
+      `${topic}\n${idempotency.key}`,
+      idempotency.digest,
+      answer,
+      chargedUser(state, command),
+    );
   }
   return { kind: "delayed", topic, key, dueMs, count, replayed: false };
 }
@@ -103,7 +111,7 @@ function publishWaiting(
 ): keyof State["delays"]["tally"] {
   const { login, clientId, publisher, autoCreate, messages } = decodeBody(body, state.timeMs);
   if (!state.access.rightsOf(login, clientId).mayWrite(topic, clientId)) return "unauthorized";
-  const command: PublishCommand = {
+  const command: PublishCommand & Charged = {
     kind: "publish",
     topic,
     messages,
@@ -111,6 +119,7 @@ function publishWaiting(
     idempotency: null,
     publisher,
     receipt: null,
+    onBehalfOf: login.user,
   };
   return applyPublish(state, command, effects).kind === "published" ? "published" : "refused";
 }

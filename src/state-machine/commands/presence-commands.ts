@@ -1,4 +1,5 @@
 /** Presence, and the announcements of clients: retained messages that the machine publishes when connections come and go. */
+
 import { type Actor, type HoldPresenceCommand, NO_PROPERTIES } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
 import { CLIENTS_PREFIX, clientTopicOf } from "../../topic-names/topic-name.js";
@@ -7,6 +8,7 @@ import { type CommandResult, DONE, type EffectList, nodeOf, type SessionOwner } 
 import { NO_RETENTION } from "../records/records.js";
 import type { SessionState } from "../sessions/session-state.js";
 import type { State } from "../state.js";
+import { chargedUser } from "./charged-user.js";
 import { applyPublish } from "./publish.js";
 import { createTopic } from "./topic-commands.js";
 
@@ -31,7 +33,7 @@ export function applyHold(
   // Its message may have been deleted by hand since the first holder came.
   if (present === undefined || !state.retained.has(state.topics.byName(topic)?.id ?? 0, timeMs)) {
     const user = command.actor?.login?.user ?? "";
-    const result = retain(state, topic, { user, since: timeMs, info }, effects, { autoCreate });
+    const result = retain(state, topic, { user, since: timeMs, info }, effects, { autoCreate, user });
     if (result.kind !== "published") return result;
   }
   const presence = present ?? presences.create(state.takeSource(), topic);
@@ -88,12 +90,14 @@ export function announceClients(state: State, effects: EffectList): void {
   )) {
     const topic = clientTopicOf(clientId);
     if (makesTopic && topics.byName(topic) === undefined && topics.size < state.topicsMax)
-      effects.topicCreated(createTopic(state, topic, NO_RETENTION).ref);
+      effects.topicCreated(
+        createTopic(state, topic, NO_RETENTION, chargedUser(state, { onBehalfOf: user })).ref,
+      );
     // Many clients draw a new id for each connection, and those would stay for ever.
     const expiresAtMs = reason !== null && isPassing ? time + limits.goneClientMs : 0;
     const value = { clientId, connected: reason === null, user, node, time, reason };
     // At the ceiling of retained messages only the empty one fits, and the last one must not stay when it is wrong.
-    if (retain(state, topic, value, effects, { expiresAtMs }).kind === "failed")
+    if (retain(state, topic, value, effects, { expiresAtMs, user }).kind === "failed")
       retain(state, topic, null, effects);
   }
 }
@@ -103,7 +107,7 @@ function retain(
   topic: string,
   value: object | null,
   effects: EffectList,
-  { autoCreate = false, expiresAtMs = 0 } = {},
+  { autoCreate = false, expiresAtMs = 0, user = "" } = {},
 ): CommandResult {
   const message = {
     payload: value === null ? NO_PAYLOAD : ENCODER.encode(JSON.stringify(value)),
@@ -123,6 +127,7 @@ function retain(
       idempotency: null,
       publisher: 0,
       receipt: null,
+      onBehalfOf: user,
     },
     effects,
   );

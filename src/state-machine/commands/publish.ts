@@ -1,4 +1,5 @@
 /** Applies a publish atomically. All checks come before the first visible change, so either every message is appended or none. */
+
 import type { OutgoingMessage, PublishCommand } from "../../commands/command.js";
 import { assertInvariant } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
@@ -17,9 +18,14 @@ import { type IdempotencyRecord, NO_RETENTION } from "../records/records.js";
 import { CHANGED_PROGRESS } from "../sessions/session-state.js";
 import { connectedSession, type State } from "../state.js";
 import type { TopicState } from "../topics/topics.js";
+import { type Charged, chargedUser } from "./charged-user.js";
 import { createTopic, isValidName } from "./topic-commands.js";
 
-export function applyPublish(state: State, command: PublishCommand, effects: EffectList): CommandResult {
+export function applyPublish(
+  state: State,
+  command: PublishCommand & Charged,
+  effects: EffectList,
+): CommandResult {
   return command.receipt === null
     ? publish(state, command, effects)
     : withReceipt(state, command, effects, publish);
@@ -65,12 +71,18 @@ function publish(state: State, command: PublishCommand, effects: EffectList): Co
     return { kind: "failed", code: "retained_full" };
   }
   if (topic === undefined) {
-    topic = createTopic(state, name, NO_RETENTION);
+    topic = createTopic(state, name, NO_RETENTION, chargedUser(state, command));
     effects.topicCreated(topic.ref);
   }
-  const published = append(state, topic, messages, retained, effects, command.publisher);
+  const published = append(state, topic, messages, retained, effects, command);
   if (idempotency !== null) {
-    state.idempotency.remember(topic.id, idempotency.key, idempotency.digest, published);
+    state.idempotency.remember(
+      topic.id,
+      idempotency.key,
+      idempotency.digest,
+      published,
+      chargedUser(state, command),
+    );
   }
   return published;
 }
@@ -97,8 +109,9 @@ function append(
   messages: readonly OutgoingMessage[],
   retained: OutgoingMessage | undefined,
   effects: EffectList,
-  publisher: number,
+  command: PublishCommand,
 ): Published {
+  const { publisher } = command;
   assertInvariant(messages.length > 0, "a publish without messages was committed");
   const { timeMs: timestampMs } = state;
   const firstPosition = state.nextPosition;
@@ -120,7 +133,8 @@ function append(
       publisher,
     };
     effects.append(stored);
-    if (message === retained) state.retained.set(stored, clientOf(state, publisher));
+    if (message === retained)
+      state.retained.set(stored, clientOf(state, publisher), chargedUser(state, command));
     state.shares.assign(stored, effects);
     state.consumers.offer(stored);
     position += 1;

@@ -1,4 +1,5 @@
 /** Creating, changing, deleting and ending topics. A deletion also removes the retained message and the idempotency keys. */
+
 import type {
   CreateTopicCommand,
   DeleteTopicCommand,
@@ -12,6 +13,7 @@ import { type CommandResult, DONE, type EffectList } from "../effects.js";
 import { retentionOf } from "../records/records.js";
 import type { State } from "../state.js";
 import type { Topic, TopicState } from "../topics/topics.js";
+import { type Charged, chargedUser } from "./charged-user.js";
 import { forgetDeadLetters } from "./consumer-changes.js";
 
 const BAD_RETENTION: CommandResult = Object.freeze({
@@ -25,7 +27,11 @@ export function isValidName(state: State, name: string): boolean {
   return isTopicName(name) && (state.behaviour >= BRIDGE_STATES_SINCE || bridgeOf(name) === null);
 }
 
-export function applyCreate(state: State, command: CreateTopicCommand, effects: EffectList): CommandResult {
+export function applyCreate(
+  state: State,
+  command: CreateTopicCommand & Charged,
+  effects: EffectList,
+): CommandResult {
   const { topic: name, retention } = command;
   if (!isValidName(state, name)) return { kind: "failed", code: "invalid_topic" };
   const present = state.topics.byName(name);
@@ -36,16 +42,27 @@ export function applyCreate(state: State, command: CreateTopicCommand, effects: 
   }
   if (retention.ageMs === 0 || retention.bytes === 0) return BAD_RETENTION;
   if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
-  const topic = createTopic(state, name, retentionOf(retention.ageMs, retention.bytes));
+  const topic = createTopic(
+    state,
+    name,
+    retentionOf(retention.ageMs, retention.bytes),
+    chargedUser(state, command),
+  );
   if (!command.ifMissing) markNamed(state, topic);
   effects.topicCreated(topic.ref);
   return DONE;
 }
 
 /** The name must be valid and free. */
-export function createTopic(state: State, name: string, retention: Retention): TopicState {
+export function createTopic(state: State, name: string, retention: Retention, user = ""): TopicState {
   const nextOffset = state.pastTopics.firstOffsetOf(name);
-  return state.topics.create(name, { retention, createdAtMs: state.timeMs, nextOffset, isNamed: false });
+  return state.topics.create(name, {
+    retention,
+    createdAtMs: state.timeMs,
+    nextOffset,
+    isNamed: false,
+    user,
+  });
 }
 
 /** A topic that was requested by name never ends by itself, even if a publish created it. */

@@ -18,7 +18,13 @@ import {
   writeSettings,
 } from "../../commands/codec/consumer-values.js";
 import type { SessionOwner } from "../effects.js";
-import { numberOf, openRecord, RECORD_VERSION, type StateRecord } from "../records/records.js";
+import {
+  numberOf,
+  openUsersRecord,
+  RECORD_VERSION,
+  RECORD_VERSION_USERS,
+  type StateRecord,
+} from "../records/records.js";
 import type { ConsumerState, WaitingPull } from "./consumer-state.js";
 import { type Consumer, JOB_STATES } from "./consumer-view.js";
 import type { JobState } from "./job-table.js";
@@ -30,7 +36,7 @@ const REDRIVEN = 4;
 
 export function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
   const { lastError, table, pulls } = consumer;
-  writer.byte(RECORD_VERSION);
+  writer.byte(consumer.settings.workers === undefined ? RECORD_VERSION : RECORD_VERSION_USERS);
   writer.text(consumer.name);
   writer.varint(consumer.createdAtMs);
   writeSettings(writer, consumer.settings);
@@ -67,7 +73,7 @@ export function decodeConsumer(
   { key, value }: StateRecord,
   create: (made: Pick<Consumer, "number" | "name" | "createdAtMs" | "settings">) => ConsumerState,
 ): ConsumerState {
-  const reader = openRecord(value);
+  const reader = openUsersRecord(value);
   const number = numberOf("c", key);
   const made = { number, name: reader.text(), createdAtMs: reader.varint(), settings: readSettings(reader) };
   const consumer = create(made);

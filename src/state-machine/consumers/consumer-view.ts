@@ -1,5 +1,5 @@
 /** A consumer as the rest of the node may read it, and the rules about it that edges and the machine share. */
-import type { Login } from "../../access/model.js";
+import { ADMINS, type Login } from "../../access/model.js";
 import type { Rights } from "../../access/rights.js";
 import type { AccessRules } from "../../access/rules.js";
 import type { ConsumerSettings, JobSource } from "../../commands/command.js";
@@ -108,8 +108,26 @@ export function rightsOfUser(access: AccessRules, user: string): Rights {
   return access.rightsOf({ by, user, groups: [], issuer: "", revision: 0, expiresAtMs: 0 }, "");
 }
 
-/** Pulling and acknowledging need the consumer's user, or the right to read all its filters. */
-export function mayPull(access: AccessRules, login: Login, { user, filters }: ConsumerSettings): boolean {
+/**
+ * The consumer's user and administrators may pull and acknowledge. So may the workers that it names, or else the logins that may
+ * read all its filters. A public topic does not make a user's jobs public, because a worker takes a job away from the others.
+ */
+export function mayPull(access: AccessRules, login: Login, settings: ConsumerSettings): boolean {
+  const { user, filters, workers } = settings;
+  if (!access.admits(login)) return false;
+  if (user !== "" && login.user === user) return true;
+  if (workers !== undefined)
+    return access.subjectsOf(login).some((subject) => subject === ADMINS || workers.includes(subject));
+  const rights = user === "" ? access.rightsOf(login, "") : access.privateRightsOf(login);
+  return filters.length > 0 && rights.mayReadAll(filters);
+}
+
+/** The machine's rule before behaviour 7. */
+export function mayPullByAnyGrant(
+  access: AccessRules,
+  login: Login,
+  { user, filters }: ConsumerSettings,
+): boolean {
   if (!access.admits(login)) return false;
   if (user !== "" && login.user === user) return true;
   return filters.length > 0 && access.rightsOf(login, "").mayReadAll(filters);
@@ -138,6 +156,8 @@ export function problemOfSettings(settings: ConsumerSettings): string | null {
   // A bridge may only bring messages in.
   if ((filters.length === 0 && destination === "") || filters.length > limits.consumerFiltersMax)
     return `a consumer has 1 to ${limits.consumerFiltersMax} filters`;
+  if ((settings.workers?.length ?? 0) > limits.consumerWorkersMax)
+    return `a consumer names at most ${limits.consumerWorkersMax} workers`;
   if (maxOpen < 1 || maxOpen > limits.consumerOpenMax) return `maxOpen is 1 to ${limits.consumerOpenMax}`;
   if (maxAttempts < 1 || ackWaitMs < 1) return "maxAttempts and ackWaitSeconds must be above 0";
   if (Math.max(ackWaitMs, ...backoffMs.slice(0, limits.consumerBackoffsMax)) > limits.consumerWaitMsMax)

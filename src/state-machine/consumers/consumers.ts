@@ -2,11 +2,13 @@
  * All consumers: matches new messages to them, and ends leases that are due. Jobs go to waiting pulls and to the pushing
  * process at the end of an envelope, so that a batch of messages is leased together.
  */
+
 import { limits } from "../../limits/limits.js";
 import { TopicTrie } from "../../topic-names/topic-trie.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner, StoredMessage, TopicRef } from "../effects.js";
 import { COSTS, consumerCost } from "../footprint.js";
+import type { BacklogHold } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { recordKey } from "../records/records.js";
 import { encodeConsumer } from "./consumer-records.js";
@@ -156,7 +158,7 @@ export class Consumers {
   }
 
   /** The messages that retention must keep: all that match the filter, from the position on. */
-  *holds(): Iterable<{ readonly filter: string; readonly position: number }> {
+  *holds(): Iterable<BacklogHold> {
     for (const consumer of this.all()) {
       let position = consumer.backlog === null ? Number.POSITIVE_INFINITY : consumer.cursor + 1;
       let dead = consumer.redriveCursor + 1;
@@ -164,8 +166,12 @@ export class Consumers {
         if (job.isRedriven) dead = Math.min(dead, job.position);
         else position = Math.min(position, job.position);
       }
-      for (const filter of consumer.settings.filters) yield { filter, position };
-      yield { filter: consumer.deadTopic, position: dead };
+      const {
+        number: reader,
+        settings: { filters, user },
+      } = consumer;
+      for (const filter of filters) yield { filter, position, reader, user };
+      yield { filter: consumer.deadTopic, position: dead, reader, user };
     }
   }
 

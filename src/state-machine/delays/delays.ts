@@ -1,9 +1,12 @@
 /** The delayed publishes that wait: by topic and key, and by due time. */
+
 import { ownedCopy, packed, unpacked } from "../../commands/codec/owned-copy.js";
 import { DueTimes } from "../due-times.js";
 import { delayCost, delayedTopicCost, INLINE_BYTES_MAX } from "../footprint.js";
+import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, numberOf, recordKey, type StateRecord } from "../records/records.js";
+import type { Topics } from "../topics/topics.js";
 import {
   type DelayBody,
   type DelayRecord,
@@ -73,11 +76,18 @@ export class Waiting implements DelayedView {
   }
 }
 
+/** The waiting publishes of one topic, by key. The table's own memory counts to the user of the first. */
+class OfTopic extends Map<string, Waiting> {
+  user = "";
+}
+
 export class Delays {
   /** Messages whose time came, counted by this process and no part of the state. */
   readonly tally = { published: 0, unauthorized: 0, refused: 0 };
   readonly #quota: DelayQuota;
-  readonly #byTopic = new Map<string, Map<string, Waiting>>();
+  readonly #holdings: Holdings;
+  readonly #topics: Pick<Topics, "expect">;
+  readonly #byTopic = new Map<string, OfTopic>();
   readonly #due = new DueTimes<Waiting>();
   #nextNumber = 1;
   #storedNextNumber = 1;
@@ -89,7 +99,9 @@ export class Delays {
   readonly #added: Waiting[] = [];
   readonly #removed: number[] = [];
 
-  constructor(quota: DelayQuota) {
+  constructor(quota: DelayQuota, holdings: Holdings, topics: Pick<Topics, "expect">) {
+    this.#holdings = holdings;
+    this.#topics = topics;
     this.#quota = quota;
   }
 
@@ -164,7 +176,7 @@ export class Delays {
     ofTopic?.delete(key);
     if (ofTopic?.size === 0) {
       this.#byTopic.delete(topic);
-      this.#memoryBytes -= delayedTopicCost(topic);
+      this.#countTable(topic, ofTopic, -1);
     }
     this.#count(waiting, -1);
     if (waiting.isStored) this.#removed.push(waiting.number);
@@ -218,19 +230,34 @@ export class Delays {
     const { topic, key } = waiting;
     const ofTopic = this.#byTopic.get(topic);
     if (ofTopic === undefined) {
-      this.#byTopic.set(topic, new Map([[key, waiting]]));
-      this.#memoryBytes += delayedTopicCost(topic);
+      const table = new OfTopic().set(key, waiting);
+      table.user = waiting.user;
+      this.#byTopic.set(topic, table);
+      this.#countTable(topic, table, 1);
     } else ofTopic.set(key, waiting);
     this.#count(waiting, 1);
     this.#due.changed(waiting);
   }
 
-  #count({ count, bodyBytes, memoryBytes }: Waiting, sign: 1 | -1): void {
+  #count({ topic, user, count, bodyBytes, memoryBytes }: Waiting, sign: 1 | -1): void {
     this.#size += sign;
     this.#messages += sign * count;
     this.#bytes += sign * bodyBytes;
     this.#memoryBytes += sign * memoryBytes;
-    if (bodyBytes > INLINE_BYTES_MAX) this.#outsideBytes += sign * bodyBytes;
+    const outsideBytes = bodyBytes > INLINE_BYTES_MAX ? sign * bodyBytes : 0;
+    this.#outsideBytes += outsideBytes;
+    this.#topics.expect(topic, user, sign);
+    const holding = this.#holdings.count(user, sign);
+    holding.delayed += sign * count;
+    holding.delayedBytes += sign * bodyBytes;
+    holding.delayMemory += sign * memoryBytes;
+    holding.outsideBytes += outsideBytes;
+  }
+
+  #countTable(topic: string, { user }: OfTopic, sign: 1 | -1): void {
+    const bytes = sign * delayedTopicCost(topic);
+    this.#memoryBytes += bytes;
+    this.#holdings.count(user, sign).delayMemory += bytes;
   }
 
   #writeNextNumber(out: RecordBatch): void {

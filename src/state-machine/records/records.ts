@@ -3,9 +3,9 @@
  * that records of several releases may lie side by side.
  *
  *     m          appliedIndex timeMs nextPosition nextTopicId nextIdempotencyNumber streamTag nextSessionNumber nextSource [count [former tag, through]...] [behaviour]
- *     t/<id>     flags name createdAtMs nextOffset newestPosition [ageMs] [bytes]
- *     r/<id>     qos position offset timestampMs expiresAtMs contentType payload properties publisher   of topic <id>
- *     i/<number> topicId key digest count firstPosition firstOffset timestampMs
+ *     t/<id>     flags name createdAtMs nextOffset newestPosition [ageMs] [bytes] [user]
+ *     r/<id>     qos position offset timestampMs expiresAtMs contentType payload properties publisher [user]   of topic <id>
+ *     i/<number> topicId key digest count firstPosition firstOffset timestampMs [user]
  *     o/<origin> incarnation sequence
  *     e/<number> nextOffset newestPosition name   of a topic that ended; 0 for all that are forgotten
  *
@@ -42,6 +42,8 @@ export const RECORD_VERSION_RENEWED = 3;
 export const RECORD_VERSION_BEHAVIOUR = 4;
 /** Version of topics that were made by name, which counts since behaviour 2. */
 export const RECORD_VERSION_NAMED = 3;
+/** Version of a topic, a retained message or an idempotency key that has a user, and of a consumer that names its workers, since behaviour 7. */
+export const RECORD_VERSION_USERS = 7;
 
 export const META_KEY = "m";
 
@@ -84,6 +86,19 @@ export function openRecord(value: Uint8Array, newest = RECORD_VERSION): ByteRead
 /** Version 1 predates sessions. */
 function isFirstVersion(value: Uint8Array): boolean {
   return value[0] === 1;
+}
+
+/** The last field of a record that counts to a user. */
+function readUser(reader: ByteReader, value: Uint8Array): string {
+  if (value[0] !== RECORD_VERSION_USERS) return "";
+  const user = reader.sharedText();
+  if (user === "") throw reader.malformed("no user");
+  return user;
+}
+
+/** Like `openRecord`, for a kind that went from version `newestWithout` straight to `RECORD_VERSION_USERS`. */
+export function openUsersRecord(value: Uint8Array, newestWithout = RECORD_VERSION): ByteReader {
+  return openRecord(value, (value[0] ?? 0) < RECORD_VERSION_USERS ? newestWithout : RECORD_VERSION_USERS);
 }
 
 /** The tag that the stream had before a node started from an older copy of its directory. */
@@ -171,6 +186,7 @@ export interface TopicRecord {
   readonly nextOffset: number;
   readonly newestPosition: number;
   readonly isNamed: boolean;
+  readonly user: string;
 }
 
 /** Most topics have no settings and share this. */
@@ -188,7 +204,8 @@ const TOPIC_NAMED = 4;
 
 export function encodeTopic(writer: ByteWriter, topic: TopicRecord): void {
   const { ageMs, bytes } = topic.retention;
-  writer.byte(topic.isNamed ? RECORD_VERSION_NAMED : RECORD_VERSION);
+  if (topic.user !== "") writer.byte(RECORD_VERSION_USERS);
+  else writer.byte(topic.isNamed ? RECORD_VERSION_NAMED : RECORD_VERSION);
   writer.byte(
     (ageMs === undefined ? 0 : TOPIC_AGE) |
       (bytes === undefined ? 0 : TOPIC_BYTES) |
@@ -200,12 +217,14 @@ export function encodeTopic(writer: ByteWriter, topic: TopicRecord): void {
   writer.varint(topic.newestPosition);
   if (ageMs !== undefined) writer.varint(ageMs);
   if (bytes !== undefined) writer.varint(bytes);
+  if (topic.user !== "") writer.text(topic.user);
 }
 
 export function decodeTopic(value: Uint8Array): TopicRecord {
-  const reader = openRecord(value, RECORD_VERSION_NAMED);
+  const reader = openUsersRecord(value, RECORD_VERSION_NAMED);
   const flags = reader.byte();
-  const isNamed = value[0] === RECORD_VERSION_NAMED;
+  const isNamed =
+    value[0] === RECORD_VERSION_USERS ? (flags & TOPIC_NAMED) !== 0 : value[0] === RECORD_VERSION_NAMED;
   if ((flags & ~(TOPIC_AGE | TOPIC_BYTES)) !== (isNamed ? TOPIC_NAMED : 0))
     throw reader.malformed("unknown flag");
   const name = reader.text();
@@ -214,16 +233,17 @@ export function decodeTopic(value: Uint8Array): TopicRecord {
   const newestPosition = reader.varint();
   const ageMs = (flags & TOPIC_AGE) !== 0 ? reader.varint() : undefined;
   const bytes = (flags & TOPIC_BYTES) !== 0 ? reader.varint() : undefined;
+  const user = readUser(reader, value);
   reader.end();
   const retention = retentionOf(ageMs, bytes);
-  return { name, createdAtMs, retention, nextOffset, newestPosition, isNamed };
+  return { name, createdAtMs, retention, nextOffset, newestPosition, isNamed, user };
 }
 
 /** A retained message without its topic, whose id is in the key. */
-export type RetainedRecord = Omit<StoredMessage, "topic" | "retain">;
+export type RetainedRecord = Omit<StoredMessage, "topic" | "retain"> & { readonly user: string };
 
 export function encodeRetained(writer: ByteWriter, message: RetainedRecord): void {
-  writer.byte(RECORD_VERSION);
+  writer.byte(message.user === "" ? RECORD_VERSION : RECORD_VERSION_USERS);
   writer.byte(message.qos);
   writer.varint(message.position);
   writer.varint(message.offset);
@@ -233,11 +253,12 @@ export function encodeRetained(writer: ByteWriter, message: RetainedRecord): voi
   writer.blob(message.payload);
   writer.blob(message.properties);
   writer.varint(message.publisher);
+  if (message.user !== "") writer.text(message.user);
 }
 
 /** The payload and the properties are views of `value`. */
 export function decodeRetained(value: Uint8Array): RetainedRecord {
-  const reader = openRecord(value);
+  const reader = openUsersRecord(value);
   const qos = reader.byte();
   if (qos !== 0 && qos !== 1 && qos !== 2) throw reader.malformed("no such QoS");
   const message = {
@@ -250,6 +271,7 @@ export function decodeRetained(value: Uint8Array): RetainedRecord {
     payload: reader.blob(),
     properties: isFirstVersion(value) ? NO_PROPERTIES : propertiesOf(reader.blob()),
     publisher: isFirstVersion(value) ? 0 : reader.varint(),
+    user: readUser(reader, value),
   };
   reader.end();
   return message;
@@ -271,10 +293,11 @@ export interface IdempotencyRecord {
   readonly firstOffset: number;
   /** The answer's time, which is also when the key began to age. */
   readonly timestampMs: number;
+  readonly user: string;
 }
 
 export function encodeIdempotency(writer: ByteWriter, record: IdempotencyRecord): void {
-  writer.byte(RECORD_VERSION);
+  writer.byte(record.user === "" ? RECORD_VERSION : RECORD_VERSION_USERS);
   writer.varint(record.topicId);
   writer.text(record.key);
   writer.text(record.digest);
@@ -282,10 +305,11 @@ export function encodeIdempotency(writer: ByteWriter, record: IdempotencyRecord)
   writer.varint(record.firstPosition);
   writer.varint(record.firstOffset);
   writer.varint(record.timestampMs);
+  if (record.user !== "") writer.text(record.user);
 }
 
 export function decodeIdempotency(value: Uint8Array): IdempotencyRecord {
-  const reader = openRecord(value);
+  const reader = openUsersRecord(value);
   const record = {
     topicId: reader.varint(),
     key: reader.text(),
@@ -294,6 +318,7 @@ export function decodeIdempotency(value: Uint8Array): IdempotencyRecord {
     firstPosition: reader.varint(),
     firstOffset: reader.varint(),
     timestampMs: reader.varint(),
+    user: readUser(reader, value),
   };
   reader.end();
   return record;

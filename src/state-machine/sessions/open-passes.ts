@@ -75,11 +75,14 @@ export class OpenPasses {
   #add(session: SessionState, pass: PassProgress): void {
     this.#oldestFirst.push({ session, pass });
     this.#memoryBytes += passCost(pass);
+    this.#sessions.chargePass(session, pass, 1);
   }
 
   #forget(pass: PassProgress): void {
     const index = firstIndex(this.#oldestFirst, (open) => open.pass.source >= pass.source);
-    if (this.#oldestFirst[index]?.pass !== pass) return;
+    const open = this.#oldestFirst[index];
+    if (open?.pass !== pass) return;
+    this.#sessions.chargePass(open.session, pass, -1);
     this.#oldestFirst.splice(index, 1);
     this.#memoryBytes -= passCost(pass);
   }

@@ -7,9 +7,11 @@ import { firstIndex } from "../../../common/search.js";
 import type { Login } from "../../access/model.js";
 import type { Will } from "../../commands/command.js";
 import { DueTimes } from "../due-times.js";
-import { sessionCost, subscriptionsCost, willCost } from "../footprint.js";
+import { passCost, sessionCost, subscriptionsCost, willCost } from "../footprint.js";
+import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { corrupt, recordKey } from "../records/records.js";
+import type { Topics } from "../topics/topics.js";
 import { encodeProgress, encodeSession } from "./session-records.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, IS_OVER, IS_STORED, SessionState } from "./session-state.js";
 import type { StoredSubscription } from "./subscription.js";
@@ -29,6 +31,13 @@ export class Sessions {
   #subscriptions = 0;
   #willBytes = 0;
   #memoryBytes = 0;
+  readonly #holdings: Holdings;
+  readonly #topics: Pick<Topics, "expect">;
+
+  constructor(holdings: Holdings, topics: Pick<Topics, "expect">) {
+    this.#holdings = holdings;
+    this.#topics = topics;
+  }
 
   get size(): number {
     return this.#byNumber.size;
@@ -103,6 +112,7 @@ export class Sessions {
   delete(session: SessionState): void {
     this.setWill(session, null);
     this.#memoryBytes -= costOf(session);
+    this.#charge(session, -1);
     this.countSubscriptions(-standing(session));
     if (session.owner !== null) this.#connected -= 1;
     this.#countAway(session, -1);
@@ -124,22 +134,36 @@ export class Sessions {
 
   setLogin(session: SessionState, login: Login): void {
     this.#countAway(session, -1);
+    this.#charge(session, -1);
+    for (const pass of session.passes) this.chargePass(session, pass, -1);
     session.login = login;
+    this.#charge(session, 1);
+    for (const pass of session.passes) this.chargePass(session, pass, 1);
     this.#countAway(session, 1);
   }
 
   setWill(session: SessionState, will: Will | null): void {
+    if (will === session.will) return;
     this.#willBytes += willBytesOf(will) - willBytesOf(session.will);
     this.#memoryBytes += willCost(will) - willCost(session.will);
+    this.#charge(session, -1);
     session.will = will;
+    this.#charge(session, 1);
   }
 
   setSubscriptions(session: SessionState, subscriptions: readonly StoredSubscription[]): void {
     const bytes = subscriptionsCost(subscriptions);
     this.#memoryBytes += bytes - session.subscriptionsBytes;
+    this.#charge(session, -1);
     session.subscriptionsBytes = bytes;
     // An array that grew by filtering has room for 17 elements; its copy has none to spare.
     session.subscriptions = subscriptions.slice();
+    this.#charge(session, 1);
+  }
+
+  /** Counts a pass over retained messages in or out of what the session's user holds. */
+  chargePass({ login }: SessionState, pass: SessionState["passes"][number], sign: 1 | -1): void {
+    this.#holdings.count(login.user, sign).sessionMemory += sign * passCost(pass);
   }
 
   /** Adjusts the number of subscriptions in force. */
@@ -211,7 +235,20 @@ export class Sessions {
     this.#byClientId.set(session.clientId, session);
     this.#ordered.push(session);
     this.#memoryBytes += costOf(session);
+    this.#charge(session, 1);
     this.#countAway(session, 1);
+  }
+
+  /** Counts the session in or out of what its user holds. */
+  #charge(session: SessionState, sign: 1 | -1): void {
+    const { login, will, subscriptions } = session;
+    if (will !== null) this.#topics.expect(will.topic, login.user, sign);
+    const holding = this.#holdings.count(login.user, sign);
+    holding.sessions += sign;
+    holding.subscriptions += sign * subscriptions.length;
+    holding.willBytes += sign * willBytesOf(will);
+    holding.outsideBytes += sign * willBytesOf(will);
+    holding.sessionMemory += sign * costOf(session);
   }
 
   #countAway({ owner, login: { user } }: SessionState, more: number): void {

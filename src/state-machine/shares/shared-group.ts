@@ -15,6 +15,9 @@ import {
   NO_WINDOW,
 } from "./shared-records.js";
 
+/** A share may hold this many messages even at `heldMax`, so that the shares which have taken the room cannot stop it. */
+const HELD_ALWAYS = 16;
+
 /** Limits and counters across all groups. */
 export interface SharedTally {
   /** Messages that one member may hold, and that all may hold together. */
@@ -23,6 +26,10 @@ export interface SharedTally {
   /** Messages that may wait in one group, and in all together. */
   readonly backlogMax: number;
   readonly waitingMax: number;
+  /** Whether the largest shares bear the common limits, as they do since behaviour 7. */
+  readonly isFair: () => boolean;
+  /** Makes room below `waitingMax`. */
+  readonly shedLargest: () => void;
   held: number;
   waiting: number;
   /** Messages of QoS 1 and 2 that found no room. This counter and the next two are local to the process. */
@@ -61,6 +68,22 @@ export class SharedGroup {
   /** No member is left, not even an unsubscribed one that holds messages. */
   get isOver(): boolean {
     return this.#members.size === 0;
+  }
+
+  /** The user to whom its backlog counts: that of its oldest session. */
+  get user(): string {
+    let oldest: SessionState | undefined;
+    for (const { session } of this.#members.values())
+      if (oldest === undefined || session.number < oldest.number) oldest = session;
+    return oldest?.login.user ?? "";
+  }
+
+  /** Loses the oldest waiting messages beyond `size`. */
+  shedTo(size: number): void {
+    while (this.backlog.size > size && this.backlog.shift() !== undefined) {
+      this.#tally.lost += 1;
+      this.#tally.waiting -= 1;
+    }
   }
 
   memberOf(session: SessionState): SharedMember | undefined {
@@ -224,7 +247,7 @@ export class SharedGroup {
     effects: EffectList,
   ): boolean {
     const tally = this.#tally;
-    if (tally.held >= tally.heldMax && item.qos > 0) return false;
+    if (tally.held >= tally.heldMax && item.qos > 0 && !(tally.isFair() && this.#holdsFew)) return false;
     const member = this.ring.next(acknowledges) ?? (item.qos === 0 ? this.ring.nextBusy() : undefined);
     if (member === undefined) return false;
     const { position, topicId } = item;
@@ -256,6 +279,15 @@ export class SharedGroup {
     return true;
   }
 
+  get #holdsFew(): boolean {
+    let held = 0;
+    for (const { count } of this.#members.values()) {
+      held += count;
+      if (held >= HELD_ALWAYS) return false;
+    }
+    return true;
+  }
+
   #putBack(member: SharedMember, items: readonly HeldItem[], holder: number): void {
     if (items.length === 0) return;
     this.#changed(member);
@@ -268,6 +300,8 @@ export class SharedGroup {
   /** Adds to the backlog. At a limit the oldest waiting message is lost, as with retention. */
   #wait(item: Waiting): void {
     const tally = this.#tally;
+    if (tally.waiting >= tally.waitingMax && this.backlog.size < tally.backlogMax && tally.isFair())
+      tally.shedLargest();
     if (this.backlog.size >= tally.backlogMax || tally.waiting >= tally.waitingMax) {
       tally.lost += 1;
       if (this.backlog.shift() === undefined) return;

@@ -2,11 +2,14 @@
  * All shared subscriptions: matches messages to groups and keeps the memberships of sessions. Backlogs are drained at the end of an
  * envelope, so that a member is not assigned messages just before it leaves.
  */
+
 import type { SessionProgress, SubscriptionOptions } from "../../commands/command.js";
+import { levelFor } from "../../limits/limits.js";
 import { TopicTrie } from "../../topic-names/topic-trie.js";
-import { SHARE_WINDOWS_SINCE } from "../behaviour.js";
+import { FAIR_SHARES_SINCE, SHARE_WINDOWS_SINCE } from "../behaviour.js";
 import type { EffectList, StoredMessage, TopicRef } from "../effects.js";
 import { COSTS } from "../footprint.js";
+import type { BacklogHold } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import type { SessionState } from "../sessions/session-state.js";
 import type { SessionSubscription } from "../sessions/session-view.js";
@@ -16,6 +19,8 @@ const NO_GROUPS: readonly SharedGroup[] = Object.freeze([]);
 
 /** The window of a new member, and of one with a new connection, until its node has reported how many messages the client takes. */
 const FIRST_WINDOW = 1;
+/** Finding the largest backlogs takes a look at every share, so this part of `waitingMax` is freed at once. */
+const SHED_PART = 1 / 1_000;
 
 /** These limits decide results, so they must be equal on all nodes. */
 export type SharedCeilings = Pick<SharedTally, "outstandingMax" | "heldMax" | "backlogMax" | "waitingMax">;
@@ -44,7 +49,16 @@ export class SharedGroups {
 
   /** `takeNumber` gives each group a number that no other source of a session has. */
   constructor(ceilings: SharedCeilings, takeNumber: () => number, behaviour: () => number) {
-    this.#tally = { ...ceilings, held: 0, waiting: 0, lost: 0, ended: 0, unheard: 0 };
+    this.#tally = {
+      ...ceilings,
+      isFair: () => behaviour() >= FAIR_SHARES_SINCE,
+      shedLargest: () => this.#shedLargest(),
+      held: 0,
+      waiting: 0,
+      lost: 0,
+      ended: 0,
+      unheard: 0,
+    };
     this.#takeNumber = takeNumber;
     this.#behaviour = behaviour;
   }
@@ -72,7 +86,7 @@ export class SharedGroups {
     return this.#byNumber;
   }
 
-  get counts(): Omit<SharedTally, keyof SharedCeilings> {
+  get counts(): Omit<SharedTally, keyof SharedCeilings | "isFair" | "shedLargest"> {
     const { held, waiting, lost, ended, unheard } = this.#tally;
     return { held, waiting, lost, ended, unheard };
   }
@@ -202,10 +216,11 @@ export class SharedGroups {
   }
 
   /** For retention: each group's lowest position that is held or waiting. */
-  *holds(): Iterable<{ readonly filter: string; readonly position: number }> {
+  *holds(): Iterable<BacklogHold> {
     for (const group of this.#byNumber.values()) {
       const position = group.lowest();
-      if (position !== Number.POSITIVE_INFINITY) yield { filter: group.filter, position };
+      if (position !== Number.POSITIVE_INFINITY)
+        yield { filter: group.filter, position, reader: group.number, user: group.user };
     }
   }
 
@@ -278,6 +293,32 @@ export class SharedGroups {
     this.#toDrain.delete(group);
     this.#byNumber.delete(group.number);
     this.#byKey.delete(keyOf(group.share, group.filter));
+  }
+
+  /** Cuts the users with the most waiting messages to one level, each in its largest shares. The order of the shares plays no part. */
+  #shedLargest(): void {
+    const users = new Map<string, { size: number; readonly groups: SharedGroup[] }>();
+    for (const group of this.#byNumber.values()) {
+      if (group.backlog.size === 0) continue;
+      const { user } = group;
+      const ofUser = users.get(user) ?? { size: 0, groups: [] };
+      ofUser.size += group.backlog.size;
+      ofUser.groups.push(group);
+      users.set(user, ofUser);
+    }
+    const sizes = Array.from(users.values(), ({ size }) => size);
+    const userLevel = levelFor(sizes, Math.floor(this.#tally.waitingMax * (1 - SHED_PART)));
+    for (const { size, groups } of users.values()) {
+      if (size <= userLevel) continue;
+      const level = levelFor(
+        groups.map(({ backlog }) => backlog.size),
+        userLevel,
+      );
+      for (const group of groups.filter(({ backlog }) => backlog.size > level)) {
+        group.shedTo(level);
+        this.#changed.add(group);
+      }
+    }
   }
 
   #noteFull(): void {

@@ -1,18 +1,22 @@
 /**
  * Idempotency keys with the first answer each got, so that a repeated request is answered and not done again. They age by
- * the log's time and are forgotten oldest first, alike on every node.
+ * the log's time. A full table forgets the oldest key of the user that has most, alike on every node.
  */
+
 import { COSTS, keyCost } from "../footprint.js";
+import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { encodeIdempotency, type IdempotencyRecord, recordKey } from "../records/records.js";
+import { KeyQueues } from "./key-queues.js";
 
 /** Bounds the pause after a long silence; further keys expire with later envelopes. */
 const EXPIRED_PER_ENVELOPE_MAX = 512;
+const HOLES_WALKED_MAX = 256;
 
 /** Holds the keys of all delayed publishes, each led by its topic's name, because that topic need not exist yet. No topic has this id. */
 export const DELAYS_TOPIC_ID = 0;
 
-type Answer = Omit<IdempotencyRecord, "topicId" | "key" | "digest">;
+type Answer = Omit<IdempotencyRecord, "topicId" | "key" | "digest" | "user">;
 
 export class IdempotencyTable {
   readonly #keysMax: number;
@@ -21,6 +25,8 @@ export class IdempotencyTable {
   readonly #byNumber = new Map<number, IdempotencyRecord>();
   /** Topic id to key to number. */
   readonly #byTopic = new Map<number, Map<string, number>>();
+  readonly #queues = new KeyQueues((number) => this.#byNumber.has(number));
+  readonly #holdings: Holdings;
   #nextNumber = 1;
   #keyBytes = 0;
   /** No entry has a lower number. */
@@ -30,7 +36,8 @@ export class IdempotencyTable {
   /** Entries that are in a checkpoint and are gone since. */
   readonly #forgotten: number[] = [];
 
-  constructor(keysMax: number, ageMs: number) {
+  constructor(keysMax: number, ageMs: number, holdings: Holdings) {
+    this.#holdings = holdings;
     this.#keysMax = keysMax;
     this.#ageMs = ageMs;
   }
@@ -41,10 +48,10 @@ export class IdempotencyTable {
 
   /** See footprint.ts. */
   get memoryBytes(): number {
-    return this.#keyBytes + COSTS.keysOfTopic * this.#byTopic.size;
+    return this.#keyBytes + COSTS.keysOfTopic * this.#byTopic.size + COSTS.keysOfUser * this.#queues.users;
   }
 
-  /** Whether a new key takes the place of the oldest. */
+  /** Whether a new key takes the place of an old one. */
   get isFull(): boolean {
     return this.#byNumber.size >= this.#keysMax;
   }
@@ -68,14 +75,14 @@ export class IdempotencyTable {
   }
 
   /** Remembers the answer to a key that `find` did not find. */
-  remember(topicId: number, key: string, digest: string, answer: Answer): void {
+  remember(topicId: number, key: string, digest: string, answer: Answer, user: string): void {
     const aged = this.#byTopic.get(topicId)?.get(key);
     if (aged !== undefined) this.#forget(aged);
     const { count, firstPosition, firstOffset, timestampMs } = answer;
-    const entry = { topicId, key, digest, count, firstPosition, firstOffset, timestampMs };
+    const entry = { topicId, key, digest, count, firstPosition, firstOffset, timestampMs, user };
     this.#add(this.#nextNumber, entry);
     this.#nextNumber += 1;
-    while (this.#byNumber.size > this.#keysMax) this.#forgetOldest();
+    while (this.#byNumber.size > this.#keysMax) this.#forget(this.#queues.takeSurplus());
   }
 
   /** Forgets entries past their age at `nowMs`, the oldest first. */
@@ -126,27 +133,34 @@ export class IdempotencyTable {
 
   #add(number: number, entry: IdempotencyRecord): void {
     this.#byNumber.set(number, entry);
-    this.#keyBytes += keyCost(entry);
+    this.#queues.add(entry.user, number);
+    this.#count(entry, 1);
     const ofTopic = this.#byTopic.get(entry.topicId);
     if (ofTopic === undefined) this.#byTopic.set(entry.topicId, new Map([[entry.key, number]]));
     else ofTopic.set(entry.key, number);
   }
 
-  #forgetOldest(): void {
-    this.#skipHoles();
-    this.#forget(this.#oldest);
+  #count(entry: IdempotencyRecord, sign: 1 | -1): void {
+    const bytes = sign * keyCost(entry);
+    this.#keyBytes += bytes;
+    this.#holdings.count(entry.user, sign).keyMemory += bytes;
   }
 
-  /** Each number is passed over once in the table's life: the walk costs nothing on average. */
+  /** A day of one user's forgotten keys may lie between two keys of another. The map has its entries in order, but is slow to give the first. */
   #skipHoles(): void {
-    while (this.#oldest < this.#nextNumber && !this.#byNumber.has(this.#oldest)) this.#oldest += 1;
+    for (let walked = 0; walked < HOLES_WALKED_MAX; walked += 1) {
+      if (this.#oldest >= this.#nextNumber || this.#byNumber.has(this.#oldest)) return;
+      this.#oldest += 1;
+    }
+    this.#oldest = this.#byNumber.keys().next().value ?? this.#nextNumber;
   }
 
   #forget(number: number): void {
     const entry = this.#byNumber.get(number);
     if (entry === undefined) return;
     this.#byNumber.delete(number);
-    this.#keyBytes -= keyCost(entry);
+    this.#queues.forgot(entry.user);
+    this.#count(entry, -1);
     const ofTopic = this.#byTopic.get(entry.topicId);
     ofTopic?.delete(entry.key);
     if (ofTopic?.size === 0) this.#byTopic.delete(entry.topicId);

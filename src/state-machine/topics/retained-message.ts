@@ -16,9 +16,16 @@ export class RetainedMessage implements StoredMessage {
   readonly expiresAtMs: number;
   readonly properties: Uint8Array;
   readonly publisher: number;
+  /** See holdings.ts. */
+  readonly user: string;
   readonly #payload: string | Uint8Array;
 
-  constructor(topic: TopicRef, record: RetainedRecord, publisher = record.publisher) {
+  constructor(
+    topic: TopicRef,
+    record: Omit<RetainedRecord, "user">,
+    user: string,
+    publisher = record.publisher,
+  ) {
     const { payload, properties } = record;
     this.topic = topic;
     this.position = record.position;
@@ -29,6 +36,7 @@ export class RetainedMessage implements StoredMessage {
     this.expiresAtMs = record.expiresAtMs;
     this.properties = properties.byteLength === 0 ? NO_PROPERTIES : ownedCopy(properties);
     this.publisher = publisher;
+    this.user = user;
     this.#payload = payload.byteLength > INLINE_BYTES_MAX ? ownedCopy(payload) : packed(payload);
   }
 

@@ -2,9 +2,11 @@
  * The retained message of each topic: the last one in log order (MQTT 3.1.1, 3.3.1.3), until another takes its place or an
  * empty payload deletes it. An expired one is left out of answers, and goes when its room is needed.
  */
+
 import { type Due, DueTimes } from "../due-times.js";
 import { bodyBytes, type StoredMessage } from "../effects.js";
 import { retainedCost, retainedOutside, type Sized, treeCostMax } from "../footprint.js";
+import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import { encodeRetained, recordKey } from "../records/records.js";
 import { RetainedMessage } from "./retained-message.js";
@@ -28,6 +30,7 @@ export interface RetainedCeiling {
 export class RetainedMessages {
   readonly #ceiling: () => RetainedCeiling;
   readonly #onGone: (message: StoredMessage) => void;
+  readonly #holdings: Holdings;
   /** By topic id. A new message is always inserted last, so iteration is in position order. */
   readonly #byTopic = new Map<number, RetainedMessage>();
   /** The topics that have a retained message. */
@@ -39,7 +42,8 @@ export class RetainedMessages {
   readonly #changed = new Set<number>();
 
   /** `ceiling` is a function because it depends on the behaviour. `onGone` is called for each replaced or deleted message. */
-  constructor(ceiling: () => RetainedCeiling, onGone: (message: StoredMessage) => void) {
+  constructor(ceiling: () => RetainedCeiling, onGone: (message: StoredMessage) => void, holdings: Holdings) {
+    this.#holdings = holdings;
     this.#ceiling = ceiling;
     this.#onGone = onGone;
   }
@@ -70,6 +74,12 @@ export class RetainedMessages {
     const present = topicId === undefined ? undefined : this.#byTopic.get(topicId);
     if (present === undefined) return retainedCost(message) + retainedOutside(message) + treeCostMax(name);
     return Math.max(0, retainedCost(message) - retainedCost(present.sized));
+  }
+
+  /** The payload and properties of the topic's message, expired or not; 0 for none. */
+  bytesOf(topicId: number): number {
+    const sized = this.#byTopic.get(topicId)?.sized;
+    return sized === undefined ? 0 : sized.payload.byteLength + sized.properties.byteLength;
   }
 
   has(topicId: number, nowMs: number): boolean {
@@ -108,14 +118,14 @@ export class RetainedMessages {
    * Takes the place of the topic's retained message; an empty payload deletes it. Payload and properties are copied. `publisher` is the number of
    * the client that published it, or 0.
    */
-  set(message: StoredMessage, publisher: number): void {
+  set(message: StoredMessage, publisher: number, user: string): void {
     const { id } = message.topic;
     if (message.payload.byteLength === 0) {
       this.delete(id);
       return;
     }
     if (this.#drop(id) === undefined) this.#topics.add(message.topic);
-    this.#add(new RetainedMessage(message.topic, message, publisher));
+    this.#add(new RetainedMessage(message.topic, message, user, publisher));
     this.#changed.add(id);
   }
 
@@ -168,10 +178,18 @@ export class RetainedMessages {
     this.#add(message);
   }
 
-  #count({ sized }: RetainedMessage, sign: 1 | -1): void {
-    this.#bytes += sign * (sized.payload.byteLength + sized.properties.byteLength);
-    this.#memoryBytes += sign * retainedCost(sized);
-    this.#outsideBytes += sign * retainedOutside(sized);
+  #count({ sized, user }: RetainedMessage, sign: 1 | -1): void {
+    const bytes = sign * (sized.payload.byteLength + sized.properties.byteLength);
+    const memoryBytes = sign * retainedCost(sized);
+    const outsideBytes = sign * retainedOutside(sized);
+    this.#bytes += bytes;
+    this.#memoryBytes += memoryBytes;
+    this.#outsideBytes += outsideBytes;
+    const holding = this.#holdings.count(user, sign);
+    holding.retained += sign;
+    holding.retainedBytes += bytes;
+    holding.retainedMemory += memoryBytes;
+    holding.outsideBytes += outsideBytes;
   }
 
   #add(message: RetainedMessage): void {
@@ -216,7 +234,7 @@ function isAlive(message: StoredMessage, nowMs: number): boolean {
   return message.expiresAtMs === 0 || message.expiresAtMs > nowMs;
 }
 
-function writeRetained(out: RecordBatch, message: StoredMessage): void {
+function writeRetained(out: RecordBatch, message: RetainedMessage): void {
   encodeRetained(out.writer, message);
   out.put(recordKey("r", message.topic.id));
 }

@@ -2,10 +2,12 @@
  * The topics by name, by id, and in name order for listing. Ids are never reused, so the messages of a deleted topic cannot reappear
  * under a new topic of the same name.
  */
+
 import { firstIndex, firstIndexFrom } from "../../../common/search.js";
 import type { Retention } from "../../commands/command.js";
 import type { TopicRef } from "../effects.js";
-import { topicCost } from "../footprint.js";
+import { newTopicCost, topicCost } from "../footprint.js";
+import type { Holdings } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
 import {
   corrupt,
@@ -14,6 +16,7 @@ import {
   numberOf,
   recordKey,
   type StateRecord,
+  type TopicRecord,
 } from "../records/records.js";
 
 /** The read-only view of a topic, valid between two envelopes. */
@@ -37,6 +40,8 @@ export interface TopicState extends Topic {
   nextOffset: number;
   newestPosition: number;
   isNamed: boolean;
+  /** The user that made it; see holdings.ts. */
+  readonly user: string;
   /** Already listed for the next checkpoint. */
   changed: boolean;
 }
@@ -49,6 +54,34 @@ export class Topics {
   #memoryBytes = 0;
   readonly #changed: TopicState[] = [];
   readonly #deleted: number[] = [];
+  readonly #holdings: Holdings;
+  /** The missing topics that wills and delayed publishes will make. Each counts to the first user that named it. */
+  readonly #expected = new Map<string, { readonly user: string; count: number }>();
+
+  constructor(holdings: Holdings) {
+    this.#holdings = holdings;
+  }
+
+  get expectedCount(): number {
+    return this.#expected.size;
+  }
+
+  /** Whether the topic neither exists nor is expected. */
+  isNew(name: string): boolean {
+    return !this.#byName.has(name) && !this.#expected.has(name);
+  }
+
+  /** Counts a will or a delayed publish in or out. Nothing can refuse its topic once it is due, so that takes its room now. */
+  expect(name: string, user: string, sign: 1 | -1): void {
+    const expected = this.#expected.get(name);
+    if (expected !== undefined) {
+      expected.count += sign;
+      if (expected.count === 0) this.#endExpectation(name);
+    } else if (sign === 1 && !this.#byName.has(name)) {
+      this.#expected.set(name, { user, count: 1 });
+      this.#holdings.count(user, 1).topics += 1;
+    }
+  }
 
   get size(): number {
     return this.#byName.size;
@@ -94,7 +127,7 @@ export class Topics {
   /** The name must be valid and free. */
   create(
     name: string,
-    fields: Pick<Topic, "retention" | "createdAtMs" | "nextOffset" | "isNamed">,
+    fields: Pick<TopicState, "user" | "retention" | "createdAtMs" | "nextOffset" | "isNamed">,
   ): TopicState {
     const id = this.#nextId;
     this.#nextId += 1;
@@ -108,7 +141,7 @@ export class Topics {
     this.#byName.delete(topic.name);
     this.#byId.delete(topic.id);
     this.#list.remove(topic);
-    this.#memoryBytes -= topicCost(topic.name);
+    this.#count(topic, -1);
     this.#deleted.push(topic.id);
   }
 
@@ -148,7 +181,22 @@ export class Topics {
     this.#byName.set(topic.name, topic);
     this.#byId.set(topic.id, topic);
     this.#list.add(topic);
-    this.#memoryBytes += topicCost(topic.name);
+    this.#count(topic, 1);
+    this.#endExpectation(topic.name);
+  }
+
+  #count({ name, user }: TopicState, sign: 1 | -1): void {
+    this.#memoryBytes += sign * topicCost(name);
+    const holding = this.#holdings.count(user, sign);
+    holding.topics += sign;
+    holding.topicMemory += sign * newTopicCost(name);
+  }
+
+  #endExpectation(name: string): void {
+    const expected = this.#expected.get(name);
+    if (expected === undefined) return;
+    this.#expected.delete(name);
+    this.#holdings.count(expected.user, -1).topics -= 1;
   }
 }
 
@@ -157,10 +205,10 @@ function writeTopic(out: RecordBatch, topic: TopicState): void {
   out.put(recordKey("t", topic.id));
 }
 
-function topicState(id: number, fields: Omit<Topic, "id" | "ref">): TopicState {
-  const { name, createdAtMs, retention, nextOffset, newestPosition, isNamed } = fields;
+function topicState(id: number, fields: TopicRecord): TopicState {
+  const { name, createdAtMs, retention, nextOffset, newestPosition, isNamed, user } = fields;
   const ref = Object.freeze({ id, name });
-  return { id, name, ref, createdAtMs, retention, nextOffset, newestPosition, isNamed, changed: false };
+  return { id, name, ref, createdAtMs, retention, nextOffset, newestPosition, isNamed, user, changed: false };
 }
 
 /** Topics in name order. Changes are merged in when a page is requested, so a burst of new topics costs one merge. */

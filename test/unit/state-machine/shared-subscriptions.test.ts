@@ -185,10 +185,10 @@ describe("what has to be kept for shares", () => {
     expect(holds()).toEqual([]);
     script.publish(1, 4);
     script.done("a", 1);
-    expect(holds()).toEqual([{ filter: SHARE.filter, position: 2 }]);
+    expect(holds()).toEqual([{ filter: SHARE.filter, position: 2, reader: 1, user: "" }]);
     script.done("b", 2);
     script.close("b");
-    expect(holds()).toEqual([{ filter: SHARE.filter, position: 3 }]);
+    expect(holds()).toEqual([{ filter: SHARE.filter, position: 3, reader: 1, user: "" }]);
   });
 });
 

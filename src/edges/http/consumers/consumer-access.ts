@@ -20,7 +20,7 @@ export const consumerParams = {
 };
 
 const WORKERS =
-  "there is no such consumer, or the login is neither its user (`as`) nor allowed to read all its filters; an administrator can check that with `jangada consumer show`";
+  "there is no such consumer, or the login is neither its user (`as`) nor one of its workers; an administrator can check that with `jangada consumer show`, and name the workers with `jangada consumer set --worker`";
 
 /** Unlike `mayPull`, this knows of expired logins and withdrawn keys. */
 export function isWorker({ broker, gate }: Context, login: Login, { settings }: Consumer): boolean {

@@ -1,6 +1,6 @@
 /** The settings of a consumer as clients send them: their schemas, defaults and checks. */
 import * as z from "zod";
-import { isUserName } from "../../../access/check.js";
+import { isGroupName, isUserName } from "../../../access/check.js";
 import { overlap } from "../../../access/filters.js";
 import type { AccessRules } from "../../../access/rules.js";
 import type { Broker } from "../../../broker.js";
@@ -73,6 +73,19 @@ const optionalFields = {
     .optional()
     .describe(
       "It reads with this user's grants, and the user may pull from it. Without one it reads everything.",
+    ),
+  workers: z
+    .array(
+      z
+        .string()
+        .refine((name) => isUserName(name) || isGroupName(name), "must be the name of a user or a @group"),
+      `must be a list of up to ${limits.consumerWorkersMax} users and groups, such as ["ana", "@billing"]`,
+    )
+    .max(limits.consumerWorkersMax)
+    .nullable()
+    .optional()
+    .describe(
+      "Only these users and @groups may pull, besides `as` and administrators; they need no grant. Without it, a login may pull if it may read all filters, and with `as` the grants of @everyone and @anonymous do not count for that.",
     ),
   order: z
     .enum(["none", "topic"])
@@ -157,6 +170,9 @@ export function patched(name: string, before: ConsumerSettings, given: Given): S
   const [was, is] = [defaultsOf(before.destination), defaultsOf(destination)];
   const backoffMs =
     given.backoffSeconds?.map(millisecondsOf) ?? (was === BRIDGED ? DEFAULTS : before).backoffMs;
+  if (given.workers && destination !== "")
+    throw invalid("workers: a consumer with `to` is pushed and has no workers; leave one of them out");
+  const workers = given.workers === undefined ? before.workers : given.workers;
   const settings: ConsumerSettings = {
     filters: [...new Set(filters)],
     user: given.as === undefined ? before.user : (given.as ?? ""),
@@ -167,6 +183,7 @@ export function patched(name: string, before: ConsumerSettings, given: Given): S
     maxAttempts: given.maxAttempts ?? before.maxAttempts,
     backoffMs: isBridged ? [] : backoffMs,
     destination,
+    ...(workers && { workers: [...new Set(workers)] }),
   };
   return { settings, secret };
 }

@@ -192,13 +192,13 @@ export const consumerRoutes: readonly Route[] = [
     path: "/consumers/:name",
     tag: "consumers",
     summary:
-      "Changes some settings of a consumer, pauses or resumes it, or moves its cursor; null removes `to`, `as` or a field of a bridge",
+      "Changes some settings of a consumer, pauses or resumes it, or moves its cursor; null removes `to`, `as`, `workers` or a field of a bridge",
     requires: "admin",
     params: consumerParams,
     body: patchSchema,
     bodyBytesMax: limits.consumerBodyBytesMax,
     answer: { status: 200, description: "The consumer.", body: consumerSchema },
-    errors: ["invalid_filter", "invalid_cursor", ...CHANGE_ERRORS],
+    errors: ["invalid_filter", "invalid_cursor", "upgrade_pending", ...CHANGE_ERRORS],
     async handle({ params: { name }, body, request }, context) {
       const { audit, broker } = context;
       const made = await change(context, request, name, (before) => {
