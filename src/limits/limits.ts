@@ -157,6 +157,8 @@ const httpLimits = {
   historyLimitMax: 1_000,
   historyLimitDefault: 100,
   historyBytesMax: 8 * MIB,
+  /** The same page as JSON. Only control characters, which take six bytes each, make it more than twice as large. */
+  historyTextBytesMax: 16 * MIB,
   /** `?last=`: the search holds a position for each of these messages. */
   lastMax: 100_000,
   listLimitMax: 1_000,
@@ -171,6 +173,13 @@ const httpLimits = {
   /** Request headers (Node's default) and bodies of management requests. */
   headerBytesMax: 16 * KIB,
   managementBodyBytesMax: 64 * KIB,
+  /** Objects in a JSON body or in a record, unless the route has a limit of its own. */
+  bodyEntriesMax: 10_000,
+  /** Bodies above `managementBodyBytesMax` that are complete and not answered yet, all connections together. */
+  httpBodyBytesHeldMax: 64 * MIB,
+  /** Answers that one reading route makes at a time, and how long a request waits for its turn. */
+  httpReadsAtOnce: 4,
+  httpTurnWaitMs: 30_000,
   /** The body of PUT /access and POST /access/import: 50,000 users with two grants each are about 22 MiB as an indented document. */
   accessDocumentBytesMax: 32 * MIB,
   /** How long a refusal waits for rules that this node may not have applied yet. */
@@ -359,6 +368,8 @@ export const limits = Object.freeze({
   batchMessagesMax: 10_000,
   /** Body of one NDJSON publish. */
   batchBytesMax: 8 * MIB,
+  /** The properties in its headers are stored with every line: all those copies together. */
+  batchPropertiesBytesMax: 16 * MIB,
 
   /** Commands gathered into one log entry before another is begun: 64 to 256 KiB a commit is where the disk is best. */
   proposalBytesTarget: 256 * KIB,

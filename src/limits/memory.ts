@@ -102,6 +102,26 @@ export function memoryFor(size: StateSize): GivenMemory {
   };
 }
 
+/** The program's own part of `BASE_HEAP_BYTES`, without caches and queues. */
+const PROGRAM_HEAP_BYTES = 32 * MIB;
+
+/** The heap that one large request may take, beside `usedBytes` of state and clients. A node over its limit still takes acknowledgements. */
+export function spareHeapBytesOf({ heapBytes }: GivenMemory, usedBytes: number): number {
+  return Math.max(heapBytes - PROGRAM_HEAP_BYTES - usedBytes, heapBytes / 8);
+}
+
+export interface JsonSize {
+  readonly objects: number;
+  readonly values: number;
+  /** Within strings. */
+  readonly characters: number;
+}
+
+/** The heap of a JSON body while its route works on it. A string may have two bytes a character, and be held three times. */
+export function bodyHeapBytes({ objects, values, characters }: JsonSize): number {
+  return 100 * (objects + values) + 6 * characters;
+}
+
 /** A user or a grant of an access document has four to six values. */
 export const VALUES_PER_ENTRY = 6;
 
@@ -109,6 +129,6 @@ export const VALUES_PER_ENTRY = 6;
  * Users, grants, limits and issuers in one document or import. Each is held several times over until it is applied: parsed,
  * checked, as a change, in words for the audit, in the log and in the state.
  */
-export function documentEntriesMax({ heapBytes }: GivenMemory): number {
-  return Math.floor(heapBytes / (2 * KIB));
+export function documentEntriesMax({ heapBytes }: GivenMemory, spareHeapBytes = heapBytes): number {
+  return Math.floor(Math.min(heapBytes / (2 * KIB), spareHeapBytes / KIB));
 }

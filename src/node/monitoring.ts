@@ -4,7 +4,7 @@ import type { ConnectedClient, Edge } from "../edges/edge.js";
 import type { MemberFacts, NodeServices } from "../edges/http/context.js";
 import type { TlsService } from "../edges/listen/tls-service.js";
 import type { SocketBudget } from "../edges/socket-budget.js";
-import { clientBytesOf, limits } from "../limits/limits.js";
+import { clientBytesOf, limits, spareHeapBytesOf } from "../limits/limits.js";
 import { nodeCeiling, stateCeilings } from "../overview/ceilings.js";
 import { ClientFinder } from "../overview/clients/finder.js";
 import { NodeClients } from "../overview/clients/node-clients.js";
@@ -24,6 +24,7 @@ import {
 import { overviewQuestions, type Problem } from "../overview/report.js";
 import type { RetentionReport } from "../replica/housekeeping.js";
 import { type Cancel, systemClock as clock } from "../runtime/clock.js";
+import { givenMemory } from "../runtime/given-memory.js";
 import { expiresSoon } from "../security/served-certificate.js";
 import type { Usage } from "../security/usage.js";
 import { isEdge, nodeOf } from "../state-machine/effects.js";
@@ -53,7 +54,14 @@ export interface MonitoredSources
 
 type Monitoring = Pick<
   NodeServices,
-  "meters" | "overview" | "clientFinder" | "nodeClients" | "expose" | "memberFacts" | "allEdges"
+  | "meters"
+  | "overview"
+  | "clientFinder"
+  | "nodeClients"
+  | "expose"
+  | "memberFacts"
+  | "allEdges"
+  | "spareHeapBytes"
 >;
 
 export function startMonitoring(
@@ -89,6 +97,7 @@ export function startMonitoring(
     clientFinder,
     nodeClients,
     allEdges,
+    spareHeapBytes: () => spareHeapBytesOf(givenMemory(), serving.memory.uses()[0].usedBytes),
     expose: () => nodeMetrics.expose(),
     memberFacts: memberFactsOf(parts, links, front),
     stop: clock.every(STEP_MS, () => void Promise.all([overview.step(), nodeMetrics.step()])),

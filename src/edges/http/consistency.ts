@@ -21,12 +21,17 @@ export const consistency = z
   .default("linearizable")
   .describe("`local`: what this node knows now, which may be a moment behind the cluster.");
 
+/** The queries of the requests that have waited. A request that takes turns waits before its turn, and need not do so again. */
+const AWAITED = new WeakSet<object>();
+
 /** Resolves when everything acknowledged before the request can be read here. Rejects with `no_leader`. */
 export async function awaitConsistency(
   { cluster }: Pick<HttpContext, "cluster">,
-  query: { readonly consistency: z.output<typeof consistency> },
+  query: { readonly consistency?: z.output<typeof consistency> },
 ): Promise<void> {
-  if (query.consistency !== "local") await cluster.readBarrier();
+  if (query.consistency !== "linearizable" || AWAITED.has(query)) return;
+  await cluster.readBarrier();
+  AWAITED.add(query);
 }
 
 /**

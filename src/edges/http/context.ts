@@ -71,6 +71,8 @@ export interface EdgeGate {
 export interface NodeServices {
   readonly diskNotice?: () => DiskNotice | null;
   readonly node: () => NodeFacts;
+  /** See `spareHeapBytesOf`. */
+  readonly spareHeapBytes?: () => number;
   readonly broker: Broker & Management;
   readonly consumers: Consumers;
   readonly presences: Pick<Presences, "hold">;

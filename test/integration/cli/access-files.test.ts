@@ -5,7 +5,7 @@ import { expect, it } from "vitest";
 import { accessFile, parseAccessFile } from "../../../src/cli/access/access-file.js";
 import { fileText } from "../../../src/cli/access/given-input.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { assertParsable } from "../../../src/edges/http/request/json-body.js";
+import { assertParsable, entryLimit } from "../../../src/edges/http/request/json-body.js";
 import { closedHost, HASH, PASSWORD } from "../http/access/closed-host.js";
 import { run } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";
@@ -128,9 +128,11 @@ it("the node refuses a body by its shape before it builds it, and names the firs
 });
 
 it("counts objects and values, but not what stands in strings", () => {
-  expect(() => assertParsable("[{},{},{}]", 2)).toThrow("more than 2 objects or 12 values");
-  expect(() => assertParsable(JSON.stringify(Array(13).fill([])), 2)).toThrow("12 values");
-  expect(() => assertParsable(JSON.stringify([{ a: `\\"${"[{,:".repeat(2_000)}\\` }, {}]), 2)).not.toThrow();
+  expect(() => assertParsable("[{},{},{}]", entryLimit(2, ""))).toThrow("more than 2 objects or 12 values");
+  expect(() => assertParsable(JSON.stringify(Array(13).fill([])), entryLimit(2, ""))).toThrow("12 values");
+  expect(() =>
+    assertParsable(JSON.stringify([{ a: `\\"${"[{,:".repeat(2_000)}\\` }, {}]), entryLimit(2, "")),
+  ).not.toThrow();
 });
 
 it("import tells each line that differs, with commands that work, and a dry run changes nothing", async () => {

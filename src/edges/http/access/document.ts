@@ -16,20 +16,12 @@ import { checkIssuer, type IssuerSettings, withoutSecrets } from "../../../secur
 import { isPasswordHash } from "../../../security/passwords.js";
 import { sortedGroups } from "./changes.js";
 
-/** Reports the first bad item only: a complaint about each of a million would fill the heap. */
-function listOf<Item extends z.ZodType>(item: Item) {
-  return z.preprocess((list) => {
-    const bad = Array.isArray(list) ? list.findIndex((one) => !item.safeParse(one).success) : -1;
-    return Array.isArray(list) && bad !== -1 ? list.slice(0, bad + 1) : list;
-  }, z.array(item));
-}
-
 /** Templates and spreadsheets put numbers and switches in quotes, and people type words in any case. */
 function lenient<Value extends z.ZodType>(read: (text: string) => unknown, value: Value) {
   return z.preprocess((raw) => (typeof raw === "string" ? read(raw.trim().toLowerCase()) : raw), value);
 }
 
-export const groupList = listOf(z.string()).describe("With their `@`.");
+export const groupList = z.array(z.string()).describe("With their `@`.");
 export const subject = z.string().describe("A user, or a group with its `@`.");
 export const grantFilter = z
   .string()
@@ -62,7 +54,7 @@ export const issuerRow = z.looseObject({ name: z.string() });
 
 /** Names and filters are checked with the changes that they become. */
 export const documentSchema = z.strictObject({
-  users: listOf(
+  users: z.array(
     z.strictObject({
       name: z.string(),
       passwordHash: z.string().nullish().describe("The stored one stays when left out; null removes it."),
@@ -70,9 +62,9 @@ export const documentSchema = z.strictObject({
       blocked: blockedFlag.default(false),
     }),
   ),
-  grants: listOf(grantRow),
-  limits: listOf(limitsRow).default([]),
-  issuers: listOf(issuerRow).default([]),
+  grants: z.array(grantRow),
+  limits: z.array(limitsRow).default([]),
+  issuers: z.array(issuerRow).default([]),
 });
 
 export type AccessDocument = z.output<typeof documentSchema>;

@@ -335,6 +335,11 @@ export class PublishRoute {
     if (lines === null) throw new JangadaError("batch_too_large");
     if (lines.length === 0) throw new JangadaError("invalid_request", "the batch holds no line");
     const { contentType, properties } = head;
+    if (contentType !== RECORDS_TYPE && lines.length * properties.length > limits.batchPropertiesBytesMax)
+      throw new JangadaError(
+        "batch_too_large",
+        `each line is stored with the properties in the headers, and a batch has at most ${limits.batchPropertiesBytesMax} bytes of them; send several`,
+      );
     return lines.map((line, nth) => {
       try {
         const content =

@@ -38,7 +38,7 @@ const UNMEASURED_MAX = 65_536;
 function fieldsIn(line: Buffer): Fields {
   if (!isUtf8(line)) throw invalid("a record is UTF-8; other payloads go in payloadBase64");
   const text = line.toString();
-  if (text.length > UNMEASURED_MAX) assertParsable(text, UNMEASURED_MAX);
+  if (text.length > UNMEASURED_MAX) assertParsable(text);
   try {
     return JSON.parse(text) ?? {};
   } catch {

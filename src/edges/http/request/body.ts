@@ -106,6 +106,7 @@ export class BodyReader {
   readonly #unpacker = new Unpacker();
   readonly #uploads = new Set<Upload>();
   #bytesUnderWay = 0;
+  #bytesHeld = 0;
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
@@ -149,6 +150,18 @@ export class BodyReader {
       if (first.length === length) whole(first);
       else this.#readOn(request, first, bytesMax, whole, refused);
     });
+  }
+
+  /** Counts a complete body until its response closes. Returns false, counting nothing, if there is no room. */
+  hold(response: ServerResponse, bytes: number): boolean {
+    if (this.#bytesHeld + bytes > limits.httpBodyBytesHeldMax) return false;
+    // A destroyed response emits no further `close`.
+    if (response.destroyed) return false;
+    this.#bytesHeld += bytes;
+    response.once("close", () => {
+      this.#bytesHeld -= bytes;
+    });
+    return true;
   }
 
   #unpack(

@@ -1,10 +1,11 @@
 /** Parses and validates the JSON body of a management route. */
+import { isAscii } from "node:buffer";
 import type { FastifyRequest } from "fastify";
 import * as z from "zod";
 import { asError } from "../../../../common/errors.js";
 import { JangadaError } from "../../../errors.js";
-import { documentEntriesMax, VALUES_PER_ENTRY } from "../../../limits/limits.js";
-import { givenMemory } from "../../../runtime/given-memory.js";
+import { bodyHeapBytes, type JsonSize, limits, VALUES_PER_ENTRY } from "../../../limits/limits.js";
+import { upToFirstFault } from "./first-fault.js";
 
 /** The deepest body that a route takes, an issuer's keys within the access document, has six levels. */
 const DEPTH_MAX = 32;
@@ -15,23 +16,38 @@ function refuse(fault: string): never {
   throw new JangadaError("invalid_request", `the JSON ${fault}`);
 }
 
+/** How many objects a body may have, with `VALUES_PER_ENTRY` values for each, and the refusal of more. */
+export interface EntryLimit {
+  readonly max: number;
+  refusal(): JangadaError;
+}
+
+/** `reason` follows the numbers in the refusal. */
+export function entryLimit(max: number, reason: string): EntryLimit {
+  const detail = `the JSON has more than ${max} objects or ${max * VALUES_PER_ENTRY} values, ${reason}`;
+  return { max, refusal: () => new JangadaError("invalid_request", detail) };
+}
+
+const USUAL_ENTRIES = entryLimit(limits.bodyEntriesMax, "more than this route has a use for");
+
 /**
  * Measures JSON before it is parsed: as objects, `{},{},...` takes twenty times the room of its text, and nested lists
- * fifty times. Throws `invalid_request` for a text that is nested too deeply or has more than `entriesMax` objects. It
+ * fifty times. Throws `invalid_request` for a text that is nested too deeply, and the limit's refusal for too many entries. It
  * need not be valid JSON.
  */
-export function assertParsable(text: string, entriesMax: number): void {
-  const valuesMax = entriesMax * VALUES_PER_ENTRY;
+export function assertParsable(text: string, entries: EntryLimit = USUAL_ENTRIES): JsonSize {
+  const valuesMax = entries.max * VALUES_PER_ENTRY;
   /** The fields so far of the innermost open object or list, and of those around it. */
   let fields = 0;
   const outer: number[] = [];
-  let [objects, values] = [0, 0];
-  let isInString = false;
+  let [objects, values, characters] = [0, 0, 0];
   for (let at = 0; at < text.length; at += 1) {
     const character = text[at];
-    if (character === '"') isInString = !isInString;
-    else if (isInString) at += character === "\\" ? 1 : 0;
-    else if (character === ",") values += 1;
+    if (character === '"') {
+      const end = endOfString(text, at);
+      characters += end - at - 1;
+      at = end;
+    } else if (character === ",") values += 1;
     else if (character === ":") fields += 1;
     else if (character === "}" || character === "]") fields = outer.pop() ?? 0;
     else if (character === "{" || character === "[") {
@@ -41,19 +57,47 @@ export function assertParsable(text: string, entriesMax: number): void {
       if (character === "{") objects += 1;
     }
     if (fields > FIELDS_MAX) refuse(`has an object with more than ${FIELDS_MAX} fields`);
-    if (objects > entriesMax || values > valuesMax)
-      refuse(
-        `has more than ${entriesMax} objects or ${valuesMax} values, the most that this node's heap holds; --max-old-space-size raises the limit`,
-      );
+    if (objects > entries.max || values > valuesMax) throw entries.refusal();
   }
+  return { objects, values, characters };
+}
+
+/** The place of the quote that closes the one at `start`, or else the end of the text. */
+function endOfString(text: string, start: number): number {
+  for (let at = text.indexOf('"', start + 1); at !== -1; at = text.indexOf('"', at + 1)) {
+    let backslashes = 0;
+    while (text[at - backslashes - 1] === "\\") backslashes += 1;
+    if (backslashes % 2 === 0) return at;
+  }
+  return text.length;
 }
 
 /** A complaint quotes the unknown fields, which may be most of the body. */
 const COMPLAINT_LENGTH_MAX = 300;
 const CHARSET = /;\s*charset="?([\w-]+)/i;
 
-/** Found once: it takes a read of the container's limit, and every acknowledgement has a body. */
-let ownEntriesMax: number | undefined;
+/** With fewer values, a complaint about each is harmless. */
+const MANY_VALUES = 256;
+
+/** Whether a request has a body that only routes with a limit of their own take. */
+export function isLarge(body: unknown): body is Buffer {
+  return Buffer.isBuffer(body) && body.length > limits.managementBodyBytesMax;
+}
+
+function assertRoom(neededBytes: number, spareBytes: number): void {
+  if (neededBytes <= spareBytes) return;
+  const mib = (bytes: number): number => Math.ceil(bytes / 2 ** 20);
+  throw new JangadaError(
+    "payload_too_large",
+    `this body needs at least ${mib(neededBytes)} MiB of heap, and the node has ${mib(spareBytes)} MiB to spare: send less, or raise --max-old-space-size`,
+  );
+}
+
+export interface BodyLimits {
+  readonly entries: EntryLimit | undefined;
+  /** Asked only for a large body. */
+  readonly spareHeapBytes: (() => number) | undefined;
+}
 
 /** Decodes UTF-8 (RFC 8259, 8.1) or the declared charset, strictly: replacement characters would change a name. */
 function textOf(body: unknown, type: string): string {
@@ -65,26 +109,43 @@ function textOf(body: unknown, type: string): string {
   }
 }
 
-/**
- * Parses and validates a JSON body. Valid JSON is accepted under any content type, since `curl -d` declares a form.
- * An optional shape takes an empty body. Throws `unsupported_media_type`, or `invalid_request` naming the first wrong field.
- */
-export function bodyOf<Shape>(request: FastifyRequest, shape: z.ZodType<Shape>): Shape | undefined {
-  const isEmpty = !Buffer.isBuffer(request.body) || request.body.length === 0;
-  if (isEmpty && shape instanceof z.ZodOptional) return undefined;
-  const type = request.headers["content-type"] ?? "";
-  const text = textOf(request.body, type);
-  ownEntriesMax ??= documentEntriesMax(givenMemory());
-  assertParsable(text, ownEntriesMax);
-  let json: unknown;
+function jsonOf(
+  { body, headers }: FastifyRequest,
+  { entries, spareHeapBytes }: BodyLimits,
+): { readonly json: unknown; readonly size: JsonSize } {
+  const type = headers["content-type"] ?? "";
+  const spareBytes = (isLarge(body) ? spareHeapBytes?.() : undefined) ?? Number.POSITIVE_INFINITY;
+  // One character beyond Latin-1 gives all of a string two bytes each.
+  const textBytes = isLarge(body) ? (isAscii(body) ? 1 : 2) * body.length : 0;
+  assertRoom(textBytes, spareBytes);
+  const text = textOf(body, type);
+  const size = assertParsable(text, entries);
+  assertRoom(textBytes + bodyHeapBytes(size), spareBytes);
   try {
-    json = JSON.parse(text);
+    return { json: JSON.parse(text), size };
   } catch (error) {
     if (type !== "" && !/^application\/json\s*(?:;|$)/i.test(type))
       throw new JangadaError("unsupported_media_type", "this route takes application/json");
     throw new JangadaError("invalid_request", `the body is not JSON: ${asError(error).message}`);
   }
-  const parsed = shape.safeParse(json);
+}
+
+/**
+ * Parses and validates a JSON body. Valid JSON is accepted under any content type, since `curl -d` declares a form.
+ * An optional shape takes an empty body. Throws `unsupported_media_type`, or `invalid_request` naming the first wrong field.
+ */
+export function bodyOf<Shape>(
+  request: FastifyRequest,
+  shape: z.ZodType<Shape>,
+  within: BodyLimits,
+): Shape | undefined {
+  const isEmpty = !Buffer.isBuffer(request.body) || request.body.length === 0;
+  if (isEmpty && shape instanceof z.ZodOptional) return undefined;
+  const { json, size } = jsonOf(request, within);
+  const cut = size.values > MANY_VALUES ? upToFirstFault(shape, json) : json;
+  let parsed = shape.safeParse(cut);
+  // An item that one option of a union refuses may suit another.
+  if (parsed.success && cut !== json) parsed = shape.safeParse(json);
   if (parsed.success) return parsed.data;
   const { issues } = parsed.error;
   // A misspelled field is also a missing one, and its spelling is the cause.

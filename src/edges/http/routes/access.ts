@@ -30,6 +30,7 @@ import {
 } from "../access/document.js";
 import { explain } from "../access/why.js";
 import { type HttpContext, managed } from "../context.js";
+import { entryLimit } from "../request/json-body.js";
 import { flag, Query } from "../request/query.js";
 import { count, NO_CONTENT, type Route, route, WRITE_ERRORS } from "./route.js";
 
@@ -90,6 +91,7 @@ const documentRoutes: readonly Route[] = [
     operationId: "exportAccess",
     method: "GET",
     path: "/access",
+    atOnce: 1,
     tag: "access",
     summary: "All users, grants, limits and issuers",
     requires: "admin",
@@ -106,11 +108,17 @@ const documentRoutes: readonly Route[] = [
     operationId: "applyAccess",
     method: "PUT",
     path: "/access",
+    atOnce: 1,
     tag: "access",
     summary: "Makes the rules equal to a document, all or nothing",
     requires: "admin",
     query: { dryRun: flag.describe("Only lists the changes.") },
     body: documentSchema,
+    bodyEntries: () =>
+      entryLimit(
+        documentEntriesMax(givenMemory()),
+        "the most that this node's heap holds; --max-old-space-size raises the limit",
+      ),
     bodyBytesMax: limits.accessDocumentBytesMax,
     answer: {
       status: 200,
@@ -131,6 +139,7 @@ const documentRoutes: readonly Route[] = [
     operationId: "importAccess",
     method: "POST",
     path: "/access/import",
+    atOnce: 1,
     tag: "access",
     summary: "Adds the users and grants of mosquitto's files, all or nothing",
     requires: "admin",
@@ -166,7 +175,7 @@ const documentRoutes: readonly Route[] = [
       const { changes, differences, differenceCount } = importOfMosquitto(files, {
         hasGrants: (grant ?? issuer) !== undefined,
         users: Array.from(broker.access.users(), ({ name }) => name),
-        entriesMax: documentEntriesMax(givenMemory()),
+        entriesMax: documentEntriesMax(givenMemory(), context.spareHeapBytes?.()),
       });
       const countOf = (wanted: AccessChange["op"]): number =>
         changes.filter(({ op }) => op === wanted).length;
@@ -196,6 +205,7 @@ const grantRoutes: readonly Route[] = [
     operationId: "listGrants",
     method: "GET",
     path: "/access/grants",
+    atOnce: 1,
     tag: "access",
     summary: "Lists grants",
     requires: "admin",

@@ -3,7 +3,7 @@ import * as z from "zod";
 import { splitPeer } from "../../../config/peer-address.js";
 import { consistency } from "../consistency.js";
 import { timestamp } from "../message/envelope.js";
-import { count, type Route, route } from "./route.js";
+import { count, type Route, route, UNLIMITED } from "./route.js";
 
 const MEMBER_ID = /^[1-9][0-9]{0,14}$/;
 /** A tag is a few hexadecimal digits; the limit keeps long client input out of the log. */
@@ -64,6 +64,7 @@ export const clusterRoutes: readonly Route[] = [
     operationId: "cluster",
     method: "GET",
     path: "/cluster",
+    atOnce: UNLIMITED,
     tag: "cluster",
     summary: "How the cluster is doing, as its leader sees it",
     requires: "monitor",

@@ -23,6 +23,8 @@ export const deleteTopicsRoute: Route = route({
   operationId: "deleteTopics",
   method: "DELETE",
   path: "/topics",
+  // Each request holds a list of all its topics.
+  atOnce: 2,
   tag: "topics",
   summary: "Deletes all topics whose names start with a prefix; after a failure some may be left",
   requires: "admin",

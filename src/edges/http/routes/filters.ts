@@ -8,23 +8,21 @@ import type { FilterSet } from "../../../topics/filter-set.js";
 import { readableFilters } from "../access/stream-rights.js";
 import { awaitConsistency, caughtUp, consistency, positionHeader } from "../consistency.js";
 import type { HttpContext } from "../context.js";
-import { envelopeJson, envelopeSchema } from "../message/envelope.js";
+import { envelopeSchema } from "../message/envelope.js";
 import { startOfPast } from "../request/past.js";
 import { cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.js";
-import { NDJSON_TYPE } from "../stream/stream-formats.js";
 import { filtersOf } from "../stream/stream-plan.js";
 import {
   acceptedType,
   answerWith,
-  asJson,
   askedOf,
-  asLines,
   historyAnswer,
   historyQuery,
   JSON_TYPE,
   pageBytes,
+  pageText,
 } from "./history-page.js";
-import { type Call, type Route, route } from "./route.js";
+import { type Call, type Route, route, UNLIMITED } from "./route.js";
 
 const topic = z
   .array(z.string())
@@ -59,7 +57,7 @@ async function withinRights<Result>(
 async function messages(
   call: Call<Record<never, never>, typeof messagesQuery>,
   context: HttpContext,
-): Promise<string> {
+): Promise<string | Buffer> {
   const { broker } = context;
   const filters = filtersOf(call.query.topic);
   const asked = askedOf(call);
@@ -80,7 +78,7 @@ async function messages(
 async function retained(
   { query, request, reply }: Call<Record<never, never>, typeof retainedQuery>,
   context: HttpContext,
-): Promise<string> {
+): Promise<string | Buffer> {
   const { broker } = context;
   const filters = filtersOf(query.topic);
   const after = keyOfCursor(query.cursor, isStoredName);
@@ -91,15 +89,15 @@ async function retained(
     broker.retainedPage({ filters: readable, after, limit: query.limit, nextTurn }),
   );
   const last = hasMore ? messages.at(-1) : undefined;
-  const next = last === undefined ? null : cursorOfKey(last.topic.name);
-  if (next !== null) {
-    const local = query.consistency === "local" ? "&consistency=local" : "";
-    reply.header("Link", `<${placeOf(filters)}cursor=${next}&limit=${query.limit}${local}>; rel="next"`);
-  }
-  const type = acceptedType(request);
-  reply.type(type).headers(position);
-  const records = messages.map((message) => envelopeJson(message, broker.eventId(message.position)));
-  return (type === NDJSON_TYPE ? asLines : asJson)({ records, next, gap: null });
+  const local = query.consistency === "local" ? "&consistency=local" : "";
+  reply.headers(position);
+  return pageText(context, reply, acceptedType(request), {
+    messages,
+    next: last === undefined ? null : cursorOfKey(last.topic.name),
+    nextAfter: ({ topic }) => cursorOfKey(topic.name),
+    linkTo: (next) => `${placeOf(filters)}cursor=${next}&limit=${query.limit}${local}`,
+    gap: null,
+  });
 }
 
 const BOTH_ROUTES = {
@@ -124,6 +122,7 @@ export const filterRoutes: readonly Route[] = [
     ...BOTH_ROUTES,
     operationId: "messages",
     path: "/messages",
+    atOnce: UNLIMITED,
     summary: "Kept messages of filters, oldest first",
     query: messagesQuery,
     answer: historyAnswer,

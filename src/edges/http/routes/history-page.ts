@@ -4,7 +4,9 @@ import type { FastifyReply } from "fastify";
 import * as z from "zod";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
+import type { StoredMessage } from "../../../state-machine/effects.js";
 import type { ReadPage } from "../../../store/message-store.js";
+import { AnswerText } from "../answer-text.js";
 import { isLost, POSITION_HEADER, positionHeaderSchema } from "../consistency.js";
 import type { HttpContext } from "../context.js";
 import { envelopeJson, envelopeSchema, eventId } from "../message/envelope.js";
@@ -18,14 +20,17 @@ export const JSON_TYPE = "application/json";
 
 /** A page, with the ids around it. */
 interface HistoryPage {
-  readonly records: readonly string[];
+  readonly messages: readonly StoredMessage[];
   /** Where the next page begins; `null` when this one reaches the newest message. */
   readonly next: string | null;
+  /** The same, if the page has to end early with this message. */
+  readonly nextAfter: (last: StoredMessage) => string;
+  readonly linkTo: (next: string) => string;
   /** Messages after the given id that retention trimmed, or a restore lost: the same notice that a stream gives. */
   readonly gap: { readonly after: string; readonly resumedAt: string } | null;
 }
 
-/** Describes the text of `asJson`. */
+/** Describes the text of `pageText`. */
 const historyPageSchema = z
   .object({
     messages: z.array(envelopeSchema),
@@ -34,14 +39,32 @@ const historyPageSchema = z
   })
   .meta({ id: "HistoryPage" });
 
-export function asJson({ records, next, gap }: HistoryPage): string {
-  const notice = gap === null ? "" : `,"gap":${JSON.stringify(gap)}`;
-  return `{"messages":[${records.join(",")}],"next":${JSON.stringify(next)}${notice}}`;
-}
-
-export function asLines({ records, gap }: HistoryPage): string {
-  const notice = gap === null ? "" : gapLine(gap.after, gap.resumedAt);
-  return records.length === 0 ? notice : `${notice}${records.join("\n")}\n`;
+/** Sets the type and the link, and returns the body. */
+export function pageText(
+  { broker }: HttpContext,
+  reply: FastifyReply,
+  type: string,
+  page: HistoryPage,
+): string | Buffer {
+  const { messages, gap } = page;
+  const isLines = type === NDJSON_TYPE;
+  const text = new AnswerText();
+  if (!isLines) text.add('{"messages":[');
+  else if (gap !== null) text.add(gapLine(gap.after, gap.resumedAt));
+  let { next } = page;
+  for (const [at, message] of messages.entries()) {
+    if (!isLines && at > 0) text.add(",");
+    text.add(envelopeJson(message, broker.eventId(message.position)));
+    if (isLines) text.add("\n");
+    if (text.length < limits.historyTextBytesMax || at === messages.length - 1) continue;
+    next = page.nextAfter(message);
+    break;
+  }
+  if (!isLines)
+    text.add(`],"next":${JSON.stringify(next)}${gap === null ? "" : `,"gap":${JSON.stringify(gap)}`}}`);
+  if (next !== null) reply.header("Link", `<${page.linkTo(next)}>; rel="next"`);
+  reply.type(`${type}; charset=utf-8`);
+  return text.whole();
 }
 
 /** How much larger than its payloads a page may be: JSON has quotes escaped, and bytes that are no text as base64. */
@@ -120,18 +143,17 @@ export function answerWith(
   { type, afterId, past, limit }: Asked,
   page: ReadPage,
   { place, newest, through }: Range,
-): string {
+): string | Buffer {
   const { broker } = context;
   const isLast = page.next >= newest || page.messages.length === past?.last;
-  const answer: HistoryPage = {
-    records: page.messages.map((message) => envelopeJson(message, broker.eventId(message.position))),
+  reply.header(POSITION_HEADER, broker.eventId(through));
+  return pageText(context, reply, type, {
+    messages: page.messages,
     next: isLast ? null : broker.eventId(page.next),
+    nextAfter: ({ position }) => broker.eventId(position),
+    linkTo: (next) => `${place}after=${encodeURIComponent(next)}&limit=${limit}`,
     gap: afterId === undefined ? null : gapOf(context, afterId, page),
-  };
-  if (answer.next !== null)
-    reply.header("Link", `<${place}after=${encodeURIComponent(answer.next)}&limit=${limit}>; rel="next"`);
-  reply.type(type).header(POSITION_HEADER, broker.eventId(through));
-  return type === NDJSON_TYPE ? asLines(answer) : asJson(answer);
+  });
 }
 
 function gapOf({ broker }: HttpContext, after: string, page: ReadPage): HistoryPage["gap"] {

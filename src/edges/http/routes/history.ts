@@ -25,7 +25,7 @@ import {
   JSON_TYPE,
   pageBytes,
 } from "./history-page.js";
-import { type Call, type Route, route } from "./route.js";
+import { type Call, type Route, route, UNLIMITED } from "./route.js";
 import { topicNamed } from "./topics.js";
 
 /** With the topic in the query, the link is only a query, which resolves correctly behind any proxy (RFC 3986, 5.2.2). */
@@ -40,7 +40,7 @@ function placeOf(request: IncomingMessage): string {
 async function history(
   call: Call<typeof topicParams, typeof historyQuery>,
   context: HttpContext,
-): Promise<string> {
+): Promise<string | Buffer> {
   const { broker } = context;
   const asked = askedOf(call);
   const { topic, after, through } = await caughtUp(context, () => ({
@@ -65,6 +65,7 @@ export const historyRoutes: readonly Route[] = [
     operationId: "history",
     method: "GET",
     path: "/topics/:topic/messages",
+    atOnce: UNLIMITED,
     tag: "messages",
     summary: "Kept messages, oldest first",
     requires: "read",

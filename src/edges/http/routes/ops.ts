@@ -5,7 +5,7 @@ import { JangadaError } from "../../../errors.js";
 import { shapes } from "../../../overview/report.js";
 import { mayName } from "../access/readable-topics.js";
 import { rightsOf } from "../context.js";
-import { count, positive, type Route, route } from "./route.js";
+import { count, positive, type Route, route, UNLIMITED } from "./route.js";
 
 const diskSchema = z.object({
   state: z.enum(["ok", "low", "full", "paused"]),
@@ -36,6 +36,7 @@ export const operatorRoutes: readonly Route[] = [
     operationId: "overview",
     method: "GET",
     path: "/overview",
+    atOnce: UNLIMITED,
     tag: "operations",
     summary: "The cluster's problems, its busiest clients and topics, and an hour of this node's rates",
     requires: "monitor",
@@ -90,6 +91,7 @@ export const operatorRoutes: readonly Route[] = [
     operationId: "node",
     method: "GET",
     path: "/node",
+    atOnce: UNLIMITED,
     tag: "operations",
     summary: "This node's version, MQTT address and disk state",
     requires: "admission",
@@ -104,6 +106,7 @@ export const operatorRoutes: readonly Route[] = [
     operationId: "metrics",
     method: "GET",
     path: "/metrics",
+    atOnce: UNLIMITED,
     tag: "operations",
     summary: "Metrics in the Prometheus text format",
     requires: "monitor",

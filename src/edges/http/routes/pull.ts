@@ -4,14 +4,17 @@ import { parseDurationMs } from "../../../config/units.js";
 import type { Answer, Delivery } from "../../../consumers/consumers.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
+import { AnswerText } from "../answer-text.js";
 import { asWorker, consumerParams } from "../consumers/consumer-access.js";
 import { millisecondsOf, seconds } from "../consumers/consumer-settings.js";
 import { loginOf } from "../context.js";
 import { envelopeJson, envelopeSchema } from "../message/envelope.js";
-import { positive, type Route, route, WRITE_ERRORS } from "./route.js";
+import { paramsOf } from "../request/topic-path.js";
+import { JSON_ANSWER_TYPE, positive, type Route, route, WRITE_ERRORS } from "./route.js";
 
 const JSON_TYPE = "application/json";
 const WAIT_SECONDS_MAX = limits.pullWaitMsMax / 1_000;
+const ACK_PATH = "/consumers/:name/ack";
 const WORKERS = "this needs the consumer's user, or the right to read all its filters";
 const ERRORS = ["not_authorized", "consumer_not_found", "consumer_pushed", ...WRITE_ERRORS] as const;
 
@@ -37,13 +40,13 @@ const pulledSchema = z
   })
   .meta({ id: "Pulled" });
 
-function pulledJson(deliveries: readonly Delivery[], ackWaitMs: number): string {
-  let records = "";
-  for (const { message, id, receipt, attempt } of deliveries) {
-    const more = `,"receipt":"${receipt}","attempt":${attempt}`;
-    records += records === "" ? envelopeJson(message, id, more) : `,${envelopeJson(message, id, more)}`;
+function pulledJson(deliveries: readonly Delivery[], ackWaitMs: number): string | Buffer {
+  const text = new AnswerText().add('{"messages":[');
+  for (const [at, { message, id, receipt, attempt }] of deliveries.entries()) {
+    if (at > 0) text.add(",");
+    text.add(envelopeJson(message, id, `,"receipt":"${receipt}","attempt":${attempt}`));
   }
-  return `{"messages":[${records}],"ackWaitSeconds":${ackWaitMs / 1_000}}`;
+  return text.add(`],"ackWaitSeconds":${ackWaitMs / 1_000}}`).whole();
 }
 
 const receipt = z.string('must be the "receipt" of a pulled message');
@@ -80,6 +83,13 @@ const ackSchema = z
   })
   .meta({ id: "Acknowledgement" });
 
+function tooManyReceipts(): JangadaError {
+  return new JangadaError(
+    "batch_too_large",
+    `a request holds at most ${limits.acksMax} receipts; send several`,
+  );
+}
+
 function answersOf(body: z.output<typeof ackSchema>): readonly Answer[] {
   const answers: Answer[] = [];
   for (const outcome of ["done", "retry", "extend", "dead", "release"] as const) {
@@ -91,11 +101,7 @@ function answersOf(body: z.output<typeof ackSchema>): readonly Answer[] {
       }
     }
   }
-  if (answers.length > limits.acksMax)
-    throw new JangadaError(
-      "batch_too_large",
-      `a request holds at most ${limits.acksMax} receipts; send several`,
-    );
+  if (answers.length > limits.acksMax) throw tooManyReceipts();
   return answers;
 }
 
@@ -122,7 +128,7 @@ export const pullRoutes: readonly Route[] = [
       const asked = { max: query.max, waitMs: millisecondsOf(query.wait) };
       return asWorker(context, login, params.name, async (consumer) => {
         const deliveries = await context.pulls.pull(reply.raw, consumer, login, asked);
-        reply.type(JSON_TYPE);
+        reply.type(JSON_ANSWER_TYPE);
         return pulledJson(deliveries, consumer.settings.ackWaitMs);
       });
     },
@@ -131,13 +137,15 @@ export const pullRoutes: readonly Route[] = [
   route({
     operationId: "ack",
     method: "POST",
-    path: "/consumers/:name/ack",
+    path: ACK_PATH,
     tag: "consumers",
     summary: `Says what became of pulled messages; ${WORKERS}`,
     requires: "admission",
     params: consumerParams,
     body: ackSchema,
     bodyBytesMax: limits.ackBodyBytesMax,
+    // The body itself is an object too.
+    bodyEntries: () => ({ max: limits.acksMax + 1, refusal: tooManyReceipts }),
     answer: {
       status: 200,
       description: "The answers are durable.",
@@ -150,6 +158,10 @@ export const pullRoutes: readonly Route[] = [
         .meta({ id: "Acknowledged" }),
     },
     errors: ["batch_too_large", ...ERRORS],
+    async assertRights(request, context) {
+      const { name } = paramsOf(request.url ?? "", ACK_PATH, consumerParams);
+      await asWorker(context, await loginOf(context, request), name, async () => undefined);
+    },
     async handle({ params, body, request }, context) {
       const answers = answersOf(body);
       const login = await loginOf(context, request);

@@ -14,22 +14,29 @@
  *       handle: ({ query }, { broker }) => ({ count: broker.topics(query.prefix, null, Infinity).length }),
  *     })
  *
- * A request is checked in this order: `requires`, `before`, path, query, body. A new list is named in server/app.ts.
+ * A request is checked in this order: `requires`, `assertRights`, `before`, path, query, body. A new list is named in server/app.ts.
+ *
+ * A route's memory is bounded without its doing: its body is measured before it is parsed, reads and large bodies take turns, and
+ * a large answer is written outside the heap.
  */
 import type { IncomingMessage } from "node:http";
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
 import type { ErrorCode } from "../../../errors.js";
-import type { Requirement } from "../access/requirement.js";
+import { limits } from "../../../limits/limits.js";
+import { assertMet, type Requirement } from "../access/requirement.js";
+import { AnswerText } from "../answer-text.js";
+import { awaitConsistency } from "../consistency.js";
 import type { OpenPulls } from "../consumers/open-pulls.js";
-import type { HttpContext } from "../context.js";
-import { bodyOf } from "../request/json-body.js";
+import { type HttpContext, loginOf } from "../context.js";
+import { bodyOf, type EntryLimit, isLarge } from "../request/json-body.js";
 import { type Fields, queryOf, type ValuesOf } from "../request/query.js";
 import { paramsOf } from "../request/topic-path.js";
 import type { StreamFormats } from "../stream/stream-formats.js";
 import type { EventStreams } from "../stream/streams.js";
 import type { LastValues } from "../tree/last-values.js";
 import type { Selections } from "../tree/selections.js";
+import type { Turns } from "../turns.js";
 import type { Ranking } from "./ranking.js";
 
 /** The edge's context, and the state that routes keep between requests. */
@@ -40,6 +47,10 @@ export interface RouteContext extends HttpContext {
   readonly rankings: Readonly<Record<"topics" | "sessions" | "clients", Ranking>>;
   readonly tree: { readonly selections: Selections; readonly values: LastValues };
   readonly backups: { running: number };
+  /** Each route has its own, unless its `atOnce` is unlimited. */
+  readonly turns: Turns | null;
+  /** Large bodies of all routes are worked on one at a time. */
+  readonly largeBodies: Turns;
   /** The text of /openapi.json. */
   readonly openApi: () => string;
 }
@@ -88,6 +99,9 @@ export interface Operation {
 
 /** Management routes come from `route`. Streams write `serve` by hand, and their schemas only describe them. */
 export interface Route extends Operation {
+  readonly atOnce?: number;
+  /** Checks a right that `requires` cannot express, before the body is read. */
+  assertRights?(request: IncomingMessage, context: RouteContext): Promise<void>;
   serve(request: FastifyRequest, reply: FastifyReply, context: RouteContext): Promise<unknown>;
 }
 
@@ -110,14 +124,22 @@ export type Json<Schema extends z.ZodType> =
 
 /** A handler returns JSON as a value. For a body by media type it returns the text, or has written the response itself. */
 // biome-ignore lint/suspicious/noConfusingVoidType: a handler without a return statement has this type.
-type Result<Body> = Body extends z.ZodType ? Json<Body> : Body extends undefined ? void : string | void;
+type Result<Body> = Body extends z.ZodType ? Json<Body> : Body extends undefined ? void : Text | void;
+type Text = string | Buffer;
 
 interface Declaration<
   Params extends Fields,
   Query extends Fields,
   Body extends z.ZodType,
   Sent extends Content | undefined,
-> extends Omit<Operation, "answers"> {
+> extends Omit<Route, "answers" | "serve"> {
+  /**
+   * How many requests are handled at a time. By default `limits.httpReadsAtOnce` for a GET that needs a right, since its answer may
+   * grow with the state, and otherwise `UNLIMITED`.
+   */
+  readonly atOnce?: number;
+  /** In place of `limits.bodyEntriesMax`. */
+  bodyEntries?(): EntryLimit;
   readonly params?: Params;
   readonly query?: Query;
   readonly body?: Body;
@@ -132,6 +154,24 @@ interface Declaration<
   ): NoInfer<Result<Sent> | Promise<Result<Sent>>>;
 }
 
+/** The `atOnce` of a route that mostly waits, and whose answer is small or has its room reserved by `AnswerBudget.make`. */
+export const UNLIMITED = Number.POSITIVE_INFINITY;
+
+export const JSON_ANSWER_TYPE = "application/json; charset=utf-8";
+
+/** Runs `work` when it has a turn of each. */
+async function inTurn(
+  context: RouteContext,
+  reply: FastifyReply,
+  all: readonly Turns[],
+  work: () => Promise<unknown>,
+): Promise<unknown> {
+  const [turns, ...others] = all;
+  if (turns === undefined) return work();
+  const { user } = await loginOf(context, reply.request.raw);
+  return turns.run(user, reply.raw, () => inTurn(context, reply, others, work));
+}
+
 export function route<
   Params extends Fields = Record<never, never>,
   Query extends Fields = Record<never, never>,
@@ -141,11 +181,13 @@ export function route<
   answer,
   otherAnswers = [],
   before,
+  bodyEntries,
   handle,
   ...operation
 }: Declaration<Params, Query, Body, Sent>): Route {
-  const { path, params, query, body } = operation;
+  const { method, path, requires, params, query, body } = operation;
   return {
+    atOnce: method === "GET" && requires !== "nothing" ? limits.httpReadsAtOnce : UNLIMITED,
     ...operation,
     answers: [answer, ...otherAnswers],
     async serve(request, reply, context) {
@@ -154,11 +196,27 @@ export function route<
       const call = {
         params: params === undefined ? {} : paramsOf(url, path, params),
         query: query === undefined ? {} : queryOf(url, query),
-        body: body && bodyOf(request, body),
         request: request.raw,
         reply: reply.code(answer.status),
       };
-      return handle(call as Call<Params, Query, z.output<Body>>, context);
+      const { gate, guard, largeBodies, spareHeapBytes } = context;
+      const work = (): unknown => {
+        const parsed = body && bodyOf(request, body, { entries: bodyEntries?.(), spareHeapBytes });
+        return handle({ body: parsed, ...call } as Call<Params, Query, z.output<Body>>, context);
+      };
+      const turns = [context.turns, isLarge(request.body) ? largeBodies : null].filter((it) => it !== null);
+      if (turns.length === 0) return work();
+      // Requests that wait for a leader must not keep local reads from their turns.
+      await awaitConsistency(context, call.query);
+      return inTurn(context, reply, turns, async () => {
+        // The right may have ended during the wait. The guard checks the other requirements after the handler.
+        if (requires === "admin" && !gate.isOpen)
+          await guard.admit(request.raw, (login) => assertMet(gate, login, requires));
+        const result = await work();
+        if (!(answer.body instanceof z.ZodType)) return result;
+        reply.type(JSON_ANSWER_TYPE);
+        return new AnswerText().addJson(result).whole();
+      });
     },
   };
 }

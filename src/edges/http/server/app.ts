@@ -10,11 +10,13 @@ import Fastify, {
 import { asError } from "../../../../common/errors.js";
 import { ERROR_CODES, JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
+import { AnswerText } from "../answer-text.js";
 import { type HttpContext, originProblem } from "../context.js";
 import { refuseUnread } from "../linger.js";
 import { type Problem, problemOf, problemOfError } from "../problem.js";
 import { PUBLISH, PUBLISH_RECORDS, PublishRoute } from "../publish/publish.js";
 import { ACCEPTED_CODINGS, sendContinue } from "../request/body.js";
+import { isLarge } from "../request/json-body.js";
 import type { RequestHead, WholeResponse } from "../request/request-head.js";
 import { assertNoStrayTicket } from "../request/ticket-address.js";
 import { pathOf, topicSpellings, withIdInPath, withTopicInPath } from "../request/topic-path.js";
@@ -37,7 +39,7 @@ import { addPageRoutes } from "../routes/pages.js";
 import { presenceRoutes } from "../routes/presence.js";
 import { pullRoutes } from "../routes/pull.js";
 import { Ranking } from "../routes/ranking.js";
-import type { Operation, Route, RouteContext } from "../routes/route.js";
+import { type Operation, type Route, type RouteContext, UNLIMITED } from "../routes/route.js";
 import { sessionRoutes } from "../routes/sessions.js";
 import { streamRoutes } from "../routes/subscribe.js";
 import { ticketRoute } from "../routes/tickets.js";
@@ -47,6 +49,7 @@ import { userRoutes } from "../routes/users.js";
 import { createStreamFormats } from "../stream/stream-formats.js";
 import { LastValues } from "../tree/last-values.js";
 import { Selections } from "../tree/selections.js";
+import { Turns } from "../turns.js";
 import { isPassedOn, passOn } from "./passing-on.js";
 import { webSocketRoute } from "./websocket.js";
 
@@ -236,9 +239,18 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
     // A preflight response already has its own CORS headers.
     if (!reply.hasHeader("Access-Control-Allow-Origin")) reply.headers(context.cors.headersOf(request.raw));
     reply.header("X-Content-Type-Options", "nosniff");
-    const refused = refusalOf(context, reply, payload);
-    if (refused === undefined) done();
+    // An answer that waits for its reader stays out of the heap.
+    const sent = typeof payload === "string" ? new AnswerText().add(payload).whole() : payload;
+    const refused = refusalOf(context, reply, sent);
+    if (refused === undefined) done(null, sent);
     else done(refused);
+  });
+  app.addHook("preValidation", ({ body }, reply, done) => {
+    if (!isLarge(body) || context.bodies.hold(reply.raw, body.length)) done();
+    else
+      done(
+        new JangadaError("overloaded", "too many large request bodies wait at this node: try again later"),
+      );
   });
   app.addHook("preParsing", (request, reply, _payload, done) => {
     sendContinue(request.raw, reply.raw, bodyBytesMax(request));
@@ -304,22 +316,29 @@ type Lasting = Pick<RouteContext, "streams" | "pulls">;
 function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): void {
   const { broker, clock } = edge;
   let openApi: string | undefined;
-  const context: RouteContext = {
+  const shared: Omit<RouteContext, "turns"> = {
     ...edge,
     ...lasting,
     streamFormats: createStreamFormats(broker),
     tree: { selections: new Selections(edge.broker, clock), values: new LastValues(edge.broker) },
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
+    largeBodies: new Turns(clock, 1),
     // Built at the first request, so that a start does not wait for it.
     openApi: () => (openApi ??= openApiText([PUBLISH, PUBLISH_RECORDS, ...ROUTES])),
   };
   for (const route of ROUTES) {
     const member = isPassedOn(route, edge.member) ? edge.member : undefined;
+    const { atOnce = UNLIMITED, assertRights } = route;
+    const context: RouteContext = {
+      ...shared,
+      turns: atOnce === UNLIMITED ? null : new Turns(clock, atOnce),
+    };
     app.route({
       method: route.method,
       url: route.path,
       config: { operation: route, requires: route.requires, isPassedOn: member !== undefined },
+      onRequest: assertRights === undefined ? [] : [async ({ raw }) => assertRights(raw, context)],
       handler: (request, reply) =>
         member ? passOn(context, member, request, reply) : route.serve(request, reply, context),
     });

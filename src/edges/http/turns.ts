@@ -1,0 +1,79 @@
+/**
+ * Limits the requests whose work is in the heap at one time. A request that waits holds little more than its connection. Users
+ * alternate, so a flood from one of them delays another by a single turn.
+ */
+import type { ServerResponse } from "node:http";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { JangadaError } from "../../errors.js";
+import { limits } from "../../limits/limits.js";
+import type { Clock } from "../../runtime/clock.js";
+
+function tooBusy(): JangadaError {
+  return new JangadaError(
+    "overloaded",
+    "too many costly requests of this kind wait at this node: send fewer at once, or try again later",
+  );
+}
+
+export class Turns {
+  readonly #clock: Clock;
+  /** By user, in the order of their next turns. */
+  readonly #waiting = new Map<string, Set<() => void>>();
+  #free: number;
+
+  constructor(clock: Clock, atOnce: number) {
+    this.#clock = clock;
+    this.#free = atOnce;
+  }
+
+  /** Rejects with `overloaded`, without calling `work`, if the client leaves or its turn does not come in time. */
+  async run<Result>(user: string, response: ServerResponse, work: () => Promise<Result>): Promise<Result> {
+    if (this.#free > 0) this.#free -= 1;
+    else await this.#turn(user, response);
+    try {
+      return await work();
+    } finally {
+      if (this.#waiting.size === 0) this.#free += 1;
+      // Heartbeats and deliveries get through in between.
+      else void nextTurn().then(() => this.#handOn());
+    }
+  }
+
+  #turn(user: string, response: ServerResponse): Promise<void> {
+    if (response.destroyed) throw tooBusy();
+    const line = this.#waiting.get(user) ?? new Set();
+    this.#waiting.set(user, line);
+    return new Promise((resolve, reject) => {
+      const leave = (): void => {
+        line.delete(enter);
+        if (line.size === 0) this.#waiting.delete(user);
+        cancel();
+        response.off("close", giveUp);
+      };
+      const enter = (): void => {
+        leave();
+        resolve();
+      };
+      const giveUp = (): void => {
+        leave();
+        reject(tooBusy());
+      };
+      const cancel = this.#clock.after(limits.httpTurnWaitMs, giveUp);
+      response.once("close", giveUp);
+      line.add(enter);
+    });
+  }
+
+  #handOn(): void {
+    const [next] = this.#waiting;
+    if (next === undefined) {
+      this.#free += 1;
+      return;
+    }
+    const [user, line] = next;
+    this.#waiting.delete(user);
+    this.#waiting.set(user, line);
+    const [enter] = line;
+    enter?.();
+  }
+}
