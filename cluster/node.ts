@@ -28,7 +28,7 @@ import type { SnapshotStore } from "./log/snapshot-store.js";
 import { MemberChanges } from "./member-changes.js";
 import { type MemberReport, MemberReports } from "./member-reports.js";
 import { isTooEarly, Membership } from "./membership.js";
-import { type CoreStatus, RaftCore } from "./raft-core.js";
+import { type CoreStatus, type Dating, RaftCore } from "./raft-core.js";
 import { Reads } from "./reads.js";
 import { type CrashPoint, ReadyLoop } from "./ready-loop.js";
 import { type Restart, restart, tagsInLog } from "./restart.js";
@@ -55,6 +55,7 @@ export interface RaftNodeOptions {
   readonly log: LogStore;
   readonly snapshots: SnapshotStore;
   readonly machine: StateMachine;
+  readonly dating?: Dating;
   /** The state comes from a backup: without a log, a new group begins from it. */
   readonly isRestored?: boolean;
   readonly space?: Space | undefined;
@@ -154,7 +155,13 @@ export class RaftNode {
       },
       mayVote: (member) => this.behaviours.isKnownTo(member, options.groupBehaviour()),
     });
-    this.clocks = new WallClocks(id, this.calls, ticker, () => this.#membership.current.voters);
+    this.clocks = new WallClocks(
+      id,
+      this.calls,
+      ticker,
+      () => this.#membership.current.voters,
+      options.dating?.now,
+    );
     this.behaviours = new Behaviours(id, this.calls, options.behaviour, this.#membership);
     this.#notices = new CommitNotices((message) => this.#send(message), after);
     this.#proposals = new ForwardedProposals({
@@ -294,6 +301,7 @@ export class RaftNode {
   #createCore(): RaftCore {
     const { id, group, log, transport, random, limits, onWarning } = this.#options;
     return new RaftCore({
+      dating: this.#options.dating,
       id,
       group,
       log,

@@ -64,8 +64,17 @@ import type { LogStore } from "./log/log-store.js";
 import { LogSender } from "./log-sender.js";
 import { OwnRemoval } from "./own-removal.js";
 import type { Transport } from "./transport/transport.js";
+import type { LogTime } from "./wall-clocks.js";
+
+/** The leader writes its time into each batch that it appends, because the batch may have waited for long at its origin. */
+export interface Dating {
+  /** `null` while this node does not know the log's time. */
+  now(): LogTime | null;
+  dated(payload: Uint8Array, time: LogTime): Uint8Array;
+}
 
 export interface CoreOptions extends EngineOptions {
+  readonly dating?: Dating | undefined;
   readonly group: GroupId;
   readonly log: LogStore;
   /** Carries a follower's proposals to the leader. */
@@ -189,9 +198,13 @@ export class RaftCore {
     return true;
   }
 
-  /** Appends one entry per payload. False when this node does not lead, is handing over, or has too many uncommitted bytes. */
+  /** Appends one entry per payload. False when this node does not lead, is handing over, lacks the time, or has too many uncommitted bytes. */
   append(payloads: readonly Uint8Array[]): boolean {
-    return this.#input(() => this.#appendEntries(payloads.map((data) => new pb.Entry({ data })))) ?? false;
+    const { dating } = this.#options;
+    const time = dating?.now();
+    if (time === null) return false;
+    const batches = dating && time ? payloads.map((payload) => dating.dated(payload, time)) : payloads;
+    return this.#input(() => this.#appendEntries(batches.map((data) => new pb.Entry({ data })))) ?? false;
   }
 
   /** Returns the index of the change's entry; `null` when this node does not lead or another change is under way. */

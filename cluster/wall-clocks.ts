@@ -1,4 +1,4 @@
-/** The time by the voters' wall clocks: each node reports its own, and the leader takes the latest that a majority has reached. */
+/** Asks the voters for their wall clocks, and for the log's time if they have it. */
 
 import type { NodeId, Ticker } from "./base/types.js";
 import type { Calls } from "./calls.js";
@@ -6,6 +6,31 @@ import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 
 const METHOD = "wall-clock";
 const TIMEOUT_MS = 1_000;
+
+/** The log's time at a node, and how far that may be behind the true time. */
+export interface LogTime {
+  readonly timeMs: number;
+  readonly lagMs: number;
+}
+
+/** The true time lies between these two, unless a majority's clocks are wrong. They differ when a voter is silent. */
+export interface TimeBounds {
+  readonly earliestMs: number;
+  readonly latestMs: number;
+}
+
+export interface ClockPoll extends TimeBounds {
+  /** The asking node is the only voter. */
+  readonly isAlone: boolean;
+  /** A voter runs a release that does not tell the log's time. */
+  readonly hasOlderVoter: boolean;
+}
+
+interface Answer {
+  /** The voter's wall clock minus the local monotonic clock. */
+  readonly offsetMs: number;
+  readonly isOlder: boolean;
+}
 
 export class WallClocks {
   readonly #id: NodeId;
@@ -18,42 +43,47 @@ export class WallClocks {
     calls: Calls,
     own: Pick<Ticker, "nowMs" | "monotonicMs">,
     voters: () => readonly NodeId[],
+    logTime: () => LogTime | null = () => null,
   ) {
     this.#id = id;
     this.#calls = calls;
     this.#own = own;
     this.#voters = voters;
-    calls.handle(METHOD, async () => ({ params: { wallMs: own.nowMs() } }));
+    calls.handle(METHOD, async () => ({ params: { wallMs: own.nowMs(), timeMs: null, ...logTime() } }));
   }
 
-  /** The latest time that the clocks of a majority of the voters have reached; `null` when no majority answers in time. */
-  async agreedMs(): Promise<number | null> {
+  /** `null` when no majority answers in time. `onLogTime` is called with each answer that has one, and waits for no silent voter. */
+  async poll(onLogTime: (time: LogTime) => void): Promise<ClockPoll | null> {
     const asked = this.#voters();
-    const answers = await Promise.all(asked.map((voter) => this.#ask(voter)));
+    const all = await Promise.all(asked.map((voter) => this.#ask(voter, onLogTime)));
+    const answers = all.filter((answer) => answer !== null);
     const nowMs = this.#own.monotonicMs();
-    // Adds the time since each answer, which a slow voter may have made long.
-    const clocksMs = answers.flatMap((answer) =>
-      answer === null ? [] : [answer.wallMs + nowMs - answer.atMs],
+    const bounds = boundsOf(
+      answers.map(({ offsetMs }) => nowMs + offsetMs),
+      asked.length,
     );
-    return reachedByMajority(clocksMs, asked.length);
+    const isAlone = asked.every((voter) => voter === this.#id);
+    return bounds && { ...bounds, isAlone, hasOlderVoter: answers.some(({ isOlder }) => isOlder) };
   }
 
-  /** The voter's wall clock, and the local monotonic time of its answer. */
-  async #ask(voter: NodeId): Promise<{ readonly wallMs: number; readonly atMs: number } | null> {
+  async #ask(voter: NodeId, onLogTime: (time: LogTime) => void): Promise<Answer | null> {
     const own = this.#own;
-    if (voter === this.#id) return { wallMs: own.nowMs(), atMs: own.monotonicMs() };
-    try {
-      const { params } = await this.#calls.call(voter, METHOD, {}, { timeoutMs: TIMEOUT_MS });
-      const { wallMs: answer } = fieldsOf(params);
-      return isCount(answer) ? { wallMs: answer, atMs: own.monotonicMs() } : null;
-    } catch {
-      return null;
-    }
+    const askedMs = own.monotonicMs();
+    if (voter === this.#id) return { offsetMs: own.nowMs() - askedMs, isOlder: false };
+    const answer = await this.#calls.call(voter, METHOD, {}, { timeoutMs: TIMEOUT_MS }).catch(() => null);
+    const atMs = own.monotonicMs();
+    // A node that was frozen may read an old answer before its timer runs.
+    if (answer === null || atMs - askedMs > TIMEOUT_MS) return null;
+    const { wallMs, timeMs, lagMs } = fieldsOf(answer.params);
+    if (isCount(timeMs) && isCount(lagMs)) onLogTime({ timeMs, lagMs });
+    return isCount(wallMs) ? { offsetMs: wallMs - atMs, isOlder: timeMs === undefined } : null;
   }
 }
 
-/** The latest time that more than half of `voters` clocks have reached, as far as `clocksMs` show; `null` when they are too few. */
-export function reachedByMajority(clocksMs: readonly number[], voters: number): number | null {
-  const latestFirst = [...clocksMs].sort((a, b) => b - a);
-  return latestFirst[Math.floor(voters / 2)] ?? null;
+/** More than half of `voters` clocks have reached the earliest time, and more than half have not passed the latest. `null` for too few. */
+export function boundsOf(clocksMs: readonly number[], voters: number): TimeBounds | null {
+  const sorted = [...clocksMs].sort((a, b) => a - b);
+  const half = Math.floor(voters / 2);
+  const [earliestMs, latestMs] = [sorted.at(-1 - half), sorted[half]];
+  return earliestMs === undefined || latestMs === undefined ? null : { earliestMs, latestMs };
 }

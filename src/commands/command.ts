@@ -43,6 +43,8 @@ export interface PublishCommand {
   readonly idempotency: { readonly key: string; readonly digest: string } | null;
   /** Number of the session that publishes, for No Local (MQTT 5.0, 3.8.3.1); 0 without a session. */
   readonly publisher: number;
+  /** Of the connection that publishes, so that it cannot overtake a later one. Only an envelope with a deadline carries it. */
+  readonly epoch?: number | undefined;
   /**
    * QoS 2 of a kept session: appended unless the session has this packet identifier already, which is then remembered until
    * `release` (MQTT 5.0, 4.3.3, method B). Refused (`session_displaced`) when `epoch` is not the session's present one. `null` for all else.
@@ -153,6 +155,8 @@ export interface OpenSessionCommand {
   readonly login?: Login;
   /** The node has no room for another topic under `$clients/`. Since behaviour 6. */
   readonly withoutTopic?: true;
+  /** When CONNECT reached its node, by the log's time. It takes over no connection that came after it. Since behaviour 7. */
+  readonly arrivedMs?: number;
 }
 
 /**
@@ -500,6 +504,17 @@ export type Command = { readonly actor?: Actor } & (
   | UpkeepCommand
 );
 
+/** The fraction by which the log's time may run fast or slow to approach the wall clocks. */
+export const SLEW = 0.05;
+
+/** The commands of a late envelope are refused, because their senders may have given up and gone on elsewhere. */
+export interface Deadline {
+  /** By the log's time. */
+  readonly atMs: number;
+  /** Callers still waited for the envelope before. If that one is late, so is this, or their later commands would come first. */
+  readonly follows: boolean;
+}
+
 /**
  * One proposal. `origin`, `incarnation` and `sequence` make it exactly-once: a node's incarnation grows at each start, its
  * sequences are 1, 2, 3, ... within one; the machine applies a sequence only right after its predecessor.
@@ -508,7 +523,11 @@ export interface Envelope {
   readonly origin: string;
   readonly incarnation: number;
   readonly sequence: number;
-  /** The proposer's clock; the machine never lets time move backwards. */
+  /** The log's time when the leader appended it; the machine never lets time move backwards. */
   readonly timeMs: number;
+  /** How much the log's time may have to gain on the true time, at the rate `SLEW`. Comes with a deadline. */
+  readonly lagMs?: number;
+  /** Since behaviour 7. */
+  readonly deadline?: Deadline;
   readonly commands: readonly Command[];
 }

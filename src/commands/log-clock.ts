@@ -1,33 +1,35 @@
 /**
- * The log's time on this node: the last applied time plus the monotonic time since. Envelopes are stamped with it, so that
- * no single wall clock moves the expiry of sessions, wills and idempotency keys. It slews towards the time that a majority
- * of the voters' wall clocks has reached (replica/timekeeper.ts).
+ * The log's time on this node: the latest that it has heard of, plus the monotonic time since. The leader dates each entry with it, so
+ * that no single wall clock moves an expiry. It slews towards the voters' wall clocks (replica/timekeeper.ts).
+ *
+ * A step forward cuts every running duration short. The time therefore steps over the cluster's downtime before the first entry is
+ * dated. A lag that remains is written into the entries, and the state machine stretches new durations by what slewing will take.
  */
+import type { LogTime, TimeBounds } from "../../cluster/wall-clocks.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
+import { SLEW } from "./command.js";
 
 export interface LogClockOptions {
   /** The node's system clock. */
   readonly clock: Clock;
   /** Milliseconds since the machine was started, suspensions included; may be coarse. */
   readonly uptimeMs: () => number;
-  /** The log's time, as applied here; 0 before the first envelope. */
-  readonly appliedMs: () => number;
+  /** As of the last entry that was applied here; the time is 0 before the first. */
+  readonly applied: () => LogTime;
+  readonly leads: () => boolean;
   /** The wall clock was set by so much: forward is positive. */
   readonly onJump: (jumpMs: number) => void;
 }
 
-/** The fraction by which the log's time may run fast or slow to approach the wall clocks. */
-export const SLEW = 0.05;
+/** What a member tells its edges. */
+export interface ClockReport extends LogTime, TimeBounds {}
+
 /** Clocks that differ by less than this agree. */
 const SLACK_MS = 1_000;
 /** How often the clocks are compared. */
 const LOOK_MS = 1_000;
-/**
- * After following a leader this long, a node assumes that the leader has accounted for the group's downtime. A leader logs
- * the time at least once a minute (replica/timekeeper.ts), so a longer silence may mean that there was none.
- */
-const FOLLOWED_MS = 120_000;
-const SILENCE_MS = 90_000;
+/** A lag from a start is slewed away up to this size, which takes 100 minutes. A larger one would falsify timestamps for days. */
+const SLEWED_LAG_MS_MAX = 300_000;
 /** The start of 2025: a log with an earlier time began under a clock that was never set. */
 const PLAUSIBLE_MS = 1_735_689_600_000;
 
@@ -37,14 +39,15 @@ export class LogClock implements Clock {
   #timeMs = 0;
   #monotonicMs: number;
   #rate = 1;
-  /** The majority's time minus the monotonic clock, while this node leads; else `null`. */
-  #agreedOffsetMs: number | null = null;
-  /** The group's downtime is not accounted for yet, so the log's time may jump forward once. */
+  #isSet = false;
+  /** The bounds of the true time, minus the monotonic clock. They outlast a lost majority. */
+  #offsets: TimeBounds | null = null;
+  #isAlone = false;
+  /** How much of the cluster's downtime may be missing from the log's time. */
+  #doubtMs = 0;
+  /** The clocks have disagreed with each other or with the log since the start, so the downtime is not known yet. */
   #mayStep = true;
-  /** The last applied time; when it was seen; and since when another leader has advanced it (both by the monotonic clock). */
-  #heardMs = 0;
-  #heardAtMs = Number.NEGATIVE_INFINITY;
-  #followsSinceMs = 0;
+  #jumps = 0;
   #lookedWallMs: number;
   #lookedUptimeMs: number;
   #lookedMonotonicMs: number;
@@ -81,62 +84,126 @@ export class LogClock implements Clock {
     return this.#options.clock.soon(task);
   }
 
+  /** False after a start, while this node knows only the time of an old entry. */
+  get isSet(): boolean {
+    return this.#isSet;
+  }
+
+  /** How often this node's wall clock was set. */
+  get jumps(): number {
+    return this.#jumps;
+  }
+
   /** How far this node's wall clock is ahead of the log's time, milliseconds. */
   get wallOffsetMs(): number {
     return this.#options.clock.nowMs() - this.nowMs();
   }
 
+  /** The date of a new entry; `null` until the clock is set. */
+  logTime(): LogTime | null {
+    return this.#isSet ? { timeMs: this.nowMs(), lagMs: Math.floor(this.#lagMs()) } : null;
+  }
+
   /**
-   * Tells a leader that a majority's clocks have reached `agreedMs`. The first call after a start may step the log's time
-   * forward to cover the group's downtime, unless another node has led for a while. Returns the step in milliseconds.
+   * The time by the voters' wall clocks, for dates that the outside world gives or checks, such as the end of a token. Unlike the
+   * log's time it follows at once when those clocks are corrected.
    */
-  agreed(agreedMs: number): number {
+  calendarMs(): number {
+    const ownMs = this.#options.clock.nowMs();
+    if (this.#isAlone || !this.#isSet) return ownMs;
+    const timeMs = this.nowMs();
+    const { earliestMs, latestMs } = this.#bounds();
+    const agreedMs = Math.min(Math.max(timeMs, earliestMs), latestMs);
+    return Math.abs(ownMs - agreedMs) <= SLACK_MS ? ownMs : Math.floor(agreedMs);
+  }
+
+  /** Takes the time of a node whose clock is set. */
+  heard({ timeMs, lagMs }: LogTime): void {
     this.#advance();
-    this.#agreedOffsetMs = agreedMs - this.#monotonicMs;
-    if (this.#timeMs === 0) return 0;
-    const isFree = this.#mayStep || this.#timeMs < PLAUSIBLE_MS;
-    const stepMs = agreedMs - this.#timeMs;
-    // One wrong clock is enough to hold a bare majority back: that says nothing of how long the group was down.
-    if (stepMs >= -SLACK_MS) this.#mayStep = false;
-    if (!isFree || stepMs <= SLACK_MS) return 0;
-    this.#timeMs = agreedMs;
+    this.#timeMs = Math.max(this.#timeMs, timeMs);
+    if (!this.#isSet) this.#doubtMs = Math.min(lagMs, SLEWED_LAG_MS_MAX);
+    this.#isSet = true;
+  }
+
+  /** Sets the clock when no running node has the time, because the whole cluster was down. Returns the step in milliseconds. */
+  resume({ earliestMs }: TimeBounds): number {
+    // The lag from before the stop is no downtime, and the durations that run were stretched only for slewing it away.
+    const { lagMs } = this.#options.applied();
+    this.#advance();
+    this.#isSet = true;
+    this.#doubtMs = SLEWED_LAG_MS_MAX;
+    return this.#stepTo(earliestMs - (lagMs > SLEWED_LAG_MS_MAX ? 0 : lagMs));
+  }
+
+  /** Takes what the voters' wall clocks say. Returns the step in milliseconds, if the leader learns of a long downtime only now. */
+  agreed({ earliestMs, latestMs }: TimeBounds, isAlone = false): number {
+    this.#advance();
+    this.#offsets = { earliestMs: earliestMs - this.#monotonicMs, latestMs: latestMs - this.#monotonicMs };
+    this.#isAlone = isAlone;
+    if (!this.#isSet) return 0;
+    const behindMs = earliestMs - this.#timeMs;
+    const mayStep = (this.#mayStep || this.#timeMs < PLAUSIBLE_MS) && this.#options.leads();
+    const stepMs = mayStep && behindMs > SLEWED_LAG_MS_MAX + SLACK_MS ? this.#stepTo(earliestMs) : 0;
+    if (behindMs >= -SLACK_MS && latestMs - earliestMs <= SLEWED_LAG_MS_MAX) this.#mayStep = false;
+    this.#doubtMs = Math.max(0, Math.min(this.#doubtMs, Math.floor(latestMs - this.#timeMs)));
     return stepMs;
   }
 
-  /** This node leads no more, or hears no majority: no wall clock moves the log's time forward. */
-  forgetAgreed(): void {
-    this.#agreedOffsetMs = null;
+  report(): ClockReport | null {
+    const time = this.logTime();
+    return time && { ...time, ...this.#bounds() };
+  }
+
+  /** An edge takes its member's report, which may have been on its way for long. */
+  follow(report: ClockReport): void {
+    this.heard(report);
+    const ageMs = this.#timeMs - report.timeMs;
+    this.agreed({ earliestMs: report.earliestMs + ageMs, latestMs: report.latestMs + ageMs });
+  }
+
+  #stepTo(timeMs: number): number {
+    const beforeMs = this.#timeMs;
+    this.#timeMs = Math.max(beforeMs, timeMs);
+    return beforeMs === 0 ? 0 : this.#timeMs - beforeMs;
+  }
+
+  /** As of the last `#advance`. Until a majority has answered, the log's own time is the best guess. */
+  #bounds(): TimeBounds {
+    const offsets = this.#offsets;
+    if (offsets === null) return { earliestMs: this.#timeMs, latestMs: this.#timeMs + this.#doubtMs };
+    const atMs = this.#monotonicMs;
+    return { earliestMs: atMs + offsets.earliestMs, latestMs: atMs + offsets.latestMs };
+  }
+
+  /** How much the log's time may have to gain. A lag that was once noticed is slewed away to its end. */
+  #lagMs(): number {
+    const { earliestMs, latestMs } = this.#bounds();
+    const knownMs = Math.max(this.#doubtMs, this.#options.applied().lagMs);
+    const behindMs = earliestMs - this.#timeMs;
+    if (knownMs === 0 && behindMs <= SLACK_MS) return 0;
+    return Math.max(0, behindMs, Math.min(knownMs, latestMs - this.#timeMs));
   }
 
   #advance(): void {
-    const { clock, appliedMs } = this.#options;
+    const { clock, applied } = this.#options;
     const monotonicMs = clock.monotonicMs();
     const passedMs = monotonicMs - this.#monotonicMs;
     this.#monotonicMs = monotonicMs;
-    if (this.#timeMs > 0) this.#timeMs += passedMs + this.#slewOf(passedMs);
+    if (this.#timeMs > 0) this.#timeMs += passedMs;
+    if (this.#rate !== 1) this.#slew(passedMs);
     if (monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look(monotonicMs);
-    const heardMs = appliedMs();
-    this.#timeMs = Math.max(this.#timeMs, heardMs);
-    if (this.#mayStep && heardMs !== this.#heardMs) this.#hear(heardMs);
+    this.#timeMs = Math.max(this.#timeMs, applied().timeMs);
   }
 
-  /** Notes that the applied time advanced. Advances under this node's own leadership do not count as following. */
-  #hear(heardMs: number): void {
-    const atMs = this.#monotonicMs;
-    const follows = this.#agreedOffsetMs === null && atMs - this.#heardAtMs <= SILENCE_MS;
-    if (!follows) this.#followsSinceMs = atMs;
-    this.#heardMs = heardMs;
-    this.#heardAtMs = atMs;
-    if (atMs - this.#followsSinceMs >= FOLLOWED_MS) this.#mayStep = false;
-  }
-
-  /** Milliseconds that the log's time gains or loses during `passedMs`. A gain never passes the majority's time. */
-  #slewOf(passedMs: number): number {
-    const slewMs = passedMs * (this.#rate - 1);
-    if (slewMs <= 0) return slewMs;
-    const agreed = this.#agreedOffsetMs;
-    const behindMs = agreed === null ? 0 : this.#monotonicMs + agreed - this.#timeMs - passedMs;
-    return Math.max(0, Math.min(slewMs, behindMs));
+  /** Never passes the voters' time. A frozen leader gains nothing meanwhile, because its successor may not have. */
+  #slew(passedMs: number): void {
+    const { earliestMs, latestMs } = this.#bounds();
+    if (this.#rate < 1) this.#timeMs -= Math.max(0, Math.min(SLEW * passedMs, this.#timeMs - latestMs));
+    else
+      this.#timeMs += Math.max(
+        0,
+        Math.min(SLEW * Math.min(passedMs, 2 * LOOK_MS), earliestMs - this.#timeMs),
+      );
   }
 
   /** Adds the time of a suspension, reports a jump of the wall clock, and chooses the rate. */
@@ -152,16 +219,19 @@ export class LogClock implements Clock {
     this.#lookedWallMs = wallMs;
     this.#lookedUptimeMs = upMs;
     if (this.#timeMs > 0) this.#timeMs += suspendedMs;
-    if (this.#agreedOffsetMs !== null) this.#agreedOffsetMs += suspendedMs;
-    this.#rate = this.#rateAt(monotonicMs, wallMs);
-    if (Math.abs(jumpMs) > SLACK_MS) onJump(Math.round(jumpMs));
+    this.#offsets &&= {
+      earliestMs: this.#offsets.earliestMs + suspendedMs,
+      latestMs: this.#offsets.latestMs + suspendedMs,
+    };
+    this.#rate = this.#isSet ? this.#chooseRate() : 1;
+    if (Math.abs(jumpMs) <= SLACK_MS) return;
+    this.#jumps += 1;
+    onJump(Math.round(jumpMs));
   }
 
-  /** Only a majority can speed the time up. The local clock may slow it down, since other nodes' envelopes still advance it. */
-  #rateAt(monotonicMs: number, wallMs: number): number {
-    const agreed = this.#agreedOffsetMs;
-    const aheadMs = (agreed === null ? wallMs : monotonicMs + agreed) - this.#timeMs;
-    if (aheadMs < -SLACK_MS) return 1 - SLEW;
-    return agreed !== null && aheadMs > SLACK_MS ? 1 + SLEW : 1;
+  /** The log's time is that of its fastest node, so all have to slow down, and the leader alone can speed it up. */
+  #chooseRate(): number {
+    if (this.#timeMs - this.#bounds().latestMs > SLACK_MS) return 1 - SLEW;
+    return this.#lagMs() > 0 && this.#options.leads() ? 1 + SLEW : 1;
   }
 }

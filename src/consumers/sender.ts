@@ -9,6 +9,8 @@ export interface Push extends Omit<Delivery, "receipt"> {
   readonly destination: string;
   /** The outcome must be known within this time. */
   readonly timeoutMs: number;
+  /** The date in the signature, which endpoints compare with their clock. Without it the sender's own clock gives it. */
+  readonly sentAtMs?: number;
 }
 
 /** A reason is shown to operators and stored in dead letters, so it must hold no secret. */

@@ -8,6 +8,7 @@
  *     floors   topic id f64, floor f64 ...: up to where the member's retention has trimmed each topic
  *     page     the bytes of the answer to `read`: (position offset topicId timestampMs publisher message)...
  */
+
 import type { MemberMemory } from "../../cluster/disk-pressure.js";
 import type { CommittedEntry } from "../../cluster/state-machine.js";
 import { encodeLinkFrame, WireKind } from "../../cluster/transport/frame-codec.js";
@@ -15,6 +16,7 @@ import type { NodeStatus } from "../broker.js";
 import { ByteReader } from "../commands/codec/byte-reader.js";
 import { ByteWriter } from "../commands/codec/byte-writer.js";
 import { decodeMessage, encodeMessage } from "../commands/codec/message.js";
+import type { ClockReport } from "../commands/log-clock.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 
 /** A member serves the edges of this version and of older ones. Unknown notices and fields are passed over. */
@@ -59,6 +61,8 @@ export interface MemberStatus {
   readonly memories: readonly (readonly [string, MemberMemory])[];
   /** See `Broker.otherNode`. */
   readonly otherNode: string | null;
+  /** Missing from a member of behaviour 6. */
+  readonly clock?: ClockReport | null;
 }
 
 export type Notice =

@@ -117,6 +117,7 @@ export class EdgeCore implements Half {
     };
     await lifecycle.unlessFailed(admitted());
     if (lifecycle.phase === "starting") lifecycle.phase = "serving";
+    this.serving.stalls.start();
   }
 
   /** See `ClusterControl.readBarrier`. */
@@ -190,6 +191,7 @@ export class EdgeCore implements Half {
     const { lifecycle, isWorker } = this.ports;
     const leaderId = status === null || (status.isPaused && !isWorker) ? "" : status.cluster.leaderId;
     if (status !== null) this.#status = status;
+    if (status?.clock) this.serving.clock.follow(status.clock);
     if (isWorker && status !== null && status.isPaused !== lifecycle.isPaused)
       lifecycle.pausedIs(status.isPaused);
     if (leaderId !== this.#leaderId) {

@@ -54,6 +54,7 @@ export function createFeeding(
       beatMs: limits.feed.beatMs,
       memories: [[nodeId, serving.memory.report()], ...diskPressure.memories],
       otherNode: otherNode(),
+      clock: serving.clock.report(),
     }),
   });
   const peers = (): readonly string[] => raft.peers().flatMap(({ id, isAlive }) => (isAlive ? [id] : []));

@@ -15,7 +15,7 @@ import { checkDestination, systemAddresses } from "../edges/webhook/addresses.js
 import { assertInvariant, PAUSED } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import { ClientEvents, eventBytesWithin } from "../overview/clients/events.js";
-import { keepAlive, systemClock } from "../runtime/clock.js";
+import { type Clock, keepAlive, systemClock } from "../runtime/clock.js";
 import { givenMemory } from "../runtime/given-memory.js";
 import type { Logger } from "../runtime/logger.js";
 import { createMetrics, type EdgeMetrics } from "../runtime/metrics.js";
@@ -206,15 +206,17 @@ export class Front {
     const { parts, tls, edges } = this;
     const { config, logger, metrics, sockets, clientEvents } = parts;
     const { broker } = serving;
+    // All nodes must agree on whether a ticket, a cookie or a token has expired.
+    const calendar = { ...systemClock, nowMs: () => serving.clock.calendarMs() };
     const logins = createAuthenticator({
       rules: () => broker.access,
-      clock: systemClock,
+      clock: calendar,
       logger,
       metrics,
       localSecret: this.#localSecret,
       passwords: services.passwords,
     });
-    const gate = createGate(parts, broker, logins);
+    const gate = createGate(parts, broker, logins, calendar);
     const { stop, ...monitoring } = startMonitoring(parts, serving, sources, {
       edges,
       sockets,
@@ -289,11 +291,12 @@ function createGate(
   { config, logger, metrics }: FrontParts,
   broker: Broker,
   authenticator: Authenticator,
+  clock: Clock,
 ): Gate {
   const { host, allowAnonymous } = config;
   const gate = new Gate({
     broker,
-    clock: systemClock,
+    clock,
     authenticator,
     startsOpen: allowAnonymous || isLoopback(host),
   });

@@ -4,6 +4,7 @@
  */
 import { ClusterError } from "../../cluster/base/errors.js";
 import { RaftNode } from "../../cluster/node.js";
+import { dated } from "../commands/codec/date.js";
 import type { GenesisCommand } from "../commands/command.js";
 import type { EdgeList } from "../feed/edge-list.js";
 import type { Feeds } from "../feed/feeds.js";
@@ -67,6 +68,7 @@ export class Member {
     const cancelNotices = this.#tellOfWaiting();
     await lifecycle.unlessFailed(this.#untilCurrent()).finally(cancelNotices);
     if (lifecycle.phase === "starting") lifecycle.phase = "serving";
+    this.serving.stalls.start();
     await this.upkeep.start();
   }
 
@@ -116,7 +118,7 @@ export class Member {
       onEffect: (effect) => this.#listener.onEffect(effect),
       onApplied: (applied) => {
         this.#listener.onApplied(applied);
-        this.upkeep.applied(applied);
+        this.upkeep.applied();
       },
       watched: () => this.#listener.watched(),
       onEntries: (entries) => this.feeds.applying(entries),
@@ -147,6 +149,7 @@ export class Member {
       // On a tight disk an edge that is behind gets the state again instead.
       readersNeedFrom: () => (space.tightLogBytes() === null ? this.feeds.neededFrom() : null),
       machine: this.replica,
+      dating: { now: () => this.serving.clock.logTime(), dated },
       behaviour: ports.behaviour,
       groupBehaviour: () => this.replica.machine.behaviour,
       transport: this.peers.transport,
@@ -225,26 +228,28 @@ export class Member {
     const { raft, replica } = this;
     const { timekeeper, liveness } = this.upkeep;
     const isStarting = (): boolean => lifecycle.phase === "starting";
+    const mayWrite = (): boolean => isStarting() && !raft.diskPressure.isPaused;
     while (replica.machine.streamTag === "" && isStarting()) {
       // A full disk refuses the command at once, so the wait below must yield to the event loop.
-      if (raft.changes.isFounded) await this.#submitGenesis();
+      if (raft.changes.isFounded) {
+        await timekeeper.start(mayWrite);
+        await this.#submitGenesis();
+      }
       await sleep(clock, START_POLL_MS);
     }
     await this.#caughtUp();
+    await timekeeper.start(mayWrite);
     const renew = async (streamTag: string): Promise<void> => {
       await this.#submitGenesis({ renews: streamTag });
       if (replica.machine.streamTag === streamTag) await sleep(clock, START_POLL_MS);
     };
     await settleCopy({ directory, raft, replica, logger, renew, isStarting });
-    // The log's time must include the group's downtime before anything expires by it.
-    await timekeeper.start();
     const refusal = await liveness.announce("");
     if (refusal !== null)
       logger.warn(
         { code: refusal },
         "the node could not tell the cluster that it restarted, so its clients from before the restart still count as connected",
       );
-    await timekeeper.settled();
     liveness.start();
   }
 

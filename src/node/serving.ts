@@ -16,6 +16,8 @@ import { MemoryWatch, type MemoryWatchOptions } from "../replica/memory-watch.js
 import type { ReplicaOptions } from "../replica/replica.js";
 import { Submitter, type SubmitterOptions } from "../replica/submitter.js";
 import { topicsBefore, topicsOf } from "../replica/topic-directory.js";
+import { StallWatch } from "../runtime/stall-watch.js";
+import { DEADLINES_SINCE } from "../state-machine/behaviour.js";
 import { isEdge, isSameOwner, nodeOf } from "../state-machine/effects.js";
 import { TopicBrokers, type TopicBrokersOptions } from "../topics/registry.js";
 import type { ServingPorts } from "./ports.js";
@@ -52,6 +54,8 @@ export interface Serving {
   readonly presences: Presences;
   /** `nowMs` gives the log's time. */
   readonly clock: LogClock;
+  /** Started when the node serves. */
+  readonly stalls: StallWatch;
   readonly listener: StateListener;
   /** Fails the commands that are still pending, and ends the subscriptions. */
   readonly closingSteps: readonly (() => unknown)[];
@@ -76,6 +80,7 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     incarnation: () => ports.incarnation,
     propose: upstream.propose,
     leads: upstream.leads,
+    hasDeadlines: () => replica.machine.behaviour >= DEADLINES_SINCE,
     refusal: (command) => lifecycle.refusal() ?? upstream.refusal(command, submitter.pendingBytes),
     clock,
     publishSeconds: metrics.publishSeconds,
@@ -88,7 +93,7 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     peers: upstream.memories,
     logger,
   });
-  const parts = { brokers, submitter, memory, clock };
+  const parts = { brokers, submitter, memory, clock, stalls: new StallWatch(ports.clock) };
   const broker = createBroker(ports, upstream, { ...parts, sessions });
   const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
   const presences = new Presences({ broker, clock, logger, autoCreate: config.autoCreate });
@@ -103,19 +108,24 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
       () => presences.stop(),
       () => submitter.abandon("shutting_down"),
       () => brokers.stop(),
+      () => parts.stalls.stop(),
     ],
   };
 }
 
-type Parts = Pick<Serving, "brokers" | "submitter" | "memory" | "clock"> & {
+type Parts = Pick<Serving, "brokers" | "submitter" | "memory" | "clock" | "stalls"> & {
   readonly sessions: SessionEvents;
 };
 
-function createLogClock({ clock, uptimeMs, logger, metrics }: ServingPorts, { replica }: Upstream): LogClock {
+function createLogClock(
+  { clock, uptimeMs, logger, metrics }: ServingPorts,
+  { replica, leads }: Upstream,
+): LogClock {
   return new LogClock({
     clock,
     uptimeMs,
-    appliedMs: () => replica.machine.timeMs,
+    applied: () => replica.machine,
+    leads,
     onJump: (jumpMs) => {
       metrics.wallClockJumps.inc();
       logger.warn(
@@ -171,7 +181,10 @@ function createConsumers(
       clock,
       logger,
     },
-    sender,
+    {
+      send: (push, done) => sender.send({ ...push, sentAtMs: clock.calendarMs() }, done),
+      close: () => sender.close(),
+    },
     bridgesBy(dialer),
   );
 }
@@ -208,7 +221,7 @@ function listenerOf(
     },
     onLeader: (leaderId) => {
       lifecycle.leaderIs(leaderId);
-      if (leaderId !== "") submitter.proposeAgain();
+      if (leaderId !== "") submitter.leaderFound();
       consumers.lookAtAll();
     },
   };

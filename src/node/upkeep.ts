@@ -15,7 +15,7 @@ import type { Replica } from "../replica/replica.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
 import { TopicKeeper } from "../replica/topic-keeper.js";
-import { type Applied, isEdge } from "../state-machine/effects.js";
+import { isEdge } from "../state-machine/effects.js";
 import type { MemberPorts } from "./ports.js";
 
 /** The parts through which the tasks read and change the replicated state. */
@@ -37,7 +37,7 @@ export interface Upkeep {
   /** Starts the other tasks, and resolves after the first round of retention. */
   start(): Promise<void>;
   /** Called after each envelope. */
-  applied(applied: Applied): void;
+  applied(): void;
   stop(): Promise<void>;
 }
 
@@ -49,7 +49,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const timekeeper = new Timekeeper({
     ...shared,
     appliedMs: () => replica.machine.timeMs,
-    agreedMs: () => raft.clocks.agreedMs(),
+    poll: (onLogTime) => raft.clocks.poll(onLogTime),
   });
   const liveness = new NodeLiveness({
     ...shared,
@@ -82,8 +82,8 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
       behaviours.start();
       topics.start();
     },
-    applied({ origin, sequence }): void {
-      timekeeper.applied(sequence === 1 && origin !== config.nodeId);
+    applied(): void {
+      timekeeper.applied();
       liveness.applied();
       housekeeping.applied();
     },

@@ -16,6 +16,8 @@ import type {
 } from "../broker.js";
 import type { Command, DelayCommand } from "../commands/command.js";
 import { JangadaError, PAUSED } from "../errors.js";
+import { limits } from "../limits/limits.js";
+import type { StallWatch } from "../runtime/stall-watch.js";
 import {
   ACCESS_SINCE,
   CONSUMERS_SINCE,
@@ -55,6 +57,7 @@ export interface LocalBrokerOptions {
     MemoryWatch,
     "admit" | "hasRoom" | "takesClients" | "holdList" | "saturated" | "onceDrained"
   >;
+  readonly stalls?: Pick<StallWatch, "unreadMs">;
   readonly sessions: Pick<SessionEvents, "listen">;
   readonly liveness: Pick<NodeLiveness, "otherNode">;
   /** Throws while the stream has no identity yet; readiness keeps the edges away until then. */
@@ -84,6 +87,9 @@ const SINCE: Partial<Record<Command["kind"], number>> = {
 /** The most that a node's wall clock adds to a delay, so that a wrong one does no harm. */
 const DELAY_CORRECTION_MS_MAX = 100;
 
+const STALLED =
+  "this node has just stood still for so long that the request may be out of date, so it was not applied; send it again";
+
 /** Sorting so many names takes a few milliseconds. */
 const TOPICS_SORTED_PER_TURN = 5_000;
 
@@ -99,6 +105,7 @@ export class LocalBroker implements Broker, Management {
     // An older member could not read the entry.
     else if (command.kind !== "publish" && this.behaviour < behaviourFor(command))
       done({ kind: "failed", code: "upgrade_pending" });
+    else if (this.#mayBeGivenUp(command, login)) done({ kind: "failed", code: "not_ready", detail: STALLED });
     else {
       const { memory, submitter } = this.#options;
       const admitted = memory === undefined ? done : memory.admit(command, done);
@@ -317,13 +324,25 @@ export class LocalBroker implements Broker, Management {
     return machine.topicByName(command.topic) === undefined;
   }
 
+  /** A client's request may have passed its deadline in a socket. An MQTT publish needs no refusal, because its epoch keeps it in order. */
+  #mayBeGivenUp(command: Command, login: Login | undefined): boolean {
+    if ((command.kind === "publish" || command.kind === "delay") && command.publisher !== 0) return false;
+    if (login === undefined && command.kind !== "open-session") return false;
+    return (this.#options.stalls?.unreadMs() ?? 0) > limits.submitPatienceMs;
+  }
+
   /** Adds what only this node knows. A client gets in even when there is no room to announce it. */
   #completed(command: Command): Command {
     if (command.kind === "delay") return this.#notEarly(command);
-    if (command.kind !== "open-session" || !this.announcesClients) return command;
-    const { replica, memory, topicsMax } = this.#options;
+    if (command.kind !== "open-session") return command;
+    const { replica, memory, topicsMax, stalls } = this.#options;
+    const { arrivedMs } = command;
+    const unreadMs = Math.ceil(stalls?.unreadMs() ?? 0);
+    const open =
+      arrivedMs === undefined || unreadMs === 0 ? command : { ...command, arrivedMs: arrivedMs - unreadMs };
+    if (!this.announcesClients) return open;
     const hasRoom = replica.machine.topicCount < topicsMax && memory?.hasRoom !== false;
-    return hasRoom ? command : { ...command, withoutTopic: true };
+    return hasRoom ? open : { ...open, withoutTopic: true };
   }
 
   /**
@@ -362,10 +381,10 @@ export function withActor(machine: Machine, command: Command, login: Login | und
   const { revision } = machine.access;
   if (command.kind !== "publish") return { ...command, actor: { revision, login } };
   // A spread that adds a field takes microseconds, as long as the rest of a publish.
-  const { kind, topic, messages, autoCreate, idempotency, publisher, receipt } = command;
+  const { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = command;
   // A session has its user's login, which may be kilobytes of groups. A visitor's session may pass to a user.
   const actor = { revision, login: publisher !== 0 && login.user !== "" ? null : login };
-  return { kind, topic, messages, autoCreate, idempotency, publisher, receipt, actor };
+  return { kind, topic, messages, autoCreate, idempotency, publisher, epoch, receipt, actor };
 }
 
 export function figuresOf(

@@ -2,14 +2,15 @@
  * The submitter gathers the commands of this node into batches, gives each batch its sequence, hands it to Raft and answers
  * the callers when this node has applied it. While one batch is being written to disk the next one fills (group commit), so
  * that a batch is as large as the load makes it. A batch that may be lost (another leader, nothing heard for long) is
- * proposed again as it is, until it is applied: the machine takes each sequence once and in order.
+ * proposed again as it is, until it is applied: the machine takes each sequence once and in order. A batch that reaches the
+ * log after its deadline only uses up its sequence.
  */
 import { EnvelopeEncoder } from "../commands/codec/encode.js";
-import type { Command } from "../commands/command.js";
+import type { Command, Deadline } from "../commands/command.js";
 import { ERROR_CODES, type ErrorCode, FatalError } from "../errors.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Timing } from "../runtime/metrics.js";
-import type { Applied, CommandResult } from "../state-machine/effects.js";
+import { type Applied, type CommandResult, LATE } from "../state-machine/effects.js";
 
 /** Called once with the command's result. */
 export type Done = (result: CommandResult) => void;
@@ -23,6 +24,8 @@ export interface SubmitterOptions {
   readonly propose: (payload: Uint8Array) => boolean;
   /** Whether this node leads: an accepted batch is then in its own log, and cannot be lost on the way. */
   readonly leads: () => boolean;
+  /** Whether all members can read a deadline. */
+  readonly hasDeadlines?: () => boolean;
   /** A code when a command must be refused now (not ready, disk full, stopping), else `null`. */
   readonly refusal: (command: Command) => ErrorCode | null;
   /** `nowMs` gives the log's time, with which envelopes are stamped. */
@@ -48,6 +51,8 @@ interface Batch {
   readonly commands: number;
   readonly bytes: number;
   readonly begunMs: number;
+  /** See `Deadline`. */
+  readonly follows: boolean;
   /** When Raft first accepted the batch. */
   proposedMs: number;
 }
@@ -62,12 +67,21 @@ const RETRY_MS = 20;
 const RESEND_MS = 500;
 const RESEND_MS_MAX = 8_000;
 const RESEND_FACTOR = 2;
+/**
+ * While the delay is longer than this, a probe goes out at this period: an empty envelope with a sequence that is never applied. If it
+ * reaches the log before the batches that were sent ahead of it, those were lost and the way is open again.
+ */
+const PROBE_MS = 1_000;
+const PROBE_SEQUENCE = 0;
+/** The deadline is this part of the callers' patience, so that it has passed by every node's clock when they are answered. */
+const DEADLINE_SHARE = 0.9;
 
 export class Submitter {
   readonly #options: SubmitterOptions;
   readonly #encoder = new EnvelopeEncoder();
   #waiting: Done[] = [];
   #begunMs = 0;
+  #follows = false;
   #openBytes = 0;
   /** Closed and not yet taken by Raft, oldest first. */
   #closed: Batch[] = [];
@@ -85,6 +99,7 @@ export class Submitter {
   /** When a batch in flight was last applied or proposed again. */
   #movedMs = 0;
   #proposedAgainMs = Number.NEGATIVE_INFINITY;
+  #probedMs = Number.NEGATIVE_INFINITY;
   /** Raft refused a batch in flight when it was proposed again. */
   #wasResendRefused = false;
   #drained: (() => void)[] = [];
@@ -135,9 +150,12 @@ export class Submitter {
   /** An envelope was applied. If it is one of this submitter's, its callers are answered, in order. */
   applied(applied: Applied): void {
     if (applied.origin !== this.#options.origin || applied.incarnation !== this.#incarnation) return;
-    if (applied.outcome === "out-of-order") this.#proposeMissing();
+    if (applied.sequence === PROBE_SEQUENCE) {
+      if (this.#probedMs > this.#movedMs) this.proposeAgain();
+    } else if (applied.outcome === "out-of-order") this.#proposeMissing();
     if (applied.outcome !== "applied") return;
     const batch = this.#next(applied.sequence);
+    const followers = applied.isLate ? this.#takeFollowers() : [];
     const { clock, publishSeconds } = this.#options;
     const nowMs = clock.monotonicMs();
     publishSeconds.observe((nowMs - batch.begunMs) / 1000);
@@ -145,6 +163,7 @@ export class Submitter {
       const result = applied.results[i];
       if (result !== undefined) batch.waiting[i]?.(result);
     }
+    for (const done of followers) done(LATE);
     const patienceMs = RESEND_FACTOR * (nowMs - batch.proposedMs);
     this.#resendMs = Math.min(Math.max(RESEND_MS, patienceMs), RESEND_MS_MAX);
     this.#goOn();
@@ -163,6 +182,25 @@ export class Submitter {
       this.#next(batch.sequence);
     }
     this.#goOn();
+  }
+
+  /** The callers of the batches that a late one takes with it. Once they are answered, the next batch follows none of these. */
+  #takeFollowers(): readonly Done[] {
+    if (this.#waiting.length > 0) this.#close();
+    const callers: (readonly Done[])[] = [];
+    for (const batch of [...this.#inFlight, ...this.#closed]) {
+      if (!batch.follows) break;
+      callers.push(batch.waiting);
+      batch.waiting = [];
+    }
+    return callers.flat();
+  }
+
+  /** The time without a leader says nothing about the link to this one. */
+  leaderFound(): void {
+    this.#resendMs = RESEND_MS;
+    for (const batch of this.#inFlight) batch.proposedMs = this.#options.clock.monotonicMs();
+    this.proposeAgain();
   }
 
   /** A batch arrived ahead of a lost one. Its successors will too, and one resend serves them all. */
@@ -245,7 +283,18 @@ export class Submitter {
     const { clock, origin, incarnation } = this.#options;
     if (this.#incarnation === 0) this.#incarnation = incarnation();
     this.#begunMs = clock.monotonicMs();
-    this.#encoder.begin(origin, this.#incarnation);
+    const deadline = this.#options.hasDeadlines?.() ? this.#deadline() : undefined;
+    this.#follows = deadline?.follows ?? false;
+    this.#encoder.begin(origin, this.#incarnation, deadline);
+  }
+
+  #deadline(): Deadline {
+    const { clock, limits } = this.#options;
+    const before = this.#closed.at(-1) ?? this.#inFlight.at(-1);
+    return {
+      atMs: clock.nowMs() + Math.floor(DEADLINE_SHARE * limits.submitPatienceMs),
+      follows: before !== undefined && before.waiting.length > 0,
+    };
   }
 
   #close(): void {
@@ -259,6 +308,7 @@ export class Submitter {
       commands: this.#waiting.length,
       bytes: this.#openBytes,
       begunMs: this.#begunMs,
+      follows: this.#follows,
       proposedMs: 0,
     });
     this.#waiting = [];
@@ -302,11 +352,20 @@ export class Submitter {
       for (const batch of [...this.#inFlight, ...this.#closed]) {
         if (nowMs - batch.begunMs > limits.submitPatienceMs) this.#answerUnknown(batch);
       }
-      if (this.#inFlight.length === 0 || nowMs - this.#movedMs < this.#resendMs) return;
-      if (this.#options.leads() && !this.#wasResendRefused) return;
-      this.#resendMs = Math.min(this.#resendMs * 2, RESEND_MS_MAX);
-      this.proposeAgain();
+      if (this.#inFlight.length === 0 || (this.#options.leads() && !this.#wasResendRefused)) return;
+      if (nowMs - this.#movedMs >= this.#resendMs) {
+        this.#resendMs = Math.min(this.#resendMs * 2, RESEND_MS_MAX);
+        this.proposeAgain();
+      } else if (nowMs - Math.max(this.#movedMs, this.#probedMs) >= PROBE_MS) this.#probe();
     });
+  }
+
+  #probe(): void {
+    const { clock, origin, propose } = this.#options;
+    const encoder = new EnvelopeEncoder(0);
+    encoder.begin(origin, this.#incarnation);
+    this.#probedMs = clock.monotonicMs();
+    propose(encoder.finish(PROBE_SEQUENCE, clock.nowMs()));
   }
 
   #answerUnknown(batch: Batch): void {

@@ -1,8 +1,9 @@
 /**
- * Keeps the log's time. The leader polls the voters' clocks, makes its log clock follow their majority, and submits a
- * tick when the log has been idle, so that a starting node finds a recent time there.
+ * Keeps the log's time. Every member polls the voters' clocks for its log clock. The leader submits a tick when the log has been idle,
+ * so that a starting cluster finds a recent time there.
  */
 
+import type { WallClocks } from "../../cluster/wall-clocks.js";
 import type { Command } from "../commands/command.js";
 import type { LogClock } from "../commands/log-clock.js";
 import type { Cancel } from "../runtime/clock.js";
@@ -15,90 +16,81 @@ export interface TimekeeperOptions {
   /** The log's time, as applied here; 0 before the first envelope. */
   readonly appliedMs: () => number;
   readonly isLeader: () => boolean;
-  /** The time that a majority of the voters agree on; `null` without enough answers. */
-  readonly agreedMs: () => Promise<number | null>;
+  readonly poll: WallClocks["poll"];
   readonly logger: Logger;
 }
 
 const PERIOD_MS = 1_000;
-/** How often a leader asks for the voters' clocks. */
+/** How often a member asks for the voters' clocks. */
 const ASK_MS = 10_000;
 /** The longest that the log's time may lag in an idle group. */
 const TICK_AFTER_MS = 60_000;
-/** An envelope this old comes from a node that took its time from an idle log, typically just after a start. */
-const LATE_MS = 1_000;
-/** A new leader asks for the clocks within a period, and its tick needs a commit. */
-const SETTLE_MS = 2 * PERIOD_MS;
-const SETTLE_POLL_MS = 20;
+/** How often a starting member asks, until a voter has the time. */
+const SETTLE_POLL_MS = 50;
+/** Every start steps the time a little. */
+const LOGGED_STEP_MS_MIN = 1_000;
 
 export class Timekeeper {
   readonly #options: TimekeeperOptions;
   #askAtMs = Number.NEGATIVE_INFINITY;
-  #isAsking = false;
+  /** The jumps of the wall clock before the last poll. */
+  #jumps = 0;
   #isTicking = false;
-  #cancel: Cancel = () => undefined;
+  #cancel: Cancel | null = null;
 
   constructor(options: TimekeeperOptions) {
     this.#options = options;
   }
 
-  /** Resolves when the clocks were asked for the first time, if this node leads. */
-  async start(): Promise<void> {
-    this.#cancel = this.#options.clock.every(PERIOD_MS, () => void this.#look());
-    await this.#look();
+  /**
+   * Resolves once this node has the log's time, or `isWanted` is false. A duration that began earlier would be dated at the last entry,
+   * and end early. The caller has applied the committed entries. May be called again.
+   */
+  async start(isWanted: () => boolean): Promise<void> {
+    const { clock } = this.#options;
+    this.#cancel ??= clock.every(PERIOD_MS, () => this.#look());
+    while (!clock.isSet && isWanted()) {
+      await new Promise<void>((resolve) => {
+        clock.after(SETTLE_POLL_MS, resolve);
+        void this.#ask(resolve);
+      });
+    }
   }
 
   stop(): void {
-    this.#cancel();
+    this.#cancel?.();
   }
 
-  /**
-   * Waits a moment while the log's time is behind this node's wall clock, because the leader may be about to step it over the
-   * group's downtime. A delay that began before that step would be cut short by it. A wrong wall clock only costs the moment.
-   */
-  async settled(): Promise<void> {
-    const { clock } = this.#options;
-    const deadlineMs = clock.monotonicMs() + SETTLE_MS;
-    while (clock.wallOffsetMs > LATE_MS && clock.monotonicMs() < deadlineMs)
-      await new Promise<void>((resolve) => clock.after(SETTLE_POLL_MS, resolve));
+  /** Called after each envelope: the log's clock learns the time when it is read. */
+  applied(): void {
+    this.#options.clock.nowMs();
   }
 
-  /**
-   * Called after each envelope. If it was stamped late, a tick corrects its node's clock, or messages would expire and delays end
-   * early. The first envelope after a peer's start always gets one, since a lag below `LATE_MS` looks like the time of a commit.
-   */
-  applied(isPeerStart = false): void {
-    const { clock, appliedMs, isLeader } = this.#options;
-    if ((isPeerStart || clock.nowMs() - appliedMs() > LATE_MS) && isLeader()) this.#tick();
-  }
-
-  async #look(): Promise<void> {
+  #look(): void {
     const { clock, isLeader, appliedMs } = this.#options;
     const nowMs = clock.nowMs();
-    if (!isLeader()) {
-      clock.forgetAgreed();
-      this.#askAtMs = Number.NEGATIVE_INFINITY;
-      return;
-    }
-    if (appliedMs() > 0 && nowMs - appliedMs() >= TICK_AFTER_MS) this.#tick();
-    if (!this.#isAsking && clock.monotonicMs() >= this.#askAtMs) await this.#ask();
+    if (isLeader() && appliedMs() > 0 && nowMs - appliedMs() >= TICK_AFTER_MS) this.#tick();
+    if (clock.monotonicMs() >= this.#askAtMs || clock.jumps > this.#jumps) void this.#ask();
   }
 
-  async #ask(): Promise<void> {
-    const { clock, agreedMs, isLeader, logger } = this.#options;
-    this.#isAsking = true;
-    const agreed = await agreedMs();
-    this.#isAsking = false;
-    if (!isLeader()) return;
-    if (agreed === null) {
-      clock.forgetAgreed();
-      return;
-    }
+  async #ask(onSet?: () => void): Promise<void> {
+    const { clock, poll, isLeader, logger } = this.#options;
+    this.#jumps = clock.jumps;
+    const agreed = await poll((time) => {
+      clock.heard(time);
+      onSet?.();
+    });
+    if (agreed === null) return;
+    // One node decides how long the cluster was down. A leader of an older release does not tell the others.
+    const resumedMs = !clock.isSet && (isLeader() || agreed.hasOlderVoter) ? clock.resume(agreed) : 0;
+    const correctedMs = clock.agreed(agreed, agreed.isAlone);
+    if (!clock.isSet) return;
     this.#askAtMs = clock.monotonicMs() + ASK_MS;
-    const stepMs = clock.agreed(agreed);
-    if (stepMs === 0) return;
+    onSet?.();
+    const stepMs = Math.round(resumedMs + correctedMs);
+    if (stepMs <= LOGGED_STEP_MS_MIN || !isLeader()) return;
     logger.info(
-      { stepMs: Math.round(stepMs) },
+      { stepMs },
       "the cluster's time was corrected to match the clocks of a majority of its members",
     );
     this.#tick();

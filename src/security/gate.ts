@@ -9,6 +9,7 @@ import { Usage } from "./usage.js";
 export interface GateOptions {
   readonly broker: Pick<Broker, "access" | "listenToAccess">;
   readonly authenticator: Authenticator;
+  /** `nowMs` gives the date by which logins expire. */
   readonly clock: Clock;
   /** The node listens on loopback or has `--allow-anonymous`. This counts until there is a user. */
   readonly startsOpen: boolean;
@@ -37,6 +38,11 @@ export class Gate {
 
   get isOpen(): boolean {
     return this.#options.startsOpen && !this.#options.broker.access.isClosed;
+  }
+
+  /** The date by which logins expire. */
+  nowMs(): number {
+    return this.#options.clock.nowMs();
   }
 
   /** Throws or rejects as `Authenticator.verify` does. An open node looks at no credentials. */

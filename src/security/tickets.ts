@@ -27,10 +27,10 @@ export interface Ticket {
 
 export class Tickets {
   readonly #rules: () => AccessRules;
-  readonly #clock: Clock;
+  readonly #clock: Pick<Clock, "nowMs">;
   readonly #groups: GroupDigests;
 
-  constructor(rules: () => AccessRules, clock: Clock) {
+  constructor(rules: () => AccessRules, clock: Pick<Clock, "nowMs">) {
     this.#rules = rules;
     this.#clock = clock;
     this.#groups = new GroupDigests(rules);

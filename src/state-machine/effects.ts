@@ -94,6 +94,13 @@ export type CommandResult =
 export const DONE: CommandResult = Object.freeze({ kind: "done" });
 export const DISPLACED: CommandResult = Object.freeze({ kind: "failed", code: "session_displaced" });
 
+/** The result of a command in a late envelope (`Deadline`). */
+export const LATE: CommandResult = Object.freeze({
+  kind: "failed",
+  code: "no_leader",
+  detail: "the request did not reach a leader in time, so it was not applied; send it again",
+});
+
 export type Effect =
   /** New messages in position order; positions are contiguous within the effect. */
   | { readonly kind: "append"; readonly messages: readonly StoredMessage[] }
@@ -220,6 +227,8 @@ export interface Applied {
   readonly sequence: number;
   /** "duplicate": applied before, "out-of-order": its predecessor is missing. Nothing was done in either case. */
   readonly outcome: "applied" | "duplicate" | "out-of-order";
+  /** It was applied after its deadline. */
+  readonly isLate?: boolean;
   /** One per command, in order; empty unless applied. */
   readonly results: readonly CommandResult[];
   readonly effects: readonly Effect[];

@@ -27,6 +27,7 @@ export const COSTS = Object.freeze({
   keysOfUser: 400,
   holding: 200,
   session: 480,
+  endedConnection: 350,
   subscription: 70,
   /** An unfinished pass over retained messages, and each of its filters. */
   pass: 400,

@@ -29,6 +29,7 @@ import {
   type RetainedRecord,
   type StateRecord,
 } from "./records/records.js";
+import { LAST_WORDS_PREFIX } from "./sessions/last-words.js";
 import { NODE_PREFIX, ORIGIN_PREFIX } from "./sessions/nodes.js";
 import {
   decodeNode,
@@ -116,6 +117,7 @@ class Parts implements StateSize {
     else if (key.startsWith(DELAY_PREFIX)) state.delays.load(record);
     else if (key.startsWith("e/")) this.past.push({ key, value: ownedCopy(value) });
     else if (key.startsWith(PRESENCE_PREFIX)) state.presences.load(record);
+    else if (key.startsWith(LAST_WORDS_PREFIX)) state.lastWords.load(record);
     else if (key.startsWith("c/")) this.#takeConsumer(record);
     else if (key.startsWith("r/")) this.#takeRetained(numberOf("r", key), decodeRetained(value));
     else if (key.startsWith("i/")) this.#takeKey(numberOf("i", key), decodeIdempotency(value));
@@ -167,6 +169,7 @@ function finish(state: State, parts: Parts, memory: GivenMemory | undefined): nu
   if (meta.nextPosition === 0) throw corrupt("positions begin at 1");
   state.behaviour = meta.behaviour;
   state.timeMs = meta.timeMs;
+  state.lagMs = meta.lagMs ?? 0;
   state.nextPosition = meta.nextPosition;
   state.streamTag = meta.streamTag;
   state.formerTags = meta.formerTags;

@@ -7,7 +7,7 @@ import type { AccessRules } from "../access/rules.js";
 import type { Command, Envelope } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import type { GivenMemory, StateSize } from "../limits/limits.js";
-import { applyCommand } from "./commands/apply-command.js";
+import { applyCommand, outlivesDeadline } from "./commands/apply-command.js";
 import { publishDue } from "./commands/delay-commands.js";
 import { announceClients, endDuePresences } from "./commands/presence-commands.js";
 import { runDue } from "./commands/session-lifecycle.js";
@@ -18,6 +18,7 @@ import {
   type Applied,
   type CommandResult,
   EffectList,
+  LATE,
   type SessionOwner,
   type StoredMessage,
 } from "./effects.js";
@@ -125,6 +126,11 @@ export class Machine {
     return this.#state.timeMs;
   }
 
+  /** See `Envelope.lagMs`. */
+  get lagMs(): number {
+    return this.#state.lagMs;
+  }
+
   /** The stream's identity; "" before genesis. */
   get streamTag(): string {
     return this.#state.streamTag;
@@ -185,13 +191,18 @@ export class Machine {
    */
   apply(envelope: Envelope, index: number): Applied {
     this.skip(index);
-    const { origin, incarnation, sequence } = envelope;
+    const { origin, incarnation, sequence, deadline } = envelope;
     const state = this.#state;
+    const followsLate = deadline?.follows === true && state.origins.lastOf(origin).isLate === true;
     const outcome = state.origins.admit(origin, incarnation, sequence);
     if (outcome !== "applied") {
       return { origin, incarnation, sequence, outcome, results: NOTHING, effects: NOTHING };
     }
     if (envelope.timeMs > state.timeMs) state.timeMs = envelope.timeMs;
+    state.lagMs = envelope.lagMs ?? state.lagMs;
+    const isLate = followsLate || (deadline !== undefined && state.timeMs > deadline.atMs);
+    if (isLate) state.origins.markLate(origin);
+    state.lastWords.expire(state.timeMs);
     state.idempotency.expire(state.timeMs);
     state.nodes.heard(origin, incarnation);
     const effects = new EffectList();
@@ -202,12 +213,14 @@ export class Machine {
     const results: CommandResult[] = [];
     const { clientEvents } = state.presences;
     for (const command of envelope.commands) {
-      results.push(applyCommand(state, command, envelope, effects));
+      results.push(
+        isLate && !outlivesDeadline(command) ? LATE : applyCommand(state, command, envelope, effects),
+      );
       if (clientEvents.length > 0) announceClients(state, effects);
     }
     state.shares.settle(state.head, effects);
     state.consumers.settle(state.timeMs, state.nodes.isUp, effects);
-    return { origin, incarnation, sequence, outcome, results, effects: effects.finish() };
+    return { origin, incarnation, sequence, outcome, isLate, results, effects: effects.finish() };
   }
 
   /** Takes note of a log entry without an envelope (a new leader's, a change of membership). */
@@ -365,8 +378,8 @@ export class Machine {
 
   /** About how many records `takeChanges` would give. */
   get changedCount(): number {
-    const { topics, sessions, retained, idempotency, delays, consumers, presences } = this.#state;
-    const parts = [topics, sessions, retained, idempotency, delays, consumers, presences];
+    const { topics, sessions, retained, idempotency, delays, consumers, presences, lastWords } = this.#state;
+    const parts = [topics, sessions, retained, idempotency, delays, consumers, presences, lastWords];
     return parts.reduce((count, { changedCount }) => count + changedCount, 0);
   }
 
@@ -423,9 +436,10 @@ export class Machine {
 
   #storedParts(): readonly Record<"writeChanges" | "writeAll", (out: RecordBatch) => void>[] {
     const { topics, pastTopics, retained, idempotency, origins, sessions, nodes, shares } = this.#state;
-    const { accessRecords, delays, consumers, presences } = this.#state;
+    const { accessRecords, delays, consumers, presences, lastWords } = this.#state;
     const ofTopics = [topics, pastTopics, retained, idempotency];
-    return [...ofTopics, origins, sessions, nodes, shares, accessRecords, delays, consumers, presences];
+    const ofSessions = [origins, sessions, lastWords, nodes, shares];
+    return [...ofTopics, ...ofSessions, accessRecords, delays, consumers, presences];
   }
 
   #writeMeta(out: RecordBatch, appliedIndex: number): void {
@@ -451,6 +465,7 @@ export class Machine {
       nextSource,
       formerTags,
       behaviour,
+      lagMs: this.lagMs,
     });
     out.put(META_KEY);
   }

@@ -1,6 +1,7 @@
 /** The whole replicated state. `Machine` owns it and passes it to the functions that apply commands. */
 
 import { AccessRules } from "../access/rules.js";
+import { SLEW } from "../commands/command.js";
 import { limits } from "../limits/limits.js";
 import { ROOM_SINCE } from "./behaviour.js";
 import { Consumers } from "./consumers/consumers.js";
@@ -10,6 +11,7 @@ import { Holdings } from "./holdings.js";
 import { Presences } from "./presence/presences.js";
 import { AccessRecords } from "./records/access-records.js";
 import type { FormerTag } from "./records/records.js";
+import { LastWords } from "./sessions/last-words.js";
 import { Nodes, Origins } from "./sessions/nodes.js";
 import { OpenPasses } from "./sessions/open-passes.js";
 import type { SessionState } from "./sessions/session-state.js";
@@ -39,6 +41,9 @@ export interface MachineOptions {
   readonly jobsMax?: number | undefined;
 }
 
+/** While the log's time runs fast, the other nodes are up to this far behind the leader, and one of them may lead next. */
+const SPREAD_MS = 1_000;
+
 export class State {
   readonly topicsMax: number;
   readonly sessionsMax: number;
@@ -53,16 +58,19 @@ export class State {
   readonly origins = new Origins();
   readonly sessions = new Sessions(this.holdings, this.topics);
   readonly passes = new OpenPasses(this.sessions);
+  readonly lastWords = new LastWords();
   readonly nodes = new Nodes();
   readonly access = new AccessRules();
   readonly accessRecords = new AccessRecords(this.access);
   readonly shares: SharedGroups;
   readonly consumers: Consumers;
-  readonly presences = new Presences();
+  readonly presences = new Presences((ms) => this.stretched(ms));
   /** The version of the rules in force (behaviour.ts); it only grows. */
   behaviour = 1;
   /** The log's time: never moves backwards. */
   timeMs = 0;
+  /** See `Envelope.lagMs`. */
+  lagMs = 0;
   /** Position that the next message gets. */
   nextPosition = 1;
   /** "" before genesis. */
@@ -97,7 +105,7 @@ export class State {
       this.holdings,
       this.topics,
     );
-    this.consumers = new Consumers(options.jobsMax ?? limits.jobsInStateMax);
+    this.consumers = new Consumers(options.jobsMax ?? limits.jobsInStateMax, (ms) => this.stretched(ms));
     this.shares = new SharedGroups(
       {
         outstandingMax: options.sharedOutstandingMax ?? limits.sharedOutstandingMax,
@@ -120,7 +128,8 @@ export class State {
     const { topics, pastTopics, retained, idempotency, sessions, passes, shares, access } = this;
     const ofTopics =
       topics.memoryBytes + pastTopics.memoryBytes + retained.memoryBytes + idempotency.memoryBytes;
-    const ofSessions = sessions.memoryBytes + passes.memoryBytes + shares.memoryBytes;
+    const ofSessions =
+      sessions.memoryBytes + passes.memoryBytes + shares.memoryBytes + this.lastWords.memoryBytes;
     const ofWork = this.delays.memoryBytes + this.consumers.memoryBytes + this.presences.memoryBytes;
     return ofTopics + ofSessions + ofWork + this.holdings.memoryBytes + COSTS.accessRule * access.size;
   }
@@ -132,6 +141,12 @@ export class State {
 
   get topicCount(): number {
     return this.topics.size;
+  }
+
+  /** A duration that begins now, in the log's time. It must last its true length even if that time runs fast meanwhile. */
+  stretched(durationMs: number): number {
+    if (this.lagMs === 0 || durationMs <= 0) return durationMs;
+    return durationMs + Math.min(this.lagMs, Math.ceil(SLEW * durationMs) + SPREAD_MS);
   }
 
   takeSource(): number {

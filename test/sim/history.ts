@@ -6,7 +6,7 @@
 import { EntryKind, type MembershipChange, type NodeId } from "../../cluster/base/types.js";
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { CommittedEntry } from "../../cluster/state-machine.js";
-import { reachedByMajority } from "../../cluster/wall-clocks.js";
+import { boundsOf } from "../../cluster/wall-clocks.js";
 import { decodeEnvelope } from "../../src/commands/codec/decode.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { ConsumerBook } from "./consumers/consumer-book.js";
@@ -196,7 +196,7 @@ class LogTimeRule {
     const voters = [...this.#voters()];
     const offsets = voters.map((id) => this.#offsetsMs.get(id) ?? 0);
     // Who begins the log begins it by its own clock.
-    const ahead = this.#hasBegun ? (reachedByMajority(offsets, voters.length) ?? 0) : Math.max(...offsets);
+    const ahead = this.#hasBegun ? (boundsOf(offsets, voters.length)?.earliestMs ?? 0) : Math.max(...offsets);
     this.#aheadMs = Math.max(this.#aheadMs, ahead);
   }
 

@@ -44,11 +44,16 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
       `the log holds commands of version ${version}, this node reads up to ${format.FORMAT_VERSION}: start a newer release`,
     );
   }
-  if (version === 0 || reader.byte() !== 0) throw reader.malformed("not an envelope");
+  const flags = reader.byte();
+  const hasDeadline =
+    version > format.FORMAT_VERSION_ACTORS && (flags & ~format.FOLLOWS) === format.HAS_DEADLINE;
+  if (version === 0 || (flags !== 0 && !hasDeadline)) throw reader.malformed("not an envelope");
   const count = reader.uint32();
   const sequence = reader.uint64();
   const timeMs = reader.uint64();
   const incarnation = reader.uint64();
+  const atMs = hasDeadline ? reader.uint64() : 0;
+  const lagMs = hasDeadline ? reader.uint64() : 0;
   const origin = reader.sharedText();
   if (origin.length > format.ORIGIN_LENGTH_MAX) throw reader.malformed("origin too long");
   if (count * COMMAND_BYTES_MIN > reader.remaining) throw reader.malformed("count too large");
@@ -68,7 +73,9 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
     commands.push(command);
   }
   reader.end();
-  return { origin, incarnation, sequence, timeMs, commands };
+  if (!hasDeadline) return { origin, incarnation, sequence, timeMs, commands };
+  const deadline = { atMs, follows: (flags & format.FOLLOWS) !== 0 };
+  return { origin, incarnation, sequence, timeMs, commands, lagMs, deadline };
 }
 
 function decodeCommand(reader: ByteReader, flags: number, lastTopic: string | null): Command {
@@ -116,15 +123,21 @@ function decodePublish(reader: ByteReader, flags: number, lastTopic: string | nu
   const idempotency =
     (flags & format.PUBLISH_IDEMPOTENT) !== 0 ? { key: reader.text(), digest: reader.text() } : null;
   let publisher = 0;
+  let epoch: number | undefined;
   let receipt: PublishCommand["receipt"] = null;
   if ((flags & format.PUBLISH_SESSION) !== 0) {
     const doubled = reader.varint();
     publisher = Math.floor(doubled / 2);
-    if (doubled % 2 === 1) receipt = { epoch: reader.varint(), packetId: readPacketId(reader) };
-    else if (publisher === 0) throw reader.malformed("no publisher");
+    if (doubled % 2 === 1) {
+      const given = reader.varint();
+      const packetId = readPacketId(reader, 0);
+      if (packetId === 0) epoch = given;
+      else receipt = { epoch: given, packetId };
+    }
+    if (publisher === 0 && receipt === null) throw reader.malformed("no publisher");
   }
   const messages = (flags & format.PUBLISH_SEVERAL) !== 0 ? decodeMessages(reader) : [decodeMessage(reader)];
-  return { kind: "publish", topic, messages, autoCreate, idempotency, publisher, receipt };
+  return { kind: "publish", topic, messages, autoCreate, idempotency, publisher, epoch, receipt };
 }
 
 function decodeDelay(reader: ByteReader): DelayCommand {
@@ -137,7 +150,11 @@ function decodeDelay(reader: ByteReader): DelayCommand {
   const clientId = reader.sharedText();
   const flags = reader.byte();
   if ((flags & format.KIND_MASK) !== format.KIND_PUBLISH) throw reader.malformed("a delay without a publish");
-  const { topic, messages, autoCreate, idempotency, publisher, receipt } = decodePublish(reader, flags, null);
+  const { topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = decodePublish(
+    reader,
+    flags,
+    null,
+  );
   return {
     kind: "delay",
     topic,
@@ -145,6 +162,7 @@ function decodeDelay(reader: ByteReader): DelayCommand {
     autoCreate,
     idempotency,
     publisher,
+    epoch,
     receipt,
     key,
     delayMs,

@@ -8,6 +8,7 @@ import type {
   Actor,
   Command,
   CreateTopicCommand,
+  Deadline,
   DelayCommand,
   PublishCommand,
   SessionCommand,
@@ -30,6 +31,7 @@ export class EnvelopeEncoder {
   readonly #writer: ByteWriter;
   #count = 0;
   #begun = false;
+  #hasDeadline = false;
   #version = format.FORMAT_VERSION_BASE;
   #lastTopic: string | null = null;
   #lastActor: Actor | null = null;
@@ -50,7 +52,7 @@ export class EnvelopeEncoder {
   }
 
   /** Starts an envelope, discarding an unfinished one. An origin has at most 128 characters. */
-  begin(origin: string, incarnation: number): void {
+  begin(origin: string, incarnation: number, deadline?: Deadline): void {
     if (origin.length > format.ORIGIN_LENGTH_MAX) throw new FatalError("invalid_command", "origin too long");
     const writer = this.#writer;
     writer.rewind(0);
@@ -61,6 +63,14 @@ export class EnvelopeEncoder {
     this.#version = format.FORMAT_VERSION_BASE;
     writer.byteAt(format.FLAGS_AT, 0);
     writer.uint64At(format.INCARNATION_AT, incarnation);
+    this.#hasDeadline = deadline !== undefined;
+    if (deadline !== undefined) {
+      this.#version = format.FORMAT_VERSION;
+      writer.skip(format.DEADLINE_BYTES);
+      writer.byteAt(format.FLAGS_AT, format.HAS_DEADLINE | (deadline.follows ? format.FOLLOWS : 0));
+      writer.uint64At(format.DEADLINE_AT, deadline.atMs);
+      writer.uint64At(format.LAG_AT, 0);
+    }
     writer.text(origin);
     this.#begun = true;
   }
@@ -75,7 +85,7 @@ export class EnvelopeEncoder {
     const before = this.#writer.length;
     try {
       if (command.actor !== undefined) this.#encodeActor(command.actor);
-      const version = encodeCommand(this.#writer, command, this.#lastTopic);
+      const version = encodeCommand(this.#writer, command, this.#lastTopic, this.#hasDeadline);
       if (version > this.#version) this.#version = version;
     } catch (error) {
       this.#writer.rewind(before);
@@ -110,10 +120,15 @@ export class EnvelopeEncoder {
 }
 
 /** Returns the oldest version of the format that can say the command. */
-function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string | null): number {
+function encodeCommand(
+  writer: ByteWriter,
+  command: Command,
+  lastTopic: string | null,
+  withEpoch: boolean,
+): number {
   switch (command.kind) {
     case "publish":
-      encodePublish(writer, command, command.topic === lastTopic);
+      encodePublish(writer, command, command.topic === lastTopic, withEpoch);
       break;
     case "create-topic":
       encodeCreate(writer, command);
@@ -148,7 +163,7 @@ function encodeCommand(writer: ByteWriter, command: Command, lastTopic: string |
       writer.varint(command.expiresAtMs);
       return format.FORMAT_VERSION_ACTORS;
     case "delay":
-      encodeDelay(writer, command);
+      encodeDelay(writer, command, withEpoch);
       return format.FORMAT_VERSION_ACTORS;
     case "cancel-delay":
       writer.byte(format.CANCEL_DELAY);
@@ -187,6 +202,7 @@ function versionOfSessionCommand(command: SessionCommand): number {
       return format.FORMAT_VERSION_ACTORS;
     if (entries.some(({ inflight }) => inflight !== undefined)) return format.FORMAT_VERSION_INFLIGHT;
   } else if (command.kind === "open-session") {
+    if (command.arrivedMs !== undefined) return format.FORMAT_VERSION;
     if (command.withoutTopic) return format.FORMAT_VERSION_ACTORS;
     if (command.login !== undefined) return format.FORMAT_VERSION_ACCESS;
   } else if (command.kind === "close-session" && command.reason !== undefined)
@@ -194,7 +210,7 @@ function versionOfSessionCommand(command: SessionCommand): number {
   return format.FORMAT_VERSION_BASE;
 }
 
-function encodeDelay(writer: ByteWriter, command: DelayCommand): void {
+function encodeDelay(writer: ByteWriter, command: DelayCommand, withEpoch: boolean): void {
   writer.byte(format.DELAY);
   writer.text(command.key);
   writer.varint(command.delayMs);
@@ -202,15 +218,21 @@ function encodeDelay(writer: ByteWriter, command: DelayCommand): void {
   writer.varint(command.expirySeconds === null ? 0 : command.expirySeconds + 1);
   writer.text(command.clientId);
   // As a publish of the usual shape, so that `encodePublish` sees no other and stays fast.
-  const { topic, messages, autoCreate, idempotency, publisher, receipt } = command;
+  const { topic, messages, autoCreate, idempotency, publisher, epoch, receipt } = command;
   encodePublish(
     writer,
-    { kind: "publish", topic, messages, autoCreate, idempotency, publisher, receipt },
+    { kind: "publish", topic, messages, autoCreate, idempotency, publisher, epoch, receipt },
     false,
+    withEpoch,
   );
 }
 
-function encodePublish(writer: ByteWriter, command: PublishCommand, sameTopic: boolean): void {
+function encodePublish(
+  writer: ByteWriter,
+  command: PublishCommand,
+  sameTopic: boolean,
+  withEpoch: boolean,
+): void {
   const { messages, idempotency, publisher, receipt } = command;
   const first = messages[0];
   if (first === undefined) throw new FatalError("invalid_command", "a publish has at least one message");
@@ -226,7 +248,7 @@ function encodePublish(writer: ByteWriter, command: PublishCommand, sameTopic: b
     writer.text(idempotency.key);
     writer.text(idempotency.digest);
   }
-  if ((flags & format.PUBLISH_SESSION) !== 0) encodePublisher(writer, publisher, receipt);
+  if ((flags & format.PUBLISH_SESSION) !== 0) encodePublisher(writer, command, withEpoch);
   if (messages.length === 1) {
     encodeMessage(writer, first);
     return;
@@ -235,12 +257,15 @@ function encodePublish(writer: ByteWriter, command: PublishCommand, sameTopic: b
   for (const message of messages) encodeMessage(writer, message);
 }
 
-function encodePublisher(writer: ByteWriter, publisher: number, receipt: PublishCommand["receipt"]): void {
+function encodePublisher(writer: ByteWriter, command: PublishCommand, withEpoch: boolean): void {
+  const { publisher, receipt } = command;
+  const epoch = receipt?.epoch ?? (withEpoch ? command.epoch : undefined);
   if (!Number.isSafeInteger(publisher)) throw new FatalError("invalid_command", `no session: ${publisher}`);
-  writer.varint(2 * publisher + (receipt === null ? 0 : 1));
-  if (receipt === null) return;
-  writer.varint(receipt.epoch);
-  writePacketId(writer, receipt.packetId);
+  writer.varint(2 * publisher + (epoch === undefined ? 0 : 1));
+  if (epoch === undefined) return;
+  writer.varint(epoch);
+  if (receipt === null) writer.byte(0);
+  else writePacketId(writer, receipt.packetId);
 }
 
 function encodeCreate(writer: ByteWriter, command: CreateTopicCommand): void {

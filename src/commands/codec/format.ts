@@ -1,10 +1,11 @@
 /**
- * The bytes of an envelope, version 6. Header: version u8, flags u8 (0), count u32, sequence u64, time u64, incarnation u64
+ * The bytes of an envelope, version 7. Header: version u8, flags u8, count u32, sequence u64, time u64, incarnation u64, [deadline u64, lag u64]
  * (little endian, so that sequence and time are filled in last), origin text. Then the commands, each led by a byte:
  * its kind in the low three bits, flags above. Numbers are varints, texts and payloads led by their length.
  *
  *     publish   [topic] [key digest] [publisher [epoch packetId]] [count] message...
- *               a topic left out is the one of the publish before; the number of the publisher is doubled, odd when a receipt follows
+ *               a topic left out is the one of the publish before; the number of the publisher is doubled, odd when an epoch follows;
+ *               a packetId of 0 means no receipt
  *     message   flags [contentType] [expiresAtMs] [properties] payload
  *     create    topic [ageMs] [bytes]
  *     update    topic [ageMs] [bytes]
@@ -23,7 +24,8 @@
  * An actor (access.ts) may stand before a command; one byte says that it is the same as the last one.
  *
  * Version 1 is the same without publisher, receipt, properties and the commands of sessions, version 2 without upkeep, version 3 without in-flight
- * tables in progress, version 4 without access and logins, version 5 without actors, logouts, delays and the windows of shares: one decoder reads all.
+ * tables in progress, version 4 without access and logins, version 5 without actors, logouts, delays and the windows of shares, version 6 without deadlines,
+ * the arrival of a CONNECT and epochs without a receipt: one decoder reads all.
  * An envelope is written in the oldest version from 2 on that can say it, so that older nodes read it.
  */
 
@@ -42,6 +44,12 @@ export const SEQUENCE_AT = 6;
 export const TIME_AT = 14;
 export const INCARNATION_AT = 22;
 export const HEADER_BYTES = 30;
+/** Flags of an envelope. With the first, the header has two more fields. */
+export const HAS_DEADLINE = 0x01;
+export const FOLLOWS = 0x02;
+export const DEADLINE_AT = 30;
+export const LAG_AT = 38;
+export const DEADLINE_BYTES = 16;
 /** Characters of an origin: it is part of a key of the state store. */
 export const ORIGIN_LENGTH_MAX = 128;
 

@@ -44,9 +44,10 @@ export function writePacketId(writer: ByteWriter, packetId: number): void {
   writer.varint(packetId);
 }
 
-export function readPacketId(reader: ByteReader): number {
+/** `least` is 0 where that stands for none. */
+export function readPacketId(reader: ByteReader, least = 1): number {
   const packetId = reader.varint();
-  if (!isPacketId(packetId)) throw reader.malformed("no packet identifier");
+  if (packetId < least || packetId > PACKET_ID_MAX) throw reader.malformed("no packet identifier");
   return packetId;
 }
 

@@ -7,7 +7,7 @@ import type { Login } from "../../access/model.js";
 import { limits } from "../../limits/limits.js";
 import type { PresenceRequest } from "../../presence/presences.js";
 import type { Cancel, Clock } from "../../runtime/clock.js";
-import { ACCESS_SINCE } from "../../state-machine/behaviour.js";
+import { ACCESS_SINCE, DEADLINES_SINCE } from "../../state-machine/behaviour.js";
 import type { CommandResult, Opened } from "../../state-machine/effects.js";
 import type { Session } from "../../state-machine/sessions/session-view.js";
 import type { Departure } from "../connection-log.js";
@@ -155,12 +155,15 @@ export class Handshake implements PacketHandler {
       throw new PacketRefused("bad_authentication_method", "an authentication method that is not served");
     }
     this.#presence = presenceIn(connect);
+    const arrivedMs = context.broker.nowMs();
     logIn(context, connection, connect, (login) =>
-      withRoom(context, connection, connect, this.#clientId, login, () => this.#open(connect, login)),
+      withRoom(context, connection, connect, this.#clientId, login, () =>
+        this.#open(connect, login, arrivedMs),
+      ),
     );
   }
 
-  #open(connect: ConnectPacket, login: Login): void {
+  #open(connect: ConnectPacket, login: Login, arrivedMs: number): void {
     const context = this.#context;
     const connection = this.#connection;
     this.#deadline.cancel();
@@ -183,8 +186,17 @@ export class Handshake implements PacketHandler {
     const expirySeconds = Math.min(connect.expirySeconds, context.sessionExpirySecondsMax);
     // Before behaviour 4 there are no users, and only the local administrator has a login.
     const proved = login.by === "open" || context.broker.behaviour < ACCESS_SINCE ? {} : { login };
+    const arrival = context.broker.behaviour < DEADLINES_SINCE ? {} : { arrivedMs };
     context.broker.submit(
-      { kind: "open-session", clientId: this.#clientId, cleanStart, expirySeconds, will, ...proved },
+      {
+        kind: "open-session",
+        clientId: this.#clientId,
+        cleanStart,
+        expirySeconds,
+        will,
+        ...proved,
+        ...arrival,
+      },
       (result) => {
         this.#isOpening = false;
         context.clients.unreserve();

@@ -24,7 +24,7 @@ export function createWebhookSender(parts: SenderParts): Sender {
   return {
     send(push, done) {
       try {
-        const request = requestOf(push, parts.forms, parts.clock.nowMs());
+        const request = requestOf(push, parts.forms, push.sentAtMs ?? parts.clock.nowMs());
         const call = new Call(parts, pool, request, Math.min(push.timeoutMs, TIMER_MS_MAX), done);
         return () => call.cancel();
       } catch (error) {

@@ -36,6 +36,20 @@ export function applyCommand(
   return refusal ?? apply(state, command, envelope, effects);
 }
 
+/** These record that something has ended or was done, which stays true and undoes nothing newer. Some are not submitted again. */
+export function outlivesDeadline(command: Command): boolean {
+  return TIMELESS.has(command.kind) || (command.kind === "pull" && command.max === 0);
+}
+
+const TIMELESS: ReadonlySet<Command["kind"]> = new Set([
+  "close-session",
+  "progress",
+  "release-presence",
+  "log-out",
+  "node-up",
+  "tick",
+]);
+
 function apply(state: State, command: Command, envelope: Envelope, effects: EffectList): CommandResult {
   switch (command.kind) {
     case "publish":

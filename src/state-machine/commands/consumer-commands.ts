@@ -101,7 +101,7 @@ function applyPut(state: State, command: PutConsumerCommand): CommandResult {
 }
 
 function applyPull(
-  { timeMs }: State,
+  state: State,
   consumer: ConsumerState,
   { pull, max, waitMs }: PullCommand,
   owner: SessionOwner,
@@ -111,6 +111,7 @@ function applyPull(
     return DONE;
   }
   if (consumer.isPushed) return PUSHED;
+  const { timeMs } = state;
   const leases = consumer.lease(max, timeMs);
   if (leases.length > 0 || waitMs === 0) return { kind: "leased", leases };
   if (consumer.pulls.length >= limits.waitingPullsMax)
@@ -119,7 +120,12 @@ function applyPull(
     const detail = `${limits.waitingPullsMax} pulls wait at this consumer already: use fewer workers, or pull without waiting`;
     return { kind: "failed", code: "overloaded", detail };
   }
-  consumer.pulls.push({ owner, pull, max, untilMs: timeMs + Math.min(waitMs, limits.pullWaitMsMax) });
+  consumer.pulls.push({
+    owner,
+    pull,
+    max,
+    untilMs: timeMs + state.stretched(Math.min(waitMs, limits.pullWaitMsMax)),
+  });
   return { kind: "leased", leases };
 }
 

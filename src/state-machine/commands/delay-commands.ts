@@ -6,12 +6,12 @@ import { limits } from "../../limits/limits.js";
 import { DELAYS_SINCE } from "../behaviour.js";
 import { decodeBody, encodeBody } from "../delays/delay-records.js";
 import type { Waiting } from "../delays/delays.js";
-import { type CommandResult, DONE, type EffectList } from "../effects.js";
+import { type CommandResult, DISPLACED, DONE, type EffectList } from "../effects.js";
 import type { IdempotencyRecord } from "../records/records.js";
 import type { State } from "../state.js";
 import { DELAYS_TOPIC_ID } from "../topics/idempotency.js";
 import { type Charged, chargedUser } from "./charged-user.js";
-import { applyPublish, withReceipt } from "./publish.js";
+import { applyPublish, takesTurn, withReceipt } from "./publish.js";
 import { isValidName } from "./topic-commands.js";
 
 /** These bound the pause of one envelope; further publishes that are due wait for the next. A batch is never split. */
@@ -29,6 +29,7 @@ type ActedDelay = DelayCommand & { readonly actor?: Actor };
 
 export function applyDelay(state: State, command: ActedDelay, effects: EffectList): CommandResult {
   if (state.behaviour < DELAYS_SINCE) return { kind: "failed", code: "upgrade_pending" };
+  if (!takesTurn(state, command)) return DISPLACED;
   return withReceipt(state, command, effects, delay);
 }
 
@@ -41,9 +42,10 @@ function delay(state: State, command: ActedDelay): CommandResult {
   }
   const { timeMs } = state;
   // A due time of 0 would mean never.
-  const dueMs = Math.max(1, timeMs + command.delayMs, command.atMs);
+  const dueMs = Math.max(1, timeMs + state.stretched(command.delayMs), command.atMs);
   // In whole days, because a node adds a little to the longest delay.
-  if (Math.floor((dueMs - timeMs) / DAY_MS) > limits.delayDaysMax) return TOO_FAR;
+  if (Math.floor(Math.max(command.delayMs, command.atMs - timeMs) / DAY_MS) > limits.delayDaysMax)
+    return TOO_FAR;
   if (state.topics.byName(topic) === undefined) {
     if (!isValidName(state, topic)) return { kind: "failed", code: "invalid_topic" };
     if (!command.autoCreate) return { kind: "failed", code: "topic_not_found" };

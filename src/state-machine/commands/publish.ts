@@ -26,9 +26,23 @@ export function applyPublish(
   command: PublishCommand & Charged,
   effects: EffectList,
 ): CommandResult {
+  if (!takesTurn(state, command)) return DISPLACED;
   return command.receipt === null
     ? publish(state, command, effects)
     : withReceipt(state, command, effects, publish);
+}
+
+/** Keeps a client's publishes in order across its connections. False for one that comes too late; see last-words.ts. */
+export function takesTurn({ sessions, lastWords }: State, command: Omit<PublishCommand, "kind">): boolean {
+  const { publisher, receipt, topic } = command;
+  const epoch = receipt === null ? command.epoch : receipt.epoch;
+  if (epoch === undefined) return true;
+  const session = sessions.byNumber(publisher);
+  const isConnected = session?.epoch === epoch && session.owner !== null;
+  const speaker = isConnected ? session : lastWords.speaker(publisher, epoch, topic);
+  if (speaker === undefined) return false;
+  lastWords.spoke(speaker);
+  return true;
 }
 
 /** Runs `apply` unless the command's receipt shows a repeat, and keeps the receipt if it succeeds. */
@@ -128,7 +142,8 @@ function append(
       contentType: message.contentType,
       qos: message.qos,
       retain: message.retain,
-      expiresAtMs: message.expiresAtMs,
+      expiresAtMs:
+        message.expiresAtMs === 0 ? 0 : timestampMs + state.stretched(message.expiresAtMs - timestampMs),
       properties: message.properties,
       publisher,
     };

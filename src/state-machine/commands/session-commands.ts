@@ -31,6 +31,14 @@ const FOREIGN_SESSION: CommandResult = Object.freeze({
     "the client id has a session of another user, or one with subscriptions that no grant allows: choose another id, grant those topics, or remove the session with `jangada sessions rm`",
 });
 
+const OVERTAKEN: CommandResult = Object.freeze({
+  kind: "failed",
+  code: "not_ready",
+  detail: "this CONNECT was held up, and a later one with the same client id is connected",
+});
+/** Two nodes date arrivals with clocks that differ by less than this, and no client gives up a CONNECT so soon. */
+const ARRIVAL_SLACK_MS = 500;
+
 /** One live connection a client id (MQTT-3.1.4-3), Session Present (MQTT-3.2.2-2, 3.2.2-3), Clean Start (MQTT-3.1.2-4 to 3.1.2-6). */
 export function applyOpen(
   state: State,
@@ -38,13 +46,14 @@ export function applyOpen(
   envelope: Envelope,
   effects: EffectList,
 ): CommandResult {
-  const { clientId, login = OPEN_LOGIN } = command;
+  const { clientId, login = OPEN_LOGIN, arrivedMs = state.timeMs } = command;
   // Comes first, because a new incarnation ends the node's earlier connections and perhaps this session.
   const node = nodeOf(state, envelope.origin, envelope.incarnation, effects);
   const known = state.sessions.byClientId(clientId);
   if (!state.access.admits(login))
     return { kind: "failed", code: login.user === "" ? "login_required" : "login_failed" };
   if (known !== undefined && !mayTake(state, known, login, command.cleanStart)) return FOREIGN_SESSION;
+  if (known?.owner && known.sinceMs > arrivedMs + ARRIVAL_SLACK_MS) return OVERTAKEN;
   if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
   // A login never inherits the subscriptions and messages of another user.
   const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, login));
@@ -58,7 +67,7 @@ export function applyOpen(
   session.expirySeconds = command.expirySeconds;
   session.endsAtMs = 0;
   session.willAtMs = 0;
-  session.sinceMs = state.timeMs;
+  session.sinceMs = Math.min(arrivedMs, state.timeMs);
   session.openedAt = state.head;
   state.sessions.setOwner(session, node.owner);
   node.sessions.add(session);

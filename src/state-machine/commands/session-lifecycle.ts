@@ -1,6 +1,6 @@
 /** The end of connections and sessions, for every cause: wills, expiry, and the effects that tell the owning node. */
-import type { PublishCommand, Will } from "../../commands/command.js";
-import { REVOCATIONS_SINCE } from "../behaviour.js";
+import { type PublishCommand, SESSION_NEVER_EXPIRES, type Will } from "../../commands/command.js";
+import { DEADLINES_SINCE, REVOCATIONS_SINCE } from "../behaviour.js";
 import type { DisplacedReason, EffectList } from "../effects.js";
 import { CHANGED_PROGRESS, CHANGED_SESSION, type SessionState } from "../sessions/session-state.js";
 import type { State } from "../state.js";
@@ -34,15 +34,15 @@ export function loseConnections(state: State, sessions: readonly SessionState[],
 }
 
 function afterConnection(state: State, session: SessionState, effects: EffectList): void {
-  const { timeMs } = state;
+  const after = (seconds: number): number => state.timeMs + state.stretched(seconds * 1000);
   if (session.expirySeconds === 0) {
     endSession(state, session, effects);
     return;
   }
-  session.endsAtMs = session.endAfter(timeMs);
+  session.endsAtMs = session.expirySeconds === SESSION_NEVER_EXPIRES ? 0 : after(session.expirySeconds);
   const delaySeconds = session.will?.delaySeconds ?? 0;
   if (delaySeconds === 0) publishWill(state, session, effects);
-  else session.willAtMs = timeMs + delaySeconds * 1000;
+  else session.willAtMs = after(delaySeconds);
   state.sessions.schedule(session);
 }
 
@@ -66,6 +66,8 @@ export function displace(
   const { number, epoch, clientId, owner } = session;
   if (owner === null) return;
   noteClient(state, session, DEPARTURES[reason]);
+  if (state.behaviour >= DEADLINES_SINCE && reason !== "revoked")
+    state.lastWords.displaced(session, state.timeMs);
   effects.displaced({ session: number, epoch, clientId, owner, reason });
 }
 
@@ -126,8 +128,10 @@ function publishWill(state: State, session: SessionState, effects: EffectList): 
     !hasLoginEnded(state, session) &&
     state.access.rightsOf(session.login, session.clientId).mayWrite(will.topic, session.clientId) &&
     applyPublish(state, publishOf(will, session.number, state.timeMs), effects).kind === "published";
-  if (isPublished) state.counters.willsPublished += 1;
-  else state.counters.willsDropped += 1;
+  if (isPublished) {
+    state.counters.willsPublished += 1;
+    state.lastWords.willPublished(session, will.topic);
+  } else state.counters.willsDropped += 1;
 }
 
 /** The will of a connection with a stolen password must not outlive that password. */

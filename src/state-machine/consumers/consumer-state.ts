@@ -36,6 +36,7 @@ export interface WaitingPull {
 interface Others {
   /** The number of jobs that a table may hold besides the open ones. */
   readonly window: number;
+  stretched(durationMs: number): number;
   byName(name: string): Pick<Consumer, "settings"> | undefined;
 }
 
@@ -209,7 +210,7 @@ export class ConsumerState implements Consumer {
     const { table, settings, isPushed } = this;
     const leases: Lease[] = [];
     if (this.isPaused || this.isUnauthorized) return leases;
-    const dueMs = isPushed ? 0 : nowMs + settings.ackWaitMs;
+    const dueMs = isPushed ? 0 : nowMs + this.#others.stretched(settings.ackWaitMs);
     let bytes = 0;
     while (leases.length < max && table.open.size < settings.maxOpen) {
       const job = table.next;
@@ -232,7 +233,11 @@ export class ConsumerState implements Consumer {
     if (job.state !== "leased" && outcome !== "done") return false;
     switch (outcome) {
       case "extend":
-        this.#move(job, "leased", job.dueMs === 0 ? 0 : nowMs + this.settings.ackWaitMs);
+        this.#move(
+          job,
+          "leased",
+          job.dueMs === 0 ? 0 : nowMs + this.#others.stretched(this.settings.ackWaitMs),
+        );
         break;
       case "release":
         this.#release(job);
@@ -316,7 +321,12 @@ export class ConsumerState implements Consumer {
     }
     this.counts.retried += 1;
     if (next.afterMs === 0) this.table.move(job, "waiting");
-    else this.#move(job, "resting", nowMs + Math.min(next.afterMs, limits.consumerWaitMsMax));
+    else
+      this.#move(
+        job,
+        "resting",
+        nowMs + this.#others.stretched(Math.min(next.afterMs, limits.consumerWaitMsMax)),
+      );
   }
 
   /** The last entry of the list stands for all later attempts. */

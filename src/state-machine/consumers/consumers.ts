@@ -20,6 +20,8 @@ const CACHED_TOPICS_MAX = 16_384;
 const NONE: readonly ConsumerState[] = Object.freeze([]);
 
 export class Consumers {
+  /** See `State.stretched`. */
+  readonly stretched: (durationMs: number) => number;
   readonly #jobsMax: number;
   readonly #byNumber = new Map<number, ConsumerState>();
   readonly #byName = new Map<string, ConsumerState>();
@@ -36,7 +38,8 @@ export class Consumers {
   #memoryBytes = 0;
 
   /** `jobsMax` is shared equally between the consumers. */
-  constructor(jobsMax: number) {
+  constructor(jobsMax: number, stretched: (durationMs: number) => number) {
+    this.stretched = stretched;
     this.#jobsMax = jobsMax;
   }
 

@@ -68,6 +68,12 @@ export class Presences {
   readonly #changed = new Map<number, Presence | null>();
   #holders = 0;
   #topicBytes = 0;
+  readonly #stretched: (durationMs: number) => number;
+
+  /** See `State.stretched`. */
+  constructor(stretched: (durationMs: number) => number) {
+    this.#stretched = stretched;
+  }
 
   get size(): number {
     return this.#byTopic.size;
@@ -198,7 +204,7 @@ export class Presences {
     ofNode?.delete(keyOf(incarnation, hold));
     if (ofNode?.size === 0) this.#byNode.delete(node);
     presence.holders.delete(holder);
-    presence.endsAtMs = Math.max(presence.endsAtMs, nowMs + graceMs);
+    presence.endsAtMs = Math.max(presence.endsAtMs, nowMs + this.#stretched(graceMs));
     this.#holders -= 1;
     this.#changed.set(presence.number, presence);
     this.#schedule(presence);

@@ -2,11 +2,11 @@
  * The state as records of an embedded store: short keys by number, names inside the values, a version on each value so
  * that records of several releases may lie side by side.
  *
- *     m          appliedIndex timeMs nextPosition nextTopicId nextIdempotencyNumber streamTag nextSessionNumber nextSource [count [former tag, through]...] [behaviour]
+ *     m          appliedIndex timeMs nextPosition nextTopicId nextIdempotencyNumber streamTag nextSessionNumber nextSource [count [former tag, through]...] [behaviour] [lagMs]
  *     t/<id>     flags name createdAtMs nextOffset newestPosition [ageMs] [bytes] [user]
  *     r/<id>     qos position offset timestampMs expiresAtMs contentType payload properties publisher [user]   of topic <id>
  *     i/<number> topicId key digest count firstPosition firstOffset timestampMs [user]
- *     o/<origin> incarnation sequence
+ *     o/<origin> incarnation sequence   version 3 says that this envelope was late
  *     e/<number> nextOffset newestPosition name   of a topic that ended; 0 for all that are forgotten
  *
  * The publisher of a retained message is a client (`clientNumberOf`). Earlier builds stored the number of its session, which matches no client.
@@ -40,6 +40,10 @@ export const RECORD_VERSION_WINDOW = 6;
 export const RECORD_VERSION_RENEWED = 3;
 /** Version of the first record since behaviour 2: releases that do not know it read nothing further. */
 export const RECORD_VERSION_BEHAVIOUR = 4;
+/** Version of the first record while the log's time lags, since behaviour 7. */
+export const RECORD_VERSION_LAG = 5;
+/** Version of an origin whose last envelope was late, since behaviour 7. */
+export const RECORD_VERSION_LATE = 3;
 /** Version of topics that were made by name, which counts since behaviour 2. */
 export const RECORD_VERSION_NAMED = 3;
 /** Version of a topic, a retained message or an idempotency key that has a user, and of a consumer that names its workers, since behaviour 7. */
@@ -125,15 +129,17 @@ export interface Meta {
   /** Oldest first. */
   readonly formerTags: readonly FormerTag[];
   readonly behaviour: number;
+  readonly lagMs?: number | undefined;
 }
 
-function metaVersion({ formerTags, behaviour }: Meta): number {
+function metaVersion({ formerTags, behaviour, lagMs = 0 }: Meta): number {
+  if (lagMs > 0) return RECORD_VERSION_LAG;
   if (behaviour > 1) return RECORD_VERSION_BEHAVIOUR;
   return formerTags.length === 0 ? RECORD_VERSION : RECORD_VERSION_RENEWED;
 }
 
 export function encodeMeta(writer: ByteWriter, meta: Meta): void {
-  const { formerTags, behaviour } = meta;
+  const { formerTags, behaviour, lagMs = 0 } = meta;
   const version = metaVersion(meta);
   writer.byte(version);
   writer.varint(meta.appliedIndex);
@@ -149,11 +155,12 @@ export function encodeMeta(writer: ByteWriter, meta: Meta): void {
     writer.text(tag);
     writer.varint(through);
   }
-  if (version === RECORD_VERSION_BEHAVIOUR) writer.varint(behaviour);
+  if (version >= RECORD_VERSION_BEHAVIOUR) writer.varint(behaviour);
+  if (version === RECORD_VERSION_LAG) writer.varint(lagMs);
 }
 
 export function decodeMeta(value: Uint8Array): Meta {
-  const reader = openRecord(value, RECORD_VERSION_BEHAVIOUR);
+  const reader = openRecord(value, RECORD_VERSION_LAG);
   const version = value[0] ?? 0;
   const meta = {
     appliedIndex: reader.varint(),
@@ -165,7 +172,8 @@ export function decodeMeta(value: Uint8Array): Meta {
     nextSessionNumber: isFirstVersion(value) ? 1 : reader.varint(),
     nextSource: isFirstVersion(value) ? 1 : reader.varint(),
     formerTags: version > RECORD_VERSION ? decodeFormerTags(reader, version) : [],
-    behaviour: version === RECORD_VERSION_BEHAVIOUR ? reader.varint() : 1,
+    behaviour: version >= RECORD_VERSION_BEHAVIOUR ? reader.varint() : 1,
+    lagMs: version === RECORD_VERSION_LAG ? reader.varint() : undefined,
   };
   reader.end();
   return meta;
@@ -350,17 +358,19 @@ export function decodePast(value: Uint8Array): PastTopic {
 export interface OriginRecord {
   readonly incarnation: number;
   readonly sequence: number;
+  /** See `Deadline`. */
+  readonly isLate?: true;
 }
 
 export function encodeOrigin(writer: ByteWriter, record: OriginRecord): void {
-  writer.byte(RECORD_VERSION);
+  writer.byte(record.isLate ? RECORD_VERSION_LATE : RECORD_VERSION);
   writer.varint(record.incarnation);
   writer.varint(record.sequence);
 }
 
 export function decodeOrigin(value: Uint8Array): OriginRecord {
-  const reader = openRecord(value);
+  const reader = openRecord(value, RECORD_VERSION_LATE);
   const record = { incarnation: reader.varint(), sequence: reader.varint() };
   reader.end();
-  return record;
+  return value[0] === RECORD_VERSION_LATE ? { ...record, isLate: true } : record;
 }

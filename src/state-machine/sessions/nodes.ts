@@ -136,6 +136,11 @@ export class Origins {
     return "applied";
   }
 
+  /** The proposal that was just admitted is late. */
+  markLate(origin: string): void {
+    this.#byName.set(origin, { ...this.lastOf(origin), isLate: true });
+  }
+
   start(origin: string, incarnation: number): void {
     this.#byName.set(origin, { incarnation, sequence: 0 });
     this.#changed.add(origin);

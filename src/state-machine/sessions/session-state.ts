@@ -4,12 +4,7 @@
  */
 import { type Login, OPEN_LOGIN } from "../../access/model.js";
 import { ownedCopy } from "../../commands/codec/owned-copy.js";
-import {
-  NO_PROPERTIES,
-  type OpenExchange,
-  SESSION_NEVER_EXPIRES,
-  type Will,
-} from "../../commands/command.js";
+import { NO_PROPERTIES, type OpenExchange, type Will } from "../../commands/command.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
 import { type SharedMember, sharedItems } from "../shares/shared-member.js";
 import { DeliveryProgress, type PassProgress } from "./delivery-progress.js";
@@ -87,11 +82,6 @@ export class SessionState implements Session {
 
   get isOver(): boolean {
     return (this.marks & IS_OVER) !== 0;
-  }
-
-  /** When the session expires if its connection ends at `nowMs`; 0 for never. */
-  endAfter(nowMs: number): number {
-    return this.expirySeconds === SESSION_NEVER_EXPIRES ? 0 : nowMs + this.expirySeconds * 1000;
   }
 
   get incoming(): ReadonlySet<number> {

@@ -27,16 +27,46 @@ beforeEach(() => {
 test("one clock that is far ahead does not count", async () => {
   join("2");
   join("3");
-  expect(await outcomeOf(ticker, leader.agreedMs())).toBe(1_000_010 + ticker.monotonicMs());
+  expect(
+    await outcomeOf(
+      ticker,
+      leader.poll(() => undefined),
+    ),
+  ).toMatchObject({
+    earliestMs: 1_000_010 + ticker.monotonicMs(),
+    latestMs: 1_000_010 + ticker.monotonicMs(),
+  });
 });
 
 test("with one silent, the two others must both have reached it; the wait is made up for", async () => {
   join("2");
-  const agreed = await outcomeOf(ticker, leader.agreedMs());
+  const agreed = await outcomeOf(
+    ticker,
+    leader.poll(() => undefined),
+  );
   expect(ticker.monotonicMs()).toBeGreaterThanOrEqual(1_000);
-  expect(agreed).toBe(1_000_000 + ticker.monotonicMs());
+  expect(agreed).toMatchObject({
+    earliestMs: 1_000_000 + ticker.monotonicMs(),
+    latestMs: 1_000_010 + ticker.monotonicMs(),
+    hasOlderVoter: false,
+  });
+});
+
+test("a voter of an older release is known by its answer", async () => {
+  peers.join("2").handle("wall-clock", async () => ({ params: { wallMs: 1_000_000 } }));
+  expect(
+    await outcomeOf(
+      ticker,
+      leader.poll(() => expect.fail()),
+    ),
+  ).toMatchObject({ hasOlderVoter: true });
 });
 
 test("alone it knows nothing", async () => {
-  expect(await outcomeOf(ticker, leader.agreedMs())).toBe(null);
+  expect(
+    await outcomeOf(
+      ticker,
+      leader.poll(() => undefined),
+    ),
+  ).toBe(null);
 });

@@ -1,17 +1,21 @@
 /** The clock that envelopes are stamped with: the monotonic clock from the log's time on, whatever a wall clock does. */
 import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
-import { reachedByMajority } from "../../../cluster/wall-clocks.js";
-import { LogClock, SLEW } from "../../../src/commands/log-clock.js";
+import { boundsOf } from "../../../cluster/wall-clocks.js";
+import { SLEW } from "../../../src/commands/command.js";
+import { LogClock } from "../../../src/commands/log-clock.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const START_MS = 1_780_000_000_000;
 const HOUR_MS = 3_600_000;
 
+const exactly = (ms: number) => ({ earliestMs: ms, latestMs: ms });
+
 describe("a log clock", () => {
   let own: ManualClock;
   let suspendedMs: number;
   let appliedMs: number;
+  let leads: boolean;
   let jumps: number[];
   let clock: LogClock;
 
@@ -19,7 +23,8 @@ describe("a log clock", () => {
     new LogClock({
       clock: own,
       uptimeMs: () => own.monotonicMs() + suspendedMs,
-      appliedMs: () => appliedMs,
+      applied: () => ({ timeMs: appliedMs, lagMs: 0 }),
+      leads: () => leads,
       onJump: (jumpMs) => jumps.push(jumpMs),
     });
   /** Somebody asks every second, as its keeper does. */
@@ -29,10 +34,13 @@ describe("a log clock", () => {
       clock.nowMs();
     }
   };
+  /** Returns the step. */
+  const agree = (earliestMs: number, latestMs = earliestMs): number =>
+    (clock.isSet ? 0 : clock.resume({ earliestMs, latestMs })) + clock.agreed({ earliestMs, latestMs });
   /** As a leader whose majority is right. */
   const lead = (ms: number, offsetMs: number): void => {
     for (let left = ms; left > 0; left -= 10_000) {
-      clock.agreed(START_MS + own.monotonicMs() + offsetMs);
+      agree(START_MS + own.monotonicMs() + offsetMs);
       pass(Math.min(left, 10_000));
     }
   };
@@ -41,6 +49,7 @@ describe("a log clock", () => {
     own = new ManualClock(START_MS);
     suspendedMs = 0;
     appliedMs = START_MS;
+    leads = true;
     jumps = [];
     clock = create();
   });
@@ -57,14 +66,15 @@ describe("a log clock", () => {
   });
 
   it.each([
-    ["forward", HOUR_MS, 1],
-    ["back", -HOUR_MS, 1 - SLEW],
-  ])("does not jump with a wall clock that is set %s, and says so once", (_way, jumpMs, rate) => {
+    ["forward", HOUR_MS],
+    ["back", -HOUR_MS],
+  ])("does not jump with a wall clock that is set %s, and says so once", (_way, jumpMs) => {
+    agree(START_MS);
     pass(5_000);
     own.jump(jumpMs);
     pass(10_000);
     expect(jumps).toEqual([jumpMs]);
-    expect(clock.nowMs()).toBeCloseTo(START_MS + 6_000 + 9_000 * rate, -3);
+    expect(clock.nowMs()).toBe(START_MS + 15_000);
     expect(clock.wallOffsetMs).toBeCloseTo(jumpMs, -3);
   });
 
@@ -91,16 +101,16 @@ describe("a log clock", () => {
       own.jump(2 * HOUR_MS);
       clock = create();
       pass(1_000);
-      expect(clock.agreed(own.nowMs())).toBeCloseTo(2 * HOUR_MS, -3);
+      expect(agree(own.nowMs())).toBeCloseTo(2 * HOUR_MS, -3);
       expect(clock.nowMs()).toBe(own.nowMs());
       own.jump(HOUR_MS);
-      expect(clock.agreed(own.nowMs())).toBe(0);
+      expect(agree(own.nowMs())).toBe(0);
       expect(clock.nowMs()).toBe(own.nowMs() - HOUR_MS);
     });
 
     it("may still do so when a bare majority was held back by one wrong clock", () => {
-      expect(clock.agreed(START_MS - HOUR_MS)).toBe(0);
-      expect(clock.agreed(START_MS + HOUR_MS)).toBe(HOUR_MS);
+      expect(agree(START_MS - HOUR_MS, START_MS + HOUR_MS)).toBe(0);
+      expect(agree(START_MS + HOUR_MS)).toBe(HOUR_MS);
     });
 
     it("may still do so after a long time of that: what it brings into the log itself proves nothing", () => {
@@ -108,7 +118,7 @@ describe("a log clock", () => {
         lead(60_000, -HOUR_MS);
         appliedMs = clock.nowMs();
       }
-      expect(clock.agreed(START_MS + 2 * HOUR_MS)).toBeCloseTo(2 * HOUR_MS - 600_000 * (1 - SLEW), -4);
+      expect(agree(START_MS + 2 * HOUR_MS)).toBeCloseTo(2 * HOUR_MS - 600_000 * (1 - SLEW), -4);
     });
 
     it.each([
@@ -127,7 +137,7 @@ describe("a log clock", () => {
       lead(10_000, 0);
       own.jump(HOUR_MS);
       lead(100_000, HOUR_MS);
-      clock.forgetAgreed();
+      leads = false;
       pass(2_000);
       const beforeMs = clock.nowMs();
       pass(10_000);
@@ -137,9 +147,9 @@ describe("a log clock", () => {
     it("sets a log right at once whose time is from before there was such a log", () => {
       appliedMs = 40_000;
       clock = create();
-      clock.agreed(40_000);
+      agree(40_000);
       pass(1_000);
-      expect(clock.agreed(START_MS)).toBeCloseTo(START_MS - 41_000, -3);
+      expect(agree(START_MS)).toBeCloseTo(START_MS - 41_000, -3);
       expect(clock.nowMs()).toBe(START_MS);
     });
   });
@@ -149,15 +159,16 @@ describe("a log clock", () => {
     const follow = (minutes: number): void => {
       for (let left = minutes; left > 0; left -= 1) {
         pass(60_000);
-        clock.forgetAgreed();
         appliedMs = START_MS + own.monotonicMs();
+        clock.heard({ timeMs: appliedMs, lagMs: 0 });
+        agree(appliedMs);
       }
     };
 
     it("follows a majority that was set forward slowly when it comes to lead", () => {
       follow(5);
       own.jump(HOUR_MS);
-      expect(clock.agreed(own.nowMs())).toBe(0);
+      expect(agree(own.nowMs())).toBe(0);
       expect(clock.nowMs()).toBe(own.nowMs() - HOUR_MS);
     });
 
@@ -171,8 +182,40 @@ describe("a log clock", () => {
       // The others start late.
       pass(600_000);
       appliedMs += 1_000_000;
-      expect(clock.agreed(own.nowMs())).toBeCloseTo(own.nowMs() - appliedMs, -3);
+      expect(agree(own.nowMs())).toBeCloseTo(own.nowMs() - appliedMs, -3);
       expect(clock.nowMs()).toBe(own.nowMs());
+    });
+  });
+
+  describe("gives the calendar's time", () => {
+    beforeEach(() => void agree(START_MS));
+
+    it.each([HOUR_MS, -HOUR_MS])(
+      "by the others when its own clock is %i ms off, also with a voter silent",
+      (offMs) => {
+        own.jump(offMs);
+        expect(clock.calendarMs()).toBe(START_MS);
+        clock.agreed(boundsOf([START_MS, own.nowMs()], 3)!);
+        expect(clock.calendarMs()).toBe(START_MS);
+      },
+    );
+
+    it("at once by a majority that was corrected", () => {
+      agree(START_MS + HOUR_MS);
+      expect([clock.calendarMs(), clock.nowMs()]).toEqual([START_MS + HOUR_MS, START_MS]);
+    });
+
+    it("by its own clock when it is alone", () => {
+      clock.agreed(exactly(START_MS), true);
+      own.jump(HOUR_MS);
+      expect(clock.calendarMs()).toBe(START_MS + HOUR_MS);
+    });
+
+    it("unmoved by a member's report that was long on its way", () => {
+      const report = clock.report()!;
+      pass(50_000);
+      clock.follow(report);
+      expect(clock.calendarMs()).toBe(START_MS + 50_000);
     });
   });
 
@@ -198,7 +241,7 @@ describe("what a majority's clocks have reached", () => {
     ["five, two ahead", [10, 11, 12, 70, 80], 5, 12],
     ["nobody", [], 3, null],
   ])("%s", (_name, clocks, voters, expected) => {
-    expect(reachedByMajority(clocks, voters)).toBe(expected);
+    expect(boundsOf(clocks, voters)?.earliestMs ?? null).toBe(expected);
   });
 });
 
@@ -225,7 +268,8 @@ class Trio {
     return new LogClock({
       clock: own,
       uptimeMs: () => own.monotonicMs(),
-      appliedMs: () => this.logMs,
+      applied: () => ({ timeMs: this.logMs, lagMs: 0 }),
+      leads: () => this.leader === at,
       onJump: () => undefined,
     });
   }
@@ -245,13 +289,13 @@ class Trio {
   }
 
   lead(at: number): void {
-    if (at !== this.leader) this.clocks[this.leader]?.forgetAgreed();
     this.leader = at;
-    const agreed = reachedByMajority(
+    const agreed = boundsOf(
       this.owns.map((own) => own.nowMs()),
       3,
     );
-    this.clocks[at]?.agreed(agreed ?? 0);
+    if (!this.clocks[at]?.isSet) this.clocks[at]?.resume(agreed!);
+    this.clocks[at]?.agreed(agreed!);
     this.stamp(at);
   }
 

@@ -111,13 +111,13 @@ describe("A proposer whose proposals get lost", () => {
     expect(proposedAgainMs(2_900)).toEqual([500, 1_500]);
   });
 
-  /** At which times something was proposed again while nothing is applied, for so long. */
+  /** At which times a batch was proposed again while nothing is applied, for so long. */
   function proposedAgainMs(forMs: number): number[] {
     const fromMs = clock.monotonicMs();
     const timesMs: number[] = [];
     for (let ms = 0; ms < forMs; ms += 50) {
       clock.advance(50);
-      if (sent.length > 0) timesMs.push(clock.monotonicMs() - fromMs);
+      if (sequences().some((sequence) => sequence > 0)) timesMs.push(clock.monotonicMs() - fromMs);
       sent = [];
     }
     return timesMs;
@@ -135,11 +135,23 @@ describe("A proposer whose proposals get lost", () => {
   test("nor for long where the last one waited for the end of an outage", () => {
     submit("a");
     clock.advance(60_000);
-    sent = sent.slice(-1);
+    sent = sent.slice(0, 1);
     commit(0);
     submit("b");
     sent = [];
     expect(proposedAgainMs(9_000)).toEqual([8_000]);
+  });
+
+  test.each([
+    ["ahead of a batch shows that the batch was lost", [3], [1, 2]],
+    ["behind a slow batch causes no copy", [0, 3], []],
+  ])("a probe that arrives %s", (_, places, again) => {
+    submit("a");
+    clock.advance(2_600);
+    submit("b");
+    expect(sequences()).toEqual([1, 1, 1, 0, 2]);
+    commit(...places);
+    expect(sequences()).toEqual(again);
   });
 
   test("what is in this node's own log cannot be lost on the way: it is not written twice while the disk is slow", () => {

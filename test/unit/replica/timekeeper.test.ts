@@ -1,4 +1,4 @@
-/** The leader asks for the voters' clocks and brings the time into a log where nothing happens. */
+/** Members ask for the voters' clocks, and the leader brings the time into a log where nothing happens. */
 import { beforeEach, expect, it } from "vitest";
 import type { Command } from "../../../src/commands/command.js";
 import { LogClock } from "../../../src/commands/log-clock.js";
@@ -13,6 +13,8 @@ let own: ManualClock;
 let appliedMs: number;
 let isLeader: boolean;
 let majorityMs: () => number | null;
+let voterMs: number | null;
+let hasOlderVoter: boolean;
 let asked: number;
 let brought: { readonly kind: Command["kind"]; readonly atMs: number }[];
 let clock: LogClock;
@@ -23,12 +25,15 @@ beforeEach(() => {
   appliedMs = START_MS;
   isLeader = true;
   majorityMs = () => own.nowMs();
+  voterMs = null;
+  hasOlderVoter = false;
   asked = 0;
   brought = [];
   clock = new LogClock({
     clock: own,
     uptimeMs: () => own.monotonicMs(),
-    appliedMs: () => appliedMs,
+    applied: () => ({ timeMs: appliedMs, lagMs: 0 }),
+    leads: () => isLeader,
     onJump: () => undefined,
   });
   keeper = new Timekeeper({
@@ -40,9 +45,11 @@ beforeEach(() => {
     },
     appliedMs: () => appliedMs,
     isLeader: () => isLeader,
-    agreedMs: async () => {
+    poll: async (onLogTime) => {
       asked += 1;
-      return majorityMs();
+      if (voterMs !== null) onLogTime({ timeMs: voterMs, lagMs: 0 });
+      const ms = majorityMs();
+      return ms === null ? null : { earliestMs: ms, latestMs: ms, isAlone: false, hasOlderVoter };
     },
     logger: silentLogger,
   });
@@ -57,34 +64,34 @@ async function pass(seconds: number): Promise<void> {
   }
 }
 
-it("asks at once, and every ten seconds; one that does not lead asks nobody", async () => {
-  await keeper.start();
+it("asks at once, every ten seconds, and when its wall clock is set, whether or not it leads", async () => {
+  await keeper.start(() => true);
   expect(asked).toBe(1);
   await pass(25);
   expect(asked).toBe(3);
   isLeader = false;
   await pass(30);
-  expect(asked).toBe(3);
-  isLeader = true;
+  expect(asked).toBe(6);
+  own.jump(HOUR_MS);
   await pass(1);
-  expect(asked).toBe(4);
+  expect(asked).toBe(7);
 });
 
 it("asks again in a second when there is no majority", async () => {
+  await keeper.start(() => true);
   majorityMs = () => null;
-  await keeper.start();
-  await pass(3);
+  await pass(12);
   expect(asked).toBe(4);
 });
 
 it("brings the time after the group was down, before it resolves", async () => {
-  appliedMs = START_MS - 2 * HOUR_MS;
-  await keeper.start();
-  expect(brought).toEqual([{ kind: "tick", atMs: START_MS }]);
+  own.jump(2 * HOUR_MS);
+  await keeper.start(() => true);
+  expect(brought).toEqual([{ kind: "tick", atMs: START_MS + 2 * HOUR_MS }]);
 });
 
 it("brings the time once a minute where nobody else does", async () => {
-  await keeper.start();
+  await keeper.start(() => true);
   await pass(59);
   expect(brought).toEqual([]);
   await pass(2);
@@ -94,53 +101,28 @@ it("brings the time once a minute where nobody else does", async () => {
   expect(brought).toHaveLength(1);
 });
 
-it("tells at once who says something of long ago, as a node does that started where nothing happened", async () => {
-  await keeper.start();
-  await pass(50);
-  keeper.applied();
-  keeper.applied();
-  expect(brought).toEqual([{ kind: "tick", atMs: START_MS + 50_000 }]);
-  await pass(50);
+it("a follower that starts waits for a voter that has the time, and does not take its wall clock's", async () => {
   isLeader = false;
-  keeper.applied();
-  expect(brought).toHaveLength(1);
-});
-
-it("gives its time to a peer that has started, however little that is behind", async () => {
-  await keeper.start();
-  own.advance(300);
-  keeper.applied();
-  expect(brought).toEqual([]);
-  keeper.applied(true);
-  expect(brought).toEqual([{ kind: "tick", atMs: START_MS + 300 }]);
-});
-
-it.each([
-  ["the leader has stepped the log's time", true, 1],
-  ["two seconds are over, if its own clock is ahead", false, 2],
-])("a follower that starts behind its wall clock waits until %s", async (_, isStepped, seconds) => {
-  isLeader = false;
-  const behind = new LogClock({
-    clock: own,
-    uptimeMs: () => own.monotonicMs(),
-    appliedMs: () => (isStepped && own.nowMs() > START_MS ? own.nowMs() : START_MS - HOUR_MS),
-    onJump: () => undefined,
-  });
-  const options = { submit: () => undefined, agreedMs: async () => null, logger: silentLogger };
-  const follower = new Timekeeper({ ...options, clock: behind, appliedMs: () => 0, isLeader: () => false });
-  let isSettled = false;
-  void follower.settled().then(() => {
-    isSettled = true;
-  });
-  await pass(seconds - 1);
-  await Promise.resolve();
-  expect(isSettled).toBe(false);
+  own.jump(HOUR_MS);
+  const started = keeper.start(() => true);
+  await pass(5);
+  expect(clock.isSet).toBe(false);
+  voterMs = START_MS + 42_000;
   await pass(1);
-  expect(isSettled).toBe(true);
+  await started;
+  expect(clock.nowMs()).toBeCloseTo(voterMs, -4);
+});
+
+it("a follower among older releases takes the time from the wall clocks", async () => {
+  isLeader = false;
+  hasOlderVoter = true;
+  own.jump(42_000);
+  await keeper.start(() => true);
+  expect(clock.nowMs()).toBe(START_MS + 42_000);
 });
 
 it("stops", async () => {
-  await keeper.start();
+  await keeper.start(() => true);
   keeper.stop();
   await pass(100);
   expect([asked, brought]).toEqual([1, []]);

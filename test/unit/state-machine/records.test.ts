@@ -5,7 +5,8 @@ import { Machine, type StateRecord } from "../../../src/state-machine/machine.js
 import {
   RECORD_VERSION,
   RECORD_VERSION_ACCESS,
-  RECORD_VERSION_BEHAVIOUR,
+  RECORD_VERSION_LAG,
+  RECORD_VERSION_LATE,
   RECORD_VERSION_NAMED,
 } from "../../../src/state-machine/records/records.js";
 import { fatalCodeOf } from "../../support/fatal-code.js";
@@ -238,7 +239,8 @@ describe("damaged records", () => {
       {
         p: RECORD_VERSION_ACCESS,
         s: RECORD_VERSION_ACCESS,
-        m: RECORD_VERSION_BEHAVIOUR,
+        m: RECORD_VERSION_LAG,
+        o: RECORD_VERSION_LATE,
         t: RECORD_VERSION_NAMED,
       }[key[0] ?? ""] ?? RECORD_VERSION;
     const newer = changed(key, (value) => Buffer.concat([Buffer.of(newest + 1), value.subarray(1)]));

@@ -44,7 +44,7 @@ export class Guard {
 
   constructor(context: GuardOptions) {
     this.#context = context;
-    this.tickets = new Tickets(() => context.broker.access, context.clock);
+    this.tickets = new Tickets(() => context.broker.access, { nowMs: () => context.gate.nowMs() });
   }
 
   /** The login of a request where nothing has to be verified. It may have ended since; then it has no rights. */

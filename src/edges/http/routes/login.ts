@@ -84,7 +84,7 @@ async function logOut(context: HttpContext, { headers }: IncomingMessage): Promi
   // A member of an older release could not read the command.
   if (login?.cookie === undefined || behaviour < REVOCATIONS_SINCE) return;
   const { user, cookie, expiresAtMs } = login;
-  if (expiresAtMs <= context.clock.nowMs() || access.logouts.has(login)) return;
+  if (expiresAtMs <= context.gate.nowMs() || access.logouts.has(login)) return;
   const result = await new Promise<CommandResult>((resolve) => {
     // A client that gave up waiting would keep its cookie. The command goes on.
     const cancel = context.clock.after(limits.logoutWaitMs, () =>
@@ -129,7 +129,7 @@ export const loginRoutes: readonly Route[] = [
     errors: LOGIN_ERRORS,
     before: assertTakesCookies,
     async handle({ body, request, reply }, context) {
-      const { broker, clock, gate } = context;
+      const { broker, gate } = context;
       reply.header("Cache-Control", "no-store");
       const login = await logIn(context, request, body);
       if (gate.isOpen) return loginJson(context, request, login);
@@ -139,7 +139,7 @@ export const loginRoutes: readonly Route[] = [
       const { value, expiresAtMs } = gate.authenticator.cookieOf(login);
       reply.header(
         "Set-Cookie",
-        setCookie(request, cookieName(broker.access.key), value, expiresAtMs - clock.nowMs()),
+        setCookie(request, cookieName(broker.access.key), value, expiresAtMs - gate.nowMs()),
       );
       return loginJson(context, request, login);
     },

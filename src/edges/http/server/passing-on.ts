@@ -33,6 +33,8 @@ const CLIENT_HEADER = "jangada-client";
 interface PassedClient extends PassedOn {
   readonly login: Login;
   readonly address: string | undefined;
+  /** By the log's time. Missing from an edge of behaviour 6. */
+  readonly passedAtMs?: number;
 }
 
 /** By `operationId`. They are about the process that answers. */
@@ -82,6 +84,7 @@ async function ask(
   const client: PassedClient = {
     login: await loginOf(context, raw),
     address: raw.socket.remoteAddress,
+    passedAtMs: context.broker.nowMs(),
     listensBeyondLoopback: context.listensBeyondLoopback,
     hasOrigin: raw.headers.origin !== undefined,
   };
@@ -123,13 +126,17 @@ function without(headers: IncomingHttpHeaders, names: RegExp): IncomingHttpHeade
 
 /** The member's side: gives the function that serves one connection. An edge without a secret cannot vouch for a login. */
 export function passedOnServer(
-  { guard }: HttpContext,
+  { guard, broker }: HttpContext,
   route: (request: IncomingMessage, response: ServerResponse) => void,
 ): (socket: Socket, hasSecret: boolean) => void {
   const trusted = new WeakSet<Socket>();
   const server = createServer({ maxHeaderSize: HEADER_BYTES_MAX }, (request, response) => {
     const client = clientOf(request);
     if (client === null) return void request.socket.destroy();
+    // A change that was held up on its way must not undo one that its sender has made since.
+    const waitedMs = broker.nowMs() - (client.passedAtMs ?? Number.POSITIVE_INFINITY);
+    if (waitedMs > limits.submitPatienceMs && !isReading(request.method))
+      return void request.socket.destroy();
     Object.defineProperty(request.socket, "remoteAddress", { value: client.address, configurable: true });
     guard.takeLogin(request, trusted.has(request.socket) ? client.login : OPEN_LOGIN);
     PASSED_ON.set(request, client);

@@ -1,0 +1,19 @@
+/** The leader's date in an envelope that is encoded already. */
+import * as format from "./format.js";
+
+/** The envelope with this time, unless its own is later. A change is made in a copy, because the bytes may be in the log already. */
+export function dated(
+  payload: Uint8Array,
+  { timeMs, lagMs }: { readonly timeMs: number; readonly lagMs: number },
+): Uint8Array {
+  const given = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
+  const isOlder = given.readBigUInt64LE(format.TIME_AT) < timeMs;
+  const hasDeadline = (given.readUInt8(format.FLAGS_AT) & format.HAS_DEADLINE) !== 0;
+  const lags = hasDeadline && lagMs > 0;
+  if (!isOlder && !lags) return payload;
+  const copy = Buffer.allocUnsafeSlow(given.length);
+  given.copy(copy);
+  if (isOlder) copy.writeBigUInt64LE(BigInt(timeMs), format.TIME_AT);
+  if (lags) copy.writeBigUInt64LE(BigInt(lagMs), format.LAG_AT);
+  return copy;
+}

@@ -1,0 +1,159 @@
+/** A command that its sender has given up does not overtake what came after it. */
+import { beforeEach, describe, expect, it } from "vitest";
+import type { Life } from "../../sim/life.js";
+import { delayed, retained, StagedCluster } from "./staged-cluster.js";
+
+const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
+
+let cluster: StagedCluster;
+let leader: Life;
+let follower: Life;
+
+beforeEach(async () => {
+  cluster = await new StagedCluster().found();
+  leader = cluster.leader.life!;
+  follower = cluster.follower.life!;
+});
+
+/** Holds up what the node takes from now on, and returns the function that ends the fault after `ms`. */
+function holdUp(life: Life, fault: string, ms: number): () => Promise<void> {
+  if (fault === "frozen") cluster.freeze(life, ms);
+  else cluster.cutOff(life);
+  cluster.world.after(ms, () => cluster.network.heal());
+  return () => cluster.pass(ms + 10_000);
+}
+
+describe.each([
+  ["frozen", "member", 4_000],
+  ["frozen", "member", 30_000],
+  ["cut-off", "member", 4_000],
+  ["cut-off", "edge", 2_500],
+])("at a %s %s, for %i ms", (fault, kind, ms) => {
+  const faulty = (): Life => (kind === "edge" ? cluster.edge : follower);
+
+  it.each([
+    ["kept", KEPT, 1],
+    ["clean", {}, 0],
+  ] as const)(
+    "an old publish of a %s session does not follow those of the next connection",
+    async (_, session, qos) => {
+      const first = await cluster.connect(faulty(), session);
+      const heal = holdUp(faulty(), fault, ms);
+      first.publish("door", "open", qos);
+      const second = await cluster.connect(leader, session);
+      second.publish("door", "open");
+      second.publish("door", "closed");
+      second.leave();
+      await heal();
+      expect(cluster.payloadsOf("door")).toEqual(["open", "closed"]);
+    },
+  );
+
+  it("a CONNECT that was given up does not take over the next connection", async () => {
+    const heal = holdUp(faulty(), fault, ms);
+    cluster.dial(faulty(), KEPT).connection.abandon();
+    await cluster.pass(1_000);
+    const second = await cluster.connect(leader, KEPT);
+    await heal();
+    expect(second.connection.isOpen).toBe(true);
+  });
+});
+
+it.each([
+  ["its node counts as down", false],
+  ["it is connected elsewhere", true],
+])("the last words of a client count when %s", async (_, returns) => {
+  const first = await cluster.connect(follower);
+  const heal = holdUp(follower, "frozen", 4_000);
+  first.publish("door", "last words", 0);
+  first.leave();
+  if (returns) await cluster.connect(leader);
+  await heal();
+  expect(cluster.payloadsOf("door")).toEqual(["last words"]);
+});
+
+it("a publish does not overwrite the will of its own connection", async () => {
+  const will = { topic: "status", payload: Buffer.from("offline"), retain: true };
+  const client = await cluster.connect(follower, { will });
+  const heal = holdUp(follower, "cut-off", 4_000);
+  client.publish("status", "online");
+  client.publish("reading", "21.5");
+  await heal();
+  expect([cluster.payloadsOf("status"), cluster.payloadsOf("reading")]).toEqual([["offline"], ["21.5"]]);
+});
+
+it("a write whose outcome was unknown does not undo a later one", async () => {
+  const heal = holdUp(follower, "cut-off", 50_000);
+  const cancelling = cluster.send(follower, { kind: "cancel-delay", topic: "alarm", key: "k" });
+  expect(await cluster.request(follower, retained("door", "open"))).toBe("outcome_unknown");
+  expect(cancelling).toEqual(["outcome_unknown"]);
+  expect(await cluster.request(leader, retained("door", ""))).toBe("published");
+  expect(await cluster.request(leader, delayed("alarm", 55_000))).toBe("delayed");
+  await heal();
+  expect([cluster.payloadsOf("door"), cluster.payloadsOf("alarm")]).toEqual([[""], ["due"]]);
+});
+
+it("a write whose outcome was unknown never applies, also in a cluster that has been quiet since", async () => {
+  const heal = holdUp(follower, "cut-off", 11_000);
+  expect(await cluster.request(follower, retained("door", "open"))).toBe("outcome_unknown");
+  await heal();
+  expect(cluster.payloadsOf("door")).toEqual([]);
+});
+
+it("a request that has waited in the socket of a frozen node is refused", async () => {
+  const heal = holdUp(follower, "frozen", 50_000);
+  const answer = cluster.send(follower, retained("door", "open"));
+  await cluster.request(leader, retained("door", "closed"));
+  await heal();
+  expect([answer, cluster.payloadsOf("door")]).toEqual([["not_ready"], ["closed"]]);
+  expect(await cluster.request(follower, retained("door", "open"))).toBe("published");
+});
+
+describe("a follower whose proposals alone are lost", () => {
+  let isLosing: boolean;
+
+  beforeEach(() => {
+    const { network } = cluster;
+    const carry = network.carry.bind(network);
+    isLosing = true;
+    network.carry = (from, to, frame) => {
+      if (!isLosing || frame.kind !== "proposal") carry(from, to, frame);
+    };
+  });
+
+  it("does not store a later publish without the one that came too late", async () => {
+    const first = cluster.send(follower, retained("door", "first"));
+    await cluster.pass(5_000);
+    const second = cluster.send(follower, retained("door", "second"));
+    await cluster.pass(4_100);
+    isLosing = false;
+    await cluster.until(() => first.length > 0 && second.length > 0);
+    expect(await cluster.request(follower, retained("door", "third"))).toBe("published");
+    expect([second, cluster.payloadsOf("door")]).toEqual([["no_leader"], ["third"]]);
+  });
+
+  it("writes again within two seconds, however long it has backed off", async () => {
+    cluster.send(follower, retained("door", "lost"));
+    await cluster.pass(17_000);
+    isLosing = false;
+    const answer = cluster.send(follower, retained("door", "next"));
+    expect(await cluster.until(() => answer.length > 0)).toBeLessThan(2_000);
+    expect(answer).toEqual(["published"]);
+  });
+});
+
+it("a follower that was cut off with publishes in flight writes as soon as it reads", async () => {
+  cluster.cutOff(follower);
+  cluster.send(follower, retained("door", "lost"));
+  await cluster.pass(12_000);
+  // The leader's link comes up first, so the follower's first repeat is lost.
+  const { network } = cluster;
+  const carry = network.carry.bind(network);
+  network.carry = (from, to, frame) => frame.kind === "proposal" || carry(from, to, frame);
+  network.heal();
+  await cluster.until(() => follower.broker.readiness().ready);
+  network.carry = carry;
+  const answer = cluster.send(follower, retained("door", "next"));
+  expect(await cluster.until(() => answer.length > 0)).toBeLessThan(1_000);
+  expect(answer).toEqual(["published"]);
+});

@@ -1,0 +1,41 @@
+/** The cluster's time decides whether a ticket has expired, on real nodes. */
+import { expect, it, onTestFinished } from "vitest";
+import { post } from "../../../load/lib/accounts.js";
+import { Cluster } from "../../../load/lib/cluster.js";
+import type { ClusterNode } from "../../../load/lib/cluster-node.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+
+/** Member 3 is an hour ahead, and the edge an hour behind. */
+const WRONG_CLOCKS = `
+  const flags = process.argv.join(" ");
+  const hours = flags.includes("--node-id 3") - flags.includes("--edge-of");
+  const { now } = Date;
+  Date.now = () => now() + hours * 3_600_000;
+`;
+
+it("a node whose clock is an hour off takes fresh tickets and refuses expired ones", async () => {
+  const directory = temporaryDirectory("tickets");
+  onTestFinished(() => removeDirectory(directory));
+  const nodeArgs = ["--import", `data:text/javascript,${encodeURIComponent(WRONG_CLOCKS)}`];
+  const cluster = await Cluster.start({
+    size: 3,
+    edges: 1,
+    terrain: LoopbackTerrain.withSecret(directory),
+    nodeArgs,
+  });
+  onTestFinished(() => cluster.close());
+  const nodes = [cluster.node(1), cluster.node(3), ...cluster.edges];
+  const ticketOf = async ({ http }: ClusterNode, expiresSeconds: number): Promise<string> =>
+    JSON.parse(await post(http, "/tickets", { topics: ["news"], expiresSeconds })).url;
+  const statusAt = async ({ http }: ClusterNode, ticket: string): Promise<number> => {
+    const answer = await fetch(Object.assign(new URL(ticket), { port: http.port }));
+    await answer.body?.cancel();
+    return answer.status;
+  };
+  for (const issuer of nodes.slice(0, 2)) {
+    const [fresh, brief] = [await ticketOf(issuer, 1_800), await ticketOf(issuer, 1)];
+    expect(await Promise.all(nodes.map((node) => statusAt(node, fresh)))).toEqual([200, 200, 200]);
+    await expect.poll(() => Promise.all(nodes.map((node) => statusAt(node, brief)))).toEqual([401, 401, 401]);
+  }
+});

@@ -1,0 +1,112 @@
+/** Nothing happens early, by the true time. */
+import { beforeEach, expect, it } from "vitest";
+import { OPEN_LOGIN } from "../../../src/access/model.js";
+import type { Life } from "../../sim/life.js";
+import { EPOCH_MS } from "../../sim/sim-clock.js";
+import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.js";
+
+let cluster: StagedCluster;
+
+beforeEach(() => {
+  cluster = new StagedCluster();
+});
+
+/** A client whose session, will and presence each outlast its connection by `seconds`. Resolves with the function that ends it. */
+async function visit(life: Life, seconds: number): Promise<() => void> {
+  const { connection } = await cluster.connect(life, {
+    clean: false,
+    properties: { sessionExpiryInterval: seconds },
+    will: { topic: "will", payload: Buffer.from("gone"), properties: { willDelayInterval: seconds } },
+  });
+  const presence = { topic: "online", info: null, graceMs: 1_000 * seconds };
+  const hold = life.presences.hold({ ...presence, login: OPEN_LOGIN, clientId: "", ended: () => undefined });
+  await cluster.until(() => cluster.payloadsOf("online").length > 0);
+  return () => {
+    connection.end();
+    hold.release();
+  };
+}
+
+function endsOfVisit(): boolean[] {
+  const session = cluster.leader.life!.broker.sessionOf("door");
+  return [
+    session === undefined,
+    cluster.payloadsOf("will").length > 0,
+    cluster.payloadsOf("online").length > 1,
+  ];
+}
+
+/** None of the things ends before `dueMs` of the world's time, and all have ended `lateMs` after it. */
+async function expectEnds(ends: () => boolean[], dueMs: number, lateMs: number): Promise<void> {
+  await cluster.until(() => ends().some(Boolean));
+  expect(cluster.world.nowMs).toBeGreaterThanOrEqual(dueMs);
+  await cluster.until(() => ends().every(Boolean));
+  expect(cluster.world.nowMs).toBeLessThan(dueMs + lateMs);
+}
+
+it.each(["follower", "leader", "cluster"])(
+  "a visit runs its time after a quick restart of a quiet %s",
+  async (who) => {
+    await cluster.found();
+    const node = who === "leader" ? cluster.leader : cluster.follower;
+    await visit(node.life!, 25);
+    await cluster.pass(42_000);
+    const restarted = who === "cluster" ? cluster.nodes : [node];
+    for (const one of restarted) one.crash("quietly");
+    const dueMs = cluster.world.nowMs + 25_000;
+    await cluster.start(...restarted);
+    await expectEnds(endsOfVisit, dueMs, 5_000);
+  },
+);
+
+it.each(["member", "edge"])("nothing ends early at a quiet %s whose clock is behind", async (kind) => {
+  await cluster.found();
+  const life = kind === "edge" ? cluster.edge : cluster.follower.life!;
+  (kind === "edge" ? cluster.edge : cluster.follower).wallOffsetMs = -10_000;
+  const leave = await visit(life, 3);
+  await cluster.pass(45_000);
+  const dueMs = cluster.world.nowMs + 3_000;
+  leave();
+  cluster.send(life, delayed("alarm", 3_000));
+  await cluster.request(life, retained("offer", "today", life.broker.nowMs() + 3_100));
+  const { replica, broker } = cluster.leader.life!;
+  const hasExpired = (): boolean => replica.machine.retained("offer", broker.nowMs()) === undefined;
+  await expectEnds(
+    () => [...endsOfVisit(), cluster.payloadsOf("alarm").length > 0, hasExpired()],
+    dueMs,
+    500,
+  );
+});
+
+it("a visit runs its time when a wrong clock hides the cluster's downtime until the last member is back", async () => {
+  const [first, second, last] = (await cluster.found()).nodes;
+  await visit(first!.life!, 25);
+  for (const node of cluster.nodes) node.crash("in a power cut");
+  await cluster.pass(60_000);
+  second!.wallOffsetMs = -HOUR_MS;
+  await cluster.start(first!, second!);
+  const dueMs = cluster.world.nowMs + 24_800;
+  await cluster.start(last!);
+  await expectEnds(endsOfVisit, dueMs, 3_000);
+});
+
+it("a delay runs its time while the log's time catches up with corrected clocks, also across a restart", async () => {
+  await cluster.found();
+  await cluster.pass(2_000);
+  for (const node of cluster.nodes) node.wallOffsetMs = 120_000;
+  await cluster.pass(12_000);
+  const dueMs = cluster.world.nowMs + 60_000;
+  await cluster.request(cluster.edge, delayed("alarm", 60_000));
+  for (const node of cluster.nodes) node.crash("in a power cut");
+  await cluster.start(...cluster.nodes);
+  await expectEnds(() => [cluster.payloadsOf("alarm").length > 0], dueMs, 3_000);
+});
+
+it.each([0, 1, 2])(
+  "a new cluster does not take its time from founder %i, whose clock is ahead",
+  async (at) => {
+    cluster.nodes[at]!.wallOffsetMs = HOUR_MS;
+    await cluster.found();
+    expect(cluster.edge.broker.nowMs() - EPOCH_MS).toBeCloseTo(cluster.world.nowMs, -3);
+  },
+);
