@@ -1,5 +1,6 @@
 /** A consumer holds its backlog and its dead letters from retention, up to the cap that sessions have. */
 import { afterEach, expect, it } from "vitest";
+import { ageMessages } from "../../support/log-time.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api, payloadsOf } from "./api.js";
 
@@ -8,6 +9,7 @@ afterEach(() => node.close());
 
 /** Retention has its first round when a node starts. */
 async function restarted(overrides: Parameters<typeof startTestNode>[0]): Promise<Api> {
+  if (overrides?.retentionAgeMs !== undefined) await ageMessages(node, overrides.retentionAgeMs);
   await node.stop();
   node = await startTestNode({ ...overrides, dataDir: node.dataDir });
   return new Api(node.url);

@@ -1,6 +1,7 @@
 /** A session that is away, on a whole node whose retention is short: what it needs is held back, up to the cap, and past it it is told. */
 import mqtt, { type IConnackPacket, type IPublishPacket, type MqttClient } from "mqtt";
 import { afterEach, describe, expect, it } from "vitest";
+import { ageMessages } from "../../support/log-time.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 
 const PAYLOAD = "p".repeat(16 * 1024);
@@ -11,6 +12,7 @@ afterEach(() => node.close());
 /** Retention has its first round when a node starts. */
 async function restart(overrides: Parameters<typeof startTestNode>[0]): Promise<void> {
   const { dataDir } = node;
+  if (overrides?.retentionAgeMs !== undefined) await ageMessages(node, overrides.retentionAgeMs);
   await node.stop();
   node = await startTestNode({ ...overrides, dataDir });
 }
