@@ -161,9 +161,9 @@ export class Fuzzer {
   async #judgeTime(input: Buffer, tookMs: number): Promise<void> {
     let leastMs = tookMs;
     for (let i = 0; i < SLOW_TRIES && leastMs > DOUBTFUL_MS; i += 1) {
-      const begunMs = performance.now();
+      const [begunMs, ownBegunMs] = [performance.now(), ownTimeMs()];
       await this.#outcome(input);
-      leastMs = Math.min(leastMs, performance.now() - begunMs);
+      leastMs = Math.min(leastMs, performance.now() - begunMs, ownTimeMs() - ownBegunMs);
     }
     this.#longestMs = Math.max(this.#longestMs, leastMs);
     if (leastMs > SLOW_MS) this.#tell(input, new Broken("an input takes too long"));
@@ -209,4 +209,10 @@ export class Fuzzer {
 function keyOf(error: Error): string {
   const frames = (error.stack ?? "").split("\n").filter((line) => /^\s+at /.test(line));
   return `${error.name} ${error.message.replace(/\d+/g, "#").slice(0, 80)} ${frames[0] ?? ""}`;
+}
+
+/** The time in which this process has computed or waited for events. Waiting for a free processor is left out. */
+function ownTimeMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1_000 + performance.eventLoopUtilization().idle;
 }

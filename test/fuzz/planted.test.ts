@@ -4,6 +4,7 @@ import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { sample } from "../support/effort.js";
+import { PATIENCE_MS } from "../support/until.js";
 import type { CampaignResult, runCampaign } from "./campaign.js";
 import { repositoryRoot } from "./corpus.js";
 import { Coverage } from "./coverage.js";
@@ -138,7 +139,8 @@ describe("a process that is watched", () => {
       inputs,
       seed: 1,
       corpus: [],
-      hangMs: 1_500,
+      // The other targets always come back, however long a busy machine holds them up.
+      hangMs: name === "hang" ? 1_500 : PATIENCE_MS,
       livesMax,
       onFinding,
       onProgress: () => undefined,

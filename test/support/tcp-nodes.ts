@@ -3,8 +3,9 @@ import type { PeerIdentity, RefusalCode } from "../../cluster/transport/handshak
 import type { TcpTransportOptions } from "../../cluster/transport/tcp-transport.js";
 import { TcpTransport } from "../../cluster/transport/tcp-transport.js";
 import type { PeerFrame } from "../../cluster/transport/transport.js";
-import { systemClock } from "../../src/runtime/clock.js";
+import { freePort } from "../../load/lib/support.js";
 import type { TransportPair } from "../unit/contracts/transport.contract.js";
+import { RunningClock } from "./running-clock.js";
 import { TcpProxy } from "./tcp-proxy.js";
 
 export interface TestPeer {
@@ -16,6 +17,9 @@ export interface TestPeer {
   readonly refused: { readonly peer: string; readonly code: RefusalCode; readonly text: string }[];
   readonly warnings: string[];
 }
+
+/** The time of all these transports. */
+export const peerClock = new RunningClock();
 
 /** A transport that is not started. */
 export function makePeer(id: string, other: Partial<TcpTransportOptions> = {}): TestPeer {
@@ -37,7 +41,7 @@ export function makePeer(id: string, other: Partial<TcpTransportOptions> = {}): 
     admit: () => null,
     onMet: (met) => peer.met.push(met),
     onRefused: (refuser, code, text) => peer.refused.push({ peer: refuser, code, text }),
-    ticker: systemClock,
+    ticker: peerClock,
     random: Math.random,
     onWarning: (_facts, text) => peer.warnings.push(text),
     ...other,
@@ -75,13 +79,14 @@ export async function startPair(
 
 /** Some time in which nothing should happen. */
 export function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
+  return new Promise((resolve) => peerClock.after(ms, resolve));
 }
 
 /** For the contract suite. */
 export async function startTcpPair(): Promise<TransportPair> {
   const one = makePeer("1");
-  let two = makePeer("2");
+  const port = await freePort();
+  let two = makePeer("2", { port });
   let proxy: TcpProxy | null = null;
   let addresses = new Map<string, readonly string[]>();
   const start = async (): Promise<void> => {
@@ -101,7 +106,6 @@ export async function startTcpPair(): Promise<TransportPair> {
     start,
     part: () => proxy?.swallow(true),
     stoppedTwo: async () => {
-      const port = Number(addressOf(two).split(":")[1]);
       await two.transport.stop();
       two = makePeer("2", { port });
       two.transport.setPeers(addresses);

@@ -1,6 +1,7 @@
 /** Whole nodes that come back at other addresses, several at once: what their logs say of each other is of no use then. */
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
+import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 
 const IDS = ["1", "2", "3"];
@@ -55,9 +56,12 @@ test.each<[string, readonly string[], readonly string[], "all" | "own"]>([
   const [before, after] = [addresses, await moved(moving)];
   addresses = after;
   await start(running, (id) => (listed === "all" ? after : new Map([...before, [id, after.get(id) ?? ""]])));
-  const leaders = running.map(async (id) => {
-    const response = await fetch(`${nodes.get(id)?.url}/cluster`);
-    return (await response.json()) as { leaderId: string };
+  // An election may fall between two answers.
+  await eventually(async () => {
+    const leaders = running.map(async (id) => {
+      const response = await fetch(`${nodes.get(id)?.url}/cluster`);
+      return (await response.json()) as { leaderId: string };
+    });
+    expect(new Set((await Promise.all(leaders)).map(({ leaderId }) => leaderId)).size).toBe(1);
   });
-  expect(new Set((await Promise.all(leaders)).map(({ leaderId }) => leaderId)).size).toBe(1);
 });

@@ -3,7 +3,7 @@ import { connect, createServer, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { delay, waitUntil } from "../../../load/lib/support.js";
 import type { Cut, Place } from "../../../load/lib/terrain.js";
-import { PATIENCE_MS } from "../../support/until.js";
+import { PATIENCE_MS, until } from "../../support/until.js";
 import { ProxyTerrain } from "./proxy-terrain.js";
 
 const QUIET_MS = 50;
@@ -62,6 +62,7 @@ describe("ProxyTerrain", () => {
       dialer.write("more");
       if (what === "all")
         expect(await waitUntil(() => heard.byTwo.endsWith("more"), PATIENCE_MS, 1)).toBe(true);
+      if (id === 3) await until(() => heard.byOne.length === 14);
       await delay(QUIET_MS);
       expect(heard.byTwo.endsWith("more")).toBe(what === "all");
       expect(heard.byOne.length === 14).toBe(id === 3);

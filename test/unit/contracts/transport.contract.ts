@@ -1,5 +1,5 @@
 /** What every Transport must do. Run on the memory twin and on TCP. */
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { PeerMessage } from "../../../cluster/base/types.js";
 import {
   laneOf,
@@ -7,6 +7,7 @@ import {
   type RaftFrame,
   type Transport,
 } from "../../../cluster/transport/transport.js";
+import { RunningClock } from "../../support/running-clock.js";
 import { until } from "../../support/until.js";
 
 /** Two transports, "1" and "2", not started yet, and a way to part them. */
@@ -182,14 +183,16 @@ export function describeTransport(name: string, connect: () => Promise<Transport
     test("delivers large frames whole, and small ones beside them", async () => {
       const pair = await started();
       for (let call = 1; call <= 24; call += 1) pair.one.send("2", bulk(call, 1024 * 1024));
-      const sentMs = performance.now();
+      const late = vi.fn();
+      const cancel = new RunningClock().after(1_000, late);
       pair.one.send("2", heartbeat());
       await until(() => pair.received.some(({ kind }) => kind === "raft"));
-      expect(performance.now() - sentMs).toBeLessThan(1_000);
+      cancel();
+      expect(late).not.toHaveBeenCalled();
       await until(() => pair.received.length === 25);
       const responses = pair.received.filter((frame) => frame.kind === "response");
       expect(responses.map(({ call }) => call)).toEqual(Array.from({ length: 24 }, (_, i) => i + 1));
-      expect(responses.every(({ call, bytes }) => bytes.every((byte) => byte === call))).toBe(true);
+      expect(responses.every(({ call, bytes }) => Buffer.alloc(1024 * 1024, call).equals(bytes))).toBe(true);
       expect(pair.unreachable).toEqual([]);
       await pair.close();
     });
@@ -214,11 +217,11 @@ export function describeTransport(name: string, connect: () => Promise<Transport
       two.onFrame((_from, frame) => received.push(frame));
       two.onUnreachable(() => undefined);
       await two.start();
-      const deadlineMs = performance.now() + 5_000;
-      for (let index = 3; received.length === 0 && performance.now() < deadlineMs; index += 1) {
-        pair.one.send("2", append(index));
-        await new Promise((resolve) => setTimeout(resolve, 20));
-      }
+      let index = 3;
+      await until(() => {
+        pair.one.send("2", append(index++));
+        return received.length > 0;
+      });
       expect(received.map(indexOf)[0]).toBeGreaterThanOrEqual(3);
       expect(pair.received).toHaveLength(1);
       await two.stop();

@@ -10,6 +10,7 @@ import {
 } from "../../../../cluster/transport/frame-codec.js";
 import { AcceptorHandshake } from "../../../../cluster/transport/handshake.js";
 import { acceptTls, bindingOf } from "../../../../cluster/transport/peer-tls.js";
+import { freePort } from "../../../../load/lib/support.js";
 import { makePeer, pause, type TestPeer } from "../../../support/tcp-nodes.js";
 import { until } from "../../../support/until.js";
 
@@ -30,9 +31,8 @@ beforeEach(async () => {
       ),
     );
   });
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const bound = server.address();
-  port = typeof bound === "object" && bound !== null ? bound.port : 0;
+  port = await freePort();
+  await new Promise<void>((resolve) => server.listen(port, "127.0.0.1", resolve));
   one = makePeer("1");
   one.transport.setPeers(new Map([["2", [`127.0.0.1:${port}`]]]));
 });

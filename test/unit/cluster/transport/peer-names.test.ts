@@ -3,7 +3,8 @@ import { afterEach, expect, test } from "vitest";
 import { PeerNames } from "../../../../cluster/transport/peer-names.js";
 import type { HostAddresses, Resolve } from "../../../../cluster/transport/peer-sockets.js";
 import type { PeerFrame } from "../../../../cluster/transport/transport.js";
-import { addressOf, makePeer, type TestPeer } from "../../../support/tcp-nodes.js";
+import { freePort } from "../../../../load/lib/support.js";
+import { makePeer, type TestPeer } from "../../../support/tcp-nodes.js";
 import { until } from "../../../support/until.js";
 
 /** The system looks up no more names than this at a time; the others wait. */
@@ -49,8 +50,8 @@ async function untilHeard(one: TestPeer, two: TestPeer): Promise<void> {
 test("a peer that was away is reached again while nobody answers for the names of others", async () => {
   const names = new Names();
   const one = await started(makePeer("1", { resolve: names.resolve }));
-  const two = await started(makePeer("2"));
-  const port = Number(addressOf(two).split(":")[1]);
+  const port = await freePort();
+  const two = await started(makePeer("2", { port }));
   const peers = new Map([["2", [`here:${port}`]]]);
   one.transport.setPeers(peers);
   await untilHeard(one, two);

@@ -11,7 +11,7 @@ import {
 } from "../../../../cluster/transport/frame-codec.js";
 import { DialerHandshake, type HandshakeSelf } from "../../../../cluster/transport/handshake.js";
 import { HANDSHAKES_MAX } from "../../../../cluster/transport/timings.js";
-import { addressOf, makePeer, startPair, type TestPeer } from "../../../support/tcp-nodes.js";
+import { addressOf, makePeer, peerClock, startPair, type TestPeer } from "../../../support/tcp-nodes.js";
 import { until } from "../../../support/until.js";
 
 const SELF: HandshakeSelf = {
@@ -31,6 +31,8 @@ beforeEach(async () => {
   one = makePeer("1", { timings: { pingMs: 40 } });
   two = makePeer("2", { timings: { handshakeMs: 700, acceptedSilenceMs: 700 } });
   ({ close } = await startPair(one, two));
+  // A crowd of strangers would displace a handshake of these two that is still under way.
+  await until(() => one.met.length === 6 && two.met.length === 6);
 });
 
 afterEach(async () => {
@@ -140,10 +142,10 @@ describe("a stranger at the peer port", () => {
       }, 50);
       if (how.startsWith("stops")) guest.socket.write(hello());
       if (how.startsWith("says goodbye")) guest.socket.end();
-      const startMs = performance.now();
+      const startMs = peerClock.monotonicMs();
       await until(guest.isClosed);
       clearInterval(timer);
-      expect(performance.now() - startMs).toBeLessThan(1_500);
+      expect(peerClock.monotonicMs() - startMs).toBeLessThan(1_500);
       await expectIntact();
     },
   );

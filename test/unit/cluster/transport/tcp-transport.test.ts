@@ -8,7 +8,14 @@ import { timingsFor } from "../../../../cluster/transport/timings.js";
 import type { PeerFrame, RaftFrame } from "../../../../cluster/transport/transport.js";
 import { freePort } from "../../../../load/lib/support.js";
 import { systemClock } from "../../../../src/runtime/clock.js";
-import { addressOf, makePeer, pause, startPair, type TestPeer } from "../../../support/tcp-nodes.js";
+import {
+  addressOf,
+  makePeer,
+  pause,
+  peerClock,
+  startPair,
+  type TestPeer,
+} from "../../../support/tcp-nodes.js";
 import { until } from "../../../support/until.js";
 
 const closers: (() => Promise<void>)[] = [];
@@ -53,12 +60,12 @@ function proposal(byteLength: number): PeerFrame {
 /** Sends heartbeats until one arrives; gives how long that took. */
 async function msUntilHeard(one: TestPeer, two: TestPeer): Promise<number> {
   const before = two.received.length;
-  const startMs = performance.now();
+  const startMs = peerClock.monotonicMs();
   await until(() => {
     one.transport.send("2", heartbeat(1));
     return two.received.length > before;
   });
-  return performance.now() - startMs;
+  return peerClock.monotonicMs() - startMs;
 }
 
 describe("two nodes over TCP", () => {
@@ -77,9 +84,9 @@ describe("two nodes over TCP", () => {
     const proxy = await pairOf(one, two);
     await msUntilHeard(one, two);
     proxy.swallow(true);
-    const cutMs = performance.now();
+    const cutMs = peerClock.monotonicMs();
     await until(() => one.unreachable.includes("2"));
-    expect(performance.now() - cutMs).toBeLessThan(1_500);
+    expect(peerClock.monotonicMs() - cutMs).toBeLessThan(1_500);
     // Long enough for attempts that connect and then hear nothing.
     await pause(700);
     expect(two.received.length).toBeGreaterThan(0);
@@ -154,8 +161,7 @@ describe("two nodes over TCP", () => {
     await pairOf(one, two);
     await until(() => one.met.length === 6 && two.met.length === 6);
     for (let i = 0; i < 2; i += 1) {
-      const endMs = performance.now() + 300;
-      while (performance.now() < endMs);
+      peerClock.spend(300);
       await pause(60);
     }
     expect([...one.unreachable, ...two.unreachable]).toEqual([]);
@@ -163,10 +169,8 @@ describe("two nodes over TCP", () => {
   });
 
   test("find each other whoever is first, again and again", async () => {
-    const [one, two] = [makePeer("1"), makePeer("2")];
-    await two.transport.start();
-    const port = Number(addressOf(two).split(":")[1]);
-    await two.transport.stop();
+    const one = makePeer("1");
+    const port = await freePort();
     one.transport.setPeers(new Map([["2", [`127.0.0.1:${port}`]]]));
     await one.transport.start();
     closers.push(() => one.transport.stop());

@@ -1,13 +1,12 @@
 /** A client of the campaign that goes away: whenever it is told to, also while a node lets it in. */
-import { createServer, type Server } from "node:net";
+import { createServer, type Server, type Socket } from "node:net";
 import { afterEach, expect, test } from "vitest";
 import { Seat } from "../../../../load/campaigns/harness/seat.js";
 import { ClusterNode } from "../../../../load/lib/cluster-node.js";
-import { delay } from "../../../../load/lib/support.js";
+import { until } from "../../../support/until.js";
 
 const HOST = "127.0.0.1";
 const CONNACK = Buffer.from([0x20, 0x02, 0x00, 0x00]);
-const LATE_MS = 150;
 
 let server: Server;
 afterEach(() => new Promise((resolve) => server.close(resolve)));
@@ -23,9 +22,12 @@ function nodeAt(port: number): ClusterNode {
 }
 
 test("one who is told to leave while it is let in leaves", async () => {
-  let lateMs = 0;
+  const asking: Socket[] = [];
   server = createServer((socket) => {
-    socket.once("data", () => setTimeout(() => socket.write(CONNACK), lateMs));
+    socket.once("data", () => {
+      asking.push(socket);
+      if (asking.length === 1) socket.write(CONNACK);
+    });
     socket.on("error", () => undefined);
   });
   const port = await new Promise<number>((resolve) => {
@@ -36,9 +38,9 @@ test("one who is told to leave while it is let in leaves", async () => {
   });
   const seat = new Seat({ name: "guest", level: 4, events: {}, report: () => undefined });
   await seat.settle(nodeAt(port), true);
-  lateMs = LATE_MS;
   seat.hop(false);
-  await delay(LATE_MS / 3);
+  await until(() => asking.length === 2);
   const left = seat.leave().then(() => "left");
-  expect(await Promise.race([left, delay(20 * LATE_MS)])).toBe("left");
+  asking[1]?.write(CONNACK);
+  expect(await left).toBe("left");
 });
