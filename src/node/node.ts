@@ -5,6 +5,7 @@ import type { TlsService } from "../edges/listen/tls-service.js";
 import { TLS_MARK } from "../edges/mqtt/refusal-notices.js";
 import { EdgeGate } from "../feed/net/edge-gate.js";
 import { feedSocketOf } from "../feed/net/feed-socket.js";
+import { limits } from "../limits/limits.js";
 import { type DataDirectory, GROUP, openDataDirectory } from "../replica/data-directory.js";
 import { registerGauges } from "../replica/gauges.js";
 import { createStorage, diskNotice, type FileStorage } from "../replica/storage.js";
@@ -36,7 +37,8 @@ export type { RunningNode, StartOptions } from "./front.js";
 
 /** The bundle has this file beside all its parts too (build/bundle.js). */
 const WORKER = new URL("./worker.js", import.meta.url);
-const FIRST_BEHAVIOUR_MS = 500;
+/** Several looks of the leader, because on a busy machine a member may not answer the first in time. */
+const FIRST_BEHAVIOUR_MS = 5 * limits.behaviourLookPeriodMs;
 const FIRST_BEHAVIOUR_POLL_MS = 2;
 
 /**
@@ -190,9 +192,10 @@ async function listenThenStartCore(
  * A new cluster begins with the first release's behaviour, and its leader adopts the newest a moment later. A script that has
  * waited for /readyz would otherwise be told `upgrade_pending`.
  */
-async function firstBehaviour({ serving: { broker } }: Core): Promise<void> {
+async function firstBehaviour({ ports, serving: { broker } }: Core): Promise<void> {
   const deadlineMs = systemClock.monotonicMs() + FIRST_BEHAVIOUR_MS;
-  while (broker.behaviour === FIRST_BEHAVIOUR && broker.head === 0 && systemClock.monotonicMs() < deadlineMs)
+  const isNew = (): boolean => broker.behaviour === FIRST_BEHAVIOUR && broker.head === 0;
+  while (isNew() && ports.lifecycle.phase === "serving" && systemClock.monotonicMs() < deadlineMs)
     await sleep(systemClock, FIRST_BEHAVIOUR_POLL_MS);
 }
 

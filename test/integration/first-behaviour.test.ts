@@ -1,0 +1,18 @@
+/** A script that has waited until a new node is ready can use every feature at once. */
+import { expect, it, onTestFinished, vi } from "vitest";
+import { limits } from "../../src/limits/limits.js";
+import { BehaviourKeeper } from "../../src/replica/behaviour-keeper.js";
+import { startTestNode } from "../support/test-node.js";
+import { Api } from "./consumers/api.js";
+
+it("a new node is ready only with the newest behaviour, also when that comes with the leader's second look", async () => {
+  const { start } = BehaviourKeeper.prototype;
+  const late = vi.spyOn(BehaviourKeeper.prototype, "start").mockImplementation(function (
+    this: BehaviourKeeper,
+  ) {
+    setTimeout(() => start.call(this), limits.behaviourLookPeriodMs);
+  });
+  const node = await startTestNode().finally(() => late.mockRestore());
+  onTestFinished(() => node.close());
+  expect((await new Api(node.url).ask("PUT /consumers/jobs", { filters: ["jobs"] })).outcome).toBe(201);
+});
