@@ -20,7 +20,8 @@ afterEach(async () => {
 });
 
 async function impatientHost(): Promise<HttpHost> {
-  const host = await startHttpHost({ headersTimeoutMs: 200, requestTimeoutMs: 400 });
+  // The deadline of headers runs in real time, and holds for the sound requests of these tests too.
+  const host = await startHttpHost({ headersTimeoutMs: 1_500, requestTimeoutMs: 400 });
   hosts.push(host);
   return host;
 }

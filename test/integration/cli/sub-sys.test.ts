@@ -1,5 +1,6 @@
 /** `jangada sub '$SYS/#'` at a real node. */
 import { expect, it, onTestFinished } from "vitest";
+import { freePort } from "../../../load/lib/support.js";
 import type { ServeConfig } from "../../../src/config/config.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
@@ -25,7 +26,7 @@ it("prints figures and stored messages together, up to the count", async () => {
 
 it("names the topics on a terminal, outlives a restart, and ends on Ctrl-C", async (context) => {
   needs(context, "script");
-  const first = await broker();
+  const first = await broker({ httpPort: await freePort() });
   const terminal = inTerminal(
     [process.execPath, PROGRAM, "sub", "$SYS/#", "--url", first.url],
     emptyFolder(),

@@ -7,7 +7,7 @@ import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-
 
 let host: HttpHost;
 beforeAll(async () => {
-  host = await startHttpHost({ headersTimeoutMs: 300, requestTimeoutMs: 600 });
+  host = await startHttpHost();
 });
 afterAll(() => host.close());
 
@@ -111,6 +111,16 @@ describe("too much", () => {
 });
 
 describe("too slowly", () => {
+  // Only these tests have short deadlines, which a sound request can miss on a busy machine.
+  beforeAll(async () => {
+    const patient = host;
+    host = await startHttpHost({ headersTimeoutMs: 600, requestTimeoutMs: 600 });
+    return async () => {
+      await host.close();
+      host = patient;
+    };
+  });
+
   it.each([
     ["nothing at all", []],
     ["half a line", ["GET /hea"]],

@@ -69,9 +69,9 @@ describe("the topics", () => {
       "publish/messages/dropped": "0",
       "publish/bytes/received": "8",
     };
-    await until(() => values.get("messages/received") === "2" && values.get("clients/connected") === "2");
-    await until(() => values.get("store/messages/count") === "2");
-    expect(Object.fromEntries([...values].filter(([name]) => name in expected))).toEqual(expected);
+    await expect
+      .poll(() => Object.fromEntries([...values].filter(([name]) => name in expected)))
+      .toEqual(expected);
     for (const name of [
       "publish/messages/sent",
       "publish/bytes/sent",
