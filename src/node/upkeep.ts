@@ -57,6 +57,7 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     nodesUp: () => replica.machine.nodesUp(),
     nextDueMs: () => replica.machine.nextDueMs(),
     isAlive: (node) => (isEdge(node) ? group.edges.isVouchedFor(node) : isServing(raft, node)),
+    hearsMajority: () => hearsMajority(raft, config.nodeId),
     edgeGoneAfterMs: limits.edgeGoneAfterMs,
     goneAfterMs: limits.nodeGoneAfterMs,
   });
@@ -92,6 +93,12 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
       return housekeeping.stop();
     },
   };
+}
+
+function hearsMajority(raft: RaftNode, self: string): boolean {
+  const { voters } = raft.status();
+  const heard = raft.peers().filter(({ id, isAlive }) => isAlive && id !== self && voters.includes(id));
+  return 2 * (1 + heard.length) > voters.length;
 }
 
 /** A paused member cannot report the end of its connections. */

@@ -25,6 +25,8 @@ export interface NodeLivenessOptions {
   /** As `Machine.nextDueMs`. */
   readonly nextDueMs: () => number;
   readonly isLeader: () => boolean;
+  /** A leader that hears no majority is cut off itself. Its verdicts would be committed after its return, and end healthy connections. */
+  readonly hearsMajority?: () => boolean;
   /** Something was heard from the peer within the last second, or a member vouches for the edge. */
   readonly isAlive: (node: string) => boolean;
   /** A node that is silent this long is declared down. Must exceed a pause of its garbage collector or disk. */
@@ -150,7 +152,7 @@ export class NodeLiveness {
   }
 
   #end(node: string, incarnation: number): void {
-    if (this.#ending.has(node)) return;
+    if (this.#ending.has(node) || this.#options.hearsMajority?.() === false) return;
     this.#ending.add(node);
     this.#options.logger.info(
       { node },

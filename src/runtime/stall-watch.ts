@@ -3,14 +3,14 @@ import type { Cancel, Clock } from "./clock.js";
 
 const PERIOD_MS = 1_000;
 /** A timer that is less late than this shows only a busy process. */
-const LATE_MS_MIN = 250;
+const LATE_MS_MIN = 1_000;
 
 export class StallWatch {
   readonly #clock: Clock;
-  /** When the timer last ran; `null` while it is not set. */
-  #ranMs: number | null = null;
-  /** When it ran before that. The sockets have been read one period after a stall. */
-  #ranBeforeMs = 0;
+  /** When the timer is due. */
+  #dueMs = Number.POSITIVE_INFINITY;
+  /** Since when the process had stood still at the timer's last run; `null` if it had not. One period later the sockets have been read. */
+  #stalledMs: number | null = null;
   #cancel: Cancel | null = null;
 
   constructor(clock: Clock) {
@@ -18,25 +18,28 @@ export class StallWatch {
   }
 
   start(): void {
-    const run = (): void => {
-      const nowMs = this.#clock.monotonicMs();
-      this.#ranBeforeMs = this.#ranMs ?? nowMs;
-      this.#ranMs = nowMs;
-    };
-    run();
-    this.#cancel = this.#clock.every(PERIOD_MS, run);
+    this.#run();
+    this.#cancel = this.#clock.every(PERIOD_MS, () => this.#run());
   }
 
   stop(): void {
     this.#cancel?.();
-    this.#ranMs = null;
+    this.#dueMs = Number.POSITIVE_INFINITY;
   }
 
-  /** For how long a request that is read now may have waited; 0 unless a stall has just ended. */
+  /** For how long a request that is read now may have waited, less up to a period; 0 unless a stall has just ended. */
   unreadMs(): number {
-    if (this.#ranMs === null) return 0;
     const nowMs = this.#clock.monotonicMs();
-    if (this.#ranMs - this.#ranBeforeMs > PERIOD_MS + LATE_MS_MIN) return nowMs - this.#ranBeforeMs;
-    return nowMs - this.#ranMs > PERIOD_MS + LATE_MS_MIN ? nowMs - this.#ranMs : 0;
+    return nowMs - (this.#stalledMs ?? this.#lateSince(nowMs) ?? nowMs);
+  }
+
+  #run(): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#stalledMs = this.#lateSince(nowMs);
+    this.#dueMs = nowMs + PERIOD_MS;
+  }
+
+  #lateSince(nowMs: number): number | null {
+    return nowMs - this.#dueMs > LATE_MS_MIN ? this.#dueMs : null;
   }
 }

@@ -4,6 +4,7 @@
  * that wills and expiry count from the new start.
  */
 
+import { DEADLINES_SINCE } from "./behaviour.js";
 import { pausePushes } from "./commands/consumer-changes.js";
 import { retireTag } from "./commands/node-commands.js";
 import { CHANGED_PROGRESS } from "./sessions/session-state.js";
@@ -26,8 +27,8 @@ export function leaveCluster(state: State): void {
     }
   }
   pausePushes(state, (consumer) => state.consumers.store(consumer));
-  // A new node may have the id and the incarnation of an old one.
-  state.presences.releaseAll(null, state.timeMs);
+  // A new node may have the id and the incarnation of an old one. From behaviour 7 the genesis releases them.
+  if (state.behaviour < DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   const { access } = state;
   if (!access.isClosed) return;
   // A new password ends only the cookies of lower revisions.

@@ -7,7 +7,7 @@ import type {
   NodeDownCommand,
   NodeUpCommand,
 } from "../../commands/command.js";
-import { NEWEST_BEHAVIOUR, unknownBehaviour } from "../behaviour.js";
+import { DEADLINES_SINCE, NEWEST_BEHAVIOUR, unknownBehaviour } from "../behaviour.js";
 import { type CommandResult, DONE, type EffectList, isEdge } from "../effects.js";
 import { FORMER_TAGS_MAX } from "../records/records.js";
 import type { NodeState } from "../sessions/nodes.js";
@@ -100,6 +100,8 @@ export function applyGenesis(state: State, { streamTag, renews = "" }: GenesisCo
   }
   if (state.streamTag !== renews) return DONE;
   if (renews !== "") pausePushes(state, (consumer) => state.consumers.touch(consumer));
+  // After a restore, the grace of a presence counts from the start of the new cluster.
+  else if (state.behaviour >= DEADLINES_SINCE) state.presences.releaseAll(null, state.timeMs);
   retireTag(state);
   state.streamTag = streamTag;
   return DONE;

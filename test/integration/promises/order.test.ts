@@ -52,7 +52,7 @@ describe.each([
   it("a CONNECT that was given up does not take over the next connection", async () => {
     const heal = holdUp(faulty(), fault, ms);
     cluster.dial(faulty(), KEPT).connection.abandon();
-    await cluster.pass(1_000);
+    await cluster.pass(2_000);
     const second = await cluster.connect(leader, KEPT);
     await heal();
     expect(second.connection.isOpen).toBe(true);
@@ -107,6 +107,20 @@ it("a request that has waited in the socket of a frozen node is refused", async 
   await heal();
   expect([answer, cluster.payloadsOf("door")]).toEqual([["not_ready"], ["closed"]]);
   expect(await cluster.request(follower, retained("door", "open"))).toBe("published");
+});
+
+it("a leader that was cut off does not bring back the verdict that the others are down", async () => {
+  // As with a long election timeout, it misses the others before it steps down.
+  cluster = await new StagedCluster({ tickMs: 100, goneAfterMs: 0 }).found();
+  const { raft } = cluster.leader.life!;
+  const client = await cluster.connect(cluster.follower.life!);
+  const peers = raft.peers.bind(raft);
+  const heal = holdUp(cluster.leader.life!, "cut-off", 5_000);
+  raft.peers = () => peers().map((peer) => ({ ...peer, isAlive: false }));
+  await cluster.pass(3_000);
+  raft.peers = peers;
+  await heal();
+  expect(client.connection.isOpen).toBe(true);
 });
 
 describe("a follower whose proposals alone are lost", () => {

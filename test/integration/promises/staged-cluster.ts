@@ -48,12 +48,13 @@ export class StagedCluster {
   readonly #edges: Edges;
   readonly #messages: { topic: string; payload: string }[] = [];
 
-  constructor() {
+  constructor(changes: Partial<Profile> = {}) {
     const { world } = this;
     const drawn = profileOf(world.chance, 3, "long", "twins");
     const profile = {
       ...drawn,
       ...CALM,
+      ...changes,
       edges: { ...drawn.edges, apart: 1, workers: 0, queueBytesMax: PLENTY },
     };
     this.network = new SimNetwork(world, true, profile.tickMs);

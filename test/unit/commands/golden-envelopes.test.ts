@@ -284,11 +284,29 @@ const SINCE_6: Record<string, Envelope> = {
   "admit-edge": envelopeOf({ kind: "admit-edge", name: "edge-a" }),
 };
 
+const SINCE_7: Record<string, Envelope> = {
+  deadline: {
+    ...envelopeOf(
+      publishOf("a", "x", { publisher: 3, epoch: 2 }),
+      open("c", { arrivedMs: 1_790_000_000_000 }),
+    ),
+    deadline: { atMs: 1_790_000_009_000, follows: true },
+    lagMs: 0,
+  },
+};
+
+it("an envelope without a deadline leaves the epoch out, so that older members read it", () => {
+  const bytesOf = (epoch?: number) =>
+    encodeEnvelope(envelopeOf(publishOf("a", "x", { publisher: 3, epoch })));
+  expect(bytesOf(2)).toEqual(bytesOf());
+});
+
 describe.each([
   [3, SINCE_3],
   [4, SINCE_4],
   [5, SINCE_5],
   [6, SINCE_6],
+  [7, SINCE_7],
 ])("envelope bytes of version %i", (version, cases) => {
   const golden = readGolden(`envelopes-v${version}.txt`);
 

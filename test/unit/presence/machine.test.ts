@@ -68,7 +68,14 @@ describe("a presence", () => {
   it.each<[string, (driver: Driver) => unknown]>([
     ["is declared down", (driver) => driver.apply({ kind: "node-down", node: "2", incarnation: 1 })],
     ["starts again", (driver) => [driver.startAgain("2"), driver.applyFrom("2", UP)]],
-    ["is left behind by a restore", (driver) => driver.machine.leaveCluster()],
+    [
+      "is left behind by a restore",
+      (driver) => {
+        driver.machine.leaveCluster();
+        driver.timeMs += 60_000;
+        driver.applyFrom("new", { kind: "genesis", streamTag: "next" });
+      },
+    ],
   ])("ends a grace after its holder's node %s", (_, end) => {
     const { driver, step } = setUp();
     step(0, "2", holdOf("p", 1, 10_000));

@@ -1,0 +1,71 @@
+/** What the state remembers of late envelopes and of ended connections. Every step is followed by a restart from the records. */
+import { beforeEach, expect, it } from "vitest";
+import type { Command, Envelope } from "../../../src/commands/command.js";
+import { publishOf } from "../commands/arbitrary-command.js";
+import { started } from "../consumers/script.js";
+import type { Driver } from "./driver.js";
+import { close, open, TICK, willOf } from "./session-script.js";
+
+let driver: Driver;
+
+beforeEach(() => {
+  driver = started();
+});
+
+function step(origin: string, command: Command, header: Partial<Envelope> = {}): string {
+  const { machine, timeMs } = driver;
+  const sequence = machine.lastProposalOf(origin).sequence + 1;
+  const result = driver.applyEnvelope({
+    origin,
+    incarnation: 1,
+    sequence,
+    timeMs,
+    commands: [command],
+    ...header,
+  }).results[0]!;
+  driver.checkpoint();
+  driver.restart();
+  expect(driver.machine.stateHash()).toBe(machine.stateHash());
+  return result.kind === "failed" ? result.code : result.kind;
+}
+
+const publishBy = (epoch: number, topic = "door") => publishOf(topic, "x", { publisher: 1, epoch });
+const within = (ms: number, follows = false) => ({ deadline: { atMs: driver.timeMs + ms, follows } });
+const endedConnections = () => driver.records().filter(({ key }) => key.startsWith("l/"));
+
+it("a late envelope takes those with it that follow it, but still ends a connection", () => {
+  step("a", open("c"));
+  expect(step("a", publishBy(1), within(0))).toBe("published");
+  expect(step("a", publishBy(1), within(-1))).toBe("no_leader");
+  expect(step("a", publishBy(1), within(5_000, true))).toBe("no_leader");
+  expect(step("a", close(1, 1), within(5_000, true))).toBe("done");
+  expect(step("a", open("c"), within(5_000))).toBe("opened");
+  expect(step("a", publishBy(2), within(5_000, true))).toBe("published");
+});
+
+it("each connection has its last words until a later one publishes", () => {
+  step("a", open("c", { will: willOf("status") }));
+  for (const node of ["b", "a"]) step(node, open("c"));
+  expect(step("a", publishBy(1, "status"))).toBe("session_displaced");
+  const outcomes = [1, 2, 1, 2, 3, 2].map((epoch) => step(epoch === 2 ? "b" : "a", publishBy(epoch)));
+  expect(outcomes.map((outcome) => outcome === "published")).toEqual([true, true, false, true, true, false]);
+  expect(endedConnections()).toEqual([]);
+});
+
+it("two devices with one client id leave little behind, and not for long", () => {
+  for (let i = 0; i < 40; i += 1) step("a", open("c"));
+  expect(endedConnections()).toHaveLength(16);
+  driver.timeMs += 20_000;
+  expect(step("a", publishBy(39))).toBe("session_displaced");
+  expect(endedConnections()).toEqual([]);
+});
+
+it.each([
+  [300, 100_300],
+  [60_000, 106_000],
+])("with a lag of %i ms, 100 seconds last %i ms of the log's time", (lagMs, lastsMs) => {
+  step("a", TICK, { lagMs });
+  step("a", open("c", { expirySeconds: 100 }));
+  step("a", close(1, 1));
+  expect(driver.machine.nextDueMs()).toBe(driver.timeMs + lastsMs);
+});
