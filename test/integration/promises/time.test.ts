@@ -110,3 +110,30 @@ it.each([0, 1, 2])(
     expect(cluster.edge.broker.nowMs() - EPOCH_MS).toBeCloseTo(cluster.world.nowMs, -3);
   },
 );
+
+it("a visit is neither shortened nor prolonged by leaders that die in turn, under a clock that is set to and fro", async () => {
+  await cluster.found();
+  const leave = await visit(cluster.edge, 25);
+  const dueMs = cluster.world.nowMs + 25_000;
+  leave();
+  for (const hours of [1, -1, 1, -1]) {
+    await cluster.pass(1_000);
+    cluster.nodes[0]!.wallOffsetMs = hours * HOUR_MS;
+    const { leader } = cluster;
+    leader.crash("again");
+    await cluster.start(leader);
+  }
+  await expectEnds(endsOfVisit, dueMs, 500);
+});
+
+it("a leader that wakes from a long freeze ends nothing that was renewed meanwhile", async () => {
+  await cluster.found();
+  const follower = cluster.follower.life!;
+  (await visit(follower, 10))();
+  await cluster.pass(100);
+  cluster.freeze(cluster.leader.life!, 20_000);
+  await cluster.pass(5_000);
+  await visit(follower, 10);
+  await cluster.pass(30_000);
+  expect(endsOfVisit()).toEqual([false, false, false]);
+});

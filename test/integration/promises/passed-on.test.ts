@@ -1,0 +1,22 @@
+/** A change that an edge passes on has a deadline on its way to the member. */
+import { once } from "node:events";
+import { request } from "node:http";
+import { expect, it } from "vitest";
+import { OPEN_LOGIN } from "../../../src/access/model.js";
+import { dialMember } from "../../../src/feed/net/dial-member.js";
+import { post, started } from "../edge/stage.js";
+
+it("a deletion that was held up for a minute deletes nothing", async () => {
+  const member = await started();
+  await post(member, "door", "closed");
+  const deleteAfter = async (ms: number): Promise<number> => {
+    const socket = await dialMember(member.url, "request", null);
+    const client = JSON.stringify({ login: OPEN_LOGIN, address: "::1", passedAtMs: Date.now() - ms });
+    const headers = { "jangada-client": Buffer.from(client).toString("base64url") };
+    const options = { method: "DELETE", path: "/topics/door", headers, createConnection: () => socket };
+    const [answer] = await once(request(options).end(), "response");
+    return answer.resume().statusCode;
+  };
+  await expect(deleteAfter(60_000)).rejects.toThrow();
+  expect(await deleteAfter(0)).toBe(204);
+});
