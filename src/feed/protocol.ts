@@ -52,6 +52,8 @@ export interface MemberStatus {
   readonly cluster: NodeStatus;
   /** See `DiskPressure.isPaused`. */
   readonly isPaused: boolean;
+  /** See `ContactWatch.isInDoubt`. An older member does not say. */
+  readonly isInDoubt?: boolean;
   /** The commands that are refused for lack of disk space: those that add data, or all that free none. */
   readonly refuses: "nothing" | "growth" | "all";
   /** An edge's share of the room on the member's disk, for commands that are submitted and not yet applied. */

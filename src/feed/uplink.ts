@@ -1,6 +1,6 @@
 /**
  * An edge's side of the link. It dials the members in turn until one feeds it, and takes the next when that one dies, falls
- * silent or loses its leader. The feed goes on at the edge's last entry, so its clients notice only a pause.
+ * silent, loses its leader or falls behind. The feed goes on at the edge's last entry, so its clients notice only a pause.
  */
 import { encodeFrame, type WireFrame, WireKind } from "../../cluster/transport/frame-codec.js";
 import type { CallParams } from "../../cluster/transport/transport.js";
@@ -46,6 +46,8 @@ export interface UplinkOptions {
 const LEADERLESS_BEATS = 4;
 /** The pause between two attempts is this part of a beat. */
 const RETRY_SHARE = 1 / 4;
+const LEADERLESS = "it has no leader: the cluster needs a majority of its voters";
+const BEHIND = "it does not reach its leader, or is far behind it";
 
 export class Uplink {
   readonly #options: UplinkOptions;
@@ -59,7 +61,10 @@ export class Uplink {
   /** `null` until the member of `#link` has welcomed the edge. */
   #status: MemberStatus | null = null;
   #chunks: Buffer[] = [];
-  #leaderlessBeats = 0;
+  /** The beats for which the member has been without a leader or in doubt. */
+  #troubledBeats = 0;
+  /** The members that were dialled since one was last seen to be well. */
+  #tries = 0;
   #cancelRetry: Cancel | null = null;
   #isStopped = false;
 
@@ -155,6 +160,7 @@ export class Uplink {
     const { members, dial } = this.#options;
     const member = members[this.#turn % members.length] ?? "";
     this.#turn += 1;
+    this.#tries += 1;
     try {
       const socket = await dial(member);
       if (this.#isStopped) socket.close();
@@ -222,7 +228,7 @@ export class Uplink {
       },
     });
     this.#link = link;
-    this.#leaderlessBeats = 0;
+    this.#troubledBeats = 0;
     for (const [method, answer] of this.#questions) link.handle(method, answer);
     const { streamTag, appliedIndex: index } = mirror.machine;
     link.tell({
@@ -269,14 +275,17 @@ export class Uplink {
   }
 
   #beat(link: Link): void {
-    const { mirror, facts, isWorker } = this.#options;
+    const { mirror, facts, isWorker, members } = this.#options;
     const status = this.#status;
     link.tell({ kind: "beat", index: mirror.machine.appliedIndex, facts: facts() });
     if (status === null || isWorker) return;
-    this.#leaderlessBeats = status.cluster.leaderId === "" ? this.#leaderlessBeats + 1 : 0;
+    const { isInDoubt = false, cluster } = status;
+    this.#troubledBeats = isInDoubt || cluster.leaderId === "" ? this.#troubledBeats + 1 : 0;
+    if (this.#troubledBeats === 0) this.#tries = 0;
+    // A member in doubt has had its time. But when all are in trouble, the edge stays long enough to read stored messages.
+    const beatsMax = isInDoubt && this.#tries < members.length - 1 ? 0 : LEADERLESS_BEATS;
     if (status.isPaused) link.close("its disk is full");
-    else if (this.#leaderlessBeats > LEADERLESS_BEATS)
-      link.close("it has no leader: the cluster needs a majority of its voters");
+    else if (this.#troubledBeats > beatsMax) link.close(cluster.leaderId === "" ? LEADERLESS : BEHIND);
   }
 }
 

@@ -48,6 +48,7 @@ export async function startCore(core: AnyCore): Promise<void> {
   try {
     await core.half.start();
     core.serving.consumers.start();
+    core.serving.contact.start();
   } catch (error) {
     core.ports.lifecycle.phase = "stopping";
     // Errors while closing are dropped: the cause of the failed start matters more.
@@ -65,6 +66,7 @@ export async function stopCore(
   const closingAtMs = clock.monotonicMs() + limits.stopDeadlineMs;
   const hasFailed = lifecycle.phase === "stopping";
   if (!hasFailed) lifecycle.phase = "leaving";
+  core.serving.contact.stop();
   for (const edge of edges) edge.stopAccepting();
   if (!hasFailed) await core.half.handOver();
   // Without a leader nothing commits, so waiting is pointless.

@@ -7,7 +7,6 @@ import type { NodeStatus } from "../broker.js";
 import type { Command } from "../commands/command.js";
 import { freesRoom, needsRoom } from "../commands/disk-space.js";
 import { type ErrorCode, JangadaError, PAUSED } from "../errors.js";
-import type { FeedLimits } from "../feed/link.js";
 import { Mirror } from "../feed/mirror.js";
 import { MirrorStore } from "../feed/mirror-store.js";
 import type { MemberStatus } from "../feed/protocol.js";
@@ -27,7 +26,6 @@ export interface EdgePorts
     Pick<UplinkOptions, "members" | "dial" | "isWorker" | "behaviour" | "facts"> {
   readonly limits: ServingPorts["limits"] &
     Pick<MemberLimits, "stopPatienceMs" | "stopDeadlineMs"> & {
-      readonly feed: FeedLimits;
       readonly ceilings?: MachineOptions;
     };
   readonly random: Pick<Random, "unit">;
@@ -38,6 +36,8 @@ const START_POLL_MS = 5;
 const PROPOSE_AGAIN_MS = 50;
 /** A barrier outlasts an election and a change of member, but not a lost majority. */
 const BARRIER_BEATS = 10;
+/** Commands wait until the edge has given up a member without a leader, has dialled one in vain, and has reached the third. */
+const LEADERLESS_BEATS = 12;
 /** A record that changes often between two drops is listed only once. */
 const STATUSES_PER_DROP = 6;
 
@@ -122,11 +122,11 @@ export class EdgeCore implements Half {
 
   /** See `ClusterControl.readBarrier`. */
   async readBarrier(): Promise<void> {
-    const { lifecycle, limits } = this.ports;
+    const { lifecycle } = this.ports;
     if (lifecycle.isPaused) throw new JangadaError("not_ready", PAUSED);
     const refusal = lifecycle.refusal();
     if (refusal !== null) throw new JangadaError(refusal, lifecycle.leaderless() ?? undefined);
-    await this.uplink.ask("barrier", {}, BARRIER_BEATS * limits.feed.beatMs).catch((error: JangadaError) => {
+    await this.#barrier().catch((error: JangadaError) => {
       throw error.code === "not_ready" ? new JangadaError("no_leader", error.message) : error;
     });
   }
@@ -154,12 +154,18 @@ export class EdgeCore implements Half {
       store: this.store,
       propose: (payload) => this.uplink.propose(payload),
       leads: () => false,
+      barrier: () => this.#barrier(),
+      isAlone: () => this.ports.isWorker && this.#status?.cluster.members.length === 1,
       refusal: (command, pendingBytes) => this.#refusal(command, pendingBytes),
       memories: () => new Map(this.#status?.memories),
       // An edge's clients come through a balancer, and must not be sent to the members behind it.
       liveness: { otherNode: () => (this.ports.isWorker ? (this.#status?.otherNode ?? null) : null) },
       status: () => this.#nodeStatus(),
     };
+  }
+
+  #barrier(): Promise<unknown> {
+    return this.uplink.ask("barrier", {}, BARRIER_BEATS * this.ports.limits.feed.beatMs);
   }
 
   #refusal(command: Command, pendingBytes: number): ErrorCode | null {
@@ -192,6 +198,8 @@ export class EdgeCore implements Half {
     const leaderId = status === null || (status.isPaused && !isWorker) ? "" : status.cluster.leaderId;
     if (status !== null) this.#status = status;
     if (status?.clock) this.serving.clock.follow(status.clock);
+    if (status !== null && !isWorker)
+      lifecycle.leaderlessMsMax = Math.max(lifecycle.leaderlessMsMax, LEADERLESS_BEATS * status.beatMs);
     if (isWorker && status !== null && status.isPaused !== lifecycle.isPaused)
       lifecycle.pausedIs(status.isPaused);
     if (leaderId !== this.#leaderId) {

@@ -47,6 +47,7 @@ export function createFeeding(
     status: () => ({
       cluster: cluster.localStatus(),
       isPaused: diskPressure.isPaused,
+      isInDoubt: serving.contact.isInDoubt,
       refuses: refuses(),
       // JSON has no infinity.
       spareBytes:

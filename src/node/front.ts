@@ -170,6 +170,10 @@ export class Front {
     );
     edges.push(mqtt, http);
     parts.lifecycle.onPause = () => sendAway(mqtt, http);
+    parts.lifecycle.onCutOff = (reason) => {
+      mqtt.sendAway(reason);
+      http.sendAway(reason);
+    };
     this.#wired = { mqtt, http, gate: shared.gate, passwords };
     return this.#wired;
   }

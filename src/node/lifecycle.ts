@@ -1,8 +1,11 @@
 /** The node's phase, readiness and fatal error, shared by all its parts. */
 import type { Readiness } from "../broker.js";
+import type { Command } from "../commands/command.js";
 import { type ErrorCode, PAUSED } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { Clock } from "../runtime/clock.js";
+
+const CUT_OFF = "this node is cut off from its cluster or far behind it: use another node";
 
 /** The node was told to stop before it served. */
 export class StoppedEarly extends Error {
@@ -27,19 +30,23 @@ export class Lifecycle {
   leaderless: () => string | null = () => null;
   /** Called when the member pauses for lack of room. */
   onPause: () => void = () => undefined;
+  /** Called when the node finds itself cut off, and from time to time while it stays so. */
+  onCutOff: (reason: string) => void = () => undefined;
+  /** How long commands wait for a leader before they are refused. */
+  leaderlessMsMax: number;
   #isPaused = false;
+  #isCutOff = false;
   /** When the start began, in ISO 8601. */
   readonly #since: string;
   readonly #startedMs: number;
   readonly #clock: Clock;
-  readonly #leaderlessMsMax: number;
   /** Since when no leader is known; `null` while one is. */
   #leaderlessSinceMs: number | null;
 
   constructor(clock: Clock, electionTimeoutMs: number = limits.electionTimeoutMs) {
     this.#clock = clock;
     // After a split vote the next attempt comes within two timeouts.
-    this.#leaderlessMsMax = Math.max(limits.leaderlessMsMax, 2 * electionTimeoutMs);
+    this.leaderlessMsMax = Math.max(limits.leaderlessMsMax, 2 * electionTimeoutMs);
     this.#since = new Date(clock.nowMs()).toISOString();
     this.#startedMs = clock.monotonicMs();
     this.#leaderlessSinceMs = clock.monotonicMs();
@@ -68,6 +75,10 @@ export class Lifecycle {
     this.#leaderlessSinceMs = leaderId === "" ? this.#clock.monotonicMs() : null;
   }
 
+  get knowsLeader(): boolean {
+    return this.#leaderlessSinceMs === null;
+  }
+
   get isPaused(): boolean {
     return this.#isPaused;
   }
@@ -75,6 +86,12 @@ export class Lifecycle {
   pausedIs(isPaused: boolean): void {
     this.#isPaused = isPaused;
     if (isPaused) this.onPause();
+  }
+
+  /** See `ContactWatch`. */
+  cutOffIs(isCutOff: boolean): void {
+    this.#isCutOff = isCutOff;
+    if (isCutOff) this.onCutOff(CUT_OFF);
   }
 
   /** For the log and GET /readyz of a node that is starting. */
@@ -88,21 +105,22 @@ export class Lifecycle {
     if (this.phase === "starting") return not("the node is starting");
     if (this.phase === "leaving" || this.phase === "stopping") return not("the node is stopping");
     if (this.#isPaused) return not(PAUSED);
-    return this.#isLeaderless()
-      ? not(this.leaderless() ?? "the cluster has no leader", true)
-      : { ready: true };
+    if (this.#isLeaderless()) return not(this.leaderless() ?? "the cluster has no leader", true);
+    return this.#isCutOff ? not(CUT_OFF, true) : { ready: true };
   }
 
   /** The code with which commands are refused now, or `null`. */
-  refusal(): ErrorCode | null {
+  refusal(command?: Command): ErrorCode | null {
     if (this.phase === "stopping") return "shutting_down";
+    // By a tick the node may learn that it is not cut off any more.
+    if (this.#isCutOff && command?.kind !== "tick") return "no_leader";
     return this.#isLeaderless() ? "no_leader" : null;
   }
 
   /** Commands wait out an election, but not a lost majority. */
   #isLeaderless(): boolean {
     const since = this.#leaderlessSinceMs;
-    return since !== null && this.#clock.monotonicMs() - since > this.#leaderlessMsMax;
+    return since !== null && this.#clock.monotonicMs() - since > this.leaderlessMsMax;
   }
 }
 

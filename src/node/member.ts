@@ -103,6 +103,8 @@ export class Member {
       store,
       propose: (payload) => raft.propose(payload),
       leads: () => raft.isLeader,
+      barrier: () => raft.barrier(),
+      isAlone: () => raft.peers().length === 0,
       refusal: (command, pendingBytes) => roomRefusal(space, raft.diskPressure, command, pendingBytes),
       memories: () => raft.diskPressure.memories,
       liveness: { otherNode: () => this.upkeep.liveness.otherNode() },

@@ -39,6 +39,7 @@ export interface ServingPorts {
   readonly limits: {
     readonly submit: SubmitterOptions["limits"];
     readonly fanout: FanoutLimits;
+    readonly feed: FeedLimits;
     readonly historyBytesMax: number;
   };
   /** Higher than at every earlier start under this node id. */

@@ -9,6 +9,7 @@ import { ConsumerService } from "../consumers/consumer-service.js";
 import type { ErrorCode } from "../errors.js";
 import { memoryLimitOf } from "../limits/limits.js";
 import { Presences } from "../presence/presences.js";
+import { ContactWatch, type ContactWatchOptions } from "../replica/contact-watch.js";
 import { SessionEvents } from "../replica/edge-events.js";
 import { EventIds } from "../replica/event-id.js";
 import { LocalBroker, type LocalBrokerOptions } from "../replica/local-broker.js";
@@ -25,6 +26,7 @@ import type { ServingPorts } from "./ports.js";
 /** What the serving half asks of the group. The member's half answers it. */
 export interface Upstream
   extends Pick<LocalBrokerOptions, "liveness" | "status">,
+    Pick<ContactWatchOptions, "barrier" | "isAlone">,
     Pick<SubmitterOptions, "propose" | "leads"> {
   /** The number of the Raft group, which event ids carry. */
   readonly group: number;
@@ -52,6 +54,7 @@ export interface Serving {
   readonly memory: MemoryWatch;
   readonly consumers: ConsumerService;
   readonly presences: Presences;
+  readonly contact: ContactWatch;
   /** `nowMs` gives the log's time. */
   readonly clock: LogClock;
   /** Started when the node serves. */
@@ -81,7 +84,7 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
     propose: upstream.propose,
     leads: upstream.leads,
     hasDeadlines: () => replica.machine.behaviour >= DEADLINES_SINCE,
-    refusal: (command) => lifecycle.refusal() ?? upstream.refusal(command, submitter.pendingBytes),
+    refusal: (command) => lifecycle.refusal(command) ?? upstream.refusal(command, submitter.pendingBytes),
     clock,
     publishSeconds: metrics.publishSeconds,
     limits: limits.submit,
@@ -97,9 +100,11 @@ export function createServing(ports: ServingPorts, upstream: Upstream): Serving 
   const broker = createBroker(ports, upstream, { ...parts, sessions });
   const consumers = createConsumers(ports, upstream, { ...parts, sessions }, broker);
   const presences = new Presences({ broker, clock, logger, autoCreate: config.autoCreate });
+  const contact = new ContactWatch({ ...ports, ...upstream, submitter, beatMs: limits.feed.beatMs });
   return {
     ...parts,
     broker,
+    contact,
     consumers,
     presences,
     listener: listenerOf(ports, upstream, { ...parts, sessions }, { consumers, presences }),

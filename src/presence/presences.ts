@@ -60,6 +60,11 @@ export class Presences {
   readonly #options: PresencesOptions;
   readonly #log: RateLimitedLog;
   readonly #held = new Map<number, HoldRequest>();
+  /**
+   * Holds that this node has refused each time, and that need no release. Streams come and go all through an outage, and their
+   * releases would pile up.
+   */
+  readonly #unproposed = new Set<number>();
   /** By pause, the numbers whose last command failed. Each is held again or released again, as it is then. */
   readonly #retries = new Map<number, { readonly holds: Set<number>; readonly cancel: Cancel }>();
   #lastHold = 0;
@@ -83,6 +88,7 @@ export class Presences {
     this.#lastHold += 1;
     const hold = this.#lastHold;
     this.#held.set(hold, request);
+    this.#unproposed.add(hold);
     const refusal = new Promise<ErrorCode | null>((resolve) => {
       const cancel = this.#options.clock.after(FIRST_TRY_MS, () => resolve(null));
       this.#submit(hold, (code) => {
@@ -110,7 +116,9 @@ export class Presences {
 
   #release(hold: number): HoldRequest | undefined {
     const request = this.#held.get(hold);
-    if (this.#held.delete(hold)) this.#submit(hold);
+    if (!this.#held.delete(hold)) return undefined;
+    if (this.#unproposed.delete(hold)) for (const { holds } of this.#retries.values()) holds.delete(hold);
+    else this.#submit(hold);
     return request;
   }
 
@@ -130,11 +138,17 @@ export class Presences {
       return;
     }
     const { topic, info, graceMs, clientId, login } = request;
+    const wasUnproposed = this.#unproposed.delete(hold);
+    let isRefusedAtOnce = false;
     broker.submit(
       { kind: "hold-presence", hold, topic, info, graceMs, clientId, autoCreate },
-      (result) => told(result.kind === "failed" ? this.#failed(hold, topic, result.code) : null),
+      (result) => {
+        isRefusedAtOnce = result.kind === "failed";
+        told(result.kind === "failed" ? this.#failed(hold, topic, result.code) : null);
+      },
       login,
     );
+    if (wasUnproposed && isRefusedAtOnce && this.#held.has(hold)) this.#unproposed.add(hold);
   }
 
   #failed(hold: number, topic: string, code: ErrorCode): ErrorCode | null {
@@ -156,7 +170,7 @@ export class Presences {
   #retry(hold: number, pauseMs: number): void {
     if (this.#isStopped) return;
     const holds = this.#retries.get(pauseMs)?.holds ?? new Set<number>();
-    if (holds.size === 0) {
+    if (!this.#retries.has(pauseMs)) {
       const cancel = this.#options.clock.after(pauseMs, () => {
         this.#retries.delete(pauseMs);
         for (const one of holds) this.#submit(one);

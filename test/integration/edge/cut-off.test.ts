@@ -1,7 +1,10 @@
 /** A node that looks well serves, and one that cannot serve says so. All times are those of the cluster's stepped clock. */
 import { describe, expect, it } from "vitest";
 import { Api, payloadsOf } from "../consumers/api.js";
+import { clientAt, post, streamAt, subscribed } from "./stage.js";
 import { SteppedCluster } from "./stepped-cluster.js";
+
+const AS_EVENT_SOURCE = { accept: "text/event-stream", "cache-control": "no-cache", pragma: "no-cache" };
 
 describe("a pull that waits gets the next job", () => {
   it.each([
@@ -22,4 +25,73 @@ describe("a pull that waits gets the next job", () => {
     cluster.heal();
     expect(payloadsOf(await cluster.during(pulled))).toEqual(["1"]);
   });
+});
+
+it.each(["isolated", "mute"] as const)("an edge keeps its publishers when its member is %s", async (cut) => {
+  const cluster = await SteppedCluster.start();
+  const edge = await cluster.edge();
+  const client = await cluster.during(clientAt(edge));
+  const { edges, leaderId } = await cluster.status();
+  const member = cluster.members[Number(edges[0]!.member) - 1]!;
+  // A leader that is not heard steps down, and so knows of its trouble.
+  if (member.node.nodeId === leaderId)
+    await cluster.during(new Api(member.url, {}).do("POST /cluster/leader"));
+  cluster.cut(member, cut);
+  let acknowledged = 0;
+  for (let sent = 0; sent < 160; sent += 1) {
+    client.publish("a", String(sent), { qos: 1 }, (error) => {
+      if (!error) acknowledged += 1;
+    });
+    await cluster.pass(50);
+  }
+  await cluster.pass(1_000);
+  expect([client.connected, acknowledged]).toEqual([true, 160]);
+});
+
+it.each([
+  ["a member", "isolated"],
+  ["a member", "mute"],
+  ["an edge", "isolated"],
+] as const)("%s that is %s sends its subscribers away after 15 s", async (kind, cut) => {
+  const cluster = await SteppedCluster.start();
+  const [leader, follower] = await cluster.byRole();
+  const node = kind === "an edge" ? await cluster.edge() : follower;
+  const statusOf = async (answer: Promise<Response>) => (await cluster.during(answer)).status;
+  const [client, bystander] = await cluster.during(Promise.all([clientAt(node), clientAt(leader)]));
+  await cluster.during(subscribed(client, "a"));
+  await cluster.during(new Api(leader.url, {}).add("jobs"));
+  await cluster.during(post(node, "a", "stored"));
+  const ended: string[] = [];
+  const follow = async (query: string) => {
+    const stream = await streamAt(node, query, AS_EVENT_SOURCE);
+    void stream.ended().then(() => ended.push("stream"));
+    return stream;
+  };
+  await follow("topic=a");
+  client.on("disconnect", () => ended.push("mqtt"));
+  void new Api(node.url, {}).ask("POST /consumers/jobs/pull?wait=300").then(() => ended.push("pull"));
+  await cluster.pass(1_000);
+
+  cluster.cut(node, cut);
+  await cluster.pass(13_000);
+  // A mute member hears that it was declared down, and may then end the others by itself.
+  expect(ended).not.toContain("stream");
+  await cluster.pass(2_500);
+  expect(ended.splice(0).sort()).toEqual(["mqtt", "pull", "stream"]);
+  expect([await statusOf(fetch(`${node.url}/readyz`)), await statusOf(post(node, "a", "x"))]).toEqual([
+    503, 503,
+  ]);
+
+  const late = await follow("topic=a&from=earliest");
+  await cluster.pass(5_500);
+  expect([late.data, ended.splice(0)]).toEqual([["stored"], ["stream"]]);
+  expect(await (await fetch(`${node.url}/topics/a/messages`)).text()).toContain("stored");
+
+  cluster.heal();
+  await cluster.pass(4_000);
+  expect(await statusOf(fetch(`${node.url}/readyz`))).toBe(200);
+  const again = await follow("topic=a");
+  await cluster.during(post(leader, "a", "new"));
+  await cluster.pass(5_500);
+  expect([again.data.at(-1), ended, bystander.connected]).toEqual(["new", [], true]);
 });

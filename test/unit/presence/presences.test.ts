@@ -10,14 +10,16 @@ import { silentLogger } from "../../../src/runtime/logger.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { user } from "../access/changes.js";
 
-function setUp() {
+/** With `refusal`, the node takes no command. */
+function setUp(refusal?: ErrorCode) {
   const [clock, access, ended] = [new ManualClock(), new AccessRules(), vi.fn()];
   const pending: [string, Done][] = [];
   const listeners: AccessListener[] = [];
   const presences = new Presences({
     broker: {
       access,
-      submit: ({ kind }, done) => void pending.push([kind, done]),
+      submit: ({ kind }, done) =>
+        refusal ? done({ kind: "failed", code: refusal }) : void pending.push([kind, done]),
       listenToAccess: (it) => void listeners.push(it),
     },
     autoCreate: true,
@@ -60,6 +62,14 @@ it("does not repeat the hold of a connection that has gone", () => {
   presences.holdAgain();
   clock.advance(250);
   expect(new Set(answer())).toEqual(new Set(["release-presence"]));
+});
+
+it("keeps nothing of a connection that came and went without a leader", () => {
+  const { hold, clock } = setUp("no_leader");
+  clock.advance(1_000);
+  hold.release();
+  clock.advance(250);
+  expect(clock.nextTimerMs).toBeNull();
 });
 
 it("tells of a lack of room, and does not keep a stream waiting for a slow log", async () => {

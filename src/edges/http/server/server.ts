@@ -38,6 +38,8 @@ export interface HttpEdge extends Edge {
   readonly connectionsOpen: number;
   /** Answers the pulls that wait, without messages, and sends GOAWAY to the clients of HTTP/2. */
   endPulls(): void;
+  /** As `endPulls`, and ends the streams that have got all that this node has. */
+  sendAway(reason: string): void;
   /** Serves a request that an edge passes on, over a connection that the edge gate has taken. */
   servePassedOn(socket: Socket, hasSecret: boolean): void;
 }
@@ -125,6 +127,11 @@ class NodeHttpEdge implements HttpEdge {
   endPulls(): void {
     this.#pulls.endAll();
     this.#listener.sendAwayHttp2();
+  }
+
+  sendAway(reason: string): void {
+    this.endPulls();
+    this.#streams.sendAway(reason);
   }
 
   async stop(): Promise<void> {

@@ -104,6 +104,11 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     return this.#isComplete;
   }
 
+  /** Whether it has sent all that this node has for it. */
+  get isCaughtUp(): boolean {
+    return this.#isPlaced && this.#subscription?.behind === false && this.#wire.writableLength === 0;
+  }
+
   get filters(): FilterSet {
     return this.#filters;
   }

@@ -169,6 +169,12 @@ export class EventStreams {
     return stream !== undefined;
   }
 
+  /** Disconnects the streams that wait for new messages. The others may read the stored ones to the end. */
+  sendAway(detail: string): void {
+    for (const stream of this.#open.values())
+      if (stream.isCaughtUp) this.#ending(stream, { code: "not_ready", detail }).disconnect();
+  }
+
   /** Ends every stream and the heartbeats. */
   close(): void {
     this.#cancelHeartbeat();

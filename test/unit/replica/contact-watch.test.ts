@@ -1,0 +1,64 @@
+/** The watch of a node whose barriers all fail. */
+import { expect, it, vi } from "vitest";
+import { Lifecycle } from "../../../src/node/lifecycle.js";
+import { ContactWatch } from "../../../src/replica/contact-watch.js";
+import type { Done } from "../../../src/replica/submitter.js";
+import { silentLogger } from "../../../src/runtime/logger.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+function setUp(isAlone = false) {
+  const clock = new ManualClock();
+  const lifecycle = Object.assign(new Lifecycle(clock), { phase: "serving", onCutOff: vi.fn() });
+  const ticks: Done[] = [];
+  lifecycle.leaderIs("2");
+  new ContactWatch({
+    barrier: () => Promise.reject(new Error("too slow")),
+    submitter: {
+      submit(command, done) {
+        const code = lifecycle.refusal(command);
+        if (code === null) ticks.push(done);
+        else done({ kind: "failed", code });
+      },
+    },
+    isAlone: () => isAlone,
+    lifecycle,
+    beatMs: 500,
+    clock,
+    logger: silentLogger,
+  }).start();
+  return { clock, lifecycle, ticks };
+}
+
+it("keeps the clients of a slow node whose commands are applied in time", () => {
+  const { clock, lifecycle, ticks } = setUp();
+  for (let round = 0; round < 5; round += 1) {
+    clock.advance(12_000);
+    expect(ticks).toHaveLength(1);
+    ticks.pop()!({ kind: "done" });
+  }
+  expect(lifecycle.onCutOff).not.toHaveBeenCalled();
+});
+
+it("lets a tick through while it refuses all else, and serves again when that is applied", () => {
+  const { clock, lifecycle, ticks } = setUp();
+  clock.advance(15_000);
+  expect([lifecycle.refusal(), lifecycle.readiness()]).toMatchObject(["no_leader", { canRead: true }]);
+  ticks.pop()!({ kind: "failed", code: "outcome_unknown" });
+  clock.advance(1_000);
+  ticks.pop()!({ kind: "done" });
+  expect([lifecycle.refusal(), lifecycle.readiness()]).toEqual([null, { ready: true }]);
+});
+
+it("does not count the time for which the process was frozen", () => {
+  const { clock, lifecycle } = setUp();
+  clock.spend(60_000);
+  clock.advance(2_000);
+  expect(lifecycle.readiness()).toEqual({ ready: true });
+});
+
+it.each(["alone", "paused"])("does not call a member cut off that is %s", (how) => {
+  const { clock, lifecycle, ticks } = setUp(how === "alone");
+  lifecycle.pausedIs(how === "paused");
+  clock.advance(60_000);
+  expect([lifecycle.refusal(), ticks]).toEqual([null, []]);
+});
