@@ -161,6 +161,7 @@ export class RaftNode {
       ticker,
       () => this.#membership.current.voters,
       options.dating?.now,
+      electionMs,
     );
     this.behaviours = new Behaviours(id, this.calls, options.behaviour, this.#membership);
     this.#notices = new CommitNotices((message) => this.#send(message), after);

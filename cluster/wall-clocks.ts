@@ -5,7 +5,7 @@ import type { Calls } from "./calls.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 
 const METHOD = "wall-clock";
-const TIMEOUT_MS = 1_000;
+const TIMEOUT_MS_MIN = 1_000;
 
 /** The log's time at a node, and how far that may be behind the true time. */
 export interface LogTime {
@@ -37,6 +37,7 @@ export class WallClocks {
   readonly #calls: Calls;
   readonly #own: Pick<Ticker, "nowMs" | "monotonicMs">;
   readonly #voters: () => readonly NodeId[];
+  readonly #timeoutMs: number;
 
   constructor(
     id: NodeId,
@@ -44,7 +45,9 @@ export class WallClocks {
     own: Pick<Ticker, "nowMs" | "monotonicMs">,
     voters: () => readonly NodeId[],
     logTime: () => LogTime | null = () => null,
+    electionMs = 0,
   ) {
+    this.#timeoutMs = Math.max(TIMEOUT_MS_MIN, electionMs);
     this.#id = id;
     this.#calls = calls;
     this.#own = own;
@@ -70,10 +73,12 @@ export class WallClocks {
     const own = this.#own;
     const askedMs = own.monotonicMs();
     if (voter === this.#id) return { offsetMs: own.nowMs() - askedMs, isOlder: false };
-    const answer = await this.#calls.call(voter, METHOD, {}, { timeoutMs: TIMEOUT_MS }).catch(() => null);
+    const answer = await this.#calls
+      .call(voter, METHOD, {}, { timeoutMs: this.#timeoutMs })
+      .catch(() => null);
     const atMs = own.monotonicMs();
     // A node that was frozen may read an old answer before its timer runs.
-    if (answer === null || atMs - askedMs > TIMEOUT_MS) return null;
+    if (answer === null || atMs - askedMs > this.#timeoutMs) return null;
     const { wallMs, timeMs, lagMs } = fieldsOf(answer.params);
     if (isCount(timeMs) && isCount(lagMs)) onLogTime({ timeMs, lagMs });
     return isCount(wallMs) ? { offsetMs: wallMs - atMs, isOlder: timeMs === undefined } : null;

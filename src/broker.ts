@@ -216,8 +216,10 @@ export interface Broker {
   otherNode(): string | null;
 
   readiness(): Readiness;
-  /** Wall clock, for expiry and timestamps. */
+  /** The log's time, for expiry and timestamps. */
   nowMs(): number;
+  /** The log's time at which a request that is read now may have arrived: earlier than `nowMs` if the process has just stood still. */
+  arrivalMs(): number;
 }
 
 /** Lists, figures and status. Changes by operators are commands, and go through `Broker.submit`. */

@@ -47,6 +47,7 @@ export class LogClock implements Clock {
   #doubtMs = 0;
   /** The clocks have disagreed with each other or with the log since the start, so the downtime is not known yet. */
   #mayStep = true;
+  #appliedLagMs = 0;
   #jumps = 0;
   #lookedWallMs: number;
   #lookedUptimeMs: number;
@@ -62,7 +63,7 @@ export class LogClock implements Clock {
     this.#advance();
   }
 
-  /** The log's time, never less than before. Before the first envelope it is the wall clock's. */
+  /** The log's time, never less than the last entry's. Before the first envelope it is the wall clock's. */
   nowMs(): number {
     this.#advance();
     return Math.floor(this.#timeMs === 0 ? this.#options.clock.nowMs() : this.#timeMs);
@@ -89,7 +90,7 @@ export class LogClock implements Clock {
     return this.#isSet;
   }
 
-  /** How often this node's wall clock was set. */
+  /** How often this node's wall clock was set or its time fell back. Each calls for a poll. */
   get jumps(): number {
     return this.#jumps;
   }
@@ -119,9 +120,14 @@ export class LogClock implements Clock {
 
   /** Takes the time of a node whose clock is set. */
   heard({ timeMs, lagMs }: LogTime): void {
-    this.#advance();
-    this.#timeMs = Math.max(this.#timeMs, timeMs);
-    if (!this.#isSet) this.#doubtMs = Math.min(lagMs, SLEWED_LAG_MS_MAX);
+    this.#advance(timeMs);
+    if (this.#isSet) {
+      // A node that has not learnt of the lag yet would make the time step over it.
+      if (lagMs > 0 || this.#lagMs() <= SLACK_MS) this.#timeMs = Math.max(this.#timeMs, timeMs);
+      return;
+    }
+    this.#timeMs = Math.max(this.#options.applied().timeMs, timeMs);
+    this.#doubtMs = Math.min(lagMs, SLEWED_LAG_MS_MAX);
     this.#isSet = true;
   }
 
@@ -137,7 +143,7 @@ export class LogClock implements Clock {
 
   /** Takes what the voters' wall clocks say. Returns the step in milliseconds, if the leader learns of a long downtime only now. */
   agreed({ earliestMs, latestMs }: TimeBounds, isAlone = false): number {
-    this.#advance();
+    this.#advance(earliestMs);
     this.#offsets = { earliestMs: earliestMs - this.#monotonicMs, latestMs: latestMs - this.#monotonicMs };
     this.#isAlone = isAlone;
     if (!this.#isSet) return 0;
@@ -184,15 +190,28 @@ export class LogClock implements Clock {
     return Math.max(0, behindMs, Math.min(knownMs, latestMs - this.#timeMs));
   }
 
-  #advance(): void {
+  /** `heardMs` is a time that the caller is about to take. */
+  #advance(heardMs = 0): void {
     const { clock, applied } = this.#options;
     const monotonicMs = clock.monotonicMs();
     const passedMs = monotonicMs - this.#monotonicMs;
     this.#monotonicMs = monotonicMs;
     if (this.#timeMs > 0) this.#timeMs += passedMs;
     if (this.#rate !== 1) this.#slew(passedMs);
-    if (monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look(monotonicMs);
-    this.#timeMs = Math.max(this.#timeMs, applied().timeMs);
+    const { timeMs: appliedMs, lagMs } = applied();
+    // A much later time may include a suspension of this machine, which a later look would add again.
+    const isBehind = Math.max(appliedMs, heardMs) - this.#timeMs > SLACK_MS;
+    if (isBehind || monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look(monotonicMs);
+    this.#timeMs = Math.max(this.#timeMs, appliedMs);
+    if (lagMs - this.#appliedLagMs > SLACK_MS) this.#fallBack(appliedMs, lagMs - this.#appliedLagMs);
+    this.#appliedLagMs = lagMs;
+  }
+
+  /** The cluster may have restarted without this node, and gone on from an earlier time. The next poll or report gives the exact one. */
+  #fallBack(appliedMs: number, lostMs: number): void {
+    if (!this.#isSet || this.#timeMs - appliedMs <= SLACK_MS || this.#options.leads()) return;
+    this.#timeMs = Math.max(appliedMs, this.#timeMs - lostMs);
+    this.#jumps += 1;
   }
 
   /** Never passes the voters' time. A frozen leader gains nothing meanwhile, because its successor may not have. */

@@ -301,6 +301,10 @@ export class LocalBroker implements Broker, Management {
     return figuresOf(machine, (topicId) => this.#options.store.stats(topicId));
   }
 
+  arrivalMs(): number {
+    return this.nowMs() - Math.ceil(this.#options.stalls?.unreadMs() ?? 0);
+  }
+
   nowMs(): number {
     return this.#options.nowMs();
   }
@@ -334,15 +338,10 @@ export class LocalBroker implements Broker, Management {
   /** Adds what only this node knows. A client gets in even when there is no room to announce it. */
   #completed(command: Command): Command {
     if (command.kind === "delay") return this.#notEarly(command);
-    if (command.kind !== "open-session") return command;
-    const { replica, memory, topicsMax, stalls } = this.#options;
-    const { arrivedMs } = command;
-    const unreadMs = Math.ceil(stalls?.unreadMs() ?? 0);
-    const open =
-      arrivedMs === undefined || unreadMs === 0 ? command : { ...command, arrivedMs: arrivedMs - unreadMs };
-    if (!this.announcesClients) return open;
+    if (command.kind !== "open-session" || !this.announcesClients) return command;
+    const { replica, memory, topicsMax } = this.#options;
     const hasRoom = replica.machine.topicCount < topicsMax && memory?.hasRoom !== false;
-    return hasRoom ? open : { ...open, withoutTopic: true };
+    return hasRoom ? command : { ...command, withoutTopic: true };
   }
 
   /**

@@ -143,6 +143,7 @@ export class NodeLiveness {
       const member = nodeOfWorker(node) ?? nodeId;
       const isOrphan = member !== nodeId && !isAlive(member);
       if (node === nodeId || (!isOrphan && isAlive(node))) continue;
+      if (this.#options.hearsMajority?.() === false) break;
       const sinceMs = this.#silentSinceMs.get(node) ?? nowMs;
       silent.set(node, sinceMs);
       if (nowMs - sinceMs >= (isEdge(node) && !isOrphan ? edgeGoneAfterMs : goneAfterMs))
@@ -152,7 +153,7 @@ export class NodeLiveness {
   }
 
   #end(node: string, incarnation: number): void {
-    if (this.#ending.has(node) || this.#options.hearsMajority?.() === false) return;
+    if (this.#ending.has(node)) return;
     this.#ending.add(node);
     this.#options.logger.info(
       { node },

@@ -72,7 +72,14 @@ const RESEND_FACTOR = 2;
  * reaches the log before the batches that were sent ahead of it, those were lost and the way is open again.
  */
 const PROBE_MS = 1_000;
-const PROBE_SEQUENCE = 0;
+/** Probes are numbered from here, which no batch reaches. */
+const PROBE_SEQUENCE = 2 ** 52;
+/**
+ * Publishers are paused when more bytes wait than were applied in this time, so that on a slow link the queue does not outlast its
+ * deadlines. The least such queue still keeps the link busy.
+ */
+const QUEUE_MS = 2_000;
+const QUEUE_BYTES_MIN = 2 * 1024 * 1024;
 /** The deadline is this part of the callers' patience, so that it has passed by every node's clock when they are answered. */
 const DEADLINE_SHARE = 0.9;
 
@@ -100,6 +107,12 @@ export class Submitter {
   #movedMs = 0;
   #proposedAgainMs = Number.NEGATIVE_INFINITY;
   #probedMs = Number.NEGATIVE_INFINITY;
+  #lastProbe = PROBE_SEQUENCE;
+  /** The first probe since `#movedMs`. Earlier ones were sent ahead of the batches that are in flight now. */
+  #firstProbe = 0;
+  /** The bytes that were applied lately, as of `#appliedMs`. They fade within about `QUEUE_MS`. */
+  #appliedBytes = 0;
+  #appliedMs = 0;
   /** Raft refused a batch in flight when it was proposed again. */
   #wasResendRefused = false;
   #drained: (() => void)[] = [];
@@ -127,10 +140,25 @@ export class Submitter {
     else if (this.#inFlight.length === 0) this.#flushSoon();
   }
 
-  /** The queue is more than half full: edges stop reading from publishers. */
+  /** The queue is more than half full, or too long for the link: edges stop reading from publishers. */
   get saturated(): boolean {
     const { submitBytesMax, submitCommandsMax } = this.#options.limits;
-    return this.#pendingBytes > submitBytesMax / 2 || this.#pendingCommands > submitCommandsMax / 2;
+    return (
+      this.#pendingBytes > submitBytesMax / 2 ||
+      this.#pendingCommands > submitCommandsMax / 2 ||
+      (this.#closed.length > 0 && this.#isSlow())
+    );
+  }
+
+  #isSlow(): boolean {
+    const { clock, limits } = this.#options;
+    const nowMs = clock.monotonicMs();
+    if (this.#pendingBytes > Math.max(QUEUE_BYTES_MIN, this.#appliedLately(nowMs))) return true;
+    return nowMs - (this.#inFlight[0]?.begunMs ?? nowMs) > limits.submitPatienceMs / 2;
+  }
+
+  #appliedLately(nowMs: number): number {
+    return this.#appliedBytes * Math.exp((this.#appliedMs - nowMs) / QUEUE_MS);
   }
 
   /** See `Broker.onceDrained`. */
@@ -150,14 +178,16 @@ export class Submitter {
   /** An envelope was applied. If it is one of this submitter's, its callers are answered, in order. */
   applied(applied: Applied): void {
     if (applied.origin !== this.#options.origin || applied.incarnation !== this.#incarnation) return;
-    if (applied.sequence === PROBE_SEQUENCE) {
-      if (this.#probedMs > this.#movedMs) this.proposeAgain();
+    if (applied.sequence > PROBE_SEQUENCE) {
+      if (this.#probedMs > this.#movedMs && applied.sequence >= this.#firstProbe) this.proposeAgain();
     } else if (applied.outcome === "out-of-order") this.#proposeMissing();
     if (applied.outcome !== "applied") return;
     const batch = this.#next(applied.sequence);
     const followers = applied.isLate ? this.#takeFollowers() : [];
     const { clock, publishSeconds } = this.#options;
     const nowMs = clock.monotonicMs();
+    this.#appliedBytes = this.#appliedLately(nowMs) + batch.bytes;
+    this.#appliedMs = nowMs;
     publishSeconds.observe((nowMs - batch.begunMs) / 1000);
     for (let i = 0; i < batch.waiting.length; i += 1) {
       const result = applied.results[i];
@@ -364,8 +394,10 @@ export class Submitter {
     const { clock, origin, propose } = this.#options;
     const encoder = new EnvelopeEncoder(0);
     encoder.begin(origin, this.#incarnation);
+    this.#lastProbe += 1;
+    if (this.#probedMs <= this.#movedMs) this.#firstProbe = this.#lastProbe;
     this.#probedMs = clock.monotonicMs();
-    propose(encoder.finish(PROBE_SEQUENCE, clock.nowMs()));
+    propose(encoder.finish(this.#lastProbe, clock.nowMs()));
   }
 
   #answerUnknown(batch: Batch): void {

@@ -25,8 +25,8 @@ const PERIOD_MS = 1_000;
 const ASK_MS = 10_000;
 /** The longest that the log's time may lag in an idle group. */
 const TICK_AFTER_MS = 60_000;
-/** How often a starting member asks, until a voter has the time. */
-const SETTLE_POLL_MS = 50;
+/** A starting member asks until a voter has the time, with pauses that grow by this much. */
+const SETTLE_POLL_MS = 20;
 /** Every start steps the time a little. */
 const LOGGED_STEP_MS_MIN = 1_000;
 
@@ -49,9 +49,9 @@ export class Timekeeper {
   async start(isWanted: () => boolean): Promise<void> {
     const { clock } = this.#options;
     this.#cancel ??= clock.every(PERIOD_MS, () => this.#look());
-    while (!clock.isSet && isWanted()) {
+    for (let pauseMs = SETTLE_POLL_MS; !clock.isSet && isWanted(); pauseMs += SETTLE_POLL_MS) {
       await new Promise<void>((resolve) => {
-        clock.after(SETTLE_POLL_MS, resolve);
+        clock.after(Math.min(pauseMs, PERIOD_MS), resolve);
         void this.#ask(resolve);
       });
     }
@@ -81,9 +81,10 @@ export class Timekeeper {
       onSet?.();
     });
     if (agreed === null) return;
-    // One node decides how long the cluster was down. A leader of an older release does not tell the others.
-    const resumedMs = !clock.isSet && (isLeader() || agreed.hasOlderVoter) ? clock.resume(agreed) : 0;
+    // One node decides how long the cluster was down.
+    const resumedMs = !clock.isSet && isLeader() ? clock.resume(agreed) : 0;
     const correctedMs = clock.agreed(agreed, agreed.isAlone);
+    if (!clock.isSet && agreed.hasOlderVoter) await this.#learnFromLog();
     if (!clock.isSet) return;
     this.#askAtMs = clock.monotonicMs() + ASK_MS;
     onSet?.();
@@ -94,6 +95,17 @@ export class Timekeeper {
       "the cluster's time was corrected to match the clocks of a majority of its members",
     );
     this.#tick();
+  }
+
+  /** A leader of an older release tells no time, but answers a late envelope with a tick. That lies before this node's second envelope. */
+  async #learnFromLog(): Promise<void> {
+    const { clock, submit } = this.#options;
+    if (this.#isTicking) return;
+    const ticks = (): Promise<boolean> =>
+      new Promise((resolve) => submit({ kind: "tick" }, ({ kind }) => resolve(kind === "done")));
+    this.#isTicking = true;
+    if ((await ticks()) && (await ticks())) clock.heard({ timeMs: clock.nowMs(), lagMs: 0 });
+    this.#isTicking = false;
   }
 
   #tick(): void {

@@ -1,7 +1,10 @@
 /** The leader's date in an envelope that is encoded already. */
 import * as format from "./format.js";
 
-/** The envelope with this time, unless its own is later. A change is made in a copy, because the bytes may be in the log already. */
+/**
+ * The envelope with this time. A later time of its own stays, unless it could step over a lag. A change is made in a copy, because the
+ * bytes may be in the log already.
+ */
 export function dated(
   payload: Uint8Array,
   { timeMs, lagMs }: { readonly timeMs: number; readonly lagMs: number },
@@ -13,7 +16,7 @@ export function dated(
   if (!isOlder && !lags) return payload;
   const copy = Buffer.allocUnsafeSlow(given.length);
   given.copy(copy);
-  if (isOlder) copy.writeBigUInt64LE(BigInt(timeMs), format.TIME_AT);
+  copy.writeBigUInt64LE(BigInt(timeMs), format.TIME_AT);
   if (lags) copy.writeBigUInt64LE(BigInt(lagMs), format.LAG_AT);
   return copy;
 }

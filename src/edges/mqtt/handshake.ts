@@ -155,7 +155,7 @@ export class Handshake implements PacketHandler {
       throw new PacketRefused("bad_authentication_method", "an authentication method that is not served");
     }
     this.#presence = presenceIn(connect);
-    const arrivedMs = context.broker.nowMs();
+    const arrivedMs = context.broker.arrivalMs();
     logIn(context, connection, connect, (login) =>
       withRoom(context, connection, connect, this.#clientId, login, () =>
         this.#open(connect, login, arrivedMs),

@@ -10,7 +10,7 @@ import type { SubscriptionOptions } from "../../commands/command.js";
 import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import type { Account } from "../../security/usage.js";
-import type { CommandResult } from "../../state-machine/effects.js";
+import { type CommandResult, LATE } from "../../state-machine/effects.js";
 import type { Departure } from "../connection-log.js";
 import { type Connection, Hold } from "./connection.js";
 import type { EdgeContext } from "./context.js";
@@ -342,7 +342,7 @@ function subscribe(
     client.subscriptions.filtersAsked -= replicated.length;
     client.subscriptions.answered();
     if (!connection.isOpen) return;
-    if (result.kind === "failed" && isUnanswerable(result.code)) {
+    if (result.kind === "failed" && (result === LATE || isUnanswerable(result.code))) {
       client.fail(result.code, "SUBSCRIBE could not be answered");
       return;
     }
@@ -425,7 +425,10 @@ function unsubscribe(
   context.broker.submit({ kind: "unsubscribe", session: number, epoch, filters }, (result) => {
     client.subscriptions.answered();
     if (!connection.isOpen) return;
-    if (result.kind === "failed" && (level === LEVEL_3_1_1 || isUnanswerable(result.code))) {
+    if (
+      result.kind === "failed" &&
+      (level === LEVEL_3_1_1 || result === LATE || isUnanswerable(result.code))
+    ) {
       // UNSUBACK of 3.1.1 cannot report a failure.
       client.fail(result.code, "UNSUBSCRIBE could not be done");
       return;

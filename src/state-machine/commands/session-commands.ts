@@ -34,7 +34,7 @@ const FOREIGN_SESSION: CommandResult = Object.freeze({
 const OVERTAKEN: CommandResult = Object.freeze({
   kind: "failed",
   code: "not_ready",
-  detail: "this CONNECT was held up, and a later one with the same client id is connected",
+  detail: "this CONNECT was held up, and a later one with the same client id came first",
 });
 /** Two nodes date arrivals with clocks that differ by less than this, and no client gives up a CONNECT so soon. */
 const ARRIVAL_SLACK_MS = 500;
@@ -53,13 +53,15 @@ export function applyOpen(
   if (!state.access.admits(login))
     return { kind: "failed", code: login.user === "" ? "login_required" : "login_failed" };
   if (known !== undefined && !mayTake(state, known, login, command.cleanStart)) return FOREIGN_SESSION;
-  if (known?.owner && known.sinceMs > arrivedMs + ARRIVAL_SLACK_MS) return OVERTAKEN;
+  const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
+  if (knownSinceMs > arrivedMs + ARRIVAL_SLACK_MS) return OVERTAKEN;
   if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
   // A login never inherits the subscriptions and messages of another user.
   const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, login));
   const present = known === undefined ? undefined : takeOver(state, known, cleanStart, effects);
   const isKept = command.expirySeconds > 0;
-  const session = present ?? state.sessions.create(clientId, isKept, state.timeMs, state.head);
+  const sinceMs = Math.min(arrivedMs, state.timeMs);
+  const session = present ?? state.sessions.create(clientId, isKept, sinceMs, state.head);
   if (present === undefined && isKept && state.behaviour >= INFLIGHT_TABLE_SINCE) session.setInflight(0, []);
   state.sessions.setLogin(session, login);
   fitToRights(state, session);
@@ -67,7 +69,7 @@ export function applyOpen(
   session.expirySeconds = command.expirySeconds;
   session.endsAtMs = 0;
   session.willAtMs = 0;
-  session.sinceMs = Math.min(arrivedMs, state.timeMs);
+  session.sinceMs = sinceMs;
   session.openedAt = state.head;
   state.sessions.setOwner(session, node.owner);
   node.sessions.add(session);

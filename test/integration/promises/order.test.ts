@@ -72,6 +72,34 @@ it.each([
   expect(cluster.payloadsOf("door")).toEqual(["last words"]);
 });
 
+it("a CONNECT that was given up does not wipe the session of a client that has come and gone since", async () => {
+  const fresh = { ...KEPT, clean: true };
+  const heal = holdUp(follower, "cut-off", 6_000);
+  cluster.dial(follower, fresh).connection.abandon();
+  await cluster.pass(2_000);
+  (await cluster.connect(leader, fresh)).leave();
+  const { number } = leader.broker.sessionOf("door")!;
+  await heal();
+  expect(leader.broker.sessionOf("door")?.number).toBe(number);
+});
+
+it("a flood over a slow link is paused before it can miss its deadlines", async () => {
+  const { network, world } = cluster;
+  const carry = network.carry.bind(network);
+  let freeAtMs = 0;
+  // Half a megabyte a second.
+  network.carry = (from, to, frame) => {
+    if (frame.kind !== "proposal") return carry(from, to, frame);
+    freeAtMs = Math.max(freeAtMs, world.nowMs) + frame.payload.length / 500;
+    world.after(freeAtMs - world.nowMs, () => carry(from, to, frame));
+  };
+  const clients = [];
+  for (const clientId of "abcd") clients.push(await cluster.connect(follower, { clientId }));
+  for (const client of clients) for (let i = 0; i < 40; i += 1) client.publish("film", "x".repeat(50_000), 0);
+  await cluster.pass(30_000);
+  expect(cluster.payloadsOf("film").length).toBe(160);
+});
+
 it("a publish does not overwrite the will of its own connection", async () => {
   const will = { topic: "status", payload: Buffer.from("offline"), retain: true };
   const client = await cluster.connect(follower, { will });

@@ -86,6 +86,9 @@ it("a visit runs its time when a wrong clock hides the cluster's downtime until 
   second!.wallOffsetMs = -HOUR_MS;
   await cluster.start(first!, second!);
   const dueMs = cluster.world.nowMs + 24_800;
+  // The edge has kept the true time.
+  await cluster.until(() => cluster.edge.broker.readiness().ready);
+  await cluster.request(cluster.edge, retained("door", "open"));
   await cluster.start(last!);
   await expectEnds(endsOfVisit, dueMs, 3_000);
 });

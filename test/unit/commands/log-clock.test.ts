@@ -219,6 +219,16 @@ describe("a log clock", () => {
     });
   });
 
+  it.each(["an entry", "a report"])("counts a suspension once when %s tells of it first", (how) => {
+    suspendedMs = 8 * HOUR_MS;
+    own.jump(suspendedMs);
+    if (how === "an entry") appliedMs = own.nowMs();
+    else clock.follow({ timeMs: own.nowMs(), lagMs: 0, ...exactly(own.nowMs()) });
+    clock.nowMs();
+    pass(2_000);
+    expect([clock.nowMs(), clock.calendarMs()]).toEqual([own.nowMs(), own.nowMs()]);
+  });
+
   it("catches up after the machine was suspended, which is no jump", () => {
     pass(3_000);
     suspendedMs = 8 * HOUR_MS;

@@ -6,6 +6,8 @@ import { Machine } from "../../../src/state-machine/machine.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { publishOf } from "../commands/arbitrary-command.js";
 
+const FIRST_PROBE = 2 ** 52 + 1;
+
 describe("A proposer whose proposals get lost", () => {
   let clock: ManualClock;
   let machine: Machine;
@@ -117,7 +119,7 @@ describe("A proposer whose proposals get lost", () => {
     const timesMs: number[] = [];
     for (let ms = 0; ms < forMs; ms += 50) {
       clock.advance(50);
-      if (sequences().some((sequence) => sequence > 0)) timesMs.push(clock.monotonicMs() - fromMs);
+      if (sequences().some((sequence) => sequence < FIRST_PROBE)) timesMs.push(clock.monotonicMs() - fromMs);
       sent = [];
     }
     return timesMs;
@@ -149,7 +151,7 @@ describe("A proposer whose proposals get lost", () => {
     submit("a");
     clock.advance(2_600);
     submit("b");
-    expect(sequences()).toEqual([1, 1, 1, 0, 2]);
+    expect(sequences()).toEqual([1, 1, 1, FIRST_PROBE, 2]);
     commit(...places);
     expect(sequences()).toEqual(again);
   });

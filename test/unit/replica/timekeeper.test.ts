@@ -15,6 +15,7 @@ let isLeader: boolean;
 let majorityMs: () => number | null;
 let voterMs: number | null;
 let hasOlderVoter: boolean;
+let olderLeaderMs: number;
 let asked: number;
 let brought: { readonly kind: Command["kind"]; readonly atMs: number }[];
 let clock: LogClock;
@@ -27,6 +28,7 @@ beforeEach(() => {
   majorityMs = () => own.nowMs();
   voterMs = null;
   hasOlderVoter = false;
+  olderLeaderMs = 0;
   asked = 0;
   brought = [];
   clock = new LogClock({
@@ -39,7 +41,7 @@ beforeEach(() => {
   keeper = new Timekeeper({
     clock,
     submit: ({ kind }, done) => {
-      appliedMs = clock.nowMs();
+      appliedMs = Math.max(clock.nowMs(), brought.length > 0 ? olderLeaderMs : 0);
       brought.push({ kind, atMs: appliedMs });
       done({ kind: "done" });
     },
@@ -113,10 +115,11 @@ it("a follower that starts waits for a voter that has the time, and does not tak
   expect(clock.nowMs()).toBeCloseTo(voterMs, -4);
 });
 
-it("a follower among older releases takes the time from the wall clocks", async () => {
+it("a follower among older releases takes the time from the log, which may lag behind the wall clocks", async () => {
   isLeader = false;
   hasOlderVoter = true;
-  own.jump(42_000);
+  own.jump(HOUR_MS);
+  olderLeaderMs = START_MS + 42_000;
   await keeper.start(() => true);
   expect(clock.nowMs()).toBe(START_MS + 42_000);
 });

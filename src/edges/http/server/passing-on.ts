@@ -82,9 +82,9 @@ async function ask(
   response: ServerResponse,
 ): Promise<IncomingMessage> {
   const client: PassedClient = {
+    passedAtMs: context.broker.arrivalMs(),
     login: await loginOf(context, raw),
     address: raw.socket.remoteAddress,
-    passedAtMs: context.broker.nowMs(),
     listensBeyondLoopback: context.listensBeyondLoopback,
     hasOrigin: raw.headers.origin !== undefined,
   };
