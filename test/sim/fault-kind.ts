@@ -59,6 +59,9 @@ export const FAULT_KINDS = [
   "link of an edge slow",
   "link of an edge reset",
   "link of an edge silent",
+  "unnoticed restart",
+  "long freeze",
+  "long cut",
 ] as const;
 export type FaultKind = (typeof FAULT_KINDS)[number];
 

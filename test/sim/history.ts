@@ -6,18 +6,19 @@
 import { EntryKind, type MembershipChange, type NodeId } from "../../cluster/base/types.js";
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { CommittedEntry } from "../../cluster/state-machine.js";
-import { boundsOf } from "../../cluster/wall-clocks.js";
 import { decodeEnvelope } from "../../src/commands/codec/decode.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { ConsumerBook } from "./consumers/consumer-book.js";
 import { DelayBook } from "./delays/delay-book.js";
 import { EdgeBook } from "./feed/edge-book.js";
+import { OrderBook } from "./order/order-book.js";
+import { Proposals } from "./order/proposals.js";
 import { ClientBook } from "./presence/client-book.js";
 import { PresenceBook } from "./presence/presence-book.js";
 import { mayTrim, type Profile } from "./profile.js";
 import { SessionBook } from "./session-book.js";
-import { EPOCH_MS } from "./sim-clock.js";
 import { tagOf } from "./sim-disk.js";
+import { TimeBook } from "./time/time-book.js";
 import type { World } from "./world.js";
 
 /** Index 1 is the base that every group begins from. */
@@ -25,7 +26,9 @@ const FIRST_INDEX = 2;
 
 export class History {
   readonly machine: Machine;
-  readonly time: LogTimeRule;
+  readonly proposals: Proposals;
+  readonly order: OrderBook;
+  readonly time: TimeBook;
   readonly book: SessionBook;
   readonly consumers: ConsumerBook;
   readonly delays: DelayBook;
@@ -52,11 +55,13 @@ export class History {
     this.edges = new EdgeBook(world, this.machine);
     this.#world = world;
     this.voters = new Set(voters);
-    this.time = new LogTimeRule(world, () => this.voters);
-    this.book = new SessionBook(world);
-    this.consumers = new ConsumerBook(world, this.machine, this.book.access, mayTrim(profile));
-    this.delays = new DelayBook(world, this.book.access, ceilings.delayedMessagesMax);
-    this.presences = new PresenceBook(world);
+    this.proposals = new Proposals(world);
+    this.order = new OrderBook(world, profile.submit.submitPatienceMs);
+    this.time = new TimeBook(world, () => this.voters);
+    this.book = new SessionBook(world, this.time, this.order);
+    this.consumers = new ConsumerBook(world, this.time, this.machine, this.book.access, mayTrim(profile));
+    this.delays = new DelayBook(world, this.time, this.book.access, ceilings.delayedMessagesMax);
+    this.presences = new PresenceBook(world, this.time);
     this.#clients = new ClientBook(world, this.machine, this.book);
     // A group of one knows its own from the beginning.
     if (voters.length === 1) for (const id of voters) this.tags.set(id, tagOf(id, 0));
@@ -106,8 +111,10 @@ export class History {
     else {
       const envelope = decodeEnvelope(data.slice());
       const applied = this.machine.apply(envelope, index);
-      this.time.logIs(this.machine.timeMs);
       if (applied.outcome !== "applied") return;
+      const proposal = this.proposals.of(envelope);
+      this.time.applied(this.machine.timeMs, applied, proposal);
+      this.order.applied(envelope, applied, proposal);
       this.delays.applied(envelope, applied);
       this.book.applied(envelope, applied);
       this.consumers.applied(envelope, applied, index);
@@ -167,46 +174,4 @@ export function changeAt(log: LogStore, index: number): MembershipChange | null 
   if (entry === undefined || entry.kind !== EntryKind.ConfChange) return null;
   const { context } = JSON.parse(DECODER.decode(entry.data));
   return typeof context === "string" ? JSON.parse(context) : null;
-}
-
-/** Clocks that differ by less agree. */
-const SLACK_MS = 2_000;
-
-/** No minority's clocks move the log's time: it is never ahead of the latest that a majority's clocks ever were. */
-class LogTimeRule {
-  readonly #world: World;
-  readonly #voters: () => ReadonlySet<string>;
-  /** How wrong each node's wall clock is. */
-  readonly #offsetsMs = new Map<string, number>();
-  #aheadMs = 0;
-  #hasBegun = false;
-
-  constructor(world: World, voters: () => ReadonlySet<string>) {
-    this.#world = world;
-    this.#voters = voters;
-  }
-
-  /** A wall clock is set. */
-  wallIs(id: string, offsetMs: number): void {
-    this.#offsetsMs.set(id, offsetMs);
-    this.votersChange();
-  }
-
-  votersChange(): void {
-    const voters = [...this.#voters()];
-    const offsets = voters.map((id) => this.#offsetsMs.get(id) ?? 0);
-    // Who begins the log begins it by its own clock.
-    const ahead = this.#hasBegun ? (boundsOf(offsets, voters.length)?.earliestMs ?? 0) : Math.max(...offsets);
-    this.#aheadMs = Math.max(this.#aheadMs, ahead);
-  }
-
-  /** An envelope was applied. */
-  logIs(timeMs: number): void {
-    this.#hasBegun = true;
-    const aheadMs = timeMs - EPOCH_MS - this.#world.nowMs;
-    this.#world.check(
-      aheadMs <= this.#aheadMs + SLACK_MS,
-      () => `the log's time is ${aheadMs} ms ahead, a majority's clocks were ${this.#aheadMs} ms at most`,
-    );
-  }
 }

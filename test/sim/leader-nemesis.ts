@@ -16,6 +16,8 @@ const REIGN_TICKS_MAX = 3;
 interface Fall {
   readonly reignMs: number;
   readonly how: "crash" | "cut";
+  /** It falls sooner if it commits an entry. */
+  readonly endsAtCommit?: true;
 }
 
 export class LeaderNemesis {
@@ -55,7 +57,22 @@ export class LeaderNemesis {
     this.#reigns += 1;
     const fall = this.#falls.shift();
     if (fall === undefined) this.#end();
-    else this.#setting.world.after(fall.reignMs, () => this.#fell(id, fall));
+    else this.#reign(id, fall);
+  }
+
+  #reign(id: NodeId, fall: Fall): void {
+    const { world, network } = this.#setting;
+    const end = (delayMs: number): (() => void) =>
+      world.after(delayMs, () => {
+        network.onCommit = () => undefined;
+        this.#fell(id, fall);
+      });
+    let cancel = end(fall.reignMs);
+    network.onCommit = (leader) => {
+      if (leader !== id || fall.endsAtCommit !== true) return;
+      cancel();
+      cancel = end(0);
+    };
   }
 
   #fell(id: NodeId, { how }: Fall): void {
@@ -105,6 +122,6 @@ function fallsOfTheFigure(luck: Chance, reignMsMax: number): Fall[] {
   return [
     { reignMs: luck.between(0, reignMsMax), how: "cut" },
     { reignMs: 0, how: "cut" },
-    { reignMs: luck.between(0, reignMsMax), how: "cut" },
+    { reignMs: reignMsMax, how: "cut", endsAtCommit: true },
   ];
 }

@@ -80,6 +80,7 @@ export class MemberLife implements Life {
     this.presences = serving.presences;
     this.#watchEntries();
     if (profile.hasEdges) this.#watchGaps();
+    host.setting.history.proposals.watch(serving, this.raft);
     watchEffects(host.setting, this, serving);
     this.#mqtt = createSimEdge({
       broker: this.broker,

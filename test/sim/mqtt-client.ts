@@ -2,7 +2,9 @@
  * One MQTT connection of the simulation, from the client's side: packets in and out by a codec that nobody here wrote, over a
  * simulated socket. Knows nothing of what should come.
  */
+
 import { generate, type Packet, type Parser, parser } from "mqtt-packet";
+import { DEADLINES_SINCE } from "../../src/state-machine/behaviour.js";
 import type { Chance } from "./chance.js";
 import type { Life } from "./life.js";
 import { SimSocket } from "./sim-socket.js";
@@ -19,6 +21,8 @@ export type Level = 4 | 5;
 export class MqttConnection {
   readonly life: Life;
   readonly level: Level;
+  /** It began under a behaviour that promises the order across connections. */
+  readonly isPromised: boolean;
   readonly #socket: SimSocket;
   readonly #parser: Parser;
   #isOpen = true;
@@ -36,6 +40,7 @@ export class MqttConnection {
   ) {
     this.life = life;
     this.level = level;
+    this.isPromised = life.broker.behaviour >= DEADLINES_SINCE;
     this.#parser = parser({ protocolVersion: level });
     this.#parser.on("packet", (packet: Packet) => {
       if (this.#isOpen) listener.packet(packet);
@@ -61,6 +66,14 @@ export class MqttConnection {
       },
     });
     life.attach(this.#socket);
+  }
+
+  get arrivedMs(): number | undefined {
+    return this.#socket.arrivedMs;
+  }
+
+  get arrivesMs(): number {
+    return this.#socket.arrivesMs;
   }
 
   get isOpen(): boolean {

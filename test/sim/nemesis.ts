@@ -1,4 +1,5 @@
 /** What goes wrong, and when: crashes at any moment and at the named points, clean stops, wrong clocks, losses, bad networks, pauses. */
+
 import type { Chance } from "./chance.js";
 import { DiskNemesis } from "./disk-nemesis.js";
 import type { Group } from "./group.js";
@@ -7,12 +8,12 @@ import { LeaderNemesis } from "./leader-nemesis.js";
 import { MembershipNemesis } from "./membership-nemesis.js";
 import { isAlone, type Profile } from "./profile.js";
 import type { Setting } from "./setting.js";
+import { wrongClock } from "./sim-clock.js";
 import type { SimNetwork } from "./sim-network.js";
 import type { Loss, SimNode } from "./sim-node.js";
 import type { Strokes } from "./strokes.js";
 import type { World } from "./world.js";
 
-const HOUR_MS = 3_600_000;
 /** Within twice the election ticks some follower has lost patience. */
 const ELECTION_TICKS_MAX = 20;
 
@@ -129,7 +130,7 @@ export class Nemesis {
   ended(node: SimNode): void {
     const isSpared = this.isOver || this.#spared.includes(node);
     const delayMs = this.#chance.of(0.7) ? this.#chance.between(5, 100) : this.#chance.between(100, 600);
-    this.#startLater(node, isSpared ? 5 : delayMs);
+    this.#startLater(node, Math.max(isSpared ? 5 : delayMs, node.downUntilMs - this.#world.nowMs));
   }
 
   #startLater(node: SimNode, delayMs: number): void {
@@ -162,6 +163,7 @@ export class Nemesis {
     if (this.#nodes.length === 0) return;
     if (isAlone(this.#profile)) this.#strikeOne();
     else if (this.#spared.length > 0) this.#strikeMany();
+    else if (this.#profile.fellsLeadersOnly) this.#leaders.strike(luck);
     else if (luck.of(this.#profile.membershipChance)) this.membership.strike(luck);
     else if (this.#group.standing.length === 1) this.#strikeOne();
     else this.#strikeMany();
@@ -177,10 +179,8 @@ export class Nemesis {
   }
 
   #setClock(node: SimNode): void {
-    node.wallOffsetMs = this.#luck.pick([0, -HOUR_MS, HOUR_MS, this.#luck.whole(-5_000, 5_000)]);
-    this.#history.time.wallIs(node.id, node.wallOffsetMs);
-    this.#world.fault("wall clock jump");
-    this.#world.tell(`n${node.id}`, `its wall clock is wrong by ${node.wallOffsetMs} ms`);
+    if (this.#profile.wrongClocks === "any" || this.#history.time.canSpare(node.id))
+      node.setClock(wrongClock(this.#luck));
   }
 
   #strikeMany(): void {

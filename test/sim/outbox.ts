@@ -1,6 +1,6 @@
 /**
  * What a client of the simulation publishes, and what the standard asks of it for that: under which packet identifier, and what is sent
- * again. What it sends at one connection stands in the stream in that order.
+ * again. What it sends at one connection stands in the stream in that order; the order book checks that across connections.
  */
 import type { Chance } from "./chance.js";
 import { contentTypeOf, payloadOf } from "./ledger.js";
@@ -152,6 +152,9 @@ export class Outbox {
     const id = idOf(outgoing);
     if (!dup || qos === 1) this.#sentHere.push(id);
     this.#setting.world.tell(this.#name, `publishes ${id}, QoS ${qos} as ${messageId}${dup ? " again" : ""}`);
+    const { order, time } = this.#setting.history;
+    order.sends(this.#name, id, connection.isPromised);
+    if (expirySeconds !== null) time.expires(id, 1_000 * expirySeconds);
     const expiry = expirySeconds === null ? {} : { messageExpiryInterval: expirySeconds };
     connection.send({
       cmd: "publish",

@@ -1,6 +1,8 @@
 /** What a seed decides before the first event: how large, how fast, how hostile. */
+
 import type { FanoutLimits } from "../../src/topics/registry.js";
 import type { Chance } from "./chance.js";
+import { MISHAPS, type Mishap } from "./lull/mishaps.js";
 
 export interface Profile {
   readonly voters: readonly string[];
@@ -20,6 +22,19 @@ export interface Profile {
   readonly roamers: number;
   /** And those that are in one share. */
   readonly members: number;
+  /** Publishers that give up and go on elsewhere: over MQTT, and without a session. */
+  readonly movers: number;
+  readonly writers: number;
+  /** How many lulls follow the hostile time. Each is quiet for up to one of these times, and ends in one of these mishaps. */
+  readonly lulls: {
+    readonly count: number;
+    readonly quietMs: readonly number[];
+    readonly mishaps: readonly Mishap[];
+  };
+  /** Of the voters. Durations are true only while the clocks of a majority are right. */
+  readonly wrongClocks: "minority" | "any";
+  /** Whether every stroke makes leaders fall one after another. */
+  readonly fellsLeadersOnly: boolean;
   /** Workers that pull. With any, an operator manages consumers, of which some are pushed. */
   readonly workers: number;
   /** Whether there is a bridge to another broker, in both directions. */
@@ -205,6 +220,16 @@ function presenceOf(chance: Chance, length: Length): Pick<Profile, "tabs" | "ann
   return { tabs: hasTabs ? chance.whole(2, 6) : 0, announcesClients: hasTabs && chance.of(0.6) };
 }
 
+/** Short runs have these only where a test or a hunt asks for them. A leader logs the time once a minute, and the longest lulls outlast that. */
+function lullsOf(chance: Chance, length: Length): Pick<Profile, "movers" | "writers" | "lulls"> {
+  const count = length === "long" && chance.of(0.4) ? chance.whole(1, 3) : 0;
+  return {
+    movers: length === "long" ? chance.whole(count, 3) : 0,
+    writers: length === "long" ? 1 : 0,
+    lulls: { count, quietMs: [2_000, 10_000, 58_000, 58_000, 150_000], mishaps: MISHAPS },
+  };
+}
+
 /** Short runs have edges only where a test or a hunt asks for them. */
 function edgesOf(chance: Chance, length: Length, strokeMs: number): Pick<Profile, "hasEdges" | "edges"> {
   return {
@@ -259,6 +284,9 @@ export function profileOf(
     ...workOf(chance.stream("work"), length),
     ...presenceOf(chance.stream("presence"), length),
     ...edgesOf(chance.stream("edges"), length, pace.strokeMs),
+    ...lullsOf(chance.stream("lulls"), length),
+    wrongClocks: chance.stream("clocks").of(0.3) ? "any" : "minority",
+    fellsLeadersOnly: false,
     hasBridge: length === "long" && chance.stream("bridge").of(0.3),
     hasUsers: chance.stream("users").of(length === "short" ? 0.05 : 0.25),
     hasFullDisks: chance.stream("full disks").of(length === "short" ? 0.05 : 0.2),

@@ -161,6 +161,7 @@ export class Roamer {
     this.#wills += 1;
     const will = `${this.name}-w${this.#wills}`;
     this.#will = will;
+    history.order.connects(will, connection);
     const isOld = this.#level === 4;
     const cleanStart = !this.isCalm && chance.of(0.12);
     const isKept = isOld ? !cleanStart : this.isCalm || !chance.of(0.1);

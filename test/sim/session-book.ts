@@ -2,12 +2,15 @@
  * Sessions as the committed log has them, told by a model of their own, as simple as the standard: who is connected, what outlives what, and
  * which wills are due. Whatever the machine beside it does otherwise breaks a rule at that very entry.
  */
+
 import { type Command, type Envelope, SESSION_NEVER_EXPIRES } from "../../src/commands/command.js";
 import type { Applied, CommandResult } from "../../src/state-machine/effects.js";
 import { AccessBook } from "./access-book.js";
 import { identityOf, isDeadLetter } from "./ledger.js";
+import type { OrderBook } from "./order/order-book.js";
 import { provesStart } from "./presence/presence-book.js";
 import { ShareBook } from "./share-book.js";
+import type { TimeBook } from "./time/time-book.js";
 import type { World } from "./world.js";
 
 /** What a client asks for in CONNECT; the identity of its will names the connection. */
@@ -56,6 +59,8 @@ export class SessionBook {
   readonly shares: ShareBook;
   readonly access: AccessBook;
   readonly #world: World;
+  readonly #time: TimeBook;
+  readonly #order: OrderBook;
   #timeMs = 0;
   /** Of the stream, before the present envelope. */
   #head = 0;
@@ -72,8 +77,10 @@ export class SessionBook {
   /** Of connections that one of several changes in the envelope ended: an effect does not say which. */
   #willsUnsure: (string | null)[] = [];
 
-  constructor(world: World) {
+  constructor(world: World, time: TimeBook, order: OrderBook) {
     this.#world = world;
+    this.#time = time;
+    this.#order = order;
     this.shares = new ShareBook(world);
     this.access = new AccessBook(world);
   }
@@ -212,6 +219,7 @@ export class SessionBook {
     const { clientId, cleanStart, expirySeconds } = command;
     const will = command.will === null ? null : identityOf(command.will);
     const known = this.#sessions.find((session) => session.clientId === clientId);
+    if (known !== undefined && known.owner !== null) this.#order.takesOver(will, known.will);
     const before = known === undefined ? undefined : this.#goesOn(known, cleanStart);
     const isPresent = before !== undefined;
     const isTold = opened.present === isPresent;
@@ -303,10 +311,11 @@ export class SessionBook {
       this.#end(session);
       return;
     }
-    if (expirySeconds !== SESSION_NEVER_EXPIRES) session.endsAtMs = this.#timeMs + expirySeconds * 1_000;
+    if (expirySeconds !== SESSION_NEVER_EXPIRES)
+      session.endsAtMs = this.#time.begins(`the session of ${session.clientId}`, expirySeconds * 1_000);
     if (will === null) return;
     if (delaySeconds === 0) this.#publishWill(session);
-    else session.willAtMs = this.#timeMs + delaySeconds * 1_000;
+    else session.willAtMs = this.#time.begins(`the delay of the will ${will}`, delaySeconds * 1_000);
   }
 
   #end(session: Session): void {

@@ -42,6 +42,7 @@ export class SessionClient {
   #restsUntilMs = 0;
   /** CONNECTs that were sent. */
   #connects = 0;
+  #hasOldConnectAtEdge = false;
   #wills = 0;
   /** The will of the present connection; those whose connection ended without DISCONNECT have to be published. */
   #will: string | null = null;
@@ -117,7 +118,9 @@ export class SessionClient {
     });
     this.#connection = connection;
     this.#will = this.#nextWill();
+    this.#setting.history.order.connects(this.#will, connection);
     this.#connects += 1;
+    this.#hasOldConnectAtEdge ||= !connection.isPromised && !life.isAlone;
     connection.send({
       cmd: "connect",
       clientId: this.name,
@@ -173,12 +176,12 @@ export class SessionClient {
 
   /** Nobody else speaks for its session meanwhile. Of several nodes another may have taken this one for gone before it heard. */
   #rest(life: Life, will: string | null): void {
-    const { world, ledger, profile } = this.#setting;
+    const { world, ledger } = this.#setting;
     this.#restsUntilMs = world.nowMs + REST_MS;
     // What it waits for may be refused and cost it the connection before it is heard.
     const mayBeCutOff = !this.#outbox.isEmpty || this.#asking !== undefined || !life.isServing;
-    // As among members, a CONNECT that waited at an edge that was cut off may take the session over first.
-    if (will === null || !life.isAlone || profile.hasEdges || mayBeCutOff) return;
+    // Under an old behaviour, a CONNECT that waited at an edge may take the session over first.
+    if (will === null || !life.isAlone || mayBeCutOff || this.#hasOldConnectAtEdge) return;
     // A node that stops publishes the wills of those whose goodbye it has not heard.
     const isUnsaid = (): boolean => !life.isServing || ledger.find(will) === undefined;
     world.after(

@@ -65,6 +65,8 @@ class Shrinking {
       { clients: 0 },
       { roamers: 0 },
       { members: 0 },
+      { movers: 0 },
+      { writers: 0 },
       { subscribers: 0 },
       { publishers: 1 },
       { clients: 1 },

@@ -1,10 +1,18 @@
 /** The clock of one life of a node: timers are events of the world, and end with the life. */
+
 import type { Cancel, Clock } from "../../src/runtime/clock.js";
+import type { Chance } from "./chance.js";
 import type { Scope } from "./event-queue.js";
 import type { World } from "./world.js";
 
 /** The real time when the world begins. */
 export const EPOCH_MS = 1_750_000_000_000;
+const HOUR_MS = 3_600_000;
+
+/** By how much a wall clock is wrong after it was set, which may also put it right. */
+export function wrongClock(luck: Chance): number {
+  return luck.pick([0, -HOUR_MS, HOUR_MS, -10_000, luck.whole(-5_000, 5_000)]);
+}
 
 export class SimClock implements Clock {
   readonly #world: World;

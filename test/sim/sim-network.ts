@@ -30,6 +30,9 @@ export class SimNetwork {
   readonly #leaderOf = new Map<number, NodeId>();
   /** Told who leads, when it speaks for the first time in its term: nothing of that has arrived anywhere. */
   onLeader: (id: NodeId) => void = () => undefined;
+  /** Told when a leader speaks of a commit for the first time. That news has not arrived anywhere either. */
+  onCommit: (id: NodeId) => void = () => undefined;
+  #commit = 0;
   lossChance = 0;
   twiceChance = 0;
   /** Of Raft's frames, how many those that follow overtake. */
@@ -98,8 +101,12 @@ export class SimNetwork {
 
   /** A frame on a link that stands. */
   carry(from: SimTransport, to: SimTransport, frame: PeerFrame): void {
-    if (frame.kind === "raft" && LEADERS_WORDS.has(frame.message.kind))
-      this.leads(frame.message.term, from.id);
+    if (frame.kind === "raft" && LEADERS_WORDS.has(frame.message.kind)) {
+      const { term, commit } = frame.message;
+      if (commit > this.#commit) this.onCommit(from.id);
+      this.#commit = Math.max(this.#commit, commit);
+      this.leads(term, from.id);
+    }
     const times = this.chance.of(this.twiceChance) ? 2 : 1;
     if (times > 1) this.world.fault("frame twice");
     for (let i = 0; i < times; i += 1) {

@@ -3,7 +3,7 @@
 import { CRASH_POINTS, type CrashPoint } from "../../cluster/ready-loop.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../../src/cluster-control.js";
 import type { Clock } from "../../src/runtime/clock.js";
-import { FIRST_BEHAVIOUR, NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+import { DEADLINES_SINCE, FIRST_BEHAVIOUR, NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { Chance } from "./chance.js";
 import { type Damage, damageSomewhere } from "./damage.js";
@@ -45,6 +45,8 @@ export class SimNode {
   /** Crashes at this passing of this point. */
   armed: { readonly point: CrashPoint; passings: number } | null = null;
   wallOffsetMs = 0;
+  /** It is not started again before this time. */
+  downUntilMs = 0;
   /** Why it stopped for good; `null` while it belongs, as far as it knows. */
   retired: string | null = null;
   /** Disks that it had before: with another one it is not who it was. */
@@ -78,12 +80,11 @@ export class SimNode {
     const restart = (): void => this.crash("with a full disk");
     this.#space = new SimSpace(options.setting, this.id, restart);
     const { hasUsers, hasDelays, hasEdges, workers, tabs } = options.setting.profile;
-    // Consumers, delays, presences and edges are refused until the last old build is gone.
-    const isNew =
-      options.arrival !== "founds" ||
-      this.#builds.of(hasDelays || hasEdges || workers + tabs > 0 ? 0.9 : 0.6) ||
-      hasUsers;
-    this.#behaviour = isNew ? NEWEST_BEHAVIOUR : FIRST_BEHAVIOUR;
+    // Users, consumers, delays, presences and edges are refused while a build of the first release is left.
+    const hasFeatures = hasDelays || hasEdges || workers + tabs > 0;
+    const isFirst = !hasUsers && this.#builds.of(hasFeatures ? 0.25 : 0.6);
+    const isNew = options.arrival !== "founds" || this.#builds.of(0.7);
+    this.#behaviour = isNew ? NEWEST_BEHAVIOUR : isFirst ? FIRST_BEHAVIOUR : DEADLINES_SINCE - 1;
   }
 
   /** Neither running nor on its way up or down. */
@@ -108,6 +109,21 @@ export class SimNode {
     world.fault(kind);
     this.#tell(`crash ${how}`);
     this.#end(life, isPowerLoss);
+  }
+
+  setClock(offsetMs: number): void {
+    const { world, history } = this.#options.setting;
+    this.wallOffsetMs = offsetMs;
+    history.time.wallIs(this.id, offsetMs);
+    world.fault("wall clock jump");
+    this.#tell(`its wall clock is wrong by ${offsetMs} ms`);
+  }
+
+  /** An old build is stopped, and comes back as the newest. */
+  upgrade(): void {
+    if (this.#behaviour === NEWEST_BEHAVIOUR) return;
+    this.#behaviour = NEWEST_BEHAVIOUR;
+    void this.stop();
   }
 
   /** It comes back with an empty disk. */

@@ -24,6 +24,8 @@ export interface SimSocketOptions {
 }
 
 export class SimSocket extends Duplex {
+  /** When the first bytes reached the edge. */
+  arrivedMs: number | undefined;
   readonly #options: SimSocketOptions;
   /** When the last bytes of each way arrive: later ones do not overtake them. */
   #toClientMs = 0;
@@ -37,9 +39,17 @@ export class SimSocket extends Duplex {
     this.#options = options;
   }
 
+  /** When all that the client has sent will have reached an edge that runs. */
+  get arrivesMs(): number {
+    return this.#toEdgeMs;
+  }
+
   /** The client sends. */
   fromClient(bytes: Buffer): void {
-    this.#atEdge(() => this.push(Buffer.from(bytes)));
+    this.#atEdge(() => {
+      this.arrivedMs ??= this.#options.world.nowMs;
+      this.push(Buffer.from(bytes));
+    });
   }
 
   /** The client is gone: without a word, and what is under way is lost; or `inOrder`, after its last bytes. */

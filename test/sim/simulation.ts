@@ -1,4 +1,5 @@
-/** One run: a seed, a hostile time, calm, and then everything has to be right, and stay right over one more restart. */
+/** One run: a seed, a hostile time, calm, and then everything has to be right, and stay right over lulls and one more restart. */
+
 import { isEdge } from "../../src/state-machine/effects.js";
 import { BridgeOperator } from "./bridge/bridge-operator.js";
 import { OtherBroker } from "./bridge/other-broker.js";
@@ -16,7 +17,10 @@ import { History } from "./history.js";
 import { inspect } from "./inspect.js";
 import { Ledger } from "./ledger.js";
 import type { Life } from "./life.js";
+import { Lulls } from "./lull/lulls.js";
 import { Nemesis } from "./nemesis.js";
+import { Mover } from "./order/mover.js";
+import { Writer } from "./order/writer.js";
 import { SimTabs } from "./presence/sim-tabs.js";
 import { type Length, mqttFilterOf, type Profile, profileOf, type Size } from "./profile.js";
 import { Publisher } from "./publisher.js";
@@ -103,12 +107,13 @@ class Simulation {
   readonly #nemesis: Nemesis;
   readonly #publishers: readonly Publisher[];
   readonly #subscribers: readonly SimSubscriber[];
-  readonly #clients: readonly (SessionClient | Roamer | SimUser | SimWorker | Device)[];
+  readonly #clients: readonly (SessionClient | Roamer | SimUser | SimWorker | Device | Mover | Writer)[];
   /** Those of the clients that are in a share. */
   readonly #members: readonly Roamer[];
   readonly #readers: readonly Reader[];
   readonly #delayer: SimDelayer | null;
   readonly #tabs: SimTabs | null;
+  readonly #lulls: Lulls;
 
   constructor({ mode = "both", leftOut = [], seams = SOUND, ...options }: RunOptions) {
     const { seed, nodes, length, profile: given, print } = options;
@@ -164,7 +169,12 @@ class Simulation {
       mqttFilterOf(profile, world.chance.stream("share").pick(SHARED_FILTERS)),
     ] as const;
     this.#members = named("m", profile.members).map((name) => new Roamer(name, setting, admitting, share));
+    const movers = named("v", profile.movers).map((name) => new Mover(name, setting, admitting));
+    const writers = named("h", profile.writers).map((name) => new Writer(name, setting, serving));
+    this.#lulls = new Lulls({ setting, group: this.#group, edges: this.#edges }, { movers, writers });
     this.#clients = [
+      ...movers,
+      ...writers,
       ...named("c", profile.clients).map((name) => new SessionClient(name, setting, admitting)),
       ...named("o", profile.roamers).map((name) => new Roamer(name, setting, admitting, null)),
       ...this.#members,
@@ -193,6 +203,7 @@ class Simulation {
     this.#nemesis.end();
     await this.#goesOnBesideACut();
     await this.#comesRight();
+    await this.#lulls.play();
     await this.#edgeChangesMember();
     await this.#edgeIsForgotten();
     await this.#restartsAll();

@@ -106,6 +106,11 @@ export interface Counts {
   "links full": number;
   "states loaded again": number;
   "states of edges compared": number;
+  "connections given up": number;
+  "writes given up": number;
+  "durations timed": number;
+  "quiet seconds": number;
+  "waiting clients served": number;
 }
 
 export const NO_COUNTS: Readonly<Counts> = {
@@ -169,6 +174,11 @@ export const NO_COUNTS: Readonly<Counts> = {
   "links full": 0,
   "states loaded again": 0,
   "states of edges compared": 0,
+  "connections given up": 0,
+  "writes given up": 0,
+  "durations timed": 0,
+  "quiet seconds": 0,
+  "waiting clients served": 0,
 };
 
 /** Rounds of `process.nextTick` after an event: each begins when no promise can go on, so streams within streams come to rest. */

@@ -2,6 +2,7 @@
  * Consumers as the committed log has them. It feeds each consumer's model (consumer-model.ts) with the log's commands and leases,
  * and compares what workers and endpoints get with it.
  */
+
 import {
   type AckCommand,
   type BuryCommand,
@@ -23,12 +24,14 @@ import {
 import type { Machine } from "../../../src/state-machine/machine.js";
 import type { AccessBook } from "../access-book.js";
 import { isDeadLetter, isFromBridge } from "../ledger.js";
+import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
 import { ConsumerModel, type Grant, type Moment, type Work } from "./consumer-model.js";
 
 export class ConsumerBook implements Moment {
   readonly name = "a consumer";
   readonly world: World;
+  readonly time: TimeBook;
   index = 0;
   timeMs = 0;
   version = 0;
@@ -54,8 +57,9 @@ export class ConsumerBook implements Moment {
   /** What the endpoint answered under a lease. */
   readonly #heard = new WeakMap<Grant, Set<string>>();
 
-  constructor(world: World, machine: Machine, access: AccessBook, mayTrim: boolean) {
+  constructor(world: World, time: TimeBook, machine: Machine, access: AccessBook, mayTrim: boolean) {
     this.world = world;
+    this.time = time;
     this.#machine = machine;
     this.#access = access;
     this.#mayTrim = mayTrim;

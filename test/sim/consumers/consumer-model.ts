@@ -2,9 +2,11 @@
  * The rules of one consumer, in a model that shares no code with the product. It has no cursor, window or fill: it knows which
  * messages are owed, and judges each lease, answer and dead letter in the order of the log.
  */
+
 import type { Acknowledgement, ConsumerSettings } from "../../../src/commands/command.js";
 import type { Lease, StoredMessage } from "../../../src/state-machine/effects.js";
 import { filterMatches } from "../../../src/topic-names/topic-name.js";
+import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
 
 /** A message on its way through one consumer. A seek or a redrive makes a new one of the same message. */
@@ -38,6 +40,7 @@ export interface Grant extends Lease {
 /** Where the log stands. */
 export interface Moment {
   readonly world: World;
+  readonly time: TimeBook;
   readonly index: number;
   readonly timeMs: number;
   readonly version: number;
@@ -128,7 +131,7 @@ export class ConsumerModel {
   }
 
   leased(lease: Lease): void {
-    const { world, index, timeMs, version } = this.#now;
+    const { world, index, version } = this.#now;
     const work = this.unfinished.get(lease.position);
     const objection = this.#objectionTo(lease, work);
     if (objection !== null) world.fail(`consumer ${this.name} leases ${lease.position} ${objection}`);
@@ -137,11 +140,15 @@ export class ConsumerModel {
     work.grant = { ...lease, work, index, endIndex: Number.POSITIVE_INFINITY, version, isOrdered };
     work.state = "leased";
     work.attempts += 1;
-    work.dueMs = this.isPushed ? Number.POSITIVE_INFINITY : timeMs + this.settings.ackWaitMs;
+    work.dueMs = this.isPushed ? Number.POSITIVE_INFINITY : this.#leaseEndMs();
     this.grants.push(work.grant);
     this.#open.add(work);
     this.#byJob.set(lease.number, work);
     world.counts[lease.isRedriven ? "redriven leases" : "leases"] += 1;
+  }
+
+  #leaseEndMs(): number {
+    return this.#now.time.begins(`a lease of ${this.name}`, this.settings.ackWaitMs);
   }
 
   /** Owed work that could be leased now, whatever else is in the table. */
@@ -160,8 +167,8 @@ export class ConsumerModel {
   }
 
   answered(work: Work, { outcome, afterMs, reason }: Acknowledgement): void {
-    const { backoffMs, ackWaitMs } = this.settings;
-    if (outcome === "extend") work.dueMs = this.#now.timeMs + ackWaitMs;
+    const { backoffMs } = this.settings;
+    if (outcome === "extend") work.dueMs = this.#leaseEndMs();
     else if (outcome === "release") this.#release(work);
     else if (outcome === "retry" || outcome === "dead") {
       const restMs = afterMs ?? backoffMs[Math.min(work.attempts, backoffMs.length) - 1] ?? 0;
@@ -228,7 +235,7 @@ export class ConsumerModel {
   #fail(work: Work, reason: string, restMs: number, isLast: boolean): void {
     this.#endLease(work, isLast || work.attempts >= this.settings.maxAttempts ? "dying" : "waiting");
     work.reason = reason;
-    work.dueMs = this.#now.timeMs + restMs;
+    work.dueMs = this.#now.time.begins(`a back-off of ${this.name}`, restMs);
   }
 
   #finish(work: Work, state: Work["state"]): void {

@@ -2,12 +2,14 @@
  * A worker: pulls at any node, with and without waiting, and sometimes hangs up. It answers at once or late, at any node, twice or
  * never. The consumer book judges what it gets.
  */
+
 import { type Login, NO_LOGIN } from "../../../src/access/model.js";
 import type { Answer, Delivery } from "../../../src/consumers/consumers.js";
 import { JangadaError } from "../../../src/errors.js";
 import { type Consumer, mayPull } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
+import { CONSUMER } from "../lull/waiters.js";
 import type { Setting } from "../setting.js";
 import { alwaysFails } from "./sim-endpoint.js";
 
@@ -61,8 +63,10 @@ export class SimWorker {
     const { history, profile, world } = this.#setting;
     const chance = this.#chance;
     const pulled = [...life.consumers.all()].filter(
-      ({ settings, number }) =>
-        settings.destination === "" && (!this.isCalm || history.consumers.hasWork(number)),
+      ({ name, settings, number }) =>
+        name !== CONSUMER &&
+        settings.destination === "" &&
+        (!this.isCalm || history.consumers.hasWork(number)),
     );
     if (pulled.length === 0) return;
     const consumer = chance.pick(pulled);

@@ -2,10 +2,12 @@
  * Delayed publishes as the committed log has them, in a model that shares no code with the product. Each is published by the first
  * entry at or after its due time, unless it was replaced or cancelled before or its user has lost the right. No other is.
  */
+
 import type { Command, DelayCommand, Envelope } from "../../../src/commands/command.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
 import type { AccessBook } from "../access-book.js";
 import { identityOf, isDeadLetter } from "../ledger.js";
+import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
 
 /** The identity of every delayed message begins with this. */
@@ -20,6 +22,7 @@ interface Waiting {
 export class DelayBook {
   readonly name = "the log";
   readonly #world: World;
+  readonly #time: TimeBook;
   readonly #access: AccessBook;
   readonly #messagesMax: number;
   /** By topic and key, in the order of arrival. */
@@ -28,8 +31,9 @@ export class DelayBook {
   readonly #answered = new Map<string, number>();
   #timeMs = 0;
 
-  constructor(world: World, access: AccessBook, messagesMax: number) {
+  constructor(world: World, time: TimeBook, access: AccessBook, messagesMax: number) {
     this.#world = world;
+    this.#time = time;
     this.#access = access;
     this.#messagesMax = messagesMax;
   }
@@ -98,7 +102,8 @@ export class DelayBook {
       return;
     }
     const firstMs = this.#answered.get(command.idempotency?.key ?? "");
-    const dueMs = firstMs ?? Math.max(this.#timeMs + command.delayMs, command.atMs);
+    const dueMs =
+      firstMs ?? Math.max(this.#time.begins(`the delay of ${key}`, command.delayMs), command.atMs);
     world.check(result.dueMs === dueMs, () => `delayed: ${key} is due at ${result.dueMs}, not at ${dueMs}`);
     if (firstMs !== undefined) return;
     if (command.idempotency !== null) this.#answered.set(command.idempotency.key, dueMs);

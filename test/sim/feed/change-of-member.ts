@@ -2,11 +2,9 @@
  * The promise that an edge's clients notice a change of member only as a pause. When all is well again, a client connects to an
  * edge, and the edge loses its member once. The client must stay connected for longer than the leader waits for an edge.
  */
-import type { Packet } from "mqtt-packet";
 import type { Chance } from "../chance.js";
 import type { Group } from "../group.js";
-import { contentTypeOf, idOf } from "../ledger.js";
-import { MqttConnection } from "../mqtt-client.js";
+import { Guest } from "../lull/guest.js";
 import type { Setting } from "../setting.js";
 import type { EdgeLife } from "./edge-life.js";
 
@@ -15,53 +13,13 @@ const PATIENCE_MS = 10_000;
 /** An edge gives a silent member 6 beats, and the leader gives an edge 10 after the last word of it, which counts for 3. */
 const WATCHED_BEATS = 16;
 
-class Visitor {
-  readonly connection: MqttConnection;
-  /** The kinds of packets, and the identities of messages. */
-  readonly heard: string[] = [];
-  isSentAway = false;
-
-  constructor({ world }: Setting, chance: Chance, edge: EdgeLife) {
-    const packet = (packet: Packet): void => {
-      const isRefusal = "reasonCode" in packet && (packet.reasonCode ?? 0) >= 0x80;
-      if (isRefusal || (packet.cmd === "suback" && packet.granted[0] !== 0)) this.isSentAway = true;
-      this.heard.push(packet.cmd === "publish" ? idOf(packet.properties?.contentType ?? "") : packet.cmd);
-    };
-    const closed = (): void => {
-      this.isSentAway = true;
-    };
-    this.connection = new MqttConnection(world, chance, edge, 1, { packet, closed });
-    this.connection.send({
-      cmd: "connect",
-      clientId: "visitor",
-      clean: true,
-      keepalive: 0,
-      protocolVersion: 5,
-    });
-    this.connection.send({
-      cmd: "subscribe",
-      messageId: 1,
-      subscriptions: [{ topic: TOPIC, qos: 0, rh: 2 }],
-    });
-  }
-
-  publish(id: string): void {
-    const flags = { qos: 0, dup: false, retain: false } as const;
-    const properties = { contentType: contentTypeOf(id) };
-    this.connection.send({ cmd: "publish", topic: TOPIC, payload: Buffer.from(id), ...flags, properties });
-  }
-}
-
 export async function changesMember(setting: Setting, group: Group, edge: EdgeLife): Promise<void> {
   const { world, history } = setting;
   const chance = world.chance.stream("change of member");
-  const visitor = new Visitor(setting, chance, edge);
-  const hears = async (what: string): Promise<boolean> => {
-    await world.runUntil(world.nowMs + PATIENCE_MS, () => visitor.isSentAway || visitor.heard.includes(what));
-    return !visitor.isSentAway && visitor.heard.includes(what);
-  };
+  const visitor = new Guest(world, chance, edge, { clientId: "visitor" });
+  visitor.subscribe(TOPIC);
   // The queue of commands may be full, and a cluster that is about to be closed has no grants yet.
-  if (await hears("suback")) {
+  if (await visitor.hears("suback")) {
     const { incarnation } = edge;
     const how = takeMember(setting, group, edge, chance);
     world.tell(edge.id, `loses its member: ${how}`);
@@ -69,8 +27,8 @@ export async function changesMember(setting: Setting, group: Group, edge: EdgeLi
     const stays = !visitor.isSentAway && history.edges.admitted.get(edge.id) === incarnation;
     world.check(stays, () => `a client of ${edge.id} does not stay connected when ${how}`);
     await world.runUntil(world.nowMs + PATIENCE_MS, () => edge.broker.readiness().ready);
-    visitor.publish("visit-1");
-    world.check(await hears("visit-1"), () => `a client of ${edge.id} is not served after ${how}`);
+    visitor.publish(TOPIC, "visit-1");
+    world.check(await visitor.hears("visit-1"), () => `a client of ${edge.id} is not served after ${how}`);
     world.counts["clients kept through a change of member"] += 1;
   }
   visitor.connection.end();

@@ -46,7 +46,6 @@ export class EdgeLife implements Life {
   readonly presences: Presences;
   readonly isAlone = false;
   isServing = false;
-  wallOffsetMs = 0;
   /** The newest one, which may be closed. */
   link: SimFeedLink | null = null;
   readonly #options: EdgeLifeOptions;
@@ -56,6 +55,7 @@ export class EdgeLife implements Life {
   /** Those that it has been linked to. */
   readonly #members = new Set<MemberLife>();
   #failedReads = 0;
+  #wallOffsetMs = 0;
 
   constructor(options: EdgeLifeOptions) {
     const { name: id, setting, node, members } = options;
@@ -64,7 +64,7 @@ export class EdgeLife implements Life {
     this.node = node;
     this.#options = options;
     this.#chance = world.chance.stream(id);
-    this.#clock = new SimClock(world, this.scope, () => this.wallOffsetMs);
+    this.#clock = new SimClock(world, this.scope, () => this.#wallOffsetMs);
     const host = { id, setting, scope: this.scope, clock: this.#clock, explains: this.explains };
     const random = seededRandom(this.#chance.whole(0, 2 ** 31));
     const ports = simServingPorts(host);
@@ -90,6 +90,7 @@ export class EdgeLife implements Life {
     this.consumers = core.serving.consumers.pulls;
     this.presences = core.serving.presences;
     watchEffects(setting, this, core.serving);
+    setting.history.proposals.watch(core.serving, core.uplink);
     this.#watchFeed();
     this.#mqtt = createSimEdge({
       broker: this.broker,
@@ -127,6 +128,13 @@ export class EdgeLife implements Life {
     await this.#mqtt.start();
     this.isServing = true;
     this.#options.setting.world.tell(this.id, `serves, applied ${this.replica.machine.appliedIndex}`);
+  }
+
+  setClock(offsetMs: number): void {
+    const { world } = this.#options.setting;
+    this.#wallOffsetMs = offsetMs;
+    world.fault("wall clock jump");
+    world.tell(this.id, `its wall clock is wrong by ${offsetMs} ms`);
   }
 
   /** As after a SIGTERM. */

@@ -1,11 +1,12 @@
 /** What goes wrong with edges, workers and their links. Their members suffer from the other nemeses. */
+
 import type { Chance } from "../chance.js";
 import type { Group } from "../group.js";
 import type { Setting } from "../setting.js";
+import { wrongClock } from "../sim-clock.js";
 import type { EdgeLife } from "./edge-life.js";
 import type { Edges } from "./edges.js";
 
-const HOUR_MS = 3_600_000;
 /** A member vouches for a silent edge for 10 beats, its word counts for 3, and the leader then waits 10 more. */
 const FORGOTTEN_BEATS = 26;
 
@@ -41,7 +42,7 @@ export class EdgeNemesis {
     else if (what < 0.17) this.#stop(edge);
     else if (what < 0.27) this.#pause(edge, luck.between(0, 8) * beatMs);
     else if (what < 0.37) this.#pauseUntilForgotten(edge, beatMs, luck);
-    else if (what < 0.4) this.#setClock(edge, luck);
+    else if (what < 0.4) edge.setClock(wrongClock(luck));
     else if (what < 0.6) this.#slowDown(edge, luck.between(2, 20) * beatMs);
     else if (edge.node !== null) return;
     else if (what < 0.8) this.#reset(edge);
@@ -76,13 +77,6 @@ export class EdgeNemesis {
       else world.wake(edge.scope);
     };
     look();
-  }
-
-  #setClock(edge: EdgeLife, luck: Chance): void {
-    const { world } = this.#setting;
-    edge.wallOffsetMs = luck.pick([0, -HOUR_MS, HOUR_MS, luck.whole(-5_000, 5_000)]);
-    world.fault("wall clock jump");
-    world.tell(edge.id, `its wall clock is wrong by ${edge.wallOffsetMs} ms`);
   }
 
   #slowDown({ id, link }: EdgeLife, ms: number): void {

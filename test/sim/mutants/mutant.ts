@@ -2,6 +2,7 @@
  * A bug made by changing a line of the built program: the rule that it breaks, where, and what the simulator is to say of it. A text that
  * is not found exactly once is an error, so that no mutant stops being one when the code changes.
  */
+import { MISHAPS } from "../lull/mishaps.js";
 import type { EdgesProfile, Profile, Size } from "../profile.js";
 import type { RunOptions } from "../simulation.js";
 
@@ -24,6 +25,13 @@ function publishersAlone(more: Partial<Profile>): Conditions {
 
 /** Most faults change the membership. */
 export const CHANGING_MEMBERS = publishersAlone({ membershipChance: 0.9, files: null });
+/** Leaders fall, and each entry travels by itself, so that a follower may have a leader's older entry without the next. */
+export const ENTRY_BY_ENTRY = publishersAlone({
+  messageBytesMax: 1,
+  fellsLeadersOnly: true,
+  hasFullDisks: false,
+  files: null,
+});
 const SMALL_FILES = {
   logSegmentBytes: 8_192,
   logCacheBytesMax: 0,
@@ -127,6 +135,32 @@ export function withEdges(more: Partial<Profile> = {}, edges: Partial<EdgesProfi
       ...more,
     },
   };
+}
+
+/** Hardly any hostile time, and then lulls with the ticks of production. */
+export function withLulls(lulls: Partial<Profile["lulls"]>, more: Partial<Profile> = {}): Conditions {
+  return withTabs({
+    tabs: 1,
+    movers: 3,
+    writers: 1,
+    hasFullDisks: false,
+    membershipChance: 0,
+    wrongClocks: "minority",
+    hostileMs: 1_500,
+    strokeMs: 3_000,
+    tickMs: 50,
+    thinkMs: 400,
+    readMs: 2_000,
+    calmFactor: 1,
+    whimMs: 300,
+    goneAfterMs: 1_000,
+    checkpointPeriodMs: 2_000,
+    retentionPeriodMs: 3_000,
+    topicEmptyMs: 1_000,
+    snapshotLogBytes: 20_000,
+    lulls: { count: 4, quietMs: [1_000, 20_000], mishaps: MISHAPS, ...lulls },
+    ...more,
+  });
 }
 
 export interface Mutant {

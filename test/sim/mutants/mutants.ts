@@ -5,6 +5,7 @@ import {
   CHANGING_MEMBERS,
   DECAYING_DISKS,
   EMPTIED,
+  ENTRY_BY_ENTRY,
   edit,
   FAILING_DISKS,
   FEW_PACKET_IDS,
@@ -32,6 +33,18 @@ const DIVERGED =
 const MISSING = /does not start|stopped by itself|was made durable|were made durable|has lost|was seen/;
 
 const CONSENSUS: readonly Mutant[] = [
+  {
+    name: "consensus: an older term's entry is committed by counting",
+    rule: "Raft thesis 3.6.2, which is figure 8 of the paper",
+    nodes: 3,
+    edits: edit(
+      `${ENGINE}/log.js`,
+      "this.zeroTermOnErrCompacted(...this.term(maxIndex)) === term",
+      "maxIndex <= this.lastIndex()",
+    ),
+    conditions: ENTRY_BY_ENTRY,
+    shows: DIVERGED,
+  },
   {
     name: "consensus: votes are given without a look at the log",
     rule: "Raft thesis 3.6.1",

@@ -3,8 +3,10 @@
  * A topic's messages alternate between an arrival and the empty one. The empty one comes with the first entry at or after the end of
  * the last grace, and only then. A hold is released only when its tab has closed or its node counts as dead.
  */
+
 import type { Command, Envelope, HoldPresenceCommand } from "../../../src/commands/command.js";
 import type { Applied, CommandResult, StoredMessage } from "../../../src/state-machine/effects.js";
+import type { TimeBook } from "../time/time-book.js";
 import type { World } from "../world.js";
 
 /** Every presence topic begins with this. */
@@ -32,6 +34,7 @@ export function provesStart(command: Command, result: CommandResult | undefined)
 
 export class PresenceBook {
   readonly #world: World;
+  readonly #time: TimeBook;
   /** By name. */
   readonly #tabs = new Map<string, Tab>();
   readonly #open = new Set<Tab>();
@@ -47,8 +50,9 @@ export class PresenceBook {
   #due: string[] = [];
   #timeMs = 0;
 
-  constructor(world: World) {
+  constructor(world: World, time: TimeBook) {
     this.#world = world;
+    this.#time = time;
   }
 
   opens(tab: Tab): void {
@@ -161,6 +165,7 @@ export class PresenceBook {
 
   #release(key: string, { tab: { topic, graceMs } }: Holder): void {
     this.#holders.delete(key);
-    this.#graceEndsMs.set(topic, Math.max(this.#graceEndsMs.get(topic) ?? 0, this.#timeMs + graceMs));
+    const endsMs = this.#time.begins(`the grace of ${topic}`, graceMs);
+    this.#graceEndsMs.set(topic, Math.max(this.#graceEndsMs.get(topic) ?? 0, endsMs));
   }
 }

@@ -1,0 +1,200 @@
+/**
+ * Lulls, which follow the hostile time. Some faults show only in a cluster that is otherwise at rest, because every entry sets the
+ * nodes' clocks right, and every election has lost batches proposed again. In a lull, clients settle at one process, nothing is
+ * written for seconds or minutes, and then one mishap strikes. Some clients go on elsewhere, and others wait for the healing.
+ */
+import type { Command } from "../../../src/commands/command.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { Chance } from "../chance.js";
+import type { Life } from "../life.js";
+import type { Mover } from "../order/mover.js";
+import { publishOf, type Writer } from "../order/writer.js";
+import type { Setting } from "../setting.js";
+import { wrongClock } from "../sim-clock.js";
+import { Guest } from "./guest.js";
+import { type Stage, strike } from "./mishaps.js";
+import { SLEEP_MS_MAX, Sleepers } from "./sleepers.js";
+import { ADD_CONSUMER, CONSUMER, JOBS, Waiters } from "./waiters.js";
+
+/** After a fault, every process serves again within this time. */
+const RECOVERY_MS = 15_000;
+/** A process that answers reads serves its other clients within this time. */
+const SOON_MS = 3_000;
+const RETRY_MS = 100;
+
+export interface Cast {
+  readonly movers: readonly Mover[];
+  readonly writers: readonly Writer[];
+}
+
+export class Lulls {
+  readonly #stage: Stage;
+  readonly #setting: Setting;
+  readonly #cast: Cast;
+  readonly #serving = (): Life[] => [...this.#stage.group.serving(), ...this.#stage.edges.serving()];
+
+  constructor(stage: Stage, cast: Cast) {
+    this.#stage = stage;
+    this.#setting = stage.setting;
+    this.#cast = cast;
+  }
+
+  async play(): Promise<void> {
+    const { world, profile, strokes, history } = this.#setting;
+    if (profile.lulls.count === 0 || world.violation !== null) return;
+    for (const node of this.#stage.group.members) node.upgrade();
+    await this.#until("the upgrade is complete", () => history.machine.behaviour === NEWEST_BEHAVIOUR);
+    await this.#allServe();
+    for (let number = 1; number <= profile.lulls.count && world.violation === null; number += 1) {
+      const luck = strokes.next("q");
+      if (luck !== null) await this.#lull(`q${number}`, luck);
+    }
+    const { book, delays, presences } = history;
+    const isOver = (): boolean => (book.lacks ?? delays.lacks ?? presences.difference) === null;
+    await this.#until("sessions, wills, delays and graces run out", isOver, SLEEP_MS_MAX + RECOVERY_MS);
+  }
+
+  async #lull(name: string, luck: Chance): Promise<void> {
+    const setting = this.#setting;
+    const { world, profile } = setting;
+    const place = luck.pick(this.#serving());
+    world.tell("lull", `${name} at ${place.id}`);
+    this.#setClock(luck.of(0.6) ? place : luck.pick(this.#serving()), luck);
+    await this.#commits(place, ADD_CONSUMER, RECOVERY_MS);
+    await this.#lastWordsCount(`${name}last`, place, luck);
+    const waiters = new Waiters(`${name}-job`, setting, place, luck);
+    await waiters.arrive();
+    const sleepers = new Sleepers(`${name}a`, setting, place, luck);
+    await sleepers.arrive();
+    for (const mover of this.#cast.movers) mover.connect(place);
+    const quietMs = luck.pick(profile.lulls.quietMs) * luck.between(0.5, 1);
+    await world.runUntil(world.nowMs + quietMs);
+    world.counts["quiet seconds"] += Math.round(quietMs / 1_000);
+    if (world.violation !== null) return;
+
+    const faultMs = strike(luck.pick(profile.lulls.mishaps), this.#stage, place, luck);
+    sleepers.leave(this.#serving);
+    // The writes of these clients would tell a node that starts the time.
+    if (place.scope.alive) world.after(luck.around(2 * profile.tickMs), () => this.#stir(place, luck));
+    await world.runUntil(world.nowMs + faultMs);
+    if (place.scope.alive) await this.#writesResume(place);
+    else await this.#firstClientsReturn(`${name}b`, place, luck);
+    await this.#allServe();
+    if (world.violation !== null) return;
+
+    await this.#commits(luck.pick(this.#serving()), publishOf(JOBS, `${name}-job`), SOON_MS);
+    await waiters.areServedWithin(SOON_MS);
+    await this.#tidy(luck);
+  }
+
+  #setClock({ id }: Life, luck: Chance): void {
+    const { group, edges } = this.#stage;
+    if (luck.of(0.5)) for (const node of group.nodes) if (node.wallOffsetMs !== 0) node.setClock(0);
+    const process = [...group.nodes, ...edges.all].find((it) => it.id === id);
+    if (this.#setting.history.time.canSpare(id)) process?.setClock(wrongClock(luck));
+  }
+
+  /** Publishers and new connections run into the fault. */
+  #stir(place: Life, luck: Chance): void {
+    for (const writer of this.#cast.writers) writer.write(place);
+    for (const mover of this.#cast.movers) {
+      if (luck.of(0.3)) mover.connect(place);
+      else mover.publish();
+    }
+  }
+
+  /** A client publishes and hangs up at once. Its message counts, even if it is back elsewhere before that is committed. */
+  async #lastWordsCount(clientId: string, place: Life, luck: Chance): Promise<void> {
+    const { world, ledger } = this.#setting;
+    const connect = {
+      clientId,
+      clean: luck.of(0.5),
+      properties: { sessionExpiryInterval: luck.whole(0, 1) },
+    };
+    const guest = new Guest(world, luck, place, connect);
+    if (!(await guest.hears("connack"))) return;
+    // A node may refuse a message while it is overloaded, and the client would not hear of it.
+    await this.#until("the other clients come to rest", () => !place.broker.saturated);
+    guest.publish("keep/b", clientId, { qos: luck.pick([0, 1] as const), messageId: 1 });
+    guest.connection.end(true);
+    await world.runUntil(guest.connection.arrivesMs);
+    const again = luck.of(0.5) ? new Guest(world, luck, luck.pick(this.#serving()), connect) : null;
+    await this.#until(`the last words of ${clientId} are stored`, () => ledger.find(clientId) !== undefined);
+    again?.connection.end(true);
+  }
+
+  async #writesResume(place: Life): Promise<void> {
+    const { world } = this.#setting;
+    let reads = false;
+    const isServed = (): boolean => reads && place.broker.readiness().ready;
+    const answered = (): void => {
+      reads = true;
+    };
+    // A read that was sent into the fault may wait for long, so each attempt stands by itself.
+    for (let left = RECOVERY_MS / RETRY_MS; left > 0 && !isServed(); left -= 1) {
+      place.cluster.readBarrier().then(answered, () => undefined);
+      await world.runUntil(world.nowMs + RETRY_MS, isServed);
+    }
+    world.check(isServed(), () => `served: ${place.id} answers no read ${RECOVERY_MS} ms after the healing`);
+    await this.#commits(place, { kind: "tick" }, SOON_MS);
+  }
+
+  /** Durations begin at a process as soon as it serves in place of the one that ended. */
+  async #firstClientsReturn(name: string, ended: Life, luck: Chance): Promise<void> {
+    const { group, edges } = this.#stage;
+    const successor = (): Life | null | undefined =>
+      (group.nodes.find(({ id }) => id === ended.id) ?? { life: edges.all.at(-1) }).life;
+    await this.#until(`${ended.id} is back`, () => successor()?.isServing === true);
+    const place = successor();
+    if (place?.isServing !== true) return;
+    const sleepers = new Sleepers(name, this.#setting, place, luck);
+    await sleepers.arrive();
+    sleepers.leave(this.#serving);
+  }
+
+  async #tidy(luck: Chance): Promise<void> {
+    const { movers, writers } = this.#cast;
+    await this.#until("the clients that went elsewhere are served", () =>
+      [...movers, ...writers].every(({ lacks }) => lacks === null),
+    );
+    const consumer = this.#setting.history.machine.consumers.byName(CONSUMER)?.number ?? 0;
+    await this.#commits(luck.pick(this.#serving()), { kind: "delete-consumer", consumer }, SOON_MS);
+  }
+
+  async #allServe(): Promise<void> {
+    const { group, edges } = this.#stage;
+    const { history, profile } = this.#setting;
+    const isReady = ({ broker, replica }: Life): boolean =>
+      broker.readiness().ready &&
+      broker.access.isClosed === profile.hasUsers &&
+      replica.machine.appliedIndex === history.lastIndex;
+    await this.#until(
+      "every process serves",
+      () =>
+        group.members.every(({ isServing }) => isServing) &&
+        edges.difference === null &&
+        this.#serving().every(isReady),
+    );
+  }
+
+  /** Repeats a command that is refused. One whose outcome is not known is left to the checks that follow. */
+  async #commits(life: Life, command: Command, patienceMs: number): Promise<void> {
+    const { world } = this.#setting;
+    let isDone = false;
+    const submit = (): void =>
+      life.submit(command, (result) => {
+        isDone = result.kind !== "failed" || (result.code === "outcome_unknown" && command.kind !== "tick");
+        if (isDone) return;
+        world.tell("lull", `${command.kind} at ${life.id}: ${JSON.stringify(result)}`);
+        world.after(RETRY_MS, submit, life.scope);
+      });
+    submit();
+    await this.#until(`${life.id} is ready, and commits a ${command.kind}`, () => isDone, patienceMs);
+  }
+
+  async #until(what: string, isDone: () => boolean, patienceMs = RECOVERY_MS): Promise<void> {
+    const { world } = this.#setting;
+    if (!(await world.runUntil(world.nowMs + patienceMs, isDone)))
+      world.fail(`served: not within ${patienceMs} ms: ${what}`);
+  }
+}

@@ -1,0 +1,62 @@
+/** The one fault that ends a lull. Unlike those of the hostile time, it may last longer than any patience, or pass unnoticed. */
+import type { Chance } from "../chance.js";
+import type { Edges } from "../feed/edges.js";
+import type { Group } from "../group.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+
+export const MISHAPS = ["none", "restart", "outage", "cut", "one-way cut", "freeze"] as const;
+export type Mishap = (typeof MISHAPS)[number];
+
+export interface Stage {
+  readonly setting: Setting;
+  readonly group: Group;
+  readonly edges: Edges;
+}
+
+/** Strikes the process `place`, and returns in how many milliseconds the fault is over. */
+export function strike(mishap: Mishap, stage: Stage, place: Life, luck: Chance): number {
+  const { world, network, profile } = stage.setting;
+  const edge = stage.edges.all.find((it) => it === place);
+  // A worker shares its machine with its node.
+  const { id } = edge?.node ?? place;
+  const ms = luck.between(1_000, 6_000) + luck.pick([0, 1, 2]) * profile.submit.submitPatienceMs;
+  world.tell("lull", `${mishap} at ${place.id}, ${Math.round(ms)} ms at most`);
+  switch (mishap) {
+    case "none":
+      return 0;
+    case "restart":
+      if (edge !== undefined) stage.edges.end(edge, false);
+      stage.group.nodes.find((node) => node.id === id)?.crash("in a lull", "unnoticed restart");
+      return 0;
+    case "outage":
+      return outage(stage, luck);
+    case "freeze":
+      world.fault("long freeze");
+      place.scope.pausedUntilMs = world.nowMs + ms;
+      return ms;
+    default: {
+      const isDeaf = luck.of(0.5);
+      world.fault("long cut");
+      for (const peer of stage.group.nodes) {
+        if (mishap === "cut" || isDeaf) network.cut(peer.id, id);
+        if (mishap === "cut" || !isDeaf) network.cut(id, peer.id);
+      }
+      world.after(ms, () => network.heal());
+      return ms;
+    }
+  }
+}
+
+/** All members lose their power. They return together, or some of them later. */
+function outage({ setting: { world }, group }: Stage, luck: Chance): number {
+  const leastMs = luck.pick([0, 500, 5_000, 30_000]);
+  let mostMs = 0;
+  for (const node of group.standing) {
+    const ms = leastMs + (luck.of(0.3) ? luck.between(0, 8_000) : 0);
+    mostMs = Math.max(mostMs, ms);
+    node.downUntilMs = world.nowMs + ms;
+    node.crash("in an outage", "power cut of all nodes", true);
+  }
+  return mostMs;
+}

@@ -1,0 +1,100 @@
+/**
+ * A command that its sender has given up does not overtake what came after it. Clients tell this book what they send, and it judges
+ * the committed log: each publisher's order across its connections, the deadline of writes, and which CONNECT may take over which.
+ */
+import type { Envelope } from "../../../src/commands/command.js";
+import type { Applied, StoredMessage } from "../../../src/state-machine/effects.js";
+import { identityOf, isDeadLetter, isFromBridge } from "../ledger.js";
+import type { MqttConnection } from "../mqtt-client.js";
+import type { World } from "../world.js";
+import type { Proposal } from "./proposals.js";
+
+/** Nodes cannot tell the order of two events at different nodes that lie closer together than this. */
+export const CLEARLY_MS = 1_500;
+/** The commands with which a client can undo its own later work. */
+const WRITES: ReadonlySet<string> = new Set([
+  "publish",
+  "delay",
+  "cancel-delay",
+  "open-session",
+  "delete-topic",
+  "update-topic",
+  "change-access",
+]);
+
+/** A message of QoS 2 keeps its identity when it is sent again, and any of its sendings may be the one that counts. */
+interface Sent {
+  readonly id: string;
+  readonly publisher: string;
+  readonly first: number;
+  last: number;
+}
+
+export class OrderBook {
+  readonly #world: World;
+  readonly #patienceMs: number;
+  readonly #sent = new Map<string, Sent>();
+  /** By publisher, the latest of its messages that is in the log. */
+  readonly #latest = new Map<string, Sent>();
+  /** By will. */
+  readonly #connections = new Map<string, MqttConnection>();
+  #sendings = 0;
+  /** When the latest batch in the log was proposed. */
+  #latestMs = 0;
+
+  constructor(world: World, patienceMs: number) {
+    this.#world = world;
+    this.#patienceMs = patienceMs;
+  }
+
+  /** The message must not be stored behind one that its publisher sends later, unless that is not promised where it is sent. */
+  sends(publisher: string, id: string, isPromised: boolean): void {
+    this.#sendings += 1;
+    const sent = this.#sent.get(id) ?? { id, publisher, first: isPromised ? this.#sendings : 0, last: 0 };
+    sent.last = Math.max(sent.last, isPromised ? this.#sendings : Number.POSITIVE_INFINITY);
+    this.#sent.set(id, sent);
+  }
+
+  connects(will: string, connection: MqttConnection): void {
+    if (connection.isPromised) this.#connections.set(will, connection);
+  }
+
+  /** In the log, the connection with one will ends the one with another. */
+  takesOver(will: string | null, presentWill: string | null): void {
+    const [arrivedMs, presentMs] = [will, presentWill].map(
+      (it) => this.#connections.get(it ?? "")?.arrivedMs,
+    );
+    if (arrivedMs === undefined || presentMs === undefined) return;
+    const earlierMs = Math.round(presentMs - arrivedMs);
+    this.#world.check(
+      earlierMs < CLEARLY_MS,
+      () =>
+        `order: the CONNECT of ${will} takes over that of ${presentWill}, which came ${earlierMs} ms later`,
+    );
+  }
+
+  applied(envelope: Envelope, { results, effects }: Applied, { atMs, isPromised }: Proposal): void {
+    for (const effect of effects)
+      if (effect.kind === "append") for (const message of effect.messages) this.#stored(message);
+    this.#latestMs = Math.max(this.#latestMs, atMs);
+    const lateMs = Math.round(this.#latestMs - atMs);
+    if (!isPromised || lateMs <= this.#patienceMs + CLEARLY_MS) return;
+    for (const [at, { kind }] of envelope.commands.entries()) {
+      this.#world.check(
+        !WRITES.has(kind) || results[at]?.kind === "failed",
+        () => `order: the ${kind} of ${envelope.origin} takes effect ${lateMs} ms after it was proposed`,
+      );
+    }
+  }
+
+  #stored(message: StoredMessage): void {
+    const sent = this.#sent.get(identityOf(message));
+    if (sent === undefined || isDeadLetter(message) || isFromBridge(message)) return;
+    const latest = this.#latest.get(sent.publisher) ?? sent;
+    this.#world.check(
+      sent.last >= latest.first,
+      () => `order: ${sent.id} is stored behind ${latest.id}, which was sent after it`,
+    );
+    if (sent.first >= latest.first) this.#latest.set(sent.publisher, sent);
+  }
+}

@@ -1,0 +1,46 @@
+/** When each batch was first handed on by its node, in true time. The log does not tell that, and the rules of order and time need it. */
+import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+import type { Envelope } from "../../../src/commands/command.js";
+import type { Serving } from "../../../src/node/serving.js";
+import { DEADLINES_SINCE } from "../../../src/state-machine/behaviour.js";
+import { intercept } from "../life.js";
+import type { World } from "../world.js";
+
+export interface Proposal {
+  readonly atMs: number;
+  /** Its commands were all submitted under a behaviour that promises their order and their time. */
+  readonly isPromised: boolean;
+}
+
+function keyOf({ origin, incarnation, sequence }: Envelope): string {
+  return `${origin} ${incarnation} ${sequence}`;
+}
+
+export class Proposals {
+  readonly #world: World;
+  readonly #first = new Map<string, Proposal>();
+
+  constructor(world: World) {
+    this.#world = world;
+  }
+
+  /** `way` is what takes the batches of this serving half: Raft, or an edge's uplink. */
+  watch({ submitter, broker }: Serving, way: { propose(payload: Uint8Array): boolean }): void {
+    let isPromised = false;
+    intercept(submitter, "submit", (submit) => (...args) => {
+      isPromised ||= submitter.pendingCommands === 0 && broker.behaviour >= DEADLINES_SINCE;
+      submit(...args);
+    });
+    intercept(way, "propose", (propose) => (payload) => {
+      const key = keyOf(decodeEnvelope(payload));
+      if (!this.#first.has(key)) this.#first.set(key, { atMs: this.#world.nowMs, isPromised });
+      return propose(payload);
+    });
+  }
+
+  of(envelope: Envelope): Proposal {
+    const proposal = this.#first.get(keyOf(envelope));
+    this.#world.check(proposal !== undefined, () => `the batch ${keyOf(envelope)} was never proposed`);
+    return proposal ?? { atMs: 0, isPromised: false };
+  }
+}

@@ -1,0 +1,87 @@
+/**
+ * A writer like one over HTTP: one write at a time, without a session. After any failure, `outcome_unknown` among them, it writes a
+ * newer value elsewhere at once. The order book sees to it that the older one never comes after that.
+ */
+import { type Command, NO_PROPERTIES } from "../../../src/commands/command.js";
+import { DEADLINES_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { Chance } from "../chance.js";
+import { contentTypeOf, payloadOf } from "../ledger.js";
+import type { Life } from "../life.js";
+import type { Setting } from "../setting.js";
+
+export function publishOf(topic: string, id: string): Extract<Command, { kind: "publish" }> {
+  const body = { payload: payloadOf(id, id.length), contentType: contentTypeOf(id) };
+  const messages = [{ ...body, qos: 1, retain: true, expiresAtMs: 0, properties: NO_PROPERTIES }] as const;
+  return {
+    kind: "publish",
+    topic,
+    messages,
+    autoCreate: true,
+    idempotency: null,
+    publisher: 0,
+    receipt: null,
+  };
+}
+
+export class Writer {
+  readonly name: string;
+  /** Begins nothing by itself. */
+  isCalm = false;
+  readonly #setting: Setting;
+  readonly #chance: Chance;
+  readonly #nodes: () => readonly Life[];
+  #open: { readonly id: string; readonly life: Life } | null = null;
+  #number = 0;
+
+  constructor(name: string, setting: Setting, nodes: () => readonly Life[]) {
+    this.name = name;
+    this.#setting = setting;
+    this.#chance = setting.world.chance.stream(`writer ${name}`);
+    this.#nodes = nodes;
+    this.#live();
+  }
+
+  get lacks(): string | null {
+    return this.#open === null ? null : `the answer to ${this.#open.id}`;
+  }
+
+  /** A write whose node went away has the rest of its deadline, which this writer does not wait for. */
+  lost(life: Life): void {
+    if (this.#open?.life !== life) return;
+    this.#setting.history.order.sends(this.name, this.#open.id, false);
+    this.#open = null;
+  }
+
+  write(life: Life): void {
+    const { world, history } = this.#setting;
+    if (this.#open !== null || !life.isServing) return;
+    this.#number += 1;
+    const id = `${this.name}-${this.#number}`;
+    this.#open = { id, life };
+    world.tell(this.name, `writes ${id} at n${life.id}`);
+    history.order.sends(this.name, id, life.broker.behaviour >= DEADLINES_SINCE);
+    life.submit(publishOf("keep/b", id), (result) => {
+      const said = result.kind === "failed" ? result.code : result.kind;
+      world.tell(this.name, `${id} -> ${said}`);
+      if (said === "shutting_down") this.lost(life);
+      this.#open = null;
+      if (said === "outcome_unknown") world.counts["writes given up"] += 1;
+      if (result.kind === "failed")
+        world.after(said === "outcome_unknown" ? 0 : 500, () => this.#writeBeside(life));
+    });
+  }
+
+  #writeBeside(left: Life | null): void {
+    const others = this.#nodes().filter((life) => life !== left);
+    if (others.length > 0) this.write(this.#chance.pick(others));
+  }
+
+  #live(): void {
+    const { world, profile } = this.#setting;
+    world.after(this.#chance.around(4 * profile.whimMs), () => {
+      if (this.isCalm) return;
+      this.#writeBeside(null);
+      this.#live();
+    });
+  }
+}

@@ -1,0 +1,115 @@
+/**
+ * The log's time beside true time. The other books check that things happen when the log's time says so. This one checks that the
+ * log's time does not say so early: each duration lasts from the moment at which its command was proposed, at least. That is promised
+ * as long as the clocks of a majority are right. Whatever the clocks do, the log's time is never ahead of a majority's.
+ */
+import { reachedByMajority } from "../../../cluster/wall-clocks.js";
+import type { Applied } from "../../../src/state-machine/effects.js";
+import { identityOf } from "../ledger.js";
+import type { Proposal } from "../order/proposals.js";
+import { EPOCH_MS } from "../sim-clock.js";
+import type { World } from "../world.js";
+
+/** Clocks that differ by less agree. */
+const SLACK_MS = 2_000;
+/** A node learns the time from messages, and does not know how long they were on their way. */
+export const PRECISION_MS = 100;
+
+interface Duration {
+  readonly what: string;
+  /** By the log's time. */
+  readonly dueMs: number;
+  /** By true time. */
+  readonly endsMs: number;
+}
+
+export class TimeBook {
+  readonly #world: World;
+  readonly #voters: () => ReadonlySet<string>;
+  /** How wrong each node's wall clock is. */
+  readonly #offsetsMs = new Map<string, number>();
+  /** By the identity of a message, in true time. */
+  readonly #expiriesMs = new Map<string, number>();
+  #running: Duration[] = [];
+  #aheadMs = 0;
+  #wasMajorityRight = true;
+  /** Of the present envelope; 0 before the first. */
+  #timeMs = 0;
+  #proposal: Proposal = { atMs: 0, isPromised: false };
+
+  constructor(world: World, voters: () => ReadonlySet<string>) {
+    this.#world = world;
+    this.#voters = voters;
+  }
+
+  /** Whether the clocks of a majority have been right all along. */
+  get isTrue(): boolean {
+    return this.#wasMajorityRight;
+  }
+
+  /** Whether a majority of right clocks is left without this node's. */
+  canSpare(id: string): boolean {
+    const voters = [...this.#voters()];
+    return (
+      2 * voters.filter((it) => it !== id && (this.#offsetsMs.get(it) ?? 0) === 0).length > voters.length
+    );
+  }
+
+  /** A wall clock is set. */
+  wallIs(id: string, offsetMs: number): void {
+    this.#offsetsMs.set(id, offsetMs);
+    this.votersChange();
+  }
+
+  votersChange(): void {
+    const voters = [...this.#voters()];
+    const offsets = voters.map((id) => this.#offsetsMs.get(id) ?? 0);
+    // The first leader begins the log by its own clock.
+    const ahead = this.#timeMs > 0 ? (reachedByMajority(offsets, voters.length) ?? 0) : Math.max(...offsets);
+    this.#aheadMs = Math.max(this.#aheadMs, ahead);
+    this.#wasMajorityRight &&= this.canSpare("");
+  }
+
+  /** A client sends a message that expires after `ms`. */
+  expires(id: string, ms: number): void {
+    if (!this.#expiriesMs.has(id)) this.#expiriesMs.set(id, this.#world.nowMs + ms);
+  }
+
+  /** A duration begins with the present envelope. Returns its end by the log's time. */
+  begins(what: string, ms: number): number {
+    const dueMs = this.#timeMs + ms;
+    this.#watch({ what: `${what} (${ms} ms)`, dueMs, endsMs: this.#proposal.atMs + ms });
+    return dueMs;
+  }
+
+  /** The other books must not have seen the envelope yet. */
+  applied(timeMs: number, { effects }: Applied, proposal: Proposal): void {
+    const world = this.#world;
+    this.#timeMs = timeMs;
+    this.#proposal = proposal;
+    const aheadMs = timeMs - EPOCH_MS - world.nowMs;
+    world.check(
+      aheadMs <= this.#aheadMs + SLACK_MS,
+      () => `the log's time is ${aheadMs} ms ahead, a majority's clocks were ${this.#aheadMs} ms at most`,
+    );
+    for (const message of effects.flatMap((effect) => (effect.kind === "append" ? effect.messages : []))) {
+      const id = identityOf(message);
+      const endsMs = this.#expiriesMs.get(id);
+      if (endsMs !== undefined && message.expiresAtMs > 0)
+        this.#watch({ what: `the life of the message ${id}`, dueMs: message.expiresAtMs, endsMs });
+    }
+    for (const duration of this.#running) if (duration.dueMs <= timeMs) this.#ends(duration);
+    this.#running = this.#running.filter(({ dueMs }) => dueMs > timeMs);
+  }
+
+  #watch(duration: Duration): void {
+    if (this.#proposal.isPromised) this.#running.push(duration);
+  }
+
+  #ends({ what, endsMs }: Duration): void {
+    if (!this.isTrue) return;
+    const earlyMs = Math.round(endsMs - this.#world.nowMs);
+    this.#world.counts["durations timed"] += 1;
+    this.#world.check(earlyMs <= PRECISION_MS, () => `time: ${what} ends ${earlyMs} ms early`);
+  }
+}
