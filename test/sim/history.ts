@@ -7,6 +7,8 @@ import { EntryKind, type MembershipChange, type NodeId } from "../../cluster/bas
 import type { LogStore } from "../../cluster/log/log-store.js";
 import type { CommittedEntry } from "../../cluster/state-machine.js";
 import { decodeEnvelope } from "../../src/commands/codec/decode.js";
+import type { Envelope } from "../../src/commands/command.js";
+import { type Applied, LATE } from "../../src/state-machine/effects.js";
 import { Machine } from "../../src/state-machine/machine.js";
 import { ConsumerBook } from "./consumers/consumer-book.js";
 import { DelayBook } from "./delays/delay-book.js";
@@ -111,17 +113,21 @@ export class History {
     else {
       const envelope = decodeEnvelope(data.slice());
       const applied = this.machine.apply(envelope, index);
-      if (applied.outcome !== "applied") return;
-      const proposal = this.proposals.of(envelope);
-      this.time.applied(this.machine.timeMs, applied, proposal);
-      this.order.applied(envelope, applied, proposal);
-      this.delays.applied(envelope, applied);
-      this.book.applied(envelope, applied);
-      this.consumers.applied(envelope, applied, index);
-      this.presences.applied(envelope, applied);
-      this.#clients.applied(envelope, applied);
-      this.edges.applied(envelope, applied);
+      if (applied.outcome === "applied") this.#book(...withoutLate(envelope, applied), index);
+      if (applied.isLate) this.#world.counts["late batches"] += 1;
     }
+  }
+
+  #book(envelope: Envelope, applied: Applied, index: number): void {
+    const proposal = this.proposals.of(envelope);
+    this.time.applied(envelope, applied, proposal);
+    this.order.applied(envelope, applied, proposal);
+    this.delays.applied(envelope, applied);
+    this.book.applied(envelope, applied);
+    this.consumers.applied(envelope, applied, index);
+    this.presences.applied(envelope, applied);
+    this.#clients.applied(envelope, applied);
+    this.edges.applied(envelope, applied);
   }
 
   /** An edge is about to apply this. Its member has done so before. */
@@ -163,6 +169,15 @@ export class History {
     }
     this.time.votersChange();
   }
+}
+
+/** For the books, a command that was refused as late was never there, so any effect of it breaks a rule. */
+function withoutLate(envelope: Envelope, applied: Applied): [Envelope, Applied] {
+  const counts = (_: unknown, at: number): boolean => applied.results[at] !== LATE;
+  return [
+    { ...envelope, commands: envelope.commands.filter(counts) },
+    { ...applied, results: applied.results.filter(counts) },
+  ];
 }
 
 const DECODER = new TextDecoder();

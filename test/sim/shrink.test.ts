@@ -1,11 +1,13 @@
 /** A failing schedule gets much smaller, and fails as before. */
+
 import { expect, test } from "vitest";
 import { PLANTS } from "./plants.js";
 import { ruleOf, shrink } from "./shrink.js";
 import { type RunOptions, run } from "./simulation.js";
+import { SLICE_TIMEOUT_MS } from "./slice.js";
 
 test("a planted bug shows with a handful of strokes, by the same rule, whenever the schedule is run again", {
-  timeout: 60_000,
+  timeout: SLICE_TIMEOUT_MS,
 }, async () => {
   const { seams, nodes } = PLANTS.find(
     ({ name }) => name === "disks: an append resolves before it is durable",

@@ -24,7 +24,7 @@ export interface SimSocketOptions {
 }
 
 export class SimSocket extends Duplex {
-  /** When the first bytes reached the edge. */
+  /** When the first bytes reached the edge's machine, where a frozen process leaves them unread. */
   arrivedMs: number | undefined;
   readonly #options: SimSocketOptions;
   /** When the last bytes of each way arrive: later ones do not overtake them. */
@@ -46,10 +46,8 @@ export class SimSocket extends Duplex {
 
   /** The client sends. */
   fromClient(bytes: Buffer): void {
-    this.#atEdge(() => {
-      this.arrivedMs ??= this.#options.world.nowMs;
-      this.push(Buffer.from(bytes));
-    });
+    this.#atEdge(() => this.push(Buffer.from(bytes)));
+    this.arrivedMs ??= this.#toEdgeMs;
   }
 
   /** The client is gone: without a word, and what is under way is lost; or `inOrder`, after its last bytes. */

@@ -108,6 +108,7 @@ export interface Counts {
   "states of edges compared": number;
   "connections given up": number;
   "writes given up": number;
+  "late batches": number;
   "durations timed": number;
   "quiet seconds": number;
   "waiting clients served": number;
@@ -176,6 +177,7 @@ export const NO_COUNTS: Readonly<Counts> = {
   "states of edges compared": 0,
   "connections given up": 0,
   "writes given up": 0,
+  "late batches": 0,
   "durations timed": 0,
   "quiet seconds": 0,
   "waiting clients served": 0,

@@ -73,7 +73,8 @@ export class DelayBook {
         // What was delayed while the cluster was open goes by the grants of `@anonymous`, which cover everything.
         const hasRight = user === "" || this.#access.permitsAt(version, user, "write", topic);
         counts[hasRight ? "delayed publishes" : "delayed without the right"] += 1;
-        const expiresAtMs = expirySeconds === null ? 0 : timeMs + 1_000 * expirySeconds;
+        const expiresAtMs =
+          expirySeconds === null ? 0 : this.#time.begins(`the life of ${key}`, 1_000 * expirySeconds);
         return hasRight ? messages.map((message) => describe(message, topic, timeMs, expiresAtMs)) : [];
       });
   }
@@ -95,6 +96,8 @@ export class DelayBook {
     const others = [...this.#waiting].filter(([other]) => other !== key);
     const count = others.reduce((sum, [, it]) => sum + it.command.messages.length, command.messages.length);
     const isFull = count > this.#messagesMax;
+    // The order book judges which publishes of an ended connection count.
+    if (said === "session_displaced" && command.publisher !== 0) return;
     if (result.kind !== "delayed") {
       const isTrue =
         said === "delayed_full" ? isFull : said === "not_authorized" && command.actor !== undefined;

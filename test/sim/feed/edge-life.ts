@@ -46,6 +46,7 @@ export class EdgeLife implements Life {
   readonly presences: Presences;
   readonly isAlone = false;
   isServing = false;
+  wallOffsetMs = 0;
   /** The newest one, which may be closed. */
   link: SimFeedLink | null = null;
   readonly #options: EdgeLifeOptions;
@@ -55,7 +56,6 @@ export class EdgeLife implements Life {
   /** Those that it has been linked to. */
   readonly #members = new Set<MemberLife>();
   #failedReads = 0;
-  #wallOffsetMs = 0;
 
   constructor(options: EdgeLifeOptions) {
     const { name: id, setting, node, members } = options;
@@ -64,7 +64,7 @@ export class EdgeLife implements Life {
     this.node = node;
     this.#options = options;
     this.#chance = world.chance.stream(id);
-    this.#clock = new SimClock(world, this.scope, () => this.#wallOffsetMs);
+    this.#clock = new SimClock(world, this.scope, () => this.wallOffsetMs);
     const host = { id, setting, scope: this.scope, clock: this.#clock, explains: this.explains };
     const random = seededRandom(this.#chance.whole(0, 2 ** 31));
     const ports = simServingPorts(host);
@@ -132,7 +132,7 @@ export class EdgeLife implements Life {
 
   setClock(offsetMs: number): void {
     const { world } = this.#options.setting;
-    this.#wallOffsetMs = offsetMs;
+    this.wallOffsetMs = offsetMs;
     world.fault("wall clock jump");
     world.tell(this.id, `its wall clock is wrong by ${offsetMs} ms`);
   }

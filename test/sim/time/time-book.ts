@@ -3,7 +3,7 @@
  * log's time does not say so early: each duration lasts from the moment at which its command was proposed, at least. That is promised
  * as long as the clocks of a majority are right. Whatever the clocks do, the log's time is never ahead of a majority's.
  */
-import { reachedByMajority } from "../../../cluster/wall-clocks.js";
+import type { Envelope } from "../../../src/commands/command.js";
 import type { Applied } from "../../../src/state-machine/effects.js";
 import { identityOf } from "../ledger.js";
 import type { Proposal } from "../order/proposals.js";
@@ -35,6 +35,7 @@ export class TimeBook {
   #wasMajorityRight = true;
   /** Of the present envelope; 0 before the first. */
   #timeMs = 0;
+  #lagMs = 0;
   #proposal: Proposal = { atMs: 0, isPromised: false };
 
   constructor(world: World, voters: () => ReadonlySet<string>) {
@@ -62,11 +63,8 @@ export class TimeBook {
   }
 
   votersChange(): void {
-    const voters = [...this.#voters()];
-    const offsets = voters.map((id) => this.#offsetsMs.get(id) ?? 0);
-    // The first leader begins the log by its own clock.
-    const ahead = this.#timeMs > 0 ? (reachedByMajority(offsets, voters.length) ?? 0) : Math.max(...offsets);
-    this.#aheadMs = Math.max(this.#aheadMs, ahead);
+    const latestFirst = [...this.#voters()].map((id) => this.#offsetsMs.get(id) ?? 0).sort((a, b) => b - a);
+    this.#aheadMs = Math.max(this.#aheadMs, latestFirst[Math.floor(latestFirst.length / 2)] ?? 0);
     this.#wasMajorityRight &&= this.canSpare("");
   }
 
@@ -77,15 +75,17 @@ export class TimeBook {
 
   /** A duration begins with the present envelope. Returns its end by the log's time. */
   begins(what: string, ms: number): number {
-    const dueMs = this.#timeMs + ms;
+    const dueMs = this.#timeMs + this.#stretched(ms);
     this.#watch({ what: `${what} (${ms} ms)`, dueMs, endsMs: this.#proposal.atMs + ms });
     return dueMs;
   }
 
   /** The other books must not have seen the envelope yet. */
-  applied(timeMs: number, { effects }: Applied, proposal: Proposal): void {
+  applied(envelope: Envelope, { effects }: Applied, proposal: Proposal): void {
     const world = this.#world;
+    const timeMs = Math.max(this.#timeMs, envelope.timeMs);
     this.#timeMs = timeMs;
+    this.#lagMs = envelope.lagMs ?? this.#lagMs;
     this.#proposal = proposal;
     const aheadMs = timeMs - EPOCH_MS - world.nowMs;
     world.check(
@@ -100,6 +100,11 @@ export class TimeBook {
     }
     for (const duration of this.#running) if (duration.dueMs <= timeMs) this.#ends(duration);
     this.#running = this.#running.filter(({ dueMs }) => dueMs > timeMs);
+  }
+
+  /** While the log's time has a lag to make up, it runs 5% fast, and a duration is longer by that and a second. */
+  #stretched(ms: number): number {
+    return ms <= 0 ? ms : ms + Math.min(this.#lagMs, Math.ceil(0.05 * ms) + 1_000);
   }
 
   #watch(duration: Duration): void {
