@@ -92,6 +92,7 @@ export class MemberLife implements Life {
         if (!host.explains(error)) world.fail(`node ${host.id}: ${text}`);
       },
     });
+    ports.lifecycle.onCutOff = (reason) => this.#mqtt.sendAway(reason);
     ports.lifecycle.onPause = () => {
       world.fault("member pauses for lack of room");
       this.#mqtt.sendAway(PAUSED);

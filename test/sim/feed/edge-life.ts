@@ -100,6 +100,7 @@ export class EdgeLife implements Life {
       packetIds: profile.packetIds,
       onError: (text, error) => world.check(this.explains(error), () => `${id}: ${text}`),
     });
+    ports.lifecycle.onCutOff = (reason) => this.#mqtt.sendAway(reason);
     ports.lifecycle.onPause = () => this.#mqtt.sendAway(PAUSED);
   }
 

@@ -10,7 +10,7 @@ import type { World } from "../world.js";
 import type { Proposal } from "./proposals.js";
 
 /** Nodes cannot tell the order of two events at different nodes that lie closer together than this. */
-const CLEARLY_MS = 2_000;
+const CLEARLY_MS = 2_500;
 /** The commands with which a client can undo its own later work. */
 const WRITES: ReadonlySet<string> = new Set([
   "publish",
