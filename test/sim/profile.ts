@@ -33,6 +33,8 @@ export interface Profile {
   };
   /** Of the voters. Durations are true only while the clocks of a majority are right. */
   readonly wrongClocks: "minority" | "any";
+  /** Whether founders may begin with a build of the first behaviour or of the one before the newest. */
+  readonly hasOldBuilds?: boolean;
   /** Whether every stroke makes leaders fall one after another. */
   readonly fellsLeadersOnly: boolean;
   /** Workers that pull. With any, an operator manages consumers, of which some are pushed. */

@@ -3,7 +3,7 @@
 import { CRASH_POINTS, type CrashPoint } from "../../cluster/ready-loop.js";
 import type { ClusterControl, JoinTicket, NewMember } from "../../src/cluster-control.js";
 import type { Clock } from "../../src/runtime/clock.js";
-import { DEADLINES_SINCE, FIRST_BEHAVIOUR, NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
+import { FIRST_BEHAVIOUR, NEWEST_BEHAVIOUR } from "../../src/state-machine/behaviour.js";
 import { seededRandom } from "../support/seeded-random.js";
 import type { Chance } from "./chance.js";
 import { type Damage, damageSomewhere } from "./damage.js";
@@ -79,12 +79,12 @@ export class SimNode {
     this.#builds = this.#chance.stream("builds");
     const restart = (): void => this.crash("with a full disk");
     this.#space = new SimSpace(options.setting, this.id, restart);
-    const { hasUsers, hasDelays, hasEdges, workers, tabs } = options.setting.profile;
+    const { hasOldBuilds, hasUsers, hasDelays, hasEdges, workers, tabs } = options.setting.profile;
     // Users, consumers, delays, presences and edges are refused while a build of the first release is left.
     const hasFeatures = hasDelays || hasEdges || workers + tabs > 0;
     const isFirst = !hasUsers && this.#builds.of(hasFeatures ? 0.25 : 0.6);
-    const isNew = options.arrival !== "founds" || this.#builds.of(0.7);
-    this.#behaviour = isNew ? NEWEST_BEHAVIOUR : isFirst ? FIRST_BEHAVIOUR : DEADLINES_SINCE - 1;
+    const isNew = !hasOldBuilds || options.arrival !== "founds" || this.#builds.of(0.7);
+    this.#behaviour = isNew ? NEWEST_BEHAVIOUR : isFirst ? FIRST_BEHAVIOUR : NEWEST_BEHAVIOUR - 1;
   }
 
   /** Neither running nor on its way up or down. */

@@ -119,7 +119,12 @@ class Simulation {
     const { seed, nodes, length, profile: given, print } = options;
     const world = new World(seed, print ?? null);
     const drawn = profileOf(world.chance.stream("profile"), nodes, length, seams.stores);
-    const profile = { ...drawn, hostileMs: drawn.hostileMs * HOSTILE_FACTOR[mode], ...given };
+    const profile = {
+      ...drawn,
+      hasOldBuilds: true,
+      hostileMs: drawn.hostileMs * HOSTILE_FACTOR[mode],
+      ...given,
+    };
     const network = new SimNetwork(world, profile.encodeFrames, profile.tickMs);
     const history = new History(world, profile);
     const ledger = new Ledger(world);

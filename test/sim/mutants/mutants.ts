@@ -1,4 +1,5 @@
 /** The bugs that are planted by changing the built program. Each breaks a different rule. */
+
 import { BRIDGES } from "./bridge-mutants.js";
 import { FEED } from "./feed-mutants.js";
 import {
@@ -17,6 +18,7 @@ import {
   USERS,
 } from "./mutant.js";
 import { PRESENCE } from "./presence-mutants.js";
+import { PROMISES } from "./promise-mutants.js";
 import { WORK } from "./work-mutants.js";
 
 const ENGINE = "node_modules/@coaty/consensus.raft/ported";
@@ -553,4 +555,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...BRIDGES,
   ...PRESENCE,
   ...FEED,
+  ...PROMISES,
 ];

@@ -2,12 +2,18 @@
  * A writer like one over HTTP: one write at a time, without a session. After any failure, `outcome_unknown` among them, it writes a
  * newer value elsewhere at once. The order book sees to it that the older one never comes after that.
  */
+import { NO_LOGIN, OPEN_LOGIN } from "../../../src/access/model.js";
 import { type Command, NO_PROPERTIES } from "../../../src/commands/command.js";
+import { limits } from "../../../src/limits/limits.js";
 import { DEADLINES_SINCE } from "../../../src/state-machine/behaviour.js";
+import type { CommandResult } from "../../../src/state-machine/effects.js";
 import type { Chance } from "../chance.js";
 import { contentTypeOf, payloadOf } from "../ledger.js";
 import type { Life } from "../life.js";
 import type { Setting } from "../setting.js";
+
+/** A frozen node gives no answer. After the stated time, and the two seconds that a node takes to notice a stall, the write is settled. */
+const SILENCE_MS = limits.submitPatienceMs + 2_000;
 
 export function publishOf(topic: string, id: string): Extract<Command, { kind: "publish" }> {
   const body = { payload: payloadOf(id, id.length), contentType: contentTypeOf(id) };
@@ -60,15 +66,26 @@ export class Writer {
     this.#open = { id, life };
     world.tell(this.name, `writes ${id} at n${life.id}`);
     history.order.sends(this.name, id, life.broker.behaviour >= DEADLINES_SINCE);
-    life.submit(publishOf("keep/b", id), (result) => {
-      const said = result.kind === "failed" ? result.code : result.kind;
-      world.tell(this.name, `${id} -> ${said}`);
-      if (said === "shutting_down") this.lost(life);
-      this.#open = null;
-      if (said === "outcome_unknown") world.counts["writes given up"] += 1;
-      if (result.kind === "failed")
-        world.after(said === "outcome_unknown" ? 0 : 500, () => this.#writeBeside(life));
-    });
+    const done = (result: CommandResult): void =>
+      this.#ends(id, result.kind === "failed" ? result.code : result.kind);
+    const read = (): void => {
+      cancelWait();
+      life.submit(publishOf("keep/b", id), done, life.broker.access.isClosed ? NO_LOGIN : OPEN_LOGIN);
+    };
+    const cancelWait = world.after(SILENCE_MS, () => this.#ends(id, "outcome_unknown"));
+    world.after(0, read, life.scope);
+  }
+
+  #ends(id: string, said: string): void {
+    const { world } = this.#setting;
+    if (this.#open?.id !== id) return;
+    const { life } = this.#open;
+    world.tell(this.name, `${id} -> ${said}`);
+    if (said === "shutting_down") this.lost(life);
+    this.#open = null;
+    if (said === "outcome_unknown") world.counts["writes given up"] += 1;
+    if (said !== "published")
+      world.after(said === "outcome_unknown" ? 0 : 500, () => this.#writeBeside(life));
   }
 
   #writeBeside(left: Life | null): void {

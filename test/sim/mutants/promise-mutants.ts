@@ -1,0 +1,142 @@
+/** Planted bugs that each take out one of the mechanisms for order, for true time, and for serving the clients that wait. */
+import type { Profile } from "../profile.js";
+import { type Conditions, edit, type Mutant, withLulls } from "./mutant.js";
+
+const MACHINE = "dist/src/state-machine";
+const CLOCK = "dist/src/commands/log-clock.js";
+const SUBMITTER = "dist/src/replica/submitter.js";
+const ORDER = "guarantees: a command that was given up does not overtake a later one";
+const TIME = "guarantees: nothing happens early";
+const SERVED = "guarantees: a node that looks well serves";
+const EARLY = /^time: /;
+
+/** Lulls with hardly any quiet, which these bugs do not need. */
+function struckBy(...mishaps: Profile["lulls"]["mishaps"]): Conditions {
+  return withLulls({ mishaps, quietMs: [500], count: 6 });
+}
+
+export const PROMISES: readonly Mutant[] = [
+  {
+    name: "order: a batch has no deadline",
+    rule: ORDER,
+    nodes: 3,
+    edits: edit(`${MACHINE}/machine.js`, "state.timeMs > deadline.atMs", "false"),
+    conditions: struckBy("cut"),
+    shows: /^order: (the \S+ of \S+ takes effect|h\d)/,
+  },
+  {
+    name: "order: a caller is answered before the deadline has passed",
+    rule: ORDER,
+    nodes: 3,
+    edits: edit(SUBMITTER, "const DEADLINE_SHARE = 0.9;", "const DEADLINE_SHARE = 2;"),
+    conditions: struckBy("cut"),
+    shows: /^order: h\d/,
+  },
+  {
+    name: "order: a publish does not name its connection",
+    rule: ORDER,
+    nodes: 3,
+    edits: edit(`${MACHINE}/commands/publish.js`, "if (epoch === undefined)", "if (receipt === null)"),
+    conditions: struckBy("freeze"),
+    shows: /^order: v\d\S+ is stored behind/,
+  },
+  {
+    name: "order: last words count after the next connection has published",
+    rule: ORDER,
+    nodes: 3,
+    edits: edit(`${MACHINE}/commands/publish.js`, "lastWords.spoke(speaker);", ""),
+    conditions: struckBy("cut", "freeze"),
+    shows: /^order: v\d\S+ is stored behind/,
+  },
+  {
+    name: "order: the last words of a connection that was taken over are dropped",
+    rule: "guarantees: the last words of a client count",
+    nodes: 3,
+    edits: edit(
+      `${MACHINE}/commands/session-lifecycle.js`,
+      "state.lastWords.displaced(session, state.timeMs);",
+      ";",
+    ),
+    conditions: struckBy("none"),
+    shows: /the last words of/,
+  },
+  {
+    name: "order: a late CONNECT takes over a newer connection",
+    rule: ORDER,
+    nodes: 3,
+    edits: edit(`${MACHINE}/commands/session-commands.js`, "return OVERTAKEN;", ";"),
+    conditions: struckBy("cut"),
+    shows: /^order: the CONNECT/,
+  },
+  {
+    name: "order: a CONNECT that waited at a frozen node counts as new",
+    rule: ORDER,
+    nodes: 3,
+    edits: edit("dist/src/replica/local-broker.js", "arrivedMs - unreadMs", "arrivedMs"),
+    conditions: struckBy("freeze"),
+    shows: /^order: the CONNECT/,
+  },
+  {
+    name: "order: a request that waited at a frozen node counts as new",
+    rule: ORDER,
+    nodes: 3,
+    edits: edit("dist/src/replica/local-broker.js", "this.#mayBeGivenUp(command, login)", "false"),
+    conditions: struckBy("freeze"),
+    shows: /^order: h\d/,
+  },
+  {
+    name: "time: an entry keeps the date of its origin",
+    rule: TIME,
+    nodes: 3,
+    edits: edit("dist/cluster/raft-core.js", "dating.dated(payload, time)", "payload"),
+    conditions: withLulls({ mishaps: ["cut", "outage"] }, { movers: 0, writers: 0 }),
+    shows: EARLY,
+  },
+  {
+    name: "time: a node that starts takes the last entry's time for the present",
+    rule: TIME,
+    nodes: 3,
+    edits: edit(CLOCK, "#isSet = false;", "#isSet = true;"),
+    conditions: withLulls({ mishaps: ["restart", "outage"] }),
+    shows: EARLY,
+  },
+  {
+    name: "time: a node's own wall clock slows its time down",
+    rule: TIME,
+    nodes: 3,
+    edits: edit(
+      CLOCK,
+      "const offsets = this.#offsets;",
+      "const ownMs = this.#options.clock.nowMs() - this.#monotonicMs; const offsets = this.#offsets && { ...this.#offsets, latestMs: Math.min(ownMs, this.#offsets.latestMs) };",
+    ),
+    conditions: withLulls({ mishaps: ["none"], quietMs: [45_000] }),
+    shows: EARLY,
+  },
+  {
+    name: "time: entries do not tell that the log's time lags",
+    rule: TIME,
+    nodes: 3,
+    edits: edit("dist/src/commands/codec/date.js", "hasDeadline && lagMs > 0", "false"),
+    conditions: struckBy("outage"),
+    shows: EARLY,
+  },
+  {
+    name: "time: an edge does not take its member's time",
+    rule: TIME,
+    nodes: 3,
+    edits: edit(CLOCK, "this.heard(report);", ""),
+    conditions: withLulls({ mishaps: ["restart", "outage", "cut"] }, { hasEdges: true }),
+    shows: EARLY,
+  },
+  {
+    name: "served: a node backs off although the way is open again",
+    rule: SERVED,
+    nodes: 3,
+    edits: [
+      ...edit(SUBMITTER, "this.#probe();", ";"),
+      ...edit("dist/src/node/serving.js", "submitter.leaderFound()", "submitter.proposeAgain()"),
+    ],
+    conditions: struckBy("cut", "one-way cut"),
+    shows: /is ready, and commits/,
+  },
+];
