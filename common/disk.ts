@@ -50,6 +50,9 @@ export interface Disk {
   salt(): readonly [number, number];
 }
 
+/** Called by a background reader with the bytes that it has read. Resolves when it may go on, and rejects when it must stop. */
+export type Pace = (bytes: number) => Promise<void>;
+
 /** Writes all of `parts`, however many calls it takes. A call that writes nothing is an error. */
 export async function writeFully(
   file: DiskFile,

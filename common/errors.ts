@@ -15,6 +15,25 @@ export function isDiskFull(error: unknown): boolean {
   return ["ENOSPC", "EDQUOT"].includes(systemCode(error));
 }
 
+/** Whether the system cannot give stored bytes back. File systems with checksums of their own use the last two codes. */
+export function isUnreadable(error: unknown): boolean {
+  return ["EIO", "ENOENT", "EBADMSG", "EUCLEAN"].includes(systemCode(error));
+}
+
+/** Whether a read failed because of the stored bytes, and not for a passing reason such as a lack of descriptors. */
+export function isDamage(error: unknown): boolean {
+  if (isUnreadable(error) || systemCode(error).endsWith("_corrupt")) return true;
+  return systemCode(error) === "disk_failed" && isUnreadable(asError(error).cause);
+}
+
+/** Resolves with `null` when the read meets damage. */
+export function unlessDamaged<T>(read: Promise<T>): Promise<T | null> {
+  return read.catch((error: unknown) => {
+    if (isDamage(error)) return null;
+    throw error;
+  });
+}
+
 /** A member must not return from a backup: the copy lacks votes and entries that the member acknowledged and that its peers rely on. */
 export const DAMAGE_REMEDY =
   "in a cluster, remove the member and join again with a new --node-id and an empty --data-dir; for a single node, restore a backup";

@@ -1,4 +1,6 @@
 /** Port: the stored messages, written behind the log and read by cursor. segment-store.ts implements it. */
+import { JangadaError } from "../errors.js";
+import type { Repairs } from "./repair/repairs.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 
 /** A place up to which everything appended is durable; after a restart the store is cut back to the mark it is opened with. */
@@ -37,7 +39,7 @@ export interface ReadPage {
   /** Every matching message up to here is in this page or was before it: the next page's `after`. */
   readonly next: number;
   /**
-   * The highest position above `after` at which retention trimmed a matching message; 0 for none. The reader must be told of this
+   * The highest position above `after` at which a matching message was trimmed or given up; 0 for none. The reader must be told of this
    * gap. Messages that other topics still keep below it are returned as usual.
    */
   readonly trimmedThrough: number;
@@ -138,6 +140,12 @@ export interface HeldBytes {
   readonly dead: number;
 }
 
+export interface DamageListener {
+  onSuspect(): void;
+  /** Resolves when the damage is repaired, or when waiting for that is no longer worthwhile. */
+  repaired(): Promise<void>;
+}
+
 export interface MessageStore {
   /**
    * Opens the store and truncates it to `mark`; the log replays later messages. `resolve` returns `undefined` for a deleted topic,
@@ -168,8 +176,20 @@ export interface MessageStore {
 
   stats(topicId: number): TopicStats;
 
-  /** The highest position above `after` (0) that was trimmed out of any of these topics; 0 when none was. */
-  trimmedThrough(topics: TopicSelection, after?: number): number;
+  /**
+   * The highest position above `after` (0) that was trimmed out of any of these topics; 0 when none was. Damaged messages that were
+   * given up count too, unless they all lie above `through`.
+   */
+  trimmedThrough(topics: TopicSelection, after?: number, through?: number): number;
+
+  /**
+   * Called before `open`, this makes the store go on despite damage, and leave it to `repairs`. `onSuspect` is called when a read
+   * meets damage. The read is tried again after `repaired`, and then rejects with `not_ready`. A store without files has neither.
+   */
+  tolerateDamage?(listener: DamageListener): void;
+
+  /** Another object after each `open`. */
+  readonly repairs?: Repairs | undefined;
 
   /** Applies the limits: hides the messages past them, and drops the segments that have no others. */
   retain(policy: RetentionPolicy): Promise<RetentionOutcome>;
@@ -192,7 +212,7 @@ export interface MessageStore {
   /** Files that hold everything up to a mark, for a snapshot: each an append-only file and how much of it counts. */
   files(mark: StoreMark): readonly { readonly name: string; readonly path: string; readonly bytes: number }[];
 
-  /** Verifies a range of a file from `files` before it enters a snapshot. Rejects with `store_corrupt`. */
+  /** Verifies a range of a file from `files` before it enters a snapshot. Rejects with `store_corrupt`, or as `tolerateDamage` says. */
   check(file: {
     readonly name: string;
     readonly path: string;
@@ -214,6 +234,12 @@ export interface MessageStore {
   ): Promise<void>;
 
   close(): Promise<void>;
+}
+
+/** The answer to a reader of damaged messages. It names no path, because any client may get it. */
+export function messagesDamaged(cause?: unknown): JangadaError {
+  const text = "stored messages on this node are damaged and not repaired yet: ask another node, or see jangada damage ls";
+  return new JangadaError("not_ready", text, { cause });
 }
 
 /** Fills a page up to the limits of its query. */

@@ -6,12 +6,18 @@
  * old messages can be read. The new files have the names of old ones, so nothing of the old store touches a name from then on:
  * readers wait for the new one.
  */
+import { holesIn, withGaps } from "./repair/holes.js";
+import type { Repairs } from "./repair/repairs.js";
+import { SegmentRepairs } from "./repair/segment-repairs.js";
+import { Suspects, TRIMS } from "./repair/suspects.js";
+import { messagesDamaged } from "./message-store.js";
 import type { Disk } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
 import type {
+  DamageListener,
   HeldBytes,
   MessageStore,
   PastQuery,
@@ -31,7 +37,7 @@ import { RecentMessages } from "./messages/recent-messages.js";
 import { Recovery } from "./messages/recovery.js";
 import { CURRENT, settleReplacement, stageReplacement } from "./messages/replacement.js";
 import { SegmentCatalog } from "./messages/segment-catalog.js";
-import { diskError, storeFileName } from "./messages/segment-format.js";
+import { diskError, parseStoreFileName, storeFileName } from "./messages/segment-format.js";
 import { SegmentReader } from "./messages/segment-reader.js";
 import { SegmentWriter } from "./messages/segment-writer.js";
 import { TopicTable } from "./messages/topic-table.js";
@@ -56,6 +62,7 @@ interface Opened {
   readonly reader: SegmentReader;
   readonly past: PastSearch;
   readonly reclaimer: Reclaimer;
+  readonly repairs: Repairs;
 }
 
 export class SegmentStore implements MessageStore {
@@ -70,6 +77,10 @@ export class SegmentStore implements MessageStore {
   #removing: Promise<void> = Promise.resolve();
   /** The end of the round of retention that is under way. */
   #retaining: Promise<void> | null = null;
+  #rewriting: Promise<unknown> = Promise.resolve();
+  /** The end of the step of a repair that is under way. */
+  #repairing: Promise<void> | null = null;
+  #listener: DamageListener | null = null;
 
   constructor(options: SegmentStoreOptions) {
     this.#options = {
@@ -82,6 +93,14 @@ export class SegmentStore implements MessageStore {
     assertInvariant(this.#options.segmentBytes < SEGMENT_BYTES_MAX, "a segment is smaller than 2 GiB");
   }
 
+  tolerateDamage(listener: DamageListener): void {
+    this.#listener = listener;
+  }
+
+  get repairs(): Repairs | undefined {
+    return this.#opened?.repairs;
+  }
+
   open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
     const opening = this.#open(mark, resolve);
     this.#opening = opening.catch(() => undefined);
@@ -91,7 +110,8 @@ export class SegmentStore implements MessageStore {
   async #open(mark: StoreMark, resolve: (topicId: number) => TopicRef | undefined): Promise<void> {
     const { disk, recentBytesMax, segmentBytes, dir } = this.#options;
     await this.#closeOpened();
-    const catalog = new SegmentCatalog(this.#directory, disk);
+    const suspects = new Suspects(this.#listener && (() => this.#listener?.onSuspect()));
+    const catalog = new SegmentCatalog(this.#directory, disk, suspects);
     try {
       await settleReplacement(disk, dir, mark);
       await disk.makeDirectory(this.#directory);
@@ -114,7 +134,9 @@ export class SegmentStore implements MessageStore {
       };
       const parts = { catalog, table, recent, writer };
       const reclaimer = new Reclaimer({ ...parts, segmentBytes, isHeld, remove }, kept);
-      this.#opened = { ...parts, reader, past: new PastSearch({ ...parts, reader }), reclaimer };
+      const repairs = new SegmentRepairs({ ...parts, reclaimer, isHeld, alone: (work) => this.#alone(work) });
+      this.#opened = { ...parts, reader, past: new PastSearch({ ...parts, reader }), reclaimer, repairs };
+      if (!repairs.isSound) this.#listener?.onSuspect();
     } catch (error) {
       await catalog.close();
       throw diskError(error, `opening ${this.#directory}`);
@@ -157,23 +179,30 @@ export class SegmentStore implements MessageStore {
   }
 
   readRecent(query: ReadQuery): ReadPage | null {
-    return this.#counted().reader.readRecent(query);
+    const { reader, reclaimer } = this.#counted();
+    const page = reader.readRecent(query);
+    return page && withGaps(page, query, reclaimer.kept.trims.lost);
   }
 
   read(query: ReadQuery): Promise<ReadPage> {
-    return this.#reading(({ reader }) => reader.read(query));
+    return this.#reading(async ({ reader, reclaimer }) => withGaps(await reader.read(query), query, reclaimer.kept.trims.lost));
   }
 
   startOfPast(query: PastQuery): Promise<number> {
     return this.#reading(({ past }) => past.start(query));
   }
 
-  async #reading<T>(work: (opened: Opened) => Promise<T>): Promise<T> {
+  async #reading<T>(work: (opened: Opened) => Promise<T>, mayWait = true): Promise<T> {
     const opened = this.#counted();
     try {
       return await work(opened);
     } catch (error) {
       await this.#opening;
+      if (this.#opened === opened && opened.catalog.suspects.explains(error)) {
+        if (mayWait) await this.#listener?.repaired();
+        if (!mayWait || this.#opened === null) throw messagesDamaged(error);
+        return this.#reading(work, false);
+      }
       if (this.#opened === null || this.#opened === opened) throw error;
       // A snapshot replaced the store during the read.
       return this.#reading(work);
@@ -190,14 +219,18 @@ export class SegmentStore implements MessageStore {
     return { messages: state.messages, bytes: state.bytes, firstPosition: state.firstPosition };
   }
 
-  trimmedThrough(topics: TopicSelection, after = 0): number {
-    return this.#state.table.trimmedThrough(topics, after);
+  trimmedThrough(topics: TopicSelection, after = 0, through = Number.POSITIVE_INFINITY): number {
+    const { table, reclaimer } = this.#state;
+    const { lost } = reclaimer.kept.trims;
+    const floor = table.trimmedThrough(topics, after);
+    if (!lost?.length || through <= after) return floor;
+    return holesIn(lost, topics, after, through).reduce((most, hole) => Math.max(most, hole.through), floor);
   }
 
   /** Rounds come one after the other. */
   async retain(policy: RetentionPolicy): Promise<RetentionOutcome> {
     const { reclaimer } = this.#state;
-    while (this.#retaining !== null) await this.#retaining;
+    while ((this.#retaining ?? this.#repairing) !== null) await (this.#retaining ?? this.#repairing);
     const round = reclaimer.retain(policy);
     const end = (): void => {
       this.#retaining = null;
@@ -209,9 +242,23 @@ export class SegmentStore implements MessageStore {
   }
 
   async rewrite(policy: RewritePolicy): Promise<RewriteOutcome> {
-    const outcome = await this.#state.reclaimer.rewrite(policy);
+    while (this.#repairing !== null) await this.#repairing;
+    const round = this.#state.reclaimer.rewrite(policy);
+    this.#rewriting = round.catch(() => undefined);
+    const outcome = await round;
     await this.#removing;
     return outcome;
+  }
+
+  /** Runs `work` after the rounds that are under way, and before any other. */
+  #alone<T>(work: () => Promise<T>): Promise<T> {
+    assertInvariant(this.#repairing === null, "one step of a repair at a time");
+    const result = Promise.all([this.#retaining, this.#rewriting]).then(work);
+    const end = (): void => {
+      this.#repairing = null;
+    };
+    this.#repairing = result.then(end, end);
+    return result;
   }
 
   get wantsRound(): boolean {
@@ -253,6 +300,9 @@ export class SegmentStore implements MessageStore {
     try {
       await checkStoreFile(this.#options.disk, file);
     } catch (error) {
+      const parsed = parseStoreFileName(file.name);
+      const number = parsed === null || parsed.kind === "trims" ? TRIMS : parsed.number;
+      if (this.#opened?.catalog.suspects.note(number, error)) throw messagesDamaged(error);
       throw diskError(error, `checking ${file.path}`);
     }
   }

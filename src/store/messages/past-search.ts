@@ -53,7 +53,8 @@ export class PastSearch {
     lowest: number,
     through: number,
   ): Promise<number> {
-    const { table, reader } = this.#parts;
+    const { table, reader, catalog } = this.#parts;
+    const { unlisted } = catalog.suspects;
     const turns = new TurnCounter(LOOKS_PER_TURN);
     let window = new Window(last);
     let states = "ids" in topics ? table.above(topics.ids, lowest) : null;
@@ -88,6 +89,8 @@ export class PastSearch {
       }
       if (missing > 0 && turns.isDue((states?.length ?? 0) + query.through - after)) await nextTurn();
     }
+    // The search has skipped what the table did not know of.
+    catalog.suspects.assertListed(missing > 0 ? lowest : start, through, unlisted);
     return start;
   }
 

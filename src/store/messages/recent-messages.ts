@@ -62,6 +62,11 @@ export class RecentMessages {
     this.#previous[position - this.#first + this.#head] = previous;
   }
 
+  /** Any topic may have gained older messages, so no link may say that it has none on disk. */
+  linkToDisk(): void {
+    this.#previous = this.#previous.map((previous) => Math.max(previous, this.#first - 1));
+  }
+
   /**
    * Follows one topic's links back from `newest` and adds the positions above `after` to `found`. Returns the first position not
    * added, or `null` when `found` would exceed `foundMax`.

@@ -1,8 +1,13 @@
 /**
  * Opens the segments at a mark: removes later data, verifies earlier data, rebuilds lost indexes and counts each topic's messages.
- * The trims file tells dropped segments from missing ones.
+ * The trims file tells dropped segments from missing ones. In a store with repairs, a damaged segment is opened for what is sound
+ * in it, and becomes a suspect.
  */
-import { type Disk, type DiskFile, readWhole, unlessMissing, writeAside } from "../../../common/disk.js";
+import { unlessDamaged } from "../../../common/errors.js";
+import { UNKNOWN_TOPIC } from "../repair/repairs.js";
+import { Salvage } from "../repair/salvage.js";
+import { type BlockEntry, decodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "./block.js";
+import { type Disk, type DiskFile, readFully, readWhole, unlessMissing, writeAside } from "../../../common/disk.js";
 import { FatalError } from "../../errors.js";
 import type { StoreMark } from "../message-store.js";
 import { partAbove } from "./block-reader.js";
@@ -68,12 +73,12 @@ export class Recovery {
     const covered: number[] = [];
     for (let number = kept.trims.droppedThrough + 1; number < segment; number += 1) {
       if (isDropped(kept.trims, number)) continue;
-      const sealed = await this.#sealed(number);
+      const sealed = await this.#sealed(number).catch((error: unknown) => this.#salvagedSealed(number, kept.trims, error));
       covered.push(...this.#takeCovered(sealed));
       this.#checkOrder(number, sealed.basePosition);
       this.#catalog.sealed.push(sealed);
     }
-    if (segment > 0 && !isDropped(kept.trims, segment)) await this.#active();
+    if (segment > 0 && !isDropped(kept.trims, segment)) await this.#active().catch((error: unknown) => this.#salvagedActive(error));
     if (covered.length === 0) return kept;
     const finished = await this.#keep(
       { ...kept.trims, ...withDropped(kept.trims, covered) },
@@ -94,9 +99,18 @@ export class Recovery {
 
   /** Counts each topic's messages above its floor. */
   async count(table: TopicTable): Promise<void> {
-    const { active, sealed } = this.#catalog;
-    for (const segment of active === null ? sealed : [...sealed, active]) {
-      await this.#catalog.use(segment, (handle) => countSegment(handle, table));
+    const catalog = this.#catalog;
+    const { suspects } = catalog;
+    await countMessages(catalog, table);
+    for (const segment of catalog.filled().filter((it) => it.kind === "active" || it.isDamaged)) {
+      const { number } = segment;
+      const path = catalog.path(number, "seg");
+      const blocks = await catalog.use(segment, ({ index }) => index.blocks(UNKNOWN_TOPIC, 0, Number.POSITIVE_INFINITY));
+      for (const { firstPosition, lastPosition } of blocks) {
+        suspects.unlisted.push({ number, path, after: firstPosition - 1, through: lastPosition });
+        suspects.miscounted.add(number);
+        suspects.add(number);
+      }
     }
   }
 
@@ -177,7 +191,7 @@ export class Recovery {
       const sealed: SealedSegment =
         index !== null && header !== undefined && fits
           ? sealedSegment(header, bytes, index.fileBytes, index)
-          : await this.#rebuilt(number, file, bytes, basePosition);
+          : await this.#rebuilt(number, file, bytes, basePosition, header?.number === number ? header.lastPosition : null);
       await file.close();
       return sealed;
     });
@@ -203,15 +217,89 @@ export class Recovery {
     file: DiskFile,
     bytes: number,
     basePosition: number,
+    indexedThrough: number | null,
   ): Promise<SealedSegment> {
     const index = new GrowingIndex();
     const path = this.#catalog.path(number, "seg");
     const lastPosition = await scanSegment(file, path, bytes, basePosition, index);
+    // A file that was cut between two groups checks, and its old index is all that says what is missing.
+    if (this.#catalog.suspects.isRepairable && lastPosition < (indexedThrough ?? (await this.#baseOf(number + 1)) ?? 0))
+      throw corrupt(path, "the segment is cut short");
     // The segment may come from a peer's snapshot and not be synced yet.
     await file.sync();
     const sidecar = await encodeSidecar(index, { number, bytes, basePosition, lastPosition });
     await writeAside(this.#disk, this.#catalog.directory, storeFileName(number, "idx"), sidecar);
     return sealedSegment({ number, basePosition, lastPosition }, bytes, sidecar.length, index);
+  }
+
+  /** The position before a segment, by its header, its first group or its index; `null` if all are damaged. */
+  async #baseOf(number: number): Promise<number | null> {
+    const path = this.#catalog.path(number, "seg");
+    const file = await unlessDamaged(this.#disk.open(path, "read"));
+    const first = scratch(Buffer.alloc(GROUP_HEADER_BYTES));
+    try {
+      const base = file && (await unlessDamaged(readBasePosition(file, path, number)));
+      if (base !== null) return base;
+      if (file !== null) await unlessDamaged(readFully(file, first.bytes, SEGMENT_HEADER_BYTES));
+    } finally {
+      await file?.close();
+    }
+    const head = decodeGroupHeader(first, 0);
+    if (head !== null) return head.firstPosition - 1;
+    return (await unlessDamaged(this.#soundIndex(number)))?.header.basePosition ?? null;
+  }
+
+  /** Like `#opened`, for a damaged segment. An empty file stands in for a missing one. */
+  async #openedDamaged<T>(number: number, work: (file: DiskFile, basePosition: number) => Promise<T>): Promise<T> {
+    const basePosition = (await this.#baseOf(number)) ?? this.#catalog.sealed.at(-1)?.lastPosition ?? 0;
+    const mode = this.#names.seg.has(number) ? "update" : "create";
+    const file = await this.#disk.open(this.#catalog.path(number, "seg"), mode);
+    try {
+      if (mode === "create") await this.#disk.syncDirectory(this.#catalog.directory);
+      return await work(file, basePosition);
+    } catch (error) {
+      await file.close();
+      throw error;
+    }
+  }
+
+  /** Throws `error` again unless a repair can see to it, for which the segment's last position must be known. */
+  async #salvagedSealed(number: number, trims: Trims, error: unknown): Promise<SealedSegment> {
+    if (!this.#catalog.suspects.note(number, error)) throw error;
+    // A read that has failed only once must not put the index of a rewritten file's predecessor to use.
+    const again = await unlessDamaged(this.#sealed(number));
+    if (again !== null) return again;
+    const stored = await unlessDamaged(this.#soundIndex(number));
+    if (stored?.header.number === number) {
+      await this.#openedDamaged(number, (file) => file.close());
+      return sealedSegment(stored.header, stored.header.segmentBytes, stored.fileBytes, stored);
+    }
+    let next = number + 1;
+    while (isDropped(trims, next)) next += 1;
+    const lastPosition = next > this.#mark.segment ? this.#mark.position : await this.#baseOf(next);
+    if (lastPosition === null) throw error;
+    return this.#openedDamaged(number, async (file, basePosition) => {
+      if (lastPosition < basePosition) throw error;
+      const facts = { number, basePosition, lastPosition, bytes: await file.size() };
+      const index = await new Salvage(file, facts, null).index();
+      const sidecar = await encodeSidecar(index, facts);
+      await writeAside(this.#disk, this.#catalog.directory, storeFileName(number, "idx"), sidecar);
+      await file.close();
+      return sealedSegment(facts, facts.bytes, sidecar.length, index);
+    });
+  }
+
+  async #salvagedActive(error: unknown): Promise<void> {
+    const { segment: number, bytes, position: lastPosition } = this.#mark;
+    if (!this.#catalog.suspects.note(number, error)) throw error;
+    await this.#openedDamaged(number, async (file, basePosition) => {
+      this.#checkOrder(number, basePosition);
+      if (lastPosition < basePosition) throw error;
+      const index = await new Salvage(file, { number, basePosition, lastPosition, bytes }, null).index();
+      if ((await file.size()) > bytes) await file.truncate(bytes);
+      const active = newActiveSegment(number, basePosition, this.#catalog.path(number, "seg"), file, index);
+      this.#catalog.active = { ...active, lastPosition, bytes };
+    });
   }
 
   /** Cuts the mark's segment back to the mark, checks all of it, and makes it the active one. */
@@ -237,7 +325,23 @@ export class Recovery {
   }
 }
 
-async function countSegment(handle: SegmentHandle, table: TopicTable): Promise<void> {
+/** Adds the written messages above their floors to a table that has none. */
+export async function countMessages(catalog: SegmentCatalog, table: TopicTable): Promise<void> {
+  const { active, sealed, suspects } = catalog;
+  for (const segment of active === null ? sealed : [...sealed, active]) {
+    await catalog.use(segment, (handle) =>
+      countSegment(handle, table, (block, floor) =>
+        partAbove(handle, block, floor).catch((error: unknown) => {
+          if (!suspects.note(segment.number, error)) throw error;
+          suspects.miscounted.add(segment.number);
+          return block;
+        }),
+      ),
+    );
+  }
+}
+
+async function countSegment(handle: SegmentHandle, table: TopicTable, above: (block: BlockEntry, floor: number) => Promise<BlockEntry>): Promise<void> {
   const { index } = handle;
   let isPreloaded = false;
   for (const topicId of index.topicIds()) {
@@ -253,7 +357,7 @@ async function countSegment(handle: SegmentHandle, table: TopicTable): Promise<v
     if (!isPreloaded) await index.preload();
     isPreloaded = true;
     for (const block of await index.blocks(topicId, state.floor, Number.POSITIVE_INFINITY)) {
-      table.countBlock(state, await partAbove(handle, block, state.floor), block.newestTimestampMs);
+      table.countBlock(state, await above(block, state.floor), block.newestTimestampMs);
     }
   }
   index.unload();

@@ -2,7 +2,7 @@
  * The index of a sealed segment, read from its sidecar: topics and groups in memory, the rows of blocks fetched when a reader
  * wants them.
  */
-import { type Disk, type DiskFile, readFully, unlessMissing } from "../../../common/disk.js";
+import { type Disk, type DiskFile, type Pace, readFully, unlessMissing } from "../../../common/disk.js";
 import { lowerBound } from "../../../common/search.js";
 import type { BlockEntry } from "./block.js";
 import { corrupt } from "./segment-format.js";
@@ -55,6 +55,18 @@ export class SealedIndex implements SegmentIndex {
     });
     if (index === null) await file.close();
     return index;
+  }
+
+  /** `open`, and then `verify`. */
+  static async verified(disk: Disk, path: string, pace?: Pace): Promise<SealedIndex | null> {
+    const index = await SealedIndex.open(disk, path);
+    try {
+      await index?.verify(pace);
+      return index;
+    } catch (error) {
+      await index?.close();
+      throw error;
+    }
   }
 
   static async #load(file: DiskFile, path: string): Promise<SealedIndex | null> {
@@ -123,6 +135,10 @@ export class SealedIndex implements SegmentIndex {
     return Math.max(0, lowerBound(this.groupCount, (i) => this.#group(i, 0) > delta) - 1);
   }
 
+  groupFirst(group: number): number {
+    return this.header.basePosition + this.#group(group, 0);
+  }
+
   groupOffset(group: number): number {
     return this.#group(group, 4);
   }
@@ -136,12 +152,14 @@ export class SealedIndex implements SegmentIndex {
   }
 
   /** Reads every row. Rejects with `FatalError` `store_corrupt`. */
-  async verify(): Promise<void> {
+  async verify(pace?: Pace): Promise<void> {
     const { blocks } = this.header;
+    await pace?.(this.bytes);
     for (let row = 0; row < blocks; row += ROWS_PER_READ) {
       const count = Math.min(ROWS_PER_READ, blocks - row);
       const rows = await this.#read(row, count);
       for (let i = 0; i < count; i += 1) this.#entry(rows, i, null);
+      await pace?.(rows.byteLength);
     }
   }
 

@@ -2,6 +2,8 @@
  * The list of segments: the sealed ones, oldest first, and the active one. Keeps recently used sealed segments open, within limits
  * on descriptors and on index memory.
  */
+import { UNKNOWN_TOPIC } from "../repair/repairs.js";
+import { Suspects } from "../repair/suspects.js";
 import type { Disk, DiskFile } from "../../../common/disk.js";
 import { lowerBound } from "../../../common/search.js";
 import { JangadaError } from "../../errors.js";
@@ -22,8 +24,8 @@ export interface SealedSegment {
   readonly marks: TopicMarks;
   /** A topic last seen with visible messages here. Retention checks it first, to keep the segment without opening it. */
   witness: { readonly topicId: number; readonly lastPosition: number } | null;
-  /** A rewrite met damage here, and is not tried again. */
-  isDamaged?: true;
+  /** No rewrite is tried until it is repaired. */
+  isDamaged?: boolean;
 }
 
 /** The segment that is being written. `bytes` and `lastPosition` cover the groups that are written and indexed. */
@@ -47,7 +49,8 @@ export function sealedSegment(
 ): SealedSegment {
   const { number, basePosition, lastPosition } = facts;
   const marks = new TopicMarks(index.topicIds(), index.topicCount);
-  return { kind: "sealed", number, basePosition, lastPosition, bytes, indexBytes, marks, witness: null };
+  const isDamaged = index.summary(UNKNOWN_TOPIC) !== undefined;
+  return { kind: "sealed", number, basePosition, lastPosition, bytes, indexBytes, marks, witness: null, isDamaged };
 }
 
 /** With the index, if that is on disk. */
@@ -131,6 +134,7 @@ export class SegmentHandle {
 export class SegmentCatalog {
   readonly directory: string;
   readonly disk: Disk;
+  readonly suspects: Suspects;
   /** Grows whenever a segment is dropped. */
   version = 0;
   /** Oldest first. */
@@ -144,7 +148,8 @@ export class SegmentCatalog {
   #openIndexBytes = 0;
   #isClosed = false;
 
-  constructor(directory: string, disk: Disk) {
+  constructor(directory: string, disk: Disk, suspects = new Suspects(null)) {
+    this.suspects = suspects;
     this.directory = directory;
     this.disk = disk;
   }
@@ -197,6 +202,15 @@ export class SegmentCatalog {
    * `not_ready` when the catalog was closed before it was open, and `SegmentReplaced`.
    */
   async use<T>(segment: Segment, work: (handle: SegmentHandle) => Promise<T>): Promise<T> {
+    try {
+      return await this.#use(segment, work);
+    } catch (error) {
+      this.suspects.note(segment.number, error);
+      throw error;
+    }
+  }
+
+  async #use<T>(segment: Segment, work: (handle: SegmentHandle) => Promise<T>): Promise<T> {
     if (segment.kind === "active") return segment.handle.use(work);
     for (;;) {
       if (this.#replaced.has(segment)) {

@@ -27,6 +27,7 @@ export interface SegmentIndex {
   readonly groupCount: number;
   /** Number of the group that holds `position` (or the first above it); `groupCount` when all are below. */
   groupAt(position: number): number;
+  groupFirst(group: number): number;
   groupOffset(group: number): number;
   /** Keeps the rows of all blocks in memory until `unload`, for a pass over many topics. */
   preload(): Promise<void>;
@@ -84,7 +85,7 @@ export class GrowingIndex implements SegmentIndex {
     return this.#groupFirst.length;
   }
 
-  addGroup(group: GroupHead, offset: number): void {
+  addGroup(group: Pick<GroupHead, "firstPosition" | "lastPosition">, offset: number): void {
     this.#groupFirst.push(group.firstPosition);
     this.#groupOffset.push(offset);
     this.#lastPosition = group.lastPosition;

@@ -38,6 +38,7 @@ export class SegmentReader {
   }
 
   readRecent(query: ReadQuery): ReadPage | null {
+    if (this.#catalog.suspects.unlistedIn(query.after, query.through) !== undefined) return null;
     return this.#inMemory.read(query);
   }
 
@@ -53,7 +54,13 @@ export class SegmentReader {
     for (let attempt = 1; ; attempt += 1) {
       const version = this.#version();
       try {
-        const page = await this.#readOnce(query);
+        const unlisted = this.#catalog.suspects.unlistedIn(query.after, query.through);
+        const page = await this.#readOnce(unlisted === undefined ? query : { ...query, through: unlisted.after });
+        if (unlisted !== undefined && page.messages.length === 0) {
+          this.#catalog.suspects.assertListed(query.after, query.through);
+          // It has been repaired during the read.
+          return await this.read(query);
+        }
         if (version === this.#version() || attempt === ATTEMPTS_MAX) return page;
       } catch (error) {
         if (error instanceof JangadaError) throw error;

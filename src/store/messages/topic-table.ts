@@ -148,6 +148,34 @@ export class TopicTable {
     state.bytes += block.bytes;
   }
 
+  /** A table with these floors and no messages, in which those up to `position` are to be counted from the disk. */
+  uncounted(position: number): TopicTable {
+    const table = new TopicTable(this.#resolve, position);
+    table.restoreFloors(this.floors(new Map()), position);
+    return table;
+  }
+
+  /** Replaces the counts with those of a table from `uncounted`, and adds the later messages. */
+  takeCounts(counted: TopicTable, recent: RecentMessages): void {
+    this.countThrough(recent, recent.lastPosition);
+    for (const topicId of counted.#states.keys()) this.found(topicId);
+    for (const [topicId, state] of this.#states) {
+      const found = counted.get(topicId);
+      state.messages = found?.messages ?? 0;
+      state.bytes = found?.bytes ?? 0;
+      state.firstPosition = found?.firstPosition ?? 0;
+      state.firstTimestampMs = found?.firstTimestampMs ?? 0;
+      state.lastPosition = Math.max(state.lastPosition, found?.lastPosition ?? 0);
+    }
+    for (let at = counted.#countedThrough + 1; at <= recent.lastPosition; at += 1) {
+      const message = recent.at(at);
+      const state = this.#states.get(message.topic.id);
+      if (state !== undefined) count(state, message);
+    }
+    recent.linkToDisk();
+    this.#version += 1;
+  }
+
   setFloor(state: TopicState, floor: number): void {
     if (floor <= state.floor) return;
     state.floor = floor;

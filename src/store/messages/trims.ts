@@ -2,14 +2,17 @@
  * The trims file: the floors of topics and the dropped segments, replaced as a whole. It is durable before anything is hidden or
  * removed, so a restart neither shows a trimmed message again nor reports a dropped segment as missing.
  *
- *     magic u32 | version u32 | crc u32 of the rest | topics u32 | dropped u32 | 0 u32 | dropped through f64
+ *     magic u32 | version u32 | crc u32 of the rest | topics u32 | dropped u32 | holes u32 | dropped through f64
  *     topic id f64, floor f64 ...   version 1: dropped segment number f64 ...   version 2: first f64, last f64 ...
+ *     version 3: as version 2, and then the holes that were given up: topic id f64, after f64, through f64, messages f64 ...
  */
+import type { Hole } from "../repair/repairs.js";
 import { crc32 } from "node:zlib";
 import { lowerBound } from "../../../common/search.js";
 import { corrupt } from "./segment-format.js";
 
 const HEADER_BYTES = 32;
+const HOLE_BYTES = 32;
 const MAGIC = 0x5254_474a; // "JGTR"
 /** Version 1 lists up to this many numbers. One old segment that stays would make that list grow with all later traffic. */
 const LISTED_MAX = 1_024;
@@ -24,7 +27,9 @@ export interface Drops {
 }
 
 export interface Trims extends Drops {
-  readonly version: 1 | 2;
+  readonly version: 1 | 2 | 3;
+  /** Damaged messages that were given up, ordered by `after`. Only in version 3. */
+  readonly lost?: readonly Hole[];
   /** Topic ids and their floors (above 0), in turn: there may be as many as there are topics. */
   readonly floors: Float64Array;
 }
@@ -70,16 +75,18 @@ export function wantsRanges({ dropped }: Drops): boolean {
   return dropped.reduce((count, [first, last]) => count + last - first + 1, 0) > LISTED_MAX;
 }
 
-export function encodeTrims({ version, floors, dropped, droppedThrough }: Trims): Buffer {
+export function encodeTrims({ version, floors, dropped, droppedThrough, lost = [] }: Trims): Buffer {
   const numbers = dropped.flatMap(([first, last]) =>
-    version === 2 ? [first, last] : Array.from({ length: last - first + 1 }, (_, i) => first + i),
+    version > 1 ? [first, last] : Array.from({ length: last - first + 1 }, (_, i) => first + i),
   );
+  for (const { topicId, after, through, messages } of lost) numbers.push(topicId, after, through, messages);
   const droppedAt = HEADER_BYTES + floors.byteLength;
   const bytes = Buffer.alloc(droppedAt + numbers.length * 8);
   bytes.writeUInt32LE(MAGIC, 0);
   bytes.writeUInt32LE(version, 4);
   bytes.writeUInt32LE(floors.length / 2, 12);
-  bytes.writeUInt32LE(version === 2 ? dropped.length : numbers.length, 16);
+  bytes.writeUInt32LE(version > 1 ? dropped.length : numbers.length, 16);
+  bytes.writeUInt32LE(lost.length, 20);
   bytes.writeDoubleLE(droppedThrough, 24);
   for (let i = 0; i < floors.length; i += 1) bytes.writeDoubleLE(floors[i] ?? 0, HEADER_BYTES + i * 8);
   for (const [i, number] of numbers.entries()) bytes.writeDoubleLE(number, droppedAt + i * 8);
@@ -90,12 +97,14 @@ export function encodeTrims({ version, floors, dropped, droppedThrough }: Trims)
 /** Throws `FatalError` `store_corrupt` when the bytes do not check. */
 export function decodeTrims(bytes: Buffer, path: string): Trims {
   const version = bytes.length >= HEADER_BYTES && bytes.readUInt32LE(0) === MAGIC ? bytes.readUInt32LE(4) : 0;
-  if ((version !== 1 && version !== 2) || crc32(bytes.subarray(12)) !== bytes.readUInt32LE(8)) {
+  if ((version !== 1 && version !== 2 && version !== 3) || crc32(bytes.subarray(12)) !== bytes.readUInt32LE(8)) {
     throw corrupt(path, "the list of trimmed topics does not check");
   }
   const [topics, drops] = [bytes.readUInt32LE(12), bytes.readUInt32LE(16)];
-  const dropBytes = version === 2 ? 16 : 8;
-  if (bytes.length !== HEADER_BYTES + topics * 16 + drops * dropBytes) {
+  const dropBytes = version > 1 ? 16 : 8;
+  const holes = version === 3 ? bytes.readUInt32LE(20) : 0;
+  const holesAt = HEADER_BYTES + topics * 16 + drops * dropBytes;
+  if (bytes.length !== holesAt + holes * HOLE_BYTES || (version === 3 && holes === 0)) {
     throw corrupt(path, "the list of trimmed topics is not as long as it says");
   }
   const floors = new Float64Array(topics * 2);
@@ -106,8 +115,12 @@ export function decodeTrims(bytes: Buffer, path: string): Trims {
     return number;
   };
   const dropped: Range[] = [];
-  for (let at = HEADER_BYTES + floors.byteLength; at < bytes.length; at += dropBytes) {
+  for (let at = HEADER_BYTES + floors.byteLength; at < holesAt; at += dropBytes) {
     dropped.push([numberAt(at), numberAt(at + dropBytes - 8)]);
   }
-  return { version, floors, ...withDropped({ dropped, droppedThrough: numberAt(24) }, []) };
+  const lost: Hole[] = [];
+  for (let at = holesAt; at < bytes.length; at += HOLE_BYTES) {
+    lost.push({ topicId: numberAt(at), after: numberAt(at + 8), through: numberAt(at + 16), messages: numberAt(at + 24) });
+  }
+  return { version, floors, ...(holes > 0 && { lost }), ...withDropped({ dropped, droppedThrough: numberAt(24) }, []) };
 }

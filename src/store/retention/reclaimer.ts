@@ -1,4 +1,6 @@
 /** Carries out retention, deletions and rewrites on an open store, and keeps its trims file. */
+import { isLive } from "../repair/refill.js";
+import type { Hole } from "../repair/repairs.js";
 import { writeAside } from "../../../common/disk.js";
 import type {
   HeldBytes,
@@ -59,7 +61,7 @@ export class Reclaimer {
     const round = new RetentionRound(this.#parts, policy);
     // A snapshot may reopen the store at any wait.
     if (writer.isClosed) return NOTHING_LOST;
-    const wouldGo = await writer.exclusive(async () => {
+    const wouldGo = await this.#unlessDamaged(null, async () => {
       if (writer.isClosed) return null;
       this.#counted();
       await round.propose((topicId) => this.forget(topicId));
@@ -70,7 +72,7 @@ export class Reclaimer {
     });
     const holdAbove = wouldGo === null ? undefined : await policy.holds?.(wouldGo);
     if (holdAbove === undefined || writer.isClosed) return NOTHING_LOST;
-    return writer.exclusive(async () => {
+    return this.#unlessDamaged(NOTHING_LOST, async () => {
       if (writer.isClosed) return NOTHING_LOST;
       await round.spare(holdAbove);
       await this.#carryOut(round, policy);
@@ -86,10 +88,33 @@ export class Reclaimer {
       await round.run();
       this.held = await usage.held(this.#spared);
     } catch (error) {
-      if (!round.isOvertaken) throw diskError(error, "rewriting messages");
+      if (!round.isOvertaken && !this.#parts.catalog.suspects.explains(error)) throw diskError(error, "rewriting messages");
     }
     this.hasWork ||= round.isUnfinished;
     return { freedBytes: round.freedBytes, writtenBytes: round.writtenBytes };
+  }
+
+  /** Writes a new trims file, with these holes and without these segments. To be called within `SegmentWriter.exclusive`. */
+  async record(lost: readonly Hole[], dropped: readonly number[]): Promise<void> {
+    const needless = await this.#persist(new Map(), new Set(dropped), lost);
+    if (dropped.length > 0) this.#parts.catalog.drop(new Set(dropped));
+    this.#parts.remove(needless);
+  }
+
+  /** A repair has changed which messages the table knows of. */
+  recounted(): void {
+    this.#parts.usage.outdateAll();
+  }
+
+  /** Takes a turn of the writer. A round reads before it changes anything, so one that meets damage can wait for the repair. */
+  #unlessDamaged<T>(otherwise: T, work: () => Promise<T>): Promise<T> {
+    const { writer, catalog } = this.#parts;
+    return writer.exclusive(() =>
+      work().catch((error: unknown) => {
+        if (catalog.suspects.explains(error)) return otherwise;
+        throw error;
+      }),
+    );
   }
 
   /** The parts with every appended message counted. */
@@ -103,6 +128,8 @@ export class Reclaimer {
     const { catalog, writer, remove } = this.#parts;
     const { plan } = round;
     const drops = await round.drops();
+    // The table does not know whether their messages are still needed.
+    for (const number of catalog.suspects.miscounted) drops.delete(number);
     if (catalog.active !== null && drops.has(catalog.active.number)) await writer.seal();
     const needless = drops.size + plan.moved().size > 0 ? await this.#persist(plan.trims, drops) : [];
     this.#hide(plan.trims);
@@ -114,12 +141,14 @@ export class Reclaimer {
   }
 
   /** Makes the trims durable before any message is hidden or removed. Returns the files that become needless. */
-  async #persist(moved: ReadonlyMap<number, TopicTrim>, dropped: ReadonlySet<number>): Promise<string[]> {
+  async #persist(moved: ReadonlyMap<number, TopicTrim>, dropped: ReadonlySet<number>, holes: readonly Hole[] = []): Promise<string[]> {
     const { catalog, table, isSparseKnown } = this.#parts;
     const before = this.kept;
     const drops = withDropped(before.trims, dropped);
     const version = wantsRanges(drops) && isSparseKnown() ? 2 : 1;
-    const trims: Trims = { version, floors: table.floors(moved), ...drops };
+    const lost = holes.concat(before.trims.lost ?? []).filter((hole) => isLive(table, hole));
+    lost.sort((a, b) => a.after - b.after);
+    const trims: Trims = { version: lost.length > 0 ? 3 : version, floors: table.floors(moved), lost, ...drops };
     const bytes = encodeTrims(trims);
     const number = before.number + 1;
     await writeAside(catalog.disk, catalog.directory, storeFileName(number, "trims"), bytes);

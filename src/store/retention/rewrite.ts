@@ -17,6 +17,7 @@ import { openGroup, readBytes } from "../messages/block-reader.js";
 import {
   diskBytes,
   type SealedSegment,
+  type SegmentCatalog,
   type SegmentHandle,
   sealedSegment,
   storeClosed,
@@ -74,6 +75,8 @@ export class RewriteRound implements RewriteOutcome {
   async run(): Promise<void> {
     const { catalog, usage, segmentBytes, isHeld, isSparseKnown } = this.#parts;
     const { roomBytes, bytesMax } = this.#policy;
+    // Messages that the table does not know of would pass for dead ones.
+    for (const segment of catalog.sealed) segment.isDamaged ||= catalog.suspects.miscounted.has(segment.number);
     const isPressed = catalog.bytes() > bytesMax;
     await this.#sealIfWasteful(isPressed);
     const usages = new Map<SealedSegment, Usage>();
@@ -161,13 +164,28 @@ const SYNC_BYTES = 4 * STEP_BYTES;
 /**
  * Copies the live blocks of a run, byte for byte, into a temporary segment with its index. Each group is stretched over the
  * positions of the dead groups after it, so the copy is an ordinary segment whose groups follow each other without a hole.
- *
- * Writes the temporary files of segment `number` durably. `null` when nothing in the run is live any more.
  */
-async function copyRun(
+function copyRun(
   { catalog, table }: Segments,
   run: Run,
   number: number,
+): Promise<SealedSegment | null> {
+  return writeCopy(catalog, { ...run, number }, async (copy) => {
+    for (const segment of run.segments)
+      await catalog
+        .use(segment, (from) => copyLive(from, segment, table, copy))
+        .catch((error: unknown) => {
+          if (systemCode(error) === "store_corrupt") segment.isDamaged = true;
+          throw error;
+        });
+  });
+}
+
+/** Writes the temporary files of a segment durably. `null` when `fill` gives it no block. */
+export async function writeCopy(
+  catalog: SegmentCatalog,
+  { number, basePosition, lastPosition }: Pick<SealedSegment, "number" | "basePosition" | "lastPosition">,
+  fill: (copy: Copy) => Promise<void>,
 ): Promise<SealedSegment | null> {
   const writing = async <T>(kind: "seg" | "idx", write: (file: DiskFile) => Promise<T>): Promise<T> => {
     const file = await catalog.disk.open(catalog.temporaryPath(number, kind), "replace");
@@ -179,16 +197,9 @@ async function copyRun(
       await file.close();
     }
   };
-  const { basePosition, lastPosition } = run;
   const { index, bytes } = await writing("seg", async (file) => {
     const copy = new Copy(file, number, basePosition);
-    for (const segment of run.segments)
-      await catalog
-        .use(segment, (from) => copyLive(from, segment, table, copy))
-        .catch((error: unknown) => {
-          if (systemCode(error) === "store_corrupt") segment.isDamaged = true;
-          throw error;
-        });
+    await fill(copy);
     copy.endGroup(lastPosition);
     await copy.flush(0);
     return copy;
@@ -239,7 +250,7 @@ async function copyLive(
 }
 
 /** The new segment. A group's end is known only when the next one begins. */
-class Copy {
+export class Copy {
   readonly index = new GrowingIndex();
   bytes = SEGMENT_HEADER_BYTES;
   readonly #file: DiskFile;

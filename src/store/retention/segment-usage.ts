@@ -55,7 +55,7 @@ export async function visitTopics(
 export class SegmentUsage {
   readonly #catalog: SegmentCatalog;
   readonly #table: TopicTable;
-  readonly #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<Usage> }>();
+  #known = new WeakMap<Segment, { readonly total: number; readonly usage: Promise<Usage> }>();
 
   constructor(catalog: SegmentCatalog, table: TopicTable) {
     this.#catalog = catalog;
@@ -69,6 +69,7 @@ export class SegmentUsage {
     if (known?.total === total) return known.usage;
     const usage = this.measure(segment, ({ floor }) => floor);
     this.#known.set(segment, { total, usage });
+    usage.catch(() => this.#known.delete(segment));
     return usage;
   }
 
@@ -91,6 +92,10 @@ export class SegmentUsage {
     for (const segment of this.#catalog.between(firstPosition - 1, through)) {
       if (segment.kind === "active" || segment.marks.mayHave(ref.id)) this.#known.delete(segment);
     }
+  }
+
+  outdateAll(): void {
+    this.#known = new WeakMap();
   }
 
   /** Reads no rows of ordinary topics that are wholly live: their bytes are the remainder. */

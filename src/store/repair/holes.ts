@@ -1,0 +1,52 @@
+/** Lists of holes, and the gaps that readers get for those that were given up. */
+import type { ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
+import { type Hole, UNKNOWN_TOPIC } from "./repairs.js";
+
+/** Joins a topic's holes across neighbouring groups, so that a lost file has one for each topic instead of each block. */
+export class HoleList {
+  readonly #holes: Hole[] = [];
+  /** By topic, its place in `#holes`, since the last sound group. */
+  readonly #places = new Map<number, number>();
+  #through = 0;
+
+  get holes(): readonly Hole[] {
+    return this.#holes;
+  }
+
+  add(group: Pick<Hole, "after" | "through">, holes: readonly Hole[]): void {
+    if (holes.length === 0) return;
+    if (group.after !== this.#through) this.#places.clear();
+    this.#through = group.through;
+    for (const hole of holes) {
+      const place = this.#places.get(hole.topicId) ?? this.#holes.length;
+      const { after, messages } = this.#holes[place] ?? { after: hole.after, messages: 0 };
+      this.#holes[place] = { ...hole, after, messages: messages + hole.messages };
+      this.#places.set(hole.topicId, place);
+    }
+  }
+}
+
+/** The holes that may have had messages of these topics in a range. */
+export function holesIn(holes: readonly Hole[], topics: TopicSelection, after: number, through: number): Hole[] {
+  const within = holes.filter((hole) => hole.through > after && hole.after < through);
+  if (within.length === 0) return within;
+  const ids = new Set("ids" in topics ? topics.ids : []);
+  return within.filter(({ topicId }) => {
+    if ("ids" in topics) return topicId === UNKNOWN_TOPIC ? ids.size > 0 : ids.has(topicId);
+    return topicId === UNKNOWN_TOPIC || topics.accepts(topicId);
+  });
+}
+
+/** A gap comes before the messages of its page, so a page ends where the next hole begins. `lost` is ordered by `after`. */
+export function withGaps(page: ReadPage, query: ReadQuery, lost: readonly Hole[] | undefined): ReadPage {
+  if (!lost?.length || page.next <= query.after) return page;
+  let { trimmedThrough } = page;
+  for (const hole of holesIn(lost, query.topics, query.after, page.next)) {
+    if ((page.messages[0]?.position ?? Number.POSITIVE_INFINITY) <= hole.after) {
+      const messages = page.messages.filter(({ position }) => position <= hole.after);
+      return { messages, next: hole.after, trimmedThrough };
+    }
+    trimmedThrough = Math.max(trimmedThrough, Math.min(hole.through, query.through));
+  }
+  return { ...page, trimmedThrough };
+}

@@ -1,0 +1,181 @@
+/**
+ * Gathers the messages of a damaged extent from its sound blocks, from memory and from other members. Members divide the stream
+ * into files and blocks differently, so a copy is put together message by message, and is complete when the count is right.
+ */
+import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
+import {
+  BLOCK_HEADER_BYTES,
+  type BlockEntry,
+  decodeBlock,
+  decodeBlockEntry,
+  encodeBlock,
+  isSoundBlock,
+  RECORD_BYTES_MAX,
+  RECORD_EXTRA_BYTES_MAX,
+  scratch,
+} from "../messages/block.js";
+import type { RecentMessages } from "../messages/recent-messages.js";
+import type { TopicTable } from "../messages/topic-table.js";
+import { type BlockSource, type Hole, type Shortfall, UNKNOWN_TOPIC } from "./repairs.js";
+import type { Extent } from "./salvage.js";
+
+/** A group for the repaired segment. */
+export interface Refilled {
+  readonly after: number;
+  readonly through: number;
+  readonly blocks: readonly Buffer[];
+  readonly holes: readonly Hole[];
+  /** The reason for the holes, if there are any. */
+  readonly shortfall: Shortfall;
+}
+
+export function holeOf({ topicId, firstPosition, lastPosition, messages }: BlockEntry): Hole {
+  return { topicId, after: firstPosition - 1, through: lastPosition, messages };
+}
+
+/** False once retention or a deletion has removed all that is missing. */
+export function isLive(table: TopicTable, { topicId, through }: Hole): boolean {
+  return topicId === UNKNOWN_TOPIC || through > (table.found(topicId)?.floor ?? through);
+}
+
+/** Serves one attempt at one file. */
+export class Refill {
+  readonly #table: TopicTable;
+  readonly #recent: RecentMessages;
+  readonly #sources: readonly BlockSource[];
+  /** Not asked again, because each question would wait for its deadline. */
+  readonly #silent = new Set<BlockSource>();
+
+  constructor(table: TopicTable, recent: RecentMessages, sources: readonly BlockSource[]) {
+    this.#table = table;
+    this.#recent = recent;
+    this.#sources = sources;
+  }
+
+  async *groups(extent: Extent): AsyncGenerator<Refilled> {
+    const holes = extent.missing.map(holeOf).filter((hole) => isLive(this.#table, hole));
+    for (let { after } = extent; after < extent.through; ) {
+      const found = new Found(after, extent.through, holes);
+      for (const { bytes } of extent.blocks) found.addBlocks(bytes);
+      found.addRecent(this.#recent);
+      const shortfall = await this.#ask(found);
+      yield { after, through: found.through, blocks: found.blocks(), holes: found.holes(), shortfall };
+      after = found.through;
+    }
+  }
+
+  async #ask(found: Found): Promise<Shortfall> {
+    let isDamaged = this.#sources.length === 0;
+    for (const source of this.#sources) {
+      if (found.holes().length === 0) break;
+      try {
+        for (let { after } = found; after < found.through && !this.#silent.has(source); ) {
+          const page = await source({ after, through: found.through, topicIds: found.topicIds });
+          if (!(page.next > after)) throw new Error("the page does not go on");
+          found.addBlocks(page.bytes);
+          isDamaged ||= page.isDamaged;
+          after = page.next;
+          // Without an index the extent may be a whole file, so each page becomes a group.
+          if (found.topicIds === null) found.through = Math.min(found.through, after);
+        }
+      } catch {
+        this.#silent.add(source);
+      }
+    }
+    if (this.#silent.size > 0) return "unanswered";
+    return isDamaged ? "damaged" : "removed";
+  }
+}
+
+/** The messages of a range that have been found so far. */
+class Found {
+  readonly after: number;
+  through: number;
+  /** The topics that lack messages; `null` if they are unknown, and every position needs a message. */
+  readonly topicIds: readonly number[] | null;
+  readonly #wanted: readonly Hole[];
+  readonly #messages = new Map<number, StoredMessage>();
+
+  constructor(after: number, through: number, wanted: readonly Hole[]) {
+    const topicIds = wanted.map(({ topicId }) => topicId);
+    this.after = after;
+    this.through = through;
+    this.topicIds = topicIds.includes(UNKNOWN_TOPIC) ? null : topicIds;
+    this.#wanted = wanted;
+  }
+
+  /** Throws for a block that does not check. */
+  addBlocks({ buffer, byteOffset, length }: Uint8Array): void {
+    const from = scratch(Buffer.from(buffer, byteOffset, length));
+    for (let at = 0; at < length; ) {
+      if (!isSoundBlock(from, at, length)) throw new Error("a block does not check");
+      const entry = decodeBlockEntry(from, at, at);
+      decodeBlock(from, at, { id: entry.topicId, name: "" }, this.after, this.through, (message) =>
+        this.#messages.set(message.position, message),
+      );
+      at += entry.length;
+    }
+  }
+
+  addRecent(recent: RecentMessages): void {
+    const topicIds = this.topicIds && new Set(this.topicIds);
+    for (let at = Math.max(this.after + 1, recent.firstPosition); at <= this.through; at += 1) {
+      const message = recent.at(at);
+      if (topicIds?.has(message.topic.id) !== false) this.#messages.set(at, message);
+    }
+  }
+
+  holes(): Hole[] {
+    if (this.topicIds === null) {
+      let { after, through } = this;
+      const messages = through - after - this.#sorted().length;
+      if (messages === 0) return [];
+      while (this.#messages.has(after + 1)) after += 1;
+      while (this.#messages.has(through)) through -= 1;
+      return [{ topicId: UNKNOWN_TOPIC, after, through, messages }];
+    }
+    const byTopic = this.#byTopic();
+    return this.#wanted.flatMap((hole) => {
+      const own = byTopic.get(hole.topicId) ?? [];
+      const found = own.filter(({ position }) => position > hole.after && position <= hole.through).length;
+      return found < hole.messages ? [{ ...hole, messages: hole.messages - found }] : [];
+    });
+  }
+
+  /** A block has contiguous offsets, so a topic with a hole gets several. */
+  blocks(): Buffer[] {
+    const blocks: Buffer[] = [];
+    for (const messages of this.#byTopic().values()) {
+      let first = 0;
+      for (const [i, { offset }] of messages.entries()) {
+        if (messages[i + 1]?.offset === offset + 1) continue;
+        blocks.push(blockOf(messages.slice(first, i + 1)));
+        first = i + 1;
+      }
+    }
+    return blocks;
+  }
+
+  #sorted(): StoredMessage[] {
+    const messages = [...this.#messages.values()].filter(({ position }) => position <= this.through);
+    return messages.sort((a, b) => a.position - b.position);
+  }
+
+  #byTopic(): Map<number, StoredMessage[]> {
+    const byTopic = new Map<number, StoredMessage[]>();
+    for (const message of this.#sorted()) {
+      const own = byTopic.get(message.topic.id) ?? [];
+      own.push(message);
+      byTopic.set(message.topic.id, own);
+    }
+    return byTopic;
+  }
+}
+
+function blockOf(messages: readonly StoredMessage[]): Buffer {
+  let room = BLOCK_HEADER_BYTES + messages.length * (RECORD_BYTES_MAX + RECORD_EXTRA_BYTES_MAX);
+  for (const message of messages) room += bodyBytes(message) + Buffer.byteLength(message.contentType);
+  const to = scratch(Buffer.alloc(room));
+  const next = Int32Array.from(messages, (_, i) => (i + 1 < messages.length ? i + 1 : -1));
+  return to.bytes.subarray(0, encodeBlock(to, 0, (i) => messages[i] as StoredMessage, 0, next));
+}

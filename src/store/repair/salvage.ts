@@ -1,0 +1,224 @@
+/**
+ * Reads a segment that may be damaged, and tells its sound blocks from the others. The segment's index says exactly which blocks
+ * are missing. Without one, the lengths in the file lead past the damage, and the missing messages have `UNKNOWN_TOPIC`.
+ */
+import { type DiskFile, readFully } from "../../../common/disk.js";
+import { isUnreadable } from "../../../common/errors.js";
+import {
+  BLOCK_HEADER_BYTES,
+  type BlockEntry,
+  decodeBlockEntry,
+  decodeGroupHeader,
+  GROUP_HEADER_BYTES,
+  type GroupHead,
+  isSoundBlock,
+  scratch,
+} from "../messages/block.js";
+import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../messages/segment-format.js";
+import { GrowingIndex, type SegmentIndex } from "../messages/segment-index.js";
+import type { SealedFacts } from "../messages/sidecar.js";
+import { visitTopics } from "../retention/segment-usage.js";
+import { UNKNOWN_TOPIC } from "./repairs.js";
+
+/** Checked in one turn of the event loop. */
+const READ_BYTES = 256 * 1024;
+/** A disk that fails a read has lost at least this much. */
+const SECTOR_BYTES = 4_096;
+/** The rows of an index are loaded for this much of its segment at a time. */
+const LISTED_BYTES = 4 * 1024 * 1024;
+
+/** The first byte of a group, and the position before its first message. */
+export interface Place {
+  readonly offset: number;
+  readonly after: number;
+}
+
+export interface SoundBlock {
+  readonly entry: BlockEntry;
+  readonly bytes: Buffer;
+}
+
+/** One group, or several whose headers are lost. */
+export interface Extent extends Place {
+  readonly end: number;
+  readonly through: number;
+  readonly isSound: boolean;
+  readonly blocks: readonly SoundBlock[];
+  readonly missing: readonly BlockEntry[];
+}
+
+export class Salvage {
+  readonly #file: DiskFile | null;
+  readonly #facts: SealedFacts;
+  readonly #index: SegmentIndex | null;
+  #window: { readonly offset: number; readonly bytes: Buffer } = { offset: 0, bytes: Buffer.alloc(0) };
+  #listed = { offset: 0, end: 0, byGroup: new Map<number, BlockEntry[]>() };
+
+  /** `file` is `null` if it is missing. An active segment is read as far as it is written now. */
+  constructor(file: DiskFile | null, facts: SealedFacts, index: SegmentIndex | null) {
+    this.#file = file;
+    this.#facts = { ...facts };
+    this.#index = index;
+  }
+
+  /** Whether the header checks, and the file is not cut short. */
+  async hasSoundEnds(): Promise<boolean> {
+    const header = await this.#read(0, SEGMENT_HEADER_BYTES);
+    const size = (await this.#file?.size()) ?? 0;
+    return header.equals(encodeSegmentHeader(this.#facts)) && size >= this.#facts.bytes;
+  }
+
+  async *extents(from?: Place): AsyncGenerator<Extent> {
+    let place = from ?? { offset: SEGMENT_HEADER_BYTES, after: this.#facts.basePosition };
+    while (place.after < this.#facts.lastPosition) {
+      const extent = await this.extentAt(place);
+      yield extent;
+      place = { offset: extent.end, after: extent.through };
+    }
+  }
+
+  async extentAt({ offset, after }: Place): Promise<Extent> {
+    const place = { offset, after };
+    const head = await this.#headAt(offset);
+    if (head?.firstPosition !== after + 1)
+      return (await this.#byIndex(place)) ?? this.#byLengths(place, await this.#nextGroup(place), false);
+    const extent = await this.#byLengths(place, { offset: offset + head.bytes, after: head.lastPosition }, true);
+    return extent.isSound ? extent : ((await this.#byIndex(place)) ?? extent);
+  }
+
+  /** An index that lists the missing blocks too, so that no reader passes them unawares. */
+  async index(onDamaged?: (extent: Extent) => void): Promise<GrowingIndex> {
+    const index = new GrowingIndex();
+    for await (const extent of this.extents()) {
+      const { offset, after, through, blocks, missing } = extent;
+      index.addGroup({ firstPosition: after + 1, lastPosition: through }, offset);
+      const entries = blocks.map(({ entry }) => entry).concat(missing);
+      for (const entry of entries.sort((a, b) => a.offset - b.offset)) index.addBlock(entry);
+      if (!extent.isSound) onDamaged?.(extent);
+    }
+    return index;
+  }
+
+  async #byIndex({ offset, after }: Place): Promise<Extent | null> {
+    const index = this.#index;
+    const group = index?.groupAt(after + 1) ?? 0;
+    if (index === null || group >= index.groupCount || index.groupOffset(group) !== offset) return null;
+    const isLast = group + 1 === index.groupCount;
+    const end = isLast ? this.#facts.bytes : index.groupOffset(group + 1);
+    const through = isLast ? this.#facts.lastPosition : index.groupFirst(group + 1) - 1;
+    const blocks: SoundBlock[] = [];
+    const missing: BlockEntry[] = [];
+    for (const entry of await this.#rowsOf(index, group, offset, end)) {
+      const block = soundBlock(await this.#read(entry.offset, entry.length), entry.offset);
+      if (block?.entry.firstPosition === entry.firstPosition) blocks.push(block);
+      else missing.push(entry);
+    }
+    return { offset, after, end, through, isSound: false, blocks, missing };
+  }
+
+  async #rowsOf(index: SegmentIndex, group: number, offset: number, end: number): Promise<BlockEntry[]> {
+    if (offset < this.#listed.offset || end >= this.#listed.end) {
+      const listed = { offset, end: end + LISTED_BYTES, byGroup: new Map<number, BlockEntry[]>() };
+      const take = (_: number, entries: readonly BlockEntry[]): void => {
+        for (const entry of entries.filter((it) => it.offset >= offset && it.offset < listed.end)) {
+          const own = index.groupAt(entry.firstPosition);
+          const rows = listed.byGroup.get(own) ?? [];
+          rows.push(entry);
+          listed.byGroup.set(own, rows);
+        }
+      };
+      await visitTopics(index, () => true, take);
+      this.#listed = listed;
+    }
+    return (this.#listed.byGroup.get(group) ?? []).sort((a, b) => a.offset - b.offset);
+  }
+
+  async #byLengths({ offset, after }: Place, next: Place, hasHeader: boolean): Promise<Extent> {
+    const { offset: end, after: through } = next;
+    const bytes = await this.#read(offset, end - offset);
+    const found: (SoundBlock | null)[] = [];
+    let at = GROUP_HEADER_BYTES;
+    while (at + BLOCK_HEADER_BYTES <= bytes.length && bytes.readUInt32LE(at) >= BLOCK_HEADER_BYTES) {
+      const length = bytes.readUInt32LE(at);
+      const block = soundBlock(bytes.subarray(at, at + length), offset + at);
+      found.push(block && block.entry.firstPosition > after && block.entry.lastPosition <= through ? block : null);
+      at += length;
+    }
+    const isFilled = at === bytes.length && found.length > 0;
+    const firstBad = found.indexOf(null);
+    // A damaged length may lead into a payload, and a payload may look like a block.
+    const blocks = (isFilled || firstBad === -1 ? found : found.slice(0, firstBad)).filter((it) => it !== null);
+    const extent = { offset, after, end, through, blocks };
+    if (hasHeader && isFilled && firstBad === -1) return { ...extent, isSound: true, missing: [] };
+    const messages = blocks.reduce((left, { entry }) => left - entry.messages, through - after);
+    const unknown = { topicId: UNKNOWN_TOPIC, offset, length: 0, messages, bytes: 0, newestTimestampMs: 0 };
+    const missing = messages > 0 ? [{ ...unknown, firstPosition: after + 1, lastPosition: through }] : [];
+    return { ...extent, isSound: false, missing };
+  }
+
+  /** The group after one without a header, or else the end of the segment. */
+  async #nextGroup({ offset, after }: Place): Promise<Place> {
+    const { bytes: end, lastPosition } = this.#facts;
+    for (let from = offset + GROUP_HEADER_BYTES; from < end; ) {
+      const chunk = scratch(await this.#read(from, READ_BYTES + GROUP_HEADER_BYTES));
+      let at = 0;
+      for (; at < READ_BYTES && from + at < end; at += 1) {
+        const head = decodeGroupHeader(chunk, at);
+        if (head === null || head.firstPosition <= after + 1) continue;
+        const candidate = { offset: from + at, after: head.firstPosition - 1 };
+        const reached = await this.#follow(candidate);
+        // A payload may look like a group too, but the segment's other groups do not continue it.
+        if (reached.offset === end && reached.after === lastPosition) return candidate;
+        at = Math.max(at, reached.offset - from - 1);
+      }
+      from += at;
+    }
+    return { offset: Math.max(offset, end), after: lastPosition };
+  }
+
+  /** The end of the groups whose headers continue each other. */
+  async #follow(from: Place): Promise<Place> {
+    for (let place = from; ; ) {
+      const head = await this.#headAt(place.offset);
+      if (head?.firstPosition !== place.after + 1) return place;
+      place = { offset: place.offset + head.bytes, after: head.lastPosition };
+    }
+  }
+
+  async #headAt(offset: number): Promise<GroupHead | null> {
+    const head = decodeGroupHeader(scratch(await this.#read(offset, GROUP_HEADER_BYTES)), 0);
+    if (head === null || head.bytes <= GROUP_HEADER_BYTES || offset + head.bytes > this.#facts.bytes) return null;
+    return head.firstPosition <= head.lastPosition && head.lastPosition <= this.#facts.lastPosition ? head : null;
+  }
+
+  /** Bytes that are missing or that the disk cannot read come as zeros, which fail their checksum. */
+  async #read(offset: number, length: number): Promise<Buffer> {
+    const at = offset - this.#window.offset;
+    if (at >= 0 && at + length <= this.#window.bytes.length) return this.#window.bytes.subarray(at, at + length);
+    const bytes = Buffer.alloc(Math.max(length, Math.min(READ_BYTES, this.#facts.bytes - offset)));
+    if (!(await this.#tryRead(bytes, offset))) {
+      for (let from = 0; from < bytes.length; ) {
+        const to = from + SECTOR_BYTES - ((offset + from) % SECTOR_BYTES);
+        await this.#tryRead(bytes.subarray(from, to), offset + from);
+        from = to;
+      }
+    }
+    this.#window = { offset, bytes };
+    return bytes.subarray(0, length);
+  }
+
+  async #tryRead(target: Buffer, offset: number): Promise<boolean> {
+    try {
+      if (this.#file !== null) await readFully(this.#file, target, offset);
+      return true;
+    } catch (error) {
+      if (isUnreadable(error)) return false;
+      throw error;
+    }
+  }
+}
+
+function soundBlock(bytes: Buffer, offset: number): SoundBlock | null {
+  const from = scratch(bytes);
+  return isSoundBlock(from, 0, bytes.length) ? { entry: decodeBlockEntry(from, 0, offset), bytes } : null;
+}

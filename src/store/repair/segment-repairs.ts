@@ -1,0 +1,358 @@
+/**
+ * Finds and repairs the damage of an open segment store. A repair is a rewrite (rewrite.ts) whose copy gets the missing messages
+ * from elsewhere. The damaged file stays until the copy is durable and has been read back, so a crash only repeats the repair.
+ */
+import { type Pace, readWhole, unlessMissing } from "../../../common/disk.js";
+import { isDamage, unlessDamaged } from "../../../common/errors.js";
+import { JangadaError } from "../../errors.js";
+import { checkStoreFile } from "../messages/file-check.js";
+import type { RecentMessages } from "../messages/recent-messages.js";
+import { countMessages } from "../messages/recovery.js";
+import { SealedIndex } from "../messages/sealed-index.js";
+import { diskBytes, type SealedSegment, type Segment, type SegmentCatalog, storeClosed } from "../messages/segment-catalog.js";
+import { parseStoreFileName, type StoreFileKind, storeFileName } from "../messages/segment-format.js";
+import type { SegmentWriter } from "../messages/segment-writer.js";
+import { encodeSidecar } from "../messages/sidecar.js";
+import type { TopicTable } from "../messages/topic-table.js";
+import type { Reclaimer } from "../retention/reclaimer.js";
+import { type Copy, writeCopy } from "../retention/rewrite.js";
+import { HoleList } from "./holes.js";
+import { holeOf, isLive, Refill } from "./refill.js";
+import type { BlockPage, BlockQuery, DamagedFile, Hole, RepairOutcome, RepairPolicy, Repairs, Shortfall } from "./repairs.js";
+import { type Place, Salvage } from "./salvage.js";
+import { TRIMS } from "./suspects.js";
+
+/** A page of blocks covers about this much of a segment. */
+const PAGE_BYTES = 256 * 1024;
+const WRITE_BYTES = 1024 * 1024;
+
+export interface RepairParts {
+  readonly catalog: SegmentCatalog;
+  readonly table: TopicTable;
+  readonly recent: RecentMessages;
+  readonly writer: SegmentWriter;
+  readonly reclaimer: Reclaimer;
+  readonly isHeld: () => boolean;
+  /** Runs `work` while no round of retention or rewriting does. */
+  readonly alone: <T>(work: () => Promise<T>) => Promise<T>;
+}
+
+interface Damage extends DamagedFile {
+  /** By offset, the damaged extents and how many messages each lacks. */
+  readonly extents: ReadonlyMap<number, Place & { readonly messages: number }>;
+}
+
+/** Ends a copy that cannot be completed. */
+class Incomplete extends Error {
+  readonly kind: Shortfall | "busy";
+
+  constructor(kind: Shortfall | "busy") {
+    super(kind);
+    this.kind = kind;
+  }
+}
+
+export class SegmentRepairs implements Repairs {
+  readonly #parts: RepairParts;
+  /** By segment number, or `TRIMS`. */
+  readonly #damage = new Map<number, Damage>();
+
+  constructor(parts: RepairParts) {
+    this.#parts = parts;
+  }
+
+  get damaged(): readonly DamagedFile[] {
+    const { table } = this.#parts;
+    return [...this.#damage.values()].map(({ name, holes }) => ({ name, holes: holes.filter((hole) => isLive(table, hole)) }));
+  }
+
+  get isSound(): boolean {
+    const { numbers, miscounted } = this.#parts.catalog.suspects;
+    return this.#damage.size + numbers.size + miscounted.size === 0;
+  }
+
+  async scrub(pace: Pace): Promise<void> {
+    const { catalog, writer, reclaimer } = this.#parts;
+    for (const { number } of this.#segments()) {
+      // Looked up again, because a pass takes long and rewrites go on.
+      const segment = this.#segment(number);
+      if (segment === undefined || this.#damage.has(number)) continue;
+      if (!(await this.#isSoundSegment(segment, pace))) catalog.suspects.add(number);
+    }
+    if (writer.isClosed) return;
+    if (!(await this.#hasSoundTrims())) catalog.suspects.add(TRIMS);
+    await pace(reclaimer.kept.bytes);
+  }
+
+  async examine(): Promise<void> {
+    if (this.isSound) return;
+    const { catalog, alone } = this.#parts;
+    const { numbers } = catalog.suspects;
+    await alone(async () => {
+      for (const number of this.#damage.keys()) {
+        // Retention has dropped it.
+        if (number !== TRIMS && this.#segment(number) === undefined) this.#damage.delete(number);
+      }
+      for (const number of [...numbers]) {
+        if (!this.#damage.has(number)) await this.#examine(number);
+        numbers.delete(number);
+      }
+      await this.#recount();
+    });
+  }
+
+  async repair(name: string, policy: RepairPolicy): Promise<RepairOutcome> {
+    const { catalog, table, recent, writer, reclaimer, alone, isHeld } = this.#parts;
+    const parsed = parseStoreFileName(name);
+    if (parsed?.kind === "trims") {
+      await writer.exclusive(() => reclaimer.record([], []));
+      this.#damage.delete(TRIMS);
+      return { kind: "repaired", lost: [] };
+    }
+    const number = parsed?.number ?? TRIMS;
+    const [segment, damage] = [this.#segment(number), this.#damage.get(number)];
+    if (segment?.kind !== "sealed" || damage === undefined) return { kind: "busy" };
+    const refill = new Refill(table, recent, policy.sources);
+    const shortfall = await this.#shortfall(segment, damage, refill, policy);
+    if (shortfall !== null) return { kind: shortfall };
+    if (diskBytes(segment) > policy.roomBytes) return { kind: "no-room" };
+    return alone(async () => {
+      if (this.#segment(number) !== segment || isHeld()) return { kind: "busy" };
+      const lost = new HoleList();
+      try {
+        const copy = await this.#verifiedCopy(segment, (salvage, to) => this.#fill(salvage, to, { damage, refill, policy, lost }));
+        if (!(await this.#swap(segment, copy, lost.holes, policy))) return { kind: "busy" };
+        this.#damage.delete(number);
+        catalog.suspects.numbers.delete(number);
+        await this.#recount();
+        return { kind: "repaired", lost: lost.holes };
+      } catch (error) {
+        if (!(error instanceof Incomplete)) throw error;
+        await this.#examine(number);
+        return { kind: error.kind };
+      } finally {
+        await writer.beside(async () => {
+          for (const kind of ["seg", "idx"] as const)
+            await unlessMissing(catalog.disk.unlink(catalog.temporaryPath(number, kind)));
+        });
+      }
+    });
+  }
+
+  async blocks({ after, through, topicIds }: BlockQuery): Promise<BlockPage> {
+    const { catalog, recent, writer } = this.#parts;
+    if (through > recent.lastPosition) throw new JangadaError("not_ready", "this member is behind");
+    if (through > writer.writtenThrough) await writer.exclusive(async () => undefined);
+    const segment = catalog.firstAbove(after);
+    if (segment === null || segment.basePosition >= through)
+      return { bytes: new Uint8Array(0), next: through, isDamaged: false };
+    const wanted = topicIds && new Set(topicIds);
+    return catalog.use(segment, async ({ file, index }) => {
+      const group = index.groupAt(after + 1);
+      const from = { offset: index.groupOffset(group), after: index.groupFirst(group) - 1 };
+      const found: Buffer[] = [];
+      let [next, isDamaged] = [after, false];
+      for await (const extent of new Salvage(file, segment, index).extents(from)) {
+        for (const { entry, bytes } of extent.blocks) if (wanted?.has(entry.topicId) !== false) found.push(bytes);
+        isDamaged ||= !extent.isSound;
+        next = Math.min(through, extent.through);
+        if (next === through || extent.end - from.offset >= PAGE_BYTES) break;
+      }
+      if (isDamaged && !this.#damage.has(segment.number)) catalog.suspects.add(segment.number);
+      return { bytes: Buffer.concat(found), next, isDamaged };
+    });
+  }
+
+  #segments(): Segment[] {
+    const { sealed, active } = this.#parts.catalog;
+    return active === null ? [...sealed] : [...sealed, active];
+  }
+
+  #segment(number: number): Segment | undefined {
+    const { sealed, active } = this.#parts.catalog;
+    return active?.number === number ? active : sealed.find((segment) => segment.number === number);
+  }
+
+  /** Opens the files by their names, because an open descriptor would hide that one is missing. */
+  async #salvaging<T>(segment: Segment, work: (salvage: Salvage, hasSoundEnds: boolean) => Promise<T>, pace?: Pace): Promise<T> {
+    const { catalog } = this.#parts;
+    const { number } = segment;
+    const sealed = segment.kind === "sealed" ? await unlessDamaged(SealedIndex.verified(catalog.disk, catalog.path(number, "idx"), pace)) : null;
+    try {
+      const index = segment.kind === "active" ? segment.index : sealed;
+      const file = await unlessDamaged(catalog.disk.open(catalog.path(number, "seg"), "read"));
+      try {
+        const salvage = new Salvage(file, segment, index);
+        const isTooLong = segment.kind === "sealed" && ((await file?.size()) ?? 0) > segment.bytes;
+        return await work(salvage, index !== null && !isTooLong && (await salvage.hasSoundEnds()));
+      } finally {
+        await file?.close();
+      }
+    } finally {
+      await sealed?.close();
+    }
+  }
+
+  #isSoundSegment(segment: Segment, pace: Pace): Promise<boolean> {
+    const check = async (salvage: Salvage, hasSoundEnds: boolean): Promise<boolean> => {
+      if (!hasSoundEnds) return false;
+      for await (const { isSound, offset, end } of salvage.extents()) {
+        if (!isSound) return false;
+        await pace(end - offset);
+      }
+      return true;
+    };
+    return this.#salvaging(segment, check, pace);
+  }
+
+  async #hasSoundTrims(): Promise<boolean> {
+    const { catalog, reclaimer } = this.#parts;
+    const { number, bytes } = reclaimer.kept;
+    return (await unlessDamaged(this.#check(number, "trims", catalog.path(number, "trims"), bytes))) !== null;
+  }
+
+  #check(number: number, kind: StoreFileKind, path: string, bytes: number): Promise<void> {
+    return checkStoreFile(this.#parts.catalog.disk, { name: storeFileName(number, kind), path, from: 0, bytes });
+  }
+
+  async #examine(number: number): Promise<void> {
+    const { catalog, writer, reclaimer } = this.#parts;
+    if (number === TRIMS) {
+      const name = storeFileName(reclaimer.kept.number, "trims");
+      if (!(await this.#hasSoundTrims())) this.#damage.set(TRIMS, { name, holes: [], extents: new Map() });
+      return;
+    }
+    const suspect = this.#segment(number);
+    const damage = suspect === undefined ? null : await this.#damageOf(suspect);
+    // Only a sealed file can be replaced. Sealing also saves the index, which says what is missing.
+    if (damage !== null) await this.#leave(number);
+    const segment = this.#segment(number);
+    if (writer.isClosed) throw storeClosed();
+    if (segment?.kind === "sealed") segment.isDamaged = damage !== null;
+    if (damage === null) this.#damage.delete(number);
+    else this.#damage.set(number, damage);
+    catalog.suspects.numbers.delete(number);
+  }
+
+  /** Makes the writer go on in a later segment. */
+  #leave(number: number): Promise<void> {
+    const { catalog, writer } = this.#parts;
+    return writer.exclusive(async () => {
+      if ((catalog.active?.number ?? number) === number) await writer.roll();
+    });
+  }
+
+  #damageOf(segment: Segment): Promise<Damage | null> {
+    const { catalog } = this.#parts;
+    const { number } = segment;
+    return this.#salvaging(segment, async (salvage, hasSoundEnds) => {
+      const list = new HoleList();
+      const extents = new Map<number, Place & { readonly messages: number }>();
+      const index = await salvage.index(({ offset, after, through, missing }) => {
+        extents.set(offset, { offset, after, messages: messagesIn(missing) });
+        list.add({ after, through }, missing.map(holeOf));
+      });
+      const damage = (kind: StoreFileKind): Damage => ({ name: storeFileName(number, kind), holes: list.holes, extents });
+      if (extents.size > 0) return damage("seg");
+      if (segment.kind === "sealed") {
+        // A crash between the renames of a repair leaves an index that checks, but is that of the damaged file.
+        const stored = await unlessDamaged(readWhole(catalog.disk, catalog.path(number, "idx")));
+        if (!stored?.equals(await encodeSidecar(index, segment))) return damage("idx");
+      }
+      const isListed = segment.kind === "sealed" || !catalog.suspects.miscounted.has(number);
+      return hasSoundEnds && isListed ? null : damage("seg");
+    });
+  }
+
+  /** Asks for the missing messages before anything is written, so that a repair that has to wait copies no file at each attempt. */
+  #shortfall(segment: Segment, { extents }: Damage, refill: Refill, { givesUp }: RepairPolicy): Promise<Shortfall | null> {
+    return this.#salvaging(segment, async (salvage) => {
+      for (const place of extents.values()) {
+        for await (const { holes, shortfall } of refill.groups(await salvage.extentAt(place)))
+          if (holes.length > 0 && !givesUp.includes(shortfall)) return shortfall;
+      }
+      return null;
+    });
+  }
+
+  #verifiedCopy(segment: SealedSegment, fill: (salvage: Salvage, copy: Copy) => Promise<void>): Promise<SealedSegment | null> {
+    const { catalog, writer } = this.#parts;
+    const { number } = segment;
+    return writer.beside(async () => {
+      const copy = await writeCopy(catalog, segment, (to) => this.#salvaging(segment, (from) => fill(from, to)));
+      if (copy === null) return null;
+      await this.#check(number, "seg", catalog.temporaryPath(number, "seg"), copy.bytes);
+      await this.#check(number, "idx", catalog.temporaryPath(number, "idx"), copy.indexBytes);
+      return copy;
+    });
+  }
+
+  async #fill(
+    salvage: Salvage,
+    copy: Copy,
+    { damage, refill, policy, lost }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList },
+  ): Promise<void> {
+    const add = (after: number, blocks: readonly Buffer[]): Promise<void> => {
+      if (this.#parts.writer.isClosed) throw storeClosed();
+      if (blocks.length > 0) copy.beginGroup(after + 1, blocks);
+      return copy.flush(WRITE_BYTES);
+    };
+    for await (const extent of salvage.extents()) {
+      if (extent.isSound) {
+        await add(extent.after, extent.blocks.map(({ bytes }) => bytes));
+        continue;
+      }
+      // An operator gives up what was listed, and nothing that has been damaged since.
+      const isListed = messagesIn(extent.missing) <= (damage.extents.get(extent.offset)?.messages ?? 0);
+      for await (const group of refill.groups(extent)) {
+        if (group.holes.length > 0 && !policy.givesUp.includes(group.shortfall)) throw new Incomplete(group.shortfall);
+        if (group.holes.length > 0 && !isListed) throw new Incomplete("busy");
+        lost.add(group, group.holes);
+        await add(group.after, group.blocks);
+      }
+    }
+  }
+
+  /** `copy` is `null` if no message is left. The checkpoint makes the deletions durable that the copy relies on. */
+  #swap(segment: SealedSegment, copy: SealedSegment | null, lost: readonly Hole[], policy: RepairPolicy): Promise<boolean> {
+    const { catalog, writer, reclaimer, isHeld } = this.#parts;
+    const { number } = segment;
+    return policy.atCheckpoint(async (mark) => {
+      if (isHeld() || mark.segment <= number) return false;
+      await writer.exclusive(async () => {
+        // The holes are durable first: after a crash, no message may be missing without a gap.
+        if (copy === null || lost.length > 0) await reclaimer.record(lost, copy === null ? [number] : []);
+        if (lost.length > 0) catalog.suspects.miscounted.add(number);
+        if (copy !== null) await catalog.replace([segment], copy);
+      });
+      return true;
+    });
+  }
+
+  /** Corrects the table for the segments that are repaired, and lets readers pass them. */
+  async #recount(): Promise<void> {
+    const { catalog, table, recent, writer, reclaimer } = this.#parts;
+    const { suspects } = catalog;
+    const done = [...suspects.miscounted].filter((it) => !this.#damage.has(it) && !suspects.numbers.has(it));
+    if (done.length === 0) return;
+    await writer.exclusive(async () => {
+      const counted = table.uncounted(writer.writtenThrough);
+      try {
+        await countMessages(catalog, counted);
+      } catch (error) {
+        // Another segment has to be repaired first.
+        if (isDamage(error)) return;
+        throw error;
+      }
+      table.takeCounts(counted, recent);
+      reclaimer.recounted();
+      for (const number of done) suspects.miscounted.delete(number);
+      for (const segment of catalog.sealed) if (done.includes(segment.number)) segment.isDamaged = false;
+      suspects.unlisted = suspects.unlisted.filter(({ number }) => !done.includes(number));
+    });
+  }
+}
+
+function messagesIn(blocks: readonly { readonly messages: number }[]): number {
+  return blocks.reduce((sum, { messages }) => sum + messages, 0);
+}
