@@ -3,6 +3,7 @@
  * an asynchronous read has the entries, one read at a time for each member.
  */
 
+import { isDamage } from "../common/errors.js";
 import type { Entry, LogIndex, NodeId, Term } from "./base/types.js";
 import { type Engine, type EngineOptions, type LogStorage, StateLeader, StateReplicate } from "./engine.js";
 import type { LogStore } from "./log/log-store.js";
@@ -76,7 +77,11 @@ export class LogSender {
     const [read] = await Promise.allSettled([log.load(from, messageBytesMax)]);
     this.#reading.delete(to);
     input(() => {
-      if (read.status === "rejected") throw read.reason;
+      if (read.status === "rejected") {
+        // The damaged file will be cut off, and the member gets the entries from the next leader or in a snapshot.
+        if (isDamage(read.reason) && (from < log.firstIndex() || log.repairs?.damaged().length)) return;
+        throw read.reason;
+      }
       if (raft.state !== StateLeader || !raft.prs.progress.has(to)) return;
       this.#loaded.set(to, { term, entries: read.value });
       while (this.#append(to, false));

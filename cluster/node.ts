@@ -284,6 +284,21 @@ export class RaftNode {
     if (role === "leader" && voters.length > 1) await this.#changes.transfer("").catch(() => undefined);
   }
 
+  /** Replaces the damaged newest snapshot. `atOnce`: even if the last attempt has only just failed. */
+  renewSnapshot(damage: ClusterError, atOnce: boolean): void {
+    this.#keeper?.renew(damage);
+    if (atOnce) this.#keeper?.endRest();
+  }
+
+  get isRenewingSnapshot(): boolean {
+    return this.#keeper?.isRenewing === true;
+  }
+
+  /** Takes a snapshot, and compacts the log up to it. */
+  cutLog(): void {
+    this.#keeper?.refresh();
+  }
+
   /** Lets the current round finish. The stores stay open: they belong to the caller. */
   async stop(): Promise<void> {
     this.#isStopping = true;

@@ -107,6 +107,15 @@ export class SnapshotKeeper {
     snapshots.distrust();
   }
 
+  get isRenewing(): boolean {
+    return this.#isRenewing;
+  }
+
+  /** The cause of the last failure is gone, so the next attempt need not wait. */
+  endRest(): void {
+    this.#restRounds = 0;
+  }
+
   /** A snapshot came from a peer and is the newest. */
   installed(): void {
     this.#isRenewing = false;
@@ -189,7 +198,8 @@ export class SnapshotKeeper {
     const tailBytes = isAlone() || this.isUrgent ? 0 : snapshotLogBytes / 2;
     const due = this.#cuts.findLast((cut) => this.#appendedBytes - cut.atBytes >= tailBytes);
     if (due === undefined) return { index: 0, isPartial: false };
-    const needed = neededFrom();
+    // A damaged log is of no use to a member that lags, and would keep this node from starting.
+    const needed = log.repairs?.damaged().length ? null : neededFrom();
     const isWhole = needed === null || needed > due.index || log.bytes() >= this.#heldBackMaxBytes();
     return isWhole ? { index: due.index, isPartial: false } : { index: needed - 1, isPartial: true };
   }

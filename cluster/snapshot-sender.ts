@@ -3,7 +3,8 @@
  * rule 4). A snapshot stays on disk while a peer reads it.
  */
 
-import { ClusterError, isSnapshotDamage } from "./base/errors.js";
+import { isDamage } from "../common/errors.js";
+import { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId } from "./base/types.js";
 import { type CallAnswer, type Calls, pause } from "./calls.js";
 import { plainMeta } from "./log/snapshot-meta.js";
@@ -175,7 +176,11 @@ export class SnapshotSender {
 
   /** Reports damage of the newest snapshot only. Other disk errors surface at the next use of the disk. */
   #reportDamage(error: unknown, index: LogIndex): void {
-    if (isSnapshotDamage(error) && this.#options.snapshots.latest()?.meta.index === index)
+    if (
+      error instanceof ClusterError &&
+      isDamage(error) &&
+      this.#options.snapshots.latest()?.meta.index === index
+    )
       this.#options.onDamaged(error);
   }
 

@@ -67,6 +67,20 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has no room for entries: it serves no clients and stores no new messages"
 
+      - alert: JangadaFilesDamaged
+        expr: jangada_damaged_files > 0
+        for: 1m
+        labels: { severity: page }
+        annotations:
+          summary: "{{ $labels.instance }} has damaged files that it could not repair yet: see jangada damage ls"
+
+      # A repair at the start ends before the first scrape, so that the counter is never seen to rise.
+      - alert: JangadaFilesRepaired
+        expr: jangada_damaged_files_replaced_total > 0 unless jangada_damaged_files_replaced_total == jangada_damaged_files_replaced_total offset 1h
+        labels: { severity: ticket }
+        annotations:
+          summary: "{{ $labels.instance }} has replaced a damaged file: check its disk"
+
       - alert: JangadaMemoryLow
         expr: sum without (holder) (jangada_memory_used_bytes) / jangada_memory_limit_bytes > 0.8
         for: 1m

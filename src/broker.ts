@@ -211,7 +211,7 @@ export interface Broker {
    * The highest position above `after` that this node's retention removed from the matching topics; 0 if a session at
    * `after` has lost nothing.
    */
-  trimmedThrough(filters: FilterSet, after: number): number;
+  trimmedThrough(filters: FilterSet, after: number, through?: number): number;
   /** `host:port` of the MQTT edge of another node that is up, for Server Reference; `null` when none is known. */
   otherNode(): string | null;
 

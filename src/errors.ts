@@ -62,6 +62,7 @@ export const ERROR_CODES = {
   member_removed: "a member of that id was removed; ids are never used again: choose a new one",
   change_pending: "another change of membership is under way; retry when it is done",
   quorum_at_risk: "the change would leave too few voters that are alive; start or replace members first",
+  give_up_refused: "the damaged messages were not given up; see jangada damage ls",
   transfer_failed: "no other member took over as leader in time; the old leader stays",
   no_leader: "the cluster has no leader now; retry after the Retry-After seconds",
   outcome_unknown:

@@ -7,6 +7,7 @@ import { crc32 } from "node:zlib";
 import {
   type Disk,
   type DiskFile,
+  type Pace,
   readFully,
   readWhole,
   unlessMissing,
@@ -14,7 +15,7 @@ import {
 } from "../../common/disk.js";
 import { assertInvariant, systemCode } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
-import { ClusterError, toDiskError } from "../base/errors.js";
+import { ClusterError, isSnapshotDamage, toDiskError } from "../base/errors.js";
 import type { GroupId, SnapshotMeta } from "../base/types.js";
 import {
   decodeManifest,
@@ -82,6 +83,16 @@ export class FileSnapshotStore implements SnapshotStore {
     } catch (error) {
       throw toDiskError(error, `opening the snapshots in ${this.#dir}`);
     }
+  }
+
+  /** The newest snapshot of a store that is not open. Changes nothing, and throws as `open` does. */
+  async peek(): Promise<SnapshotSource | null> {
+    const names = (await unlessMissing(this.#disk.list(this.#dir))) ?? [];
+    const newest = names
+      .filter((name) => FINISHED.test(name))
+      .sort()
+      .at(-1);
+    return newest === undefined ? null : this.#load(newest);
   }
 
   latest(): SnapshotSource | null {
@@ -166,9 +177,7 @@ export class FileSnapshotStore implements SnapshotStore {
 
   async #load(name: string): Promise<FileSnapshot> {
     const directory = join(this.#dir, name);
-    const path = join(directory, MANIFEST_NAME);
-    const bytes = (await unlessMissing(readWhole(this.#disk, path))) ?? Buffer.alloc(0);
-    return new FileSnapshot(this.#disk, directory, decodeManifest(path, bytes, this.#group));
+    return new FileSnapshot(this.#disk, directory, await readManifest(this.#disk, directory, this.#group));
   }
 
   async #removeOlder(names: readonly string[]): Promise<void> {
@@ -186,7 +195,13 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 }
 
+async function readManifest(disk: Disk, directory: string, group: GroupId): Promise<SnapshotManifest> {
+  const path = join(directory, MANIFEST_NAME);
+  return decodeManifest(path, (await unlessMissing(readWhole(disk, path))) ?? Buffer.alloc(0), group);
+}
+
 class FileSnapshot implements SnapshotSource {
+  readonly #group: GroupId;
   readonly meta: SnapshotMeta;
   readonly files: readonly SnapshotFile[];
   readonly directory: string;
@@ -195,6 +210,7 @@ class FileSnapshot implements SnapshotSource {
   constructor(disk: Disk, directory: string, manifest: SnapshotManifest) {
     this.#disk = disk;
     this.directory = directory;
+    this.#group = manifest.group;
     this.meta = manifest.meta;
     this.files = manifest.files;
   }
@@ -221,9 +237,15 @@ class FileSnapshot implements SnapshotSource {
     }
   }
 
-  async verify(): Promise<void> {
+  async verify(pace?: Pace): Promise<void> {
+    // The manifest is in memory, but the next start reads it again.
+    await readManifest(this.#disk, this.directory, this.#group).catch((error: unknown) => {
+      throw toDiskError(error, `reading ${this.directory}`);
+    });
     for (const known of this.files) {
-      const crc = await this.#with(known, (file) => checksumOf(file, { from: 0, to: known.bytes, crc: 0 }));
+      const crc = await this.#with(known, (file) =>
+        checksumOf(file, { from: 0, to: known.bytes, crc: 0 }, async ({ length }) => pace?.(length)),
+      );
       if (crc !== known.crc) throw this.#corrupt(known.name, "its checksum is wrong");
     }
   }
@@ -241,6 +263,7 @@ class FileSnapshot implements SnapshotSource {
       }
     } catch (error) {
       if (systemCode(error) === "ENOENT") throw this.#corrupt(known.name, "it is missing");
+      if (isSnapshotDamage(error)) throw this.#corrupt(known.name, `it is shorter than ${known.bytes} bytes`);
       throw toDiskError(error, `reading ${join(this.directory, known.name)}`);
     }
   }

@@ -3,6 +3,7 @@
  * asks for terms and entries in the middle of a step. Implementations: segment-log.ts (disk), and a memory twin in
  * test/support. One contract suite runs on both.
  */
+import type { Pace } from "../../common/disk.js";
 import type { Entry, HardState, LogIndex, SnapshotMeta, Term } from "../base/types.js";
 
 /** The durable part of one Ready, written atomically as one checksummed frame. */
@@ -26,7 +27,22 @@ export interface RecoveredLog {
   readonly tornBytes: number;
 }
 
+/** A running node has applied the entries of a damaged file, so it can do without them once a snapshot covers them. */
+export interface LogRepairs {
+  /** From now on, `load` and `scrub` note the files that they find damaged, and call `listener`. */
+  onDamage(listener: () => void): void;
+  /** The paths of those files. */
+  damaged(): readonly string[];
+  /** Reads every file once. */
+  scrub(pace: Pace): Promise<void>;
+  /** Stops appending to damaged files, and drops those that are compacted. False while one is left. */
+  dropDamaged(): Promise<boolean>;
+}
+
 export interface LogStore {
+  /** A log without files has none. */
+  readonly repairs?: LogRepairs;
+
   /**
    * Scans and checks the whole log; cuts a torn tail. Called once, before anything else.
    * Throws `log_corrupt` on a bad record in the middle (never truncating it), `log_version` on a newer format.

@@ -56,11 +56,7 @@ export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
   try {
     await disk.makeDirectory(dir);
     const names = await disk.list(dir);
-    const numbers = segmentNumbers(dir, names);
-    for (const number of numbers) await scan.readSegment(number, number === numbers.at(-1));
-    scan.finish();
-    const hasEndMark = names.includes(END_MARK_NAME);
-    if (hasEndMark) scan.checkEnd(await provenSequence(disk, dir));
+    const hasEndMark = await scanAll(scan, options, names);
     const tornBytes = await repairTail(options, scan.segments, scan.tail);
     return {
       segments: scan.segments,
@@ -74,6 +70,30 @@ export async function recoverLog(options: RecoveryOptions): Promise<Recovery> {
     for (const segment of scan.segments) await segment.file.close().catch(() => undefined);
     throw toDiskError(error, `opening the log in ${dir}`);
   }
+}
+
+/** Checks as `recoverLog` does, and changes nothing. */
+export async function checkLog(options: RecoveryOptions): Promise<void> {
+  const scan = new Scan(options);
+  try {
+    await scanAll(scan, options, await options.disk.list(options.dir));
+  } finally {
+    for (const segment of scan.segments) await segment.file.close();
+  }
+}
+
+/** Returns whether the log has an end mark. */
+async function scanAll(
+  scan: Scan,
+  { disk, dir }: RecoveryOptions,
+  names: readonly string[],
+): Promise<boolean> {
+  const numbers = segmentNumbers(dir, names);
+  for (const number of numbers) await scan.readSegment(number, number === numbers.at(-1));
+  scan.finish();
+  const hasEndMark = names.includes(END_MARK_NAME);
+  if (hasEndMark) scan.checkEnd(await provenSequence(disk, dir));
+  return hasEndMark;
 }
 
 /** The numbers of the segments in a directory, in order. Throws `log_corrupt` when one is missing or oddly named. */

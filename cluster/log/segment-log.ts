@@ -3,9 +3,11 @@
  * that is already allocated; nothing else is synced on the way. Appends and markers take turns, so that only the last frame can
  * ever be unfinished. The newest entries stay in memory; of all others only term and place.
  */
+
 import { join } from "node:path";
+import type { Pace } from "../../common/disk.js";
 import { type Disk, writeFully } from "../../common/disk.js";
-import { assertInvariant, invariantError } from "../../common/errors.js";
+import { assertInvariant, invariantError, isDamage, unlessDamaged } from "../../common/errors.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { toDiskError } from "../base/errors.js";
 import type { Entry, GroupId, LogIndex, SnapshotMeta, Term } from "../base/types.js";
@@ -13,10 +15,11 @@ import { EndMark } from "./end-mark.js";
 import { ByteBudget, loadEntries, openSegment, readEntries } from "./entry-reader.js";
 import { FRAME_HEADER_BYTES, FrameEncoder } from "./frame.js";
 import { checkAppend, checkCompact, checkRange, LogState } from "./log-state.js";
-import type { LogAppend, LogStore, RecoveredLog } from "./log-store.js";
+import type { LogAppend, LogRepairs, LogStore, RecoveredLog } from "./log-store.js";
 import { RecentEntries } from "./recent-entries.js";
 import { type LogRecord, measureRecord } from "./record.js";
 import { recoverLog } from "./recovery.js";
+import { isSoundSegment } from "./segment-check.js";
 import {
   capacityFor,
   createSegment,
@@ -72,6 +75,17 @@ export class SegmentLog implements LogStore {
   #endMark: EndMark | null = null;
   #isMarkingEnd = false;
   #isClosed = false;
+  readonly #damaged = new WeakSet<SegmentFile>();
+  #onDamage: (() => void) | null = null;
+
+  readonly repairs: LogRepairs = {
+    onDamage: (listener) => {
+      this.#onDamage = listener;
+    },
+    damaged: () => this.#segments.filter((segment) => this.#damaged.has(segment)).map(({ path }) => path),
+    scrub: (pace) => this.#scrub(pace),
+    dropDamaged: () => this.#dropDamaged(),
+  };
 
   constructor(options: SegmentLogOptions) {
     const { dir, segmentBytes } = options;
@@ -168,10 +182,38 @@ export class SegmentLog implements LogStore {
     try {
       return await load;
     } catch (error) {
+      if (isDamage(error)) this.#noteDamage(segment);
       throw toDiskError(error, `reading the log in ${this.#options.dir}`);
     } finally {
       this.#loads.delete(load);
     }
+  }
+
+  #noteDamage(segment: SegmentFile): void {
+    // A segment that was dropped during the read may have been recycled.
+    if (this.#onDamage === null || this.#damaged.has(segment) || !this.#segments.includes(segment)) return;
+    this.#damaged.add(segment);
+    this.#onDamage();
+  }
+
+  async #scrub(pace: Pace): Promise<void> {
+    for (const segment of [...this.#segments]) {
+      if (!(await unlessDamaged(isSoundSegment(this.#disk, segment, pace)))) this.#noteDamage(segment);
+    }
+  }
+
+  async #dropDamaged(): Promise<boolean> {
+    if (this.repairs.damaged().length === 0) return true;
+    await this.#exclusive(async () => {
+      const count = this.#segments.findLastIndex((segment) => this.#damaged.has(segment)) + 1;
+      if (count === this.#segments.length)
+        await this.#roll(0).catch((error: unknown) => {
+          throw this.#fail(error, `beginning a segment in ${this.#options.dir}`);
+        });
+      if (this.#segments.slice(0, count).every(({ indexMax }) => indexMax < this.firstIndex()))
+        await this.#drop(count);
+    });
+    return this.repairs.damaged().length === 0;
   }
 
   append(batch: LogAppend): Promise<void> {

@@ -3,6 +3,7 @@
  * a manifest and renamed into place, so that it is there complete or not at all. Implementations: file-snapshot-store.ts
  * (disk), and a memory twin in test/support.
  */
+import type { Pace } from "../../common/disk.js";
 import type { SnapshotMeta } from "../base/types.js";
 
 /** Receives the files of one snapshot while it is taken. Names are plain (`[a-z0-9.-]+`), one level. */
@@ -31,7 +32,7 @@ export interface SnapshotSource {
   /** Up to `length` bytes of file `name` from `offset`; shorter only at the file's end. Throws `snapshot_corrupt` when the file is short. */
   read(name: string, offset: number, length: number): Promise<Uint8Array>;
   /** Reads every file and compares checksums. Throws `snapshot_corrupt`. */
-  verify(): Promise<void>;
+  verify(pace?: Pace): Promise<void>;
   /** Gives file `name` a second name, sharing its blocks; false where the disk cannot. The caller must not change the bytes. */
   linkTo(name: string, path: string): Promise<boolean>;
 }

@@ -19,6 +19,7 @@ import { cluster } from "./cluster.js";
 import { completionOf } from "./completion/completion.js";
 import { consumer } from "./consumers/consumer.js";
 import { delayed } from "./consumers/delayed.js";
+import { damage } from "./damage.js";
 import { doctor } from "./doctor/doctor.js";
 import { importCommand } from "./import/import.js";
 import { presence } from "./presence.js";
@@ -82,6 +83,7 @@ const COMMANDS: readonly CliCommand[] = [
   backup,
   restore,
   recover,
+  damage,
   user,
   grant,
   revoke,

@@ -75,7 +75,8 @@ export class RetainedQueue {
   #comesInItsPlace({ position, topic }: StoredMessage, { asOf, head }: Matched): boolean {
     if (position <= asOf || position > head) return position > asOf;
     return (
-      this.#broker.trimmedThrough(new FilterSet([{ filter: topic.name, qos: 0 }]), position - 1) < position
+      this.#broker.trimmedThrough(new FilterSet([{ filter: topic.name, qos: 0 }]), position - 1, position) <
+      position
     );
   }
 

@@ -156,7 +156,8 @@ export class Feeds {
     let trimmed = 0;
     for (const { id } of replica.machine.allTopics()) {
       one.ids[0] = id;
-      const floor = store.trimmedThrough(one);
+      // Without the holes, because an edge hides all messages below a floor.
+      const floor = store.trimmedThrough(one, 0, 0);
       if (floor === 0) continue;
       trimmed += 1;
       if (floors.get(id) === floor) continue;

@@ -400,6 +400,14 @@ export const limits = Object.freeze({
   raftInflightMessagesMax: 16,
   /** Snapshots on their way to peers, all together: the rest of disk, network and processor belongs to publishers. */
   snapshotBytesPerSecondMax: 64 * MIB,
+  /** The background check of a member's files reads for at most a hundredth of the time, unless that makes it rest for over a day. */
+  scrub: {
+    firstAfterMs: 2_000,
+    bytesPerSecond: 8 * MIB,
+    restFactor: 100,
+    restMsMin: 30_000,
+    restMsMax: 86_400_000,
+  },
   /** Payload bytes applied in one round of the Ready loop. */
   raftApplyBytesMax: 16 * MIB,
 

@@ -93,6 +93,7 @@ export async function startEdge(
     sources: edgeSources(core),
     isDiskFull: () => core.isDiskFull,
     backup: passedOn,
+    damage: passedOn,
     ...(isWorker && { passwords: passwordsOfNode(uplink) }),
     ...(edgeGate && { edgeGate }),
     member: { isWorker, connect: () => attachment.connect(uplink.member, "request") },

@@ -67,7 +67,10 @@ export interface StartOptions {
 
 /** What stands behind the protocols: a member's core, or an edge's. */
 export interface Backing
-  extends Pick<NodeServices, "cluster" | "diskNotice" | "backup" | "member" | "edgeGate"> {
+  extends Pick<
+    NodeServices,
+    "cluster" | "diskNotice" | "damage" | "damagedFiles" | "backup" | "member" | "edgeGate"
+  > {
   readonly serving: Serving;
   readonly sources: MonitoredSources;
   readonly isDiskFull: () => boolean;
@@ -227,6 +230,7 @@ export class Front {
       tls,
       usage: gate.usage,
       diskNotice: services.diskNotice,
+      damagedFiles: services.damagedFiles,
     });
     this.#closers.push(stop, () => logins.close());
     return {

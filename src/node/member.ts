@@ -133,6 +133,7 @@ export class Member {
       diskLeftBytes: () => storage.space.leftBytes(),
       segmentBytes: limits.messageSegmentBytes,
       slices: { records: limits.checkpointSliceRecords, pause: nextTurn },
+      onStateDamaged: () => this.upkeep.repair.stateIsDamaged(),
       onBroken: lifecycle.fail,
     });
   }

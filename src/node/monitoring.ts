@@ -9,6 +9,7 @@ import { nodeCeiling, stateCeilings } from "../overview/ceilings.js";
 import { ClientFinder } from "../overview/clients/finder.js";
 import { NodeClients } from "../overview/clients/node-clients.js";
 import { registerConsumerMetrics } from "../overview/consumer-metrics.js";
+import { type DamageReport, damageProblems } from "../overview/damage.js";
 import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../overview/inquiry.js";
 import { forScrapes, registerLagGauge } from "../overview/lags.js";
 import { Meters, STEP_MS } from "../overview/meters.js";
@@ -41,6 +42,7 @@ interface Front {
   readonly usage: Usage;
   readonly tls: TlsService | null;
   readonly diskNotice?: NodeServices["diskNotice"];
+  readonly damagedFiles?: NodeServices["damagedFiles"];
 }
 
 /** What monitoring reads differently at a member and at an edge. */
@@ -50,6 +52,7 @@ export interface MonitoredSources
   readonly links: NodeLinks;
   /** `null` at an edge, which has no retention of its own. */
   readonly retention: (() => RetentionReport) | null;
+  readonly damage?: () => DamageReport;
 }
 
 type Monitoring = Pick<
@@ -142,6 +145,7 @@ function memberFactsOf({ config }: FrontParts, links: NodeLinks, front: Front): 
   const own = async (): Promise<MemberFacts> => ({
     durability: config.durability,
     disk: front.diskNotice?.() ?? null,
+    damagedFiles: front.damagedFiles?.() ?? 0,
   });
   const kind = {
     name: "member-facts",
@@ -178,6 +182,7 @@ export function memberSources(core: Core): MonitoredSources {
     links,
     allEdges: async () => (links.nodes().some(isEdge) ? member.edges.all() : []),
     retention: () => member.upkeep.housekeeping.report(),
+    damage: () => member.upkeep.repair.report(),
   };
 }
 
@@ -195,13 +200,14 @@ export function edgeSources(core: EdgeCore): MonitoredSources {
 function* ownProblems(
   { config }: FrontParts,
   serving: Serving,
-  { machine, retention }: MonitoredSources,
+  { machine, retention, damage }: MonitoredSources,
   front: Front,
   lost: number,
 ): Iterable<Problem> {
   const { connectionsMax } = config;
   const nodeId = nodeOf(config.nodeId);
   const [mqtt, http] = front.edges;
+  if (damage !== undefined) yield* damageProblems(damage(), clock.nowMs());
   if (retention !== null) {
     const { latest, held } = retention();
     yield* removalProblems(nodeId, { latest, lost, nowMs: serving.clock.nowMs() });

@@ -100,7 +100,12 @@ async function startInDirectory(
     edgeGate,
     isDiskFull: () => storage.disk.full,
     diskNotice: () => diskNotice(storage, member.raft.diskPressure, member.upkeep.housekeeping.report()),
-    backup: (eventId, send) => takeBackup(member.replica, { nodeId: config.nodeId, eventId }, send),
+    damage: () => member.upkeep.repair,
+    damagedFiles: () => member.upkeep.repair.damagedFiles,
+    async backup(eventId, send) {
+      await member.upkeep.repair.assertSoundMessages();
+      await takeBackup(member.replica, { nodeId: config.nodeId, eventId }, send);
+    },
   });
   gate.onChange(() => edgeGate.lookAgain());
   if (workers !== null) {

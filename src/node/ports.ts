@@ -2,6 +2,7 @@
  * What a core takes from outside: settings, limits, time, randomness, storage and the network. `systemPorts` gives those
  * of a real node. The simulator gives its own, and runs the same wiring on them.
  */
+
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
 import type { ServeConfig } from "../config/config.js";
@@ -19,6 +20,7 @@ import { type GivenMemory, limits } from "../limits/limits.js";
 import type { ClientEvents } from "../overview/clients/events.js";
 import type { DataDirectory } from "../replica/data-directory.js";
 import type { HousekeepingOptions } from "../replica/housekeeping.js";
+import type { ScrubLimits } from "../replica/repair/scrubber.js";
 import type { FileStorage, Storage } from "../replica/storage.js";
 import type { SubmitterOptions } from "../replica/submitter.js";
 import { type Clock, systemClock, systemUptimeMs } from "../runtime/clock.js";
@@ -89,6 +91,8 @@ export interface MemberLimits
   /** The simulator lowers the state machine's ceilings, so that a short run reaches them. */
   readonly ceilings?: MachineOptions;
   readonly messageSegmentBytes: number;
+  /** In place of `limits.scrub`. */
+  readonly scrub?: ScrubLimits;
   readonly checkpointSliceRecords: number;
   readonly nodeGoneAfterMs: number;
   /** Longer than an edge takes to notice a silent member and to connect to the next. */

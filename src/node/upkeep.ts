@@ -1,16 +1,19 @@
 /**
  * Wires a member's periodic tasks: the log's time, liveness of nodes, checkpoints and retention, behaviour upgrades, the
- * end of empty topics, and the watch over its own catching up.
+ * end of empty topics, the watch over its own catching up, and the repair of its files.
  */
+
 import type { RaftNode } from "../../cluster/node.js";
 import type { LogClock } from "../commands/log-clock.js";
 import { EdgeBehaviours } from "../feed/edge-behaviours.js";
 import type { EdgeList } from "../feed/edge-list.js";
 import type { Feeds } from "../feed/feeds.js";
+import { limits as usualLimits } from "../limits/limits.js";
 import { BehaviourKeeper } from "../replica/behaviour-keeper.js";
 import { CatchUpWatch } from "../replica/catch-up-watch.js";
 import { Housekeeping } from "../replica/housekeeping.js";
 import { NodeLiveness } from "../replica/node-liveness.js";
+import { SelfRepair } from "../replica/repair/self-repair.js";
 import type { Replica } from "../replica/replica.js";
 import type { Submitter } from "../replica/submitter.js";
 import { Timekeeper } from "../replica/timekeeper.js";
@@ -34,6 +37,7 @@ export interface Upkeep {
   readonly timekeeper: Timekeeper;
   readonly liveness: NodeLiveness;
   readonly housekeeping: Housekeeping;
+  readonly repair: SelfRepair;
   /** Starts the other tasks, and resolves after the first round of retention. */
   start(): Promise<void>;
   /** Called after each envelope. */
@@ -65,12 +69,14 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
   const topics = new TopicKeeper({
     ...shared,
     // Without auto-creation every topic was made by name and stays, even if the first release did not record that.
-    isLeader: () => config.autoCreate && raft.isLeader,
+    // A topic whose messages are damaged may look empty.
+    isLeader: () => config.autoCreate && raft.isLeader && repair.hasSoundMessages,
     machine: () => replica.machine,
     store: storage.store,
     emptyMs: limits.topicEmptyMs,
     periodMs: limits.topicLookPeriodMs,
   });
+  const repair = createRepair(ports, group);
   const housekeeping = createHousekeeping(ports, group);
   const catchUp = new CatchUpWatch(raft, config.nodeId, logger);
   return {
@@ -78,19 +84,21 @@ export function createUpkeep(ports: MemberPorts, group: Group): Upkeep {
     timekeeper,
     liveness,
     housekeeping,
+    repair,
     async start(): Promise<void> {
       await housekeeping.start();
       behaviours.start();
       topics.start();
+      repair.start();
     },
     applied(): void {
       timekeeper.applied();
       liveness.applied();
       housekeeping.applied();
     },
-    stop(): Promise<void> {
+    async stop(): Promise<void> {
       for (const task of [liveness, timekeeper, behaviours, topics, catchUp]) task.stop();
-      return housekeeping.stop();
+      await Promise.all([repair.stop(), housekeeping.stop()]);
     },
   };
 }
@@ -136,6 +144,14 @@ function createBehaviourKeeper(
   });
 }
 
+function createRepair(
+  { config, limits, storage, clock, logger }: MemberPorts,
+  { raft, replica }: Group,
+): SelfRepair {
+  const scrub = limits.scrub ?? usualLimits.scrub;
+  return new SelfRepair({ nodeId: config.nodeId, raft, replica, storage, clock, logger, scrub });
+}
+
 function createHousekeeping(
   { config, limits, storage: { store, space }, lifecycle, logger, metrics }: MemberPorts,
   { raft, replica, clock, feeds }: Group,
@@ -176,10 +192,10 @@ function createHousekeeping(
           "topics with their own retention exceed --retention-bytes, so the largest of them lost messages; raise --retention-bytes, or shorten their retention",
         );
     },
-    onDamaged: ({ message }) =>
-      logger.error(
-        { code: "store_corrupt", reason: message },
-        "a file of messages is damaged, so the space of its removed messages cannot be freed",
+    onDamaged: () =>
+      logger.warn(
+        { code: "store_corrupt" },
+        "the space in a damaged file of messages cannot be freed until it is repaired",
       ),
     onRetained: () => feeds.retained(),
     onFailed: lifecycle.fail,

@@ -275,12 +275,12 @@ export class LocalBroker implements Broker, Management {
     return this.#options.store.read(query).then(({ messages }) => messages[0] ?? null);
   }
 
-  trimmedThrough(filters: FilterSet, after: number): number {
+  trimmedThrough(filters: FilterSet, after: number, through?: number): number {
     const { store, brokers } = this.#options;
     const names = filters.filters.map(({ filter }) => filter);
     return Math.max(
       this.#endedThrough(names, after),
-      store.trimmedThrough(brokers.selection(filters), after),
+      store.trimmedThrough(brokers.selection(filters), after, through),
     );
   }
 

@@ -6,7 +6,7 @@
 import { ClusterError } from "../../cluster/base/errors.js";
 import type { SnapshotFile, SnapshotSource } from "../../cluster/log/snapshot-store.js";
 import type { CommittedEntry, PinnedState, StateMachine } from "../../cluster/state-machine.js";
-import { asError } from "../../common/errors.js";
+import { asError, isDamage, systemCode } from "../../common/errors.js";
 import { decodeEnvelope } from "../commands/codec/decode.js";
 import { assertInvariant, FatalError } from "../errors.js";
 import { canHold, type GivenMemory, limits } from "../limits/limits.js";
@@ -45,6 +45,8 @@ export interface ReplicaOptions {
   readonly segmentBytes?: number;
   /** A checkpoint encodes about `records` at a time, and lets other work run during `pause`. Without this it encodes all at once. */
   readonly slices?: { readonly records: number; readonly pause: () => Promise<void> };
+  /** A snapshot or a backup has met damage in the state store. */
+  readonly onStateDamaged?: () => void;
   /** A checkpoint could not be written: the node must stop. Called once. */
   readonly onBroken: (error: Error) => void;
 }
@@ -176,18 +178,25 @@ export class Replica implements StateMachine {
   pin(): Promise<PinnedState> {
     return this.#inTurn(async () => {
       await this.#checkpoint();
-      const { stateStore, messageStore } = this.#options;
+      const { stateStore, messageStore, onStateDamaged } = this.#options;
       const letGo = messageStore.hold();
       const view = stateStore.view();
       const files = messageStore.files(this.#mark);
       return {
         index: this.#durableIndex,
         async write(sink) {
-          await writeStateFile(view, sink);
+          await writeStateFile(view, sink).catch((error: unknown) => {
+            if (systemCode(error) === "store_corrupt") onStateDamaged?.();
+            throw error;
+          });
           // A backup may take minutes, and LMDB reuses no page while a view is open.
           view.release();
           for (const { name, path, bytes } of files) {
-            const from = await sink.link(name, path, bytes);
+            const from = await sink.link(name, path, bytes).catch(async (error: unknown) => {
+              // The store must learn of a file that is missing or cut short.
+              if (isDamage(error)) await messageStore.check({ name, path, from: 0, bytes });
+              throw error;
+            });
             // Checked after the snapshot's checksum was computed, so that no damage can slip in between.
             await messageStore.check({ name, path, from, bytes });
           }
@@ -355,6 +364,13 @@ export class Replica implements StateMachine {
     this.#mark = mark;
     this.#durableIndex = index;
   }
+}
+
+/** Reads all records of a state store, and returns the mark among them. */
+export function markIn(records: Iterable<StateRecord>): StoreMark {
+  let mark = EMPTY_MARK;
+  for (const { key, value } of records) if (key === MARK_KEY) mark = JSON.parse(DECODER.decode(value));
+  return mark;
 }
 
 /** Lets go of each part as it is read: the store makes its own copy, and a checkpoint may hold every record of the state. */

@@ -18,6 +18,9 @@ export async function unexpiredPage(
     const part = { ...query, after, bytesMax, messagesMax };
     const page = store.readRecent(part) ?? (await store.read(part));
     const now = nowMs();
+    // A gap comes before the messages of its page.
+    if (messages.length > 0 && page.trimmedThrough > trimmedThrough)
+      return { messages, next: after, trimmedThrough };
     trimmedThrough = Math.max(trimmedThrough, page.trimmedThrough);
     for (const message of page.messages) {
       if (message.expiresAtMs === 0 || message.expiresAtMs > now) {

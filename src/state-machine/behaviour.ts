@@ -30,6 +30,7 @@ export const CONSUMERS_SINCE = 6;
 export const PRESENCE_SINCE = 6;
 export const TICKETS_SINCE = 6;
 export const EDGES_SINCE = 6;
+export const HOLES_SINCE = 7;
 export const DEADLINES_SINCE = 7;
 export const FAIR_SHARES_SINCE = 7;
 

@@ -1,7 +1,7 @@
 /** Port: the stored messages, written behind the log and read by cursor. segment-store.ts implements it. */
 import { JangadaError } from "../errors.js";
-import type { Repairs } from "./repair/repairs.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
+import type { Repairs } from "./repair/repairs.js";
 
 /** A place up to which everything appended is durable; after a restart the store is cut back to the mark it is opened with. */
 export interface StoreMark {
@@ -238,7 +238,8 @@ export interface MessageStore {
 
 /** The answer to a reader of damaged messages. It names no path, because any client may get it. */
 export function messagesDamaged(cause?: unknown): JangadaError {
-  const text = "stored messages on this node are damaged and not repaired yet: ask another node, or see jangada damage ls";
+  const text =
+    "stored messages on this node are damaged and not repaired yet: ask another node, or see jangada damage ls";
   return new JangadaError("not_ready", text, { cause });
 }
 

@@ -6,11 +6,7 @@
  * old messages can be read. The new files have the names of old ones, so nothing of the old store touches a name from then on:
  * readers wait for the new one.
  */
-import { holesIn, withGaps } from "./repair/holes.js";
-import type { Repairs } from "./repair/repairs.js";
-import { SegmentRepairs } from "./repair/segment-repairs.js";
-import { Suspects, TRIMS } from "./repair/suspects.js";
-import { messagesDamaged } from "./message-store.js";
+
 import type { Disk } from "../../common/disk.js";
 import { nodeDisk } from "../../common/node-disk.js";
 import { assertInvariant, FatalError } from "../errors.js";
@@ -31,6 +27,7 @@ import type {
   TopicSelection,
   TopicStats,
 } from "./message-store.js";
+import { messagesDamaged } from "./message-store.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
 import { PastSearch } from "./messages/past-search.js";
 import { RecentMessages } from "./messages/recent-messages.js";
@@ -41,6 +38,10 @@ import { diskError, parseStoreFileName, storeFileName } from "./messages/segment
 import { SegmentReader } from "./messages/segment-reader.js";
 import { SegmentWriter } from "./messages/segment-writer.js";
 import { TopicTable } from "./messages/topic-table.js";
+import { holesIn, withGaps } from "./repair/holes.js";
+import type { Repairs } from "./repair/repairs.js";
+import { SegmentRepairs } from "./repair/segment-repairs.js";
+import { Suspects, TRIMS } from "./repair/suspects.js";
 import { NO_BYTES, Reclaimer } from "./retention/reclaimer.js";
 
 export interface SegmentStoreOptions {
@@ -185,7 +186,9 @@ export class SegmentStore implements MessageStore {
   }
 
   read(query: ReadQuery): Promise<ReadPage> {
-    return this.#reading(async ({ reader, reclaimer }) => withGaps(await reader.read(query), query, reclaimer.kept.trims.lost));
+    return this.#reading(async ({ reader, reclaimer }) =>
+      withGaps(await reader.read(query), query, reclaimer.kept.trims.lost),
+    );
   }
 
   startOfPast(query: PastQuery): Promise<number> {

@@ -90,6 +90,12 @@ export async function startHttpHost(
     checkDestination: async () => undefined,
     gate: plainGate(broker, clock),
     backup: async () => undefined,
+    damage: () => ({
+      damagedFiles: 0,
+      report: () => ({ nodeId: "1", files: [], checking: false, checkedAt: null, repairedAt: null }),
+      check: () => undefined,
+      giveUp: async () => ({ messages: 0, holes: [] }),
+    }),
     node: () => ({
       nodeId: "1",
       version: "0.0.0",

@@ -174,6 +174,8 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/broker.ts",
       "src/cluster-control.ts",
       "src/commands/",
+      // Self-repair reports in the shape that operators get.
+      "src/overview/damage.ts",
       // Sizes in log lines are written as in the settings.
       "src/config/units.ts",
       "src/state-machine/",
@@ -365,6 +367,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/node/lifecycle.ts",
       "src/node/node.ts",
       "src/access/",
+      "src/overview/damage.ts",
       "src/overview/report.ts",
       "src/backup/",
       "src/security/",

@@ -3,6 +3,7 @@
 import type { ServeConfig } from "../../config/config.js";
 import { parseFlags } from "../../config/flags.js";
 import { plainHost } from "../../config/hosts.js";
+import { toggle } from "../../config/kinds.js";
 import { joinPeer } from "../../config/peer-address.js";
 import { ConfigError } from "../../errors.js";
 import { type CliCommand, optionsHelp, readArguments, shapesOf } from "../base/command.js";
@@ -16,6 +17,7 @@ import { localAddress } from "../serve/greeting.js";
 import { nodeConfig, serve } from "../serve/serve.js";
 import { caFile, tlsOptions } from "../tls/client-tls.js";
 import { endpointOf } from "../tls/endpoint.js";
+import { examineDirectory, examineFilesAt } from "./data-examination.js";
 import { EXAMINATIONS, type Finding } from "./examinations.js";
 import { examineNode, localGroup } from "./node-examination.js";
 
@@ -23,12 +25,19 @@ const SIGNS: Readonly<Record<Finding["verdict"], string>> = { good: "ok  ", warn
 /** Another program on the port may never answer. */
 const PROBE_MS_MAX = 3_000;
 
+const dataOptions = {
+  "check-data": { kind: toggle(), help: "also read every file of the data directory, and report damage" },
+};
+/** The flags that go with --url. */
+const remoteOptions = { ...nodeOptions, ...dataOptions };
+
 const options = {
   url: {
     ...urlOption,
     heading: "Flags besides those of jangada serve",
     help: "check only the node at this HTTP address, and not this machine; it can be combined with the flags below, --data-dir and --config",
   },
+  ...dataOptions,
   user: nodeOptions.user,
   ...tlsOptions,
 };
@@ -65,15 +74,16 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
   if (positionals.length > 0) throw new ConfigError("doctor takes flags alone");
   const words = (isWanted: (name: string) => boolean): string[] =>
     flags.filter(({ name }) => isWanted(name)).map(({ name, value }) => `--${name}=${value}`);
-  if (flags.some(({ name }) => name === "url") && flags.some(({ name }) => !(name in nodeOptions)))
+  if (flags.some(({ name }) => name === "url") && flags.some(({ name }) => !(name in remoteOptions)))
     throw new ConfigError("doctor takes --url or flags of serve, not both");
-  const { options: given } = readArguments(
-    words((name) => name in nodeOptions),
-    nodeOptions,
-  );
+  const { "check-data": checksData, ...given } = readArguments(
+    words((name) => name in remoteOptions),
+    remoteOptions,
+  ).options;
   if (given.url !== undefined) {
     const base = await logIn(given);
     yield* await certificateAt(base);
+    if (checksData) yield* examineFilesAt(base);
     yield* await examineNode(base);
     return;
   }
@@ -98,12 +108,13 @@ async function* findingsFor(argv: readonly string[]): AsyncGenerator<Finding> {
   }
   // Here the TLS flags may be meant for the files alone, so a plain address does not refuse them.
   const { ca, cert, "cert-key": key, ...plain } = given;
+  if (checksData) yield* examineDirectory(config.dataDir, (url) => logIn({ ...plain, url }));
   if (own !== null) yield* await examineNode(await logIn({ ...plain, url: own.href }), config.host);
   else if (process.env["JANGADA_URL"]) {
     const named = await logIn(nodeUrl(undefined).protocol === "https:" ? given : plain);
     yield* await certificateAt(named);
     if (await runsAt(named)) yield* await examineNode(named);
-  } else if (flags.every(({ name }) => name in nodeOptions)) {
+  } else if (flags.every(({ name }) => name in remoteOptions)) {
     // The node of this directory was started with flags that this command lacks.
     const node = await runningNode(config.dataDir, joinPeer({ host: config.host, port: config.httpPort }));
     if (node !== undefined) yield* await examineNode(await logIn({ ...plain, url: `http://${node.http}` }));

@@ -40,7 +40,7 @@ export async function examineNode(
       { verdict: "good", text: `${isEdge ? "edge" : "node"} ${name} runs at ${base.origin}${version}` },
       ...groupFindings(group),
       accessFinding(await isOpen(base), host),
-      ...(isEdge ? [] : storageFindings(facts, figures)),
+      ...(isEdge ? [] : [...storageFindings(facts, figures), ...damageFindings(figures)]),
       ...memoryFindings(figures),
       ...loadFindings(figures),
     ];
@@ -114,6 +114,23 @@ function storageFindings({ diskFull, durability }: Fields, figures: Figures): re
   ];
   if (durability === "os")
     findings.push({ verdict: "warning", text: "--durability os: a power cut loses acknowledged messages" });
+  return findings;
+}
+
+function damageFindings(figures: Figures): readonly Finding[] {
+  const damaged = sumOf(figures, "jangada_damaged_files");
+  const replaced = sumOf(figures, "jangada_damaged_files_replaced_total");
+  const findings: Finding[] = [];
+  if (damaged > 0)
+    findings.push({
+      verdict: "bad",
+      text: `damaged files: ${damaged}; jangada damage ls names them and the remedy`,
+    });
+  if (replaced > 0)
+    findings.push({
+      verdict: "warning",
+      text: `damaged files replaced since the start: ${replaced}; check the disk`,
+    });
   return findings;
 }
 

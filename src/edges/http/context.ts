@@ -1,4 +1,5 @@
 /** The dependencies and helpers that all routes share. */
+
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import type { Login } from "../../access/model.js";
@@ -11,6 +12,7 @@ import { JangadaError } from "../../errors.js";
 import type { ClientEvents } from "../../overview/clients/events.js";
 import type { ClientFinder } from "../../overview/clients/finder.js";
 import type { NodeClients } from "../../overview/clients/node-clients.js";
+import type { DamageControl } from "../../overview/damage.js";
 import type { Meters } from "../../overview/meters.js";
 import type { Overview } from "../../overview/overview.js";
 import type { Presences } from "../../presence/presences.js";
@@ -48,6 +50,8 @@ export interface NodeFacts {
 /** What only a member knows of the answers to GET /node and GET /readyz. */
 export interface MemberFacts extends Pick<NodeFacts, "durability"> {
   readonly disk: DiskNotice | null;
+  /** An older release leaves it out. */
+  readonly damagedFiles?: number;
 }
 
 /** What an edge needs to pass requests on. */
@@ -70,6 +74,8 @@ export interface EdgeGate {
 /** What the node gives to the HTTP edge. */
 export interface NodeServices {
   readonly diskNotice?: () => DiskNotice | null;
+  readonly damagedFiles?: () => number;
+  readonly damage: () => DamageControl;
   readonly node: () => NodeFacts;
   /** See `spareHeapBytesOf`. */
   readonly spareHeapBytes?: () => number;

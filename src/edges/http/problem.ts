@@ -54,6 +54,7 @@ export const STATUS_BY_CODE = {
   change_pending: 409,
   quorum_at_risk: 409,
   transfer_failed: 504,
+  give_up_refused: 409,
   no_leader: 503,
   outcome_unknown: 504,
   not_ready: 503,

@@ -3,13 +3,21 @@
  * The trims file tells dropped segments from missing ones. In a store with repairs, a damaged segment is opened for what is sound
  * in it, and becomes a suspect.
  */
+
+import {
+  type Disk,
+  type DiskFile,
+  readFully,
+  readWhole,
+  unlessMissing,
+  writeAside,
+} from "../../../common/disk.js";
 import { unlessDamaged } from "../../../common/errors.js";
+import { FatalError } from "../../errors.js";
+import type { StoreMark } from "../message-store.js";
 import { UNKNOWN_TOPIC } from "../repair/repairs.js";
 import { Salvage } from "../repair/salvage.js";
 import { type BlockEntry, decodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "./block.js";
-import { type Disk, type DiskFile, readFully, readWhole, unlessMissing, writeAside } from "../../../common/disk.js";
-import { FatalError } from "../../errors.js";
-import type { StoreMark } from "../message-store.js";
 import { partAbove } from "./block-reader.js";
 import { SealedIndex } from "./sealed-index.js";
 import {
@@ -73,12 +81,15 @@ export class Recovery {
     const covered: number[] = [];
     for (let number = kept.trims.droppedThrough + 1; number < segment; number += 1) {
       if (isDropped(kept.trims, number)) continue;
-      const sealed = await this.#sealed(number).catch((error: unknown) => this.#salvagedSealed(number, kept.trims, error));
+      const sealed = await this.#sealed(number).catch((error: unknown) =>
+        this.#salvagedSealed(number, kept.trims, error),
+      );
       covered.push(...this.#takeCovered(sealed));
       this.#checkOrder(number, sealed.basePosition);
       this.#catalog.sealed.push(sealed);
     }
-    if (segment > 0 && !isDropped(kept.trims, segment)) await this.#active().catch((error: unknown) => this.#salvagedActive(error));
+    if (segment > 0 && !isDropped(kept.trims, segment))
+      await this.#active().catch((error: unknown) => this.#salvagedActive(error));
     if (covered.length === 0) return kept;
     const finished = await this.#keep(
       { ...kept.trims, ...withDropped(kept.trims, covered) },
@@ -105,7 +116,9 @@ export class Recovery {
     for (const segment of catalog.filled().filter((it) => it.kind === "active" || it.isDamaged)) {
       const { number } = segment;
       const path = catalog.path(number, "seg");
-      const blocks = await catalog.use(segment, ({ index }) => index.blocks(UNKNOWN_TOPIC, 0, Number.POSITIVE_INFINITY));
+      const blocks = await catalog.use(segment, ({ index }) =>
+        index.blocks(UNKNOWN_TOPIC, 0, Number.POSITIVE_INFINITY),
+      );
       for (const { firstPosition, lastPosition } of blocks) {
         suspects.unlisted.push({ number, path, after: firstPosition - 1, through: lastPosition });
         suspects.miscounted.add(number);
@@ -191,7 +204,13 @@ export class Recovery {
       const sealed: SealedSegment =
         index !== null && header !== undefined && fits
           ? sealedSegment(header, bytes, index.fileBytes, index)
-          : await this.#rebuilt(number, file, bytes, basePosition, header?.number === number ? header.lastPosition : null);
+          : await this.#rebuilt(
+              number,
+              file,
+              bytes,
+              basePosition,
+              header?.number === number ? header.lastPosition : null,
+            );
       await file.close();
       return sealed;
     });
@@ -223,7 +242,10 @@ export class Recovery {
     const path = this.#catalog.path(number, "seg");
     const lastPosition = await scanSegment(file, path, bytes, basePosition, index);
     // A file that was cut between two groups checks, and its old index is all that says what is missing.
-    if (this.#catalog.suspects.isRepairable && lastPosition < (indexedThrough ?? (await this.#baseOf(number + 1)) ?? 0))
+    if (
+      this.#catalog.suspects.isRepairable &&
+      lastPosition < (indexedThrough ?? (await this.#baseOf(number + 1)) ?? 0)
+    )
       throw corrupt(path, "the segment is cut short");
     // The segment may come from a peer's snapshot and not be synced yet.
     await file.sync();
@@ -250,7 +272,10 @@ export class Recovery {
   }
 
   /** Like `#opened`, for a damaged segment. An empty file stands in for a missing one. */
-  async #openedDamaged<T>(number: number, work: (file: DiskFile, basePosition: number) => Promise<T>): Promise<T> {
+  async #openedDamaged<T>(
+    number: number,
+    work: (file: DiskFile, basePosition: number) => Promise<T>,
+  ): Promise<T> {
     const basePosition = (await this.#baseOf(number)) ?? this.#catalog.sealed.at(-1)?.lastPosition ?? 0;
     const mode = this.#names.seg.has(number) ? "update" : "create";
     const file = await this.#disk.open(this.#catalog.path(number, "seg"), mode);
@@ -341,7 +366,11 @@ export async function countMessages(catalog: SegmentCatalog, table: TopicTable):
   }
 }
 
-async function countSegment(handle: SegmentHandle, table: TopicTable, above: (block: BlockEntry, floor: number) => Promise<BlockEntry>): Promise<void> {
+async function countSegment(
+  handle: SegmentHandle,
+  table: TopicTable,
+  above: (block: BlockEntry, floor: number) => Promise<BlockEntry>,
+): Promise<void> {
   const { index } = handle;
   let isPreloaded = false;
   for (const topicId of index.topicIds()) {

@@ -12,7 +12,7 @@ import { decodeTrims, isDropped } from "./trims.js";
 
 /** The directory in use, the staged one, and the old one during the swap. */
 export const CURRENT = "messages";
-const INCOMING = "messages.incoming";
+export const INCOMING = "messages.incoming";
 const OUTGOING = "messages.outgoing";
 /** Says that the incoming directory is complete. */
 const COMPLETE = "complete";

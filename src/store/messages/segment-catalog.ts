@@ -2,11 +2,12 @@
  * The list of segments: the sealed ones, oldest first, and the active one. Keeps recently used sealed segments open, within limits
  * on descriptors and on index memory.
  */
-import { UNKNOWN_TOPIC } from "../repair/repairs.js";
-import { Suspects } from "../repair/suspects.js";
+
 import type { Disk, DiskFile } from "../../../common/disk.js";
 import { lowerBound } from "../../../common/search.js";
 import { JangadaError } from "../../errors.js";
+import { UNKNOWN_TOPIC } from "../repair/repairs.js";
+import { Suspects } from "../repair/suspects.js";
 import { SealedIndex } from "./sealed-index.js";
 import { corrupt, storeFileName } from "./segment-format.js";
 import type { GrowingIndex, SegmentIndex } from "./segment-index.js";
@@ -50,7 +51,17 @@ export function sealedSegment(
   const { number, basePosition, lastPosition } = facts;
   const marks = new TopicMarks(index.topicIds(), index.topicCount);
   const isDamaged = index.summary(UNKNOWN_TOPIC) !== undefined;
-  return { kind: "sealed", number, basePosition, lastPosition, bytes, indexBytes, marks, witness: null, isDamaged };
+  return {
+    kind: "sealed",
+    number,
+    basePosition,
+    lastPosition,
+    bytes,
+    indexBytes,
+    marks,
+    witness: null,
+    isDamaged,
+  };
 }
 
 /** With the index, if that is on disk. */
@@ -252,10 +263,13 @@ export class SegmentCatalog {
 
   #remove(numbers: ReadonlySet<number>): void {
     this.sealed = this.sealed.filter((segment) => !numbers.has(segment.number));
-    for (const number of numbers) {
-      const opened = this.#open.get(number);
-      if (opened !== undefined) this.#retire(number, opened);
-    }
+    for (const number of numbers) this.reopen(number);
+  }
+
+  /** Makes the next reader open a sealed segment by its name again. */
+  reopen(number: number): void {
+    const opened = this.#open.get(number);
+    if (opened !== undefined) this.#retire(number, opened);
   }
 
   /** Empties the catalog. Each file is closed after its last reader has finished. */

@@ -85,7 +85,7 @@ export class GrowingIndex implements SegmentIndex {
     return this.#groupFirst.length;
   }
 
-  addGroup(group: Pick<GroupHead, "firstPosition" | "lastPosition">, offset: number): void {
+  addGroup(group: GroupHead, offset: number): void {
     this.#groupFirst.push(group.firstPosition);
     this.#groupOffset.push(offset);
     this.#lastPosition = group.lastPosition;

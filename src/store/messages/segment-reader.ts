@@ -55,7 +55,9 @@ export class SegmentReader {
       const version = this.#version();
       try {
         const unlisted = this.#catalog.suspects.unlistedIn(query.after, query.through);
-        const page = await this.#readOnce(unlisted === undefined ? query : { ...query, through: unlisted.after });
+        const page = await this.#readOnce(
+          unlisted === undefined ? query : { ...query, through: unlisted.after },
+        );
         if (unlisted !== undefined && page.messages.length === 0) {
           this.#catalog.suspects.assertListed(query.after, query.through);
           // It has been repaired during the read.

@@ -6,9 +6,10 @@
  *     topic id f64, floor f64 ...   version 1: dropped segment number f64 ...   version 2: first f64, last f64 ...
  *     version 3: as version 2, and then the holes that were given up: topic id f64, after f64, through f64, messages f64 ...
  */
-import type { Hole } from "../repair/repairs.js";
+
 import { crc32 } from "node:zlib";
 import { lowerBound } from "../../../common/search.js";
+import type { Hole } from "../repair/repairs.js";
 import { corrupt } from "./segment-format.js";
 
 const HEADER_BYTES = 32;
@@ -97,7 +98,10 @@ export function encodeTrims({ version, floors, dropped, droppedThrough, lost = [
 /** Throws `FatalError` `store_corrupt` when the bytes do not check. */
 export function decodeTrims(bytes: Buffer, path: string): Trims {
   const version = bytes.length >= HEADER_BYTES && bytes.readUInt32LE(0) === MAGIC ? bytes.readUInt32LE(4) : 0;
-  if ((version !== 1 && version !== 2 && version !== 3) || crc32(bytes.subarray(12)) !== bytes.readUInt32LE(8)) {
+  if (
+    (version !== 1 && version !== 2 && version !== 3) ||
+    crc32(bytes.subarray(12)) !== bytes.readUInt32LE(8)
+  ) {
     throw corrupt(path, "the list of trimmed topics does not check");
   }
   const [topics, drops] = [bytes.readUInt32LE(12), bytes.readUInt32LE(16)];
@@ -120,7 +124,17 @@ export function decodeTrims(bytes: Buffer, path: string): Trims {
   }
   const lost: Hole[] = [];
   for (let at = holesAt; at < bytes.length; at += HOLE_BYTES) {
-    lost.push({ topicId: numberAt(at), after: numberAt(at + 8), through: numberAt(at + 16), messages: numberAt(at + 24) });
+    lost.push({
+      topicId: numberAt(at),
+      after: numberAt(at + 8),
+      through: numberAt(at + 16),
+      messages: numberAt(at + 24),
+    });
   }
-  return { version, floors, ...(holes > 0 && { lost }), ...withDropped({ dropped, droppedThrough: numberAt(24) }, []) };
+  return {
+    version,
+    floors,
+    ...(holes > 0 && { lost }),
+    ...withDropped({ dropped, droppedThrough: numberAt(24) }, []),
+  };
 }

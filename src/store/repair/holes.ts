@@ -27,7 +27,12 @@ export class HoleList {
 }
 
 /** The holes that may have had messages of these topics in a range. */
-export function holesIn(holes: readonly Hole[], topics: TopicSelection, after: number, through: number): Hole[] {
+export function holesIn(
+  holes: readonly Hole[],
+  topics: TopicSelection,
+  after: number,
+  through: number,
+): Hole[] {
   const within = holes.filter((hole) => hole.through > after && hole.after < through);
   if (within.length === 0) return within;
   const ids = new Set("ids" in topics ? topics.ids : []);

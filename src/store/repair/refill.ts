@@ -177,5 +177,8 @@ function blockOf(messages: readonly StoredMessage[]): Buffer {
   for (const message of messages) room += bodyBytes(message) + Buffer.byteLength(message.contentType);
   const to = scratch(Buffer.alloc(room));
   const next = Int32Array.from(messages, (_, i) => (i + 1 < messages.length ? i + 1 : -1));
-  return to.bytes.subarray(0, encodeBlock(to, 0, (i) => messages[i] as StoredMessage, 0, next));
+  return to.bytes.subarray(
+    0,
+    encodeBlock(to, 0, (i) => messages[i] as StoredMessage, 0, next),
+  );
 }

@@ -82,7 +82,11 @@ export class Salvage {
     const head = await this.#headAt(offset);
     if (head?.firstPosition !== after + 1)
       return (await this.#byIndex(place)) ?? this.#byLengths(place, await this.#nextGroup(place), false);
-    const extent = await this.#byLengths(place, { offset: offset + head.bytes, after: head.lastPosition }, true);
+    const extent = await this.#byLengths(
+      place,
+      { offset: offset + head.bytes, after: head.lastPosition },
+      true,
+    );
     return extent.isSound ? extent : ((await this.#byIndex(place)) ?? extent);
   }
 
@@ -91,8 +95,9 @@ export class Salvage {
     const index = new GrowingIndex();
     for await (const extent of this.extents()) {
       const { offset, after, through, blocks, missing } = extent;
-      index.addGroup({ firstPosition: after + 1, lastPosition: through }, offset);
       const entries = blocks.map(({ entry }) => entry).concat(missing);
+      const positions = { firstPosition: after + 1, lastPosition: through };
+      index.addGroup({ ...positions, bytes: extent.end - offset, blocks: entries.length }, offset);
       for (const entry of entries.sort((a, b) => a.offset - b.offset)) index.addBlock(entry);
       if (!extent.isSound) onDamaged?.(extent);
     }
@@ -141,13 +146,17 @@ export class Salvage {
     while (at + BLOCK_HEADER_BYTES <= bytes.length && bytes.readUInt32LE(at) >= BLOCK_HEADER_BYTES) {
       const length = bytes.readUInt32LE(at);
       const block = soundBlock(bytes.subarray(at, at + length), offset + at);
-      found.push(block && block.entry.firstPosition > after && block.entry.lastPosition <= through ? block : null);
+      found.push(
+        block && block.entry.firstPosition > after && block.entry.lastPosition <= through ? block : null,
+      );
       at += length;
     }
     const isFilled = at === bytes.length && found.length > 0;
     const firstBad = found.indexOf(null);
     // A damaged length may lead into a payload, and a payload may look like a block.
-    const blocks = (isFilled || firstBad === -1 ? found : found.slice(0, firstBad)).filter((it) => it !== null);
+    const blocks = (isFilled || firstBad === -1 ? found : found.slice(0, firstBad)).filter(
+      (it) => it !== null,
+    );
     const extent = { offset, after, end, through, blocks };
     if (hasHeader && isFilled && firstBad === -1) return { ...extent, isSound: true, missing: [] };
     const messages = blocks.reduce((left, { entry }) => left - entry.messages, through - after);
@@ -187,14 +196,18 @@ export class Salvage {
 
   async #headAt(offset: number): Promise<GroupHead | null> {
     const head = decodeGroupHeader(scratch(await this.#read(offset, GROUP_HEADER_BYTES)), 0);
-    if (head === null || head.bytes <= GROUP_HEADER_BYTES || offset + head.bytes > this.#facts.bytes) return null;
-    return head.firstPosition <= head.lastPosition && head.lastPosition <= this.#facts.lastPosition ? head : null;
+    if (head === null || head.bytes <= GROUP_HEADER_BYTES || offset + head.bytes > this.#facts.bytes)
+      return null;
+    return head.firstPosition <= head.lastPosition && head.lastPosition <= this.#facts.lastPosition
+      ? head
+      : null;
   }
 
   /** Bytes that are missing or that the disk cannot read come as zeros, which fail their checksum. */
   async #read(offset: number, length: number): Promise<Buffer> {
     const at = offset - this.#window.offset;
-    if (at >= 0 && at + length <= this.#window.bytes.length) return this.#window.bytes.subarray(at, at + length);
+    if (at >= 0 && at + length <= this.#window.bytes.length)
+      return this.#window.bytes.subarray(at, at + length);
     const bytes = Buffer.alloc(Math.max(length, Math.min(READ_BYTES, this.#facts.bytes - offset)));
     if (!(await this.#tryRead(bytes, offset))) {
       for (let from = 0; from < bytes.length; ) {

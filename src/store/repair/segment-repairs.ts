@@ -9,7 +9,13 @@ import { checkStoreFile } from "../messages/file-check.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import { countMessages } from "../messages/recovery.js";
 import { SealedIndex } from "../messages/sealed-index.js";
-import { diskBytes, type SealedSegment, type Segment, type SegmentCatalog, storeClosed } from "../messages/segment-catalog.js";
+import {
+  diskBytes,
+  type SealedSegment,
+  type Segment,
+  type SegmentCatalog,
+  storeClosed,
+} from "../messages/segment-catalog.js";
 import { parseStoreFileName, type StoreFileKind, storeFileName } from "../messages/segment-format.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
 import { encodeSidecar } from "../messages/sidecar.js";
@@ -18,7 +24,16 @@ import type { Reclaimer } from "../retention/reclaimer.js";
 import { type Copy, writeCopy } from "../retention/rewrite.js";
 import { HoleList } from "./holes.js";
 import { holeOf, isLive, Refill } from "./refill.js";
-import type { BlockPage, BlockQuery, DamagedFile, Hole, RepairOutcome, RepairPolicy, Repairs, Shortfall } from "./repairs.js";
+import type {
+  BlockPage,
+  BlockQuery,
+  DamagedFile,
+  Hole,
+  RepairOutcome,
+  RepairPolicy,
+  Repairs,
+  Shortfall,
+} from "./repairs.js";
 import { type Place, Salvage } from "./salvage.js";
 import { TRIMS } from "./suspects.js";
 
@@ -59,11 +74,15 @@ export class SegmentRepairs implements Repairs {
 
   constructor(parts: RepairParts) {
     this.#parts = parts;
+    parts.catalog.suspects.confirmed = this.#damage;
   }
 
   get damaged(): readonly DamagedFile[] {
     const { table } = this.#parts;
-    return [...this.#damage.values()].map(({ name, holes }) => ({ name, holes: holes.filter((hole) => isLive(table, hole)) }));
+    return [...this.#damage.values()].map(({ name, holes }) => ({
+      name,
+      holes: holes.filter((hole) => isLive(table, hole)),
+    }));
   }
 
   get isSound(): boolean {
@@ -94,7 +113,7 @@ export class SegmentRepairs implements Repairs {
         if (number !== TRIMS && this.#segment(number) === undefined) this.#damage.delete(number);
       }
       for (const number of [...numbers]) {
-        if (!this.#damage.has(number)) await this.#examine(number);
+        await this.#examine(number);
         numbers.delete(number);
       }
       await this.#recount();
@@ -120,10 +139,11 @@ export class SegmentRepairs implements Repairs {
       if (this.#segment(number) !== segment || isHeld()) return { kind: "busy" };
       const lost = new HoleList();
       try {
-        const copy = await this.#verifiedCopy(segment, (salvage, to) => this.#fill(salvage, to, { damage, refill, policy, lost }));
+        const copy = await this.#verifiedCopy(segment, (salvage, to) =>
+          this.#fill(salvage, to, { damage, refill, policy, lost }),
+        );
         if (!(await this.#swap(segment, copy, lost.holes, policy))) return { kind: "busy" };
         this.#damage.delete(number);
-        catalog.suspects.numbers.delete(number);
         await this.#recount();
         return { kind: "repaired", lost: lost.holes };
       } catch (error) {
@@ -153,12 +173,13 @@ export class SegmentRepairs implements Repairs {
       const found: Buffer[] = [];
       let [next, isDamaged] = [after, false];
       for await (const extent of new Salvage(file, segment, index).extents(from)) {
-        for (const { entry, bytes } of extent.blocks) if (wanted?.has(entry.topicId) !== false) found.push(bytes);
+        for (const { entry, bytes } of extent.blocks)
+          if (wanted?.has(entry.topicId) !== false) found.push(bytes);
         isDamaged ||= !extent.isSound;
         next = Math.min(through, extent.through);
         if (next === through || extent.end - from.offset >= PAGE_BYTES) break;
       }
-      if (isDamaged && !this.#damage.has(segment.number)) catalog.suspects.add(segment.number);
+      if (isDamaged) catalog.suspects.add(segment.number);
       return { bytes: Buffer.concat(found), next, isDamaged };
     });
   }
@@ -174,10 +195,17 @@ export class SegmentRepairs implements Repairs {
   }
 
   /** Opens the files by their names, because an open descriptor would hide that one is missing. */
-  async #salvaging<T>(segment: Segment, work: (salvage: Salvage, hasSoundEnds: boolean) => Promise<T>, pace?: Pace): Promise<T> {
+  async #salvaging<T>(
+    segment: Segment,
+    work: (salvage: Salvage, hasSoundEnds: boolean) => Promise<T>,
+    pace?: Pace,
+  ): Promise<T> {
     const { catalog } = this.#parts;
     const { number } = segment;
-    const sealed = segment.kind === "sealed" ? await unlessDamaged(SealedIndex.verified(catalog.disk, catalog.path(number, "idx"), pace)) : null;
+    const sealed =
+      segment.kind === "sealed"
+        ? await unlessDamaged(SealedIndex.verified(catalog.disk, catalog.path(number, "idx"), pace))
+        : null;
     try {
       const index = segment.kind === "active" ? segment.index : sealed;
       const file = await unlessDamaged(catalog.disk.open(catalog.path(number, "seg"), "read"));
@@ -212,7 +240,12 @@ export class SegmentRepairs implements Repairs {
   }
 
   #check(number: number, kind: StoreFileKind, path: string, bytes: number): Promise<void> {
-    return checkStoreFile(this.#parts.catalog.disk, { name: storeFileName(number, kind), path, from: 0, bytes });
+    return checkStoreFile(this.#parts.catalog.disk, {
+      name: storeFileName(number, kind),
+      path,
+      from: 0,
+      bytes,
+    });
   }
 
   async #examine(number: number): Promise<void> {
@@ -231,7 +264,7 @@ export class SegmentRepairs implements Repairs {
     if (segment?.kind === "sealed") segment.isDamaged = damage !== null;
     if (damage === null) this.#damage.delete(number);
     else this.#damage.set(number, damage);
-    catalog.suspects.numbers.delete(number);
+    catalog.reopen(number);
   }
 
   /** Makes the writer go on in a later segment. */
@@ -252,7 +285,11 @@ export class SegmentRepairs implements Repairs {
         extents.set(offset, { offset, after, messages: messagesIn(missing) });
         list.add({ after, through }, missing.map(holeOf));
       });
-      const damage = (kind: StoreFileKind): Damage => ({ name: storeFileName(number, kind), holes: list.holes, extents });
+      const damage = (kind: StoreFileKind): Damage => ({
+        name: storeFileName(number, kind),
+        holes: list.holes,
+        extents,
+      });
       if (extents.size > 0) return damage("seg");
       if (segment.kind === "sealed") {
         // A crash between the renames of a repair leaves an index that checks, but is that of the damaged file.
@@ -265,7 +302,12 @@ export class SegmentRepairs implements Repairs {
   }
 
   /** Asks for the missing messages before anything is written, so that a repair that has to wait copies no file at each attempt. */
-  #shortfall(segment: Segment, { extents }: Damage, refill: Refill, { givesUp }: RepairPolicy): Promise<Shortfall | null> {
+  #shortfall(
+    segment: Segment,
+    { extents }: Damage,
+    refill: Refill,
+    { givesUp }: RepairPolicy,
+  ): Promise<Shortfall | null> {
     return this.#salvaging(segment, async (salvage) => {
       for (const place of extents.values()) {
         for await (const { holes, shortfall } of refill.groups(await salvage.extentAt(place)))
@@ -275,11 +317,16 @@ export class SegmentRepairs implements Repairs {
     });
   }
 
-  #verifiedCopy(segment: SealedSegment, fill: (salvage: Salvage, copy: Copy) => Promise<void>): Promise<SealedSegment | null> {
+  #verifiedCopy(
+    segment: SealedSegment,
+    fill: (salvage: Salvage, copy: Copy) => Promise<void>,
+  ): Promise<SealedSegment | null> {
     const { catalog, writer } = this.#parts;
     const { number } = segment;
     return writer.beside(async () => {
-      const copy = await writeCopy(catalog, segment, (to) => this.#salvaging(segment, (from) => fill(from, to)));
+      const copy = await writeCopy(catalog, segment, (to) =>
+        this.#salvaging(segment, (from) => fill(from, to)),
+      );
       if (copy === null) return null;
       await this.#check(number, "seg", catalog.temporaryPath(number, "seg"), copy.bytes);
       await this.#check(number, "idx", catalog.temporaryPath(number, "idx"), copy.indexBytes);
@@ -290,7 +337,12 @@ export class SegmentRepairs implements Repairs {
   async #fill(
     salvage: Salvage,
     copy: Copy,
-    { damage, refill, policy, lost }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList },
+    {
+      damage,
+      refill,
+      policy,
+      lost,
+    }: { damage: Damage; refill: Refill; policy: RepairPolicy; lost: HoleList },
   ): Promise<void> {
     const add = (after: number, blocks: readonly Buffer[]): Promise<void> => {
       if (this.#parts.writer.isClosed) throw storeClosed();
@@ -299,13 +351,17 @@ export class SegmentRepairs implements Repairs {
     };
     for await (const extent of salvage.extents()) {
       if (extent.isSound) {
-        await add(extent.after, extent.blocks.map(({ bytes }) => bytes));
+        await add(
+          extent.after,
+          extent.blocks.map(({ bytes }) => bytes),
+        );
         continue;
       }
       // An operator gives up what was listed, and nothing that has been damaged since.
       const isListed = messagesIn(extent.missing) <= (damage.extents.get(extent.offset)?.messages ?? 0);
       for await (const group of refill.groups(extent)) {
-        if (group.holes.length > 0 && !policy.givesUp.includes(group.shortfall)) throw new Incomplete(group.shortfall);
+        if (group.holes.length > 0 && !policy.givesUp.includes(group.shortfall))
+          throw new Incomplete(group.shortfall);
         if (group.holes.length > 0 && !isListed) throw new Incomplete("busy");
         lost.add(group, group.holes);
         await add(group.after, group.blocks);
@@ -314,7 +370,12 @@ export class SegmentRepairs implements Repairs {
   }
 
   /** `copy` is `null` if no message is left. The checkpoint makes the deletions durable that the copy relies on. */
-  #swap(segment: SealedSegment, copy: SealedSegment | null, lost: readonly Hole[], policy: RepairPolicy): Promise<boolean> {
+  #swap(
+    segment: SealedSegment,
+    copy: SealedSegment | null,
+    lost: readonly Hole[],
+    policy: RepairPolicy,
+  ): Promise<boolean> {
     const { catalog, writer, reclaimer, isHeld } = this.#parts;
     const { number } = segment;
     return policy.atCheckpoint(async (mark) => {

@@ -15,6 +15,8 @@ export interface Unlisted {
 
 export class Suspects {
   readonly numbers = new Set<number>();
+  /** The segments that are known to be damaged. More failed reads of them are no news. */
+  confirmed: Pick<ReadonlySet<number>, "has"> = new Set();
   unlisted: Unlisted[] = [];
   /** The segments for which the table's counts are wrong until they are repaired. */
   readonly miscounted = new Set<number>();
@@ -31,6 +33,7 @@ export class Suspects {
   }
 
   add(number: number): void {
+    if (this.confirmed.has(number) || this.numbers.has(number)) return;
     this.numbers.add(number);
     this.#onSuspect?.();
   }

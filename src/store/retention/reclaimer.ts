@@ -1,6 +1,5 @@
 /** Carries out retention, deletions and rewrites on an open store, and keeps its trims file. */
-import { isLive } from "../repair/refill.js";
-import type { Hole } from "../repair/repairs.js";
+
 import { writeAside } from "../../../common/disk.js";
 import type {
   HeldBytes,
@@ -13,6 +12,8 @@ import type { RecentMessages } from "../messages/recent-messages.js";
 import type { KeptTrims } from "../messages/recovery.js";
 import { diskError, storeFileName } from "../messages/segment-format.js";
 import { encodeTrims, type Trims, wantsRanges, withDropped } from "../messages/trims.js";
+import { isLive } from "../repair/refill.js";
+import type { Hole } from "../repair/repairs.js";
 import { RetentionRound } from "./retention.js";
 import { type RewriteParts, RewriteRound } from "./rewrite.js";
 import { SegmentUsage, type Spared } from "./segment-usage.js";
@@ -88,7 +89,8 @@ export class Reclaimer {
       await round.run();
       this.held = await usage.held(this.#spared);
     } catch (error) {
-      if (!round.isOvertaken && !this.#parts.catalog.suspects.explains(error)) throw diskError(error, "rewriting messages");
+      if (!round.isOvertaken && !this.#parts.catalog.suspects.explains(error))
+        throw diskError(error, "rewriting messages");
     }
     this.hasWork ||= round.isUnfinished;
     return { freedBytes: round.freedBytes, writtenBytes: round.writtenBytes };
@@ -141,14 +143,23 @@ export class Reclaimer {
   }
 
   /** Makes the trims durable before any message is hidden or removed. Returns the files that become needless. */
-  async #persist(moved: ReadonlyMap<number, TopicTrim>, dropped: ReadonlySet<number>, holes: readonly Hole[] = []): Promise<string[]> {
+  async #persist(
+    moved: ReadonlyMap<number, TopicTrim>,
+    dropped: ReadonlySet<number>,
+    holes: readonly Hole[] = [],
+  ): Promise<string[]> {
     const { catalog, table, isSparseKnown } = this.#parts;
     const before = this.kept;
     const drops = withDropped(before.trims, dropped);
     const version = wantsRanges(drops) && isSparseKnown() ? 2 : 1;
     const lost = holes.concat(before.trims.lost ?? []).filter((hole) => isLive(table, hole));
     lost.sort((a, b) => a.after - b.after);
-    const trims: Trims = { version: lost.length > 0 ? 3 : version, floors: table.floors(moved), lost, ...drops };
+    const trims: Trims = {
+      version: lost.length > 0 ? 3 : version,
+      floors: table.floors(moved),
+      lost,
+      ...drops,
+    };
     const bytes = encodeTrims(trims);
     const number = before.number + 1;
     await writeAside(catalog.disk, catalog.directory, storeFileName(number, "trims"), bytes);

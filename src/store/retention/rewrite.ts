@@ -76,7 +76,8 @@ export class RewriteRound implements RewriteOutcome {
     const { catalog, usage, segmentBytes, isHeld, isSparseKnown } = this.#parts;
     const { roomBytes, bytesMax } = this.#policy;
     // Messages that the table does not know of would pass for dead ones.
-    for (const segment of catalog.sealed) segment.isDamaged ||= catalog.suspects.miscounted.has(segment.number);
+    for (const segment of catalog.sealed)
+      segment.isDamaged ||= catalog.suspects.miscounted.has(segment.number);
     const isPressed = catalog.bytes() > bytesMax;
     await this.#sealIfWasteful(isPressed);
     const usages = new Map<SealedSegment, Usage>();
@@ -165,11 +166,7 @@ const SYNC_BYTES = 4 * STEP_BYTES;
  * Copies the live blocks of a run, byte for byte, into a temporary segment with its index. Each group is stretched over the
  * positions of the dead groups after it, so the copy is an ordinary segment whose groups follow each other without a hole.
  */
-function copyRun(
-  { catalog, table }: Segments,
-  run: Run,
-  number: number,
-): Promise<SealedSegment | null> {
+function copyRun({ catalog, table }: Segments, run: Run, number: number): Promise<SealedSegment | null> {
   return writeCopy(catalog, { ...run, number }, async (copy) => {
     for (const segment of run.segments)
       await catalog

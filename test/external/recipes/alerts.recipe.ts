@@ -49,6 +49,8 @@ const FOLLOWER: Series = {
   jangada_disk_size_bytes: 1_000,
   jangada_disk_full: 0,
   jangada_disk_paused: 0,
+  jangada_damaged_files: 0,
+  jangada_damaged_files_replaced_total: 0,
   'jangada_memory_used_bytes{holder="state"}': 500,
   'jangada_memory_used_bytes{holder="clients"}': 100,
   jangada_memory_limit_bytes: 1_000,
@@ -99,6 +101,9 @@ const CASES: readonly Case[] = [
     "state and clients together",
     withLeader({ 'jangada_memory_used_bytes{holder="clients"}': 350 }),
   ],
+  ["FilesDamaged", "the gauge says so", withLeader({ jangada_damaged_files: 1 })],
+  ["FilesRepaired", "before the first scrape", withLeader({ jangada_damaged_files_replaced_total: 1 })],
+  ["", "a repair was hours ago", withLeader({ jangada_damaged_files_replaced_total: 1 }), MINUTES_MAX],
   ["MemoryFull", "the gauge says so", withLeader({ jangada_memory_full: 1 })],
   ["MessagesLost", "they are counted", withLeader({ jangada_session_messages_lost_total: rising(1) })],
   [

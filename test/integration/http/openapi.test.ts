@@ -68,6 +68,7 @@ it("has every route of the contract", () => {
       ...["GET", "PUT", "PATCH", "DELETE"].map((method) => `${method} /consumers/{name}`),
       ...["pull", "ack", "redrive", "rotate"].map((act) => `POST /consumers/{name}/${act}`),
       "POST /backup",
+      ...["GET /damage", "POST /damage/check", "POST /damage/give-up"],
       ...["POST /topics/{topic}/records", "POST /topic/records"],
       "POST /tickets",
       ...["GET /login", "POST /login", "POST /logout", "GET /access", "PUT /access", "POST /access/import"],

@@ -75,14 +75,22 @@ export const operatorRoutes: readonly Route[] = [
     answer: {
       status: 200,
       description: "The node serves. `disk` is present when room is short, or a topic lost messages early.",
-      body: z.object({ status: z.string(), disk: diskSchema.optional() }).meta({ id: "Readiness" }),
+      body: z
+        .object({
+          status: z.string(),
+          disk: diskSchema.optional(),
+          damagedFiles: positive.optional().describe("Present while files wait for their repair."),
+        })
+        .meta({ id: "Readiness" }),
     },
     errors: ["not_ready"],
     async handle(_call, context) {
       const ofNode = context.member?.isWorker ? await context.memberFacts?.() : null;
       const readiness = context.broker.readiness();
       const disk = context.diskNotice?.() ?? ofNode?.disk ?? null;
-      if (readiness.ready) return { status: "ready", ...(disk && { disk }) };
+      const damagedFiles = context.damagedFiles?.() ?? ofNode?.damagedFiles ?? 0;
+      if (readiness.ready)
+        return { status: "ready", ...(disk && { disk }), ...(damagedFiles > 0 && { damagedFiles }) };
       throw new JangadaError("not_ready", readiness.reason + (disk === null ? "" : inWords(disk)));
     },
   }),

@@ -27,6 +27,7 @@ import { clientSearchRoutes } from "../routes/client-search.js";
 import { clientRoutes } from "../routes/clients.js";
 import { clusterRoutes } from "../routes/cluster.js";
 import { consumerRoutes } from "../routes/consumers.js";
+import { damageRoutes } from "../routes/damage.js";
 import { delayedRoutes } from "../routes/delayed.js";
 import { deleteTopicsRoute } from "../routes/delete-topics.js";
 import { filterRoutes } from "../routes/filters.js";
@@ -80,6 +81,7 @@ const ROUTES: readonly Route[] = [
   ...clientSearchRoutes,
   ...clusterRoutes,
   backupRoute,
+  ...damageRoutes,
   ...loginRoutes.map(atEdgesToo),
   atEdgesToo(ticketRoute),
   ...userRoutes,

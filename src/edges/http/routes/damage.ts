@@ -1,0 +1,70 @@
+/** The damaged files of the member that answers. */
+import * as z from "zod";
+import { JangadaError } from "../../../errors.js";
+import { damagedFile, damageReport } from "../../../overview/damage.js";
+import { count, type Route, route } from "./route.js";
+
+const NAME_LENGTH_MAX = 256;
+
+export const damageRoutes: readonly Route[] = [
+  route({
+    operationId: "damage",
+    method: "GET",
+    path: "/damage",
+    tag: "operations",
+    summary: "This node's damaged files, and the messages that it cannot read",
+    requires: "admin",
+    answer: { status: 200, description: "What the node has found so far.", body: damageReport },
+    errors: ["no_leader"],
+    handle: (_call, { damage }) => damage().report(),
+  }),
+
+  route({
+    operationId: "checkFiles",
+    method: "POST",
+    path: "/damage/check",
+    tag: "operations",
+    summary: "Makes this node read all its files now",
+    requires: "admin",
+    answer: {
+      status: 200,
+      description: "It has begun. GET /damage has `checking` until it ends.",
+      body: damageReport,
+    },
+    errors: ["no_leader"],
+    handle(_call, { damage }) {
+      damage().check();
+      return damage().report();
+    },
+  }),
+
+  route({
+    operationId: "giveUpDamage",
+    method: "POST",
+    path: "/damage/give-up",
+    tag: "operations",
+    summary: "Gives up the damaged messages of one file, of which no member has a sound copy",
+    requires: "admin",
+    body: z
+      .strictObject({
+        nodeId: z.string().max(NAME_LENGTH_MAX),
+        path: z.string().max(NAME_LENGTH_MAX),
+        messages: count.describe("No more than these are given up."),
+      })
+      .describe("All three as in GET /damage.")
+      .meta({ id: "GiveUp" }),
+    answer: {
+      status: 200,
+      description: "The messages for which readers get a gap from now on.",
+      body: damagedFile.pick({ messages: true, holes: true }),
+    },
+    errors: ["give_up_refused", "upgrade_pending", "no_leader"],
+    handle({ body: { nodeId, path, messages }, request }, { audit, damage }) {
+      audit.note(request, [`give up ${messages} messages of ${path} at node ${nodeId}`]);
+      // Behind a load balancer, another node may have a file of the same name.
+      if (nodeId !== damage().report().nodeId)
+        throw new JangadaError("give_up_refused", "this is another node: use the damaged node's own address");
+      return damage().giveUp(path, messages);
+    },
+  }),
+];

@@ -1,0 +1,80 @@
+/** What a member tells operators of its damaged files: the shape of GET /damage, and the problems in the overview. */
+import * as z from "zod";
+import { HOUR_MS, problem, whole } from "./problems.js";
+import type { Problem } from "./report.js";
+
+const hole = z.object({
+  topic: z.string().nullable().describe("Null if the index is lost too, so that the topics are unknown."),
+  messages: z.number().describe("Without a topic, an upper bound."),
+  firstId: z.string(),
+  lastId: z.string(),
+});
+
+/** By the state of a damaged file, what an operator should know and do. */
+export const DAMAGE_ADVICE = {
+  repairing: "The node is repairing it. Check the disk.",
+  unanswered:
+    "A member that may have a copy is down, behind or of an older release. Start, upgrade or remove that member.",
+  "no-room": "The disk has no room for a repaired copy. Make room.",
+  "no-copy":
+    "There is no sound copy. Restore a backup, or run `jangada damage give-up` at this node to go on without the damaged messages.",
+  "beyond-repair":
+    "The node cannot repair this file, and will not start again. In a cluster, replace the node. Otherwise export what you need, and restore a backup.",
+} as const;
+
+export type DamageState = keyof typeof DAMAGE_ADVICE;
+
+export const damagedFile = z.object({
+  path: z.string().describe("Within the data directory."),
+  state: z.enum(Object.keys(DAMAGE_ADVICE) as DamageState[]),
+  messages: z.number().describe("How many cannot be read, at most."),
+  holes: z.array(hole).describe("The first 100 runs of such messages."),
+});
+
+export const damageReport = z.object({
+  nodeId: z.string(),
+  files: z.array(damagedFile),
+  checking: z.boolean().describe("A check that was asked for has not ended yet."),
+  checkedAt: z.number().nullable().describe("When the node last finished reading its files."),
+  repairedAt: z.number().nullable().describe("When it last replaced a damaged file, since its start."),
+});
+
+export type DamagedFileRow = z.infer<typeof damagedFile>;
+export type DamageReport = z.infer<typeof damageReport>;
+
+/** Port: a member's self-repair, as the routes see it. */
+export interface DamageControl {
+  readonly damagedFiles: number;
+  report(): DamageReport;
+  /** Begins to read all files now. */
+  check(): void;
+  /** Gives up at most `messagesMax` messages of a file, and resolves with them. Rejects with `give_up_refused`, `upgrade_pending`. */
+  giveUp(path: string, messagesMax: number): Promise<Pick<DamagedFileRow, "messages" | "holes">>;
+}
+
+const FILES_NAMED_MAX = 10;
+
+export function damageText({ path, messages }: DamagedFileRow, node: string): string {
+  const effect = messages > 0 ? `, and up to ${whole(messages)} of its messages cannot be read there` : "";
+  return `The file ${path} of node ${node} is damaged${effect}.`;
+}
+
+export function* damageProblems(
+  { nodeId: node, files, repairedAt }: DamageReport,
+  nowMs: number,
+): Iterable<Problem> {
+  for (const file of files.slice(0, FILES_NAMED_MAX))
+    yield problem("damaged", true, {
+      node,
+      subject: file.path,
+      topics: [...new Set(file.holes.flatMap(({ topic }) => topic ?? []))],
+      cause: damageText(file, node),
+      remedy: DAMAGE_ADVICE[file.state],
+    });
+  if (repairedAt !== null && nowMs - repairedAt < HOUR_MS)
+    yield problem("repaired", false, {
+      node,
+      cause: `In the last hour node ${node} replaced a damaged file.`,
+      remedy: "Its log names the file. Check the disk, and replace it if this happens again.",
+    });
+}

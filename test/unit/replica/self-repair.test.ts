@@ -1,0 +1,59 @@
+/** The pace of the background check, and the choice of the next leader. */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import { expect, it, vi } from "vitest";
+import { ClusterError } from "../../../cluster/base/errors.js";
+import type { RaftNode } from "../../../cluster/node.js";
+import { RepairPeers } from "../../../src/replica/repair/repair-peers.js";
+import { Scrubber } from "../../../src/replica/repair/scrubber.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+it("reads soon after the start, at its rate, then rests, and stops in the middle of a pass", async () => {
+  const clock = new ManualClock();
+  const startMs = clock.monotonicMs();
+  const readAtMs: number[] = [];
+  const onFailed = vi.fn();
+  const scrubber = new Scrubber({
+    clock,
+    limits: { firstAfterMs: 200, bytesPerSecond: 1_000, restFactor: 10, restMsMin: 0, restMsMax: 1e9 },
+    async pass(pace) {
+      for (let reads = 0; reads < 3; reads += 1) {
+        readAtMs.push(clock.monotonicMs() - startMs);
+        await pace(100);
+      }
+    },
+    onFailed,
+  });
+  scrubber.start();
+  for (let step = 0; step < 36; step += 1) {
+    clock.advance(100);
+    await nextTurn();
+  }
+  await scrubber.stop();
+  clock.advance(100_000);
+  expect(readAtMs).toEqual([200, 300, 400, 3_500, 3_600]);
+  expect(onFailed).not.toHaveBeenCalled();
+});
+
+it.each([
+  [["damaged", "sound"], ["sound"]],
+  [["damaged", "older"], ["older"]],
+  [["damaged", "down", "full", "silent", "behind"], []],
+])("a damaged leader whose peers are %j hands over to %j", async (peers, expected) => {
+  const transfer = vi.fn(async () => "");
+  const call = async (peer: string) => {
+    if (peer === "older") throw new ClusterError("call_failed", "this release knows no such call");
+    if (peer === "silent") throw new ClusterError("call_timeout", "no answer");
+    return { params: { isDamaged: peer === "damaged" } };
+  };
+  const raft = {
+    isLeader: true,
+    status: () => ({ voters: ["1", ...peers], progress: new Map(), commit: 9 }),
+    peers: () => peers.map((id) => ({ id, isAlive: id !== "down" })),
+    catchUps: { of: (peer: string) => (peer === "behind" ? {} : undefined) },
+    diskPressure: { diskOf: (peer: string) => ({ state: peer === "full" ? "full" : "ok" }) },
+    calls: { handle: () => undefined, call },
+    changes: { transfer },
+  } as unknown as RaftNode;
+  await new RepairPeers({ nodeId: "1", raft, repairs: () => undefined, isDamaged: () => true }).handOver();
+  expect(transfer.mock.calls.flat()).toEqual(expected);
+});
