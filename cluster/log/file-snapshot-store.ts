@@ -54,6 +54,7 @@ export class FileSnapshotStore implements SnapshotStore {
   /** Serial of the newest finished one. */
   #finished = 0;
   #latest: FileSnapshot | null = null;
+  #onDamaged: (() => void) | null = null;
   #creating = false;
   #isDistrusted = false;
   /** The number of readers of each held snapshot, by directory name. */
@@ -65,6 +66,10 @@ export class FileSnapshotStore implements SnapshotStore {
     this.#disk = options.disk ?? nodeDisk;
   }
 
+  tolerateDamage(onDamaged: () => void): void {
+    this.#onDamaged = onDamaged;
+  }
+
   async open(): Promise<void> {
     try {
       await this.#disk.makeDirectory(this.#dir);
@@ -73,7 +78,12 @@ export class FileSnapshotStore implements SnapshotStore {
         this.#serial = Math.max(this.#serial, Number(FINISHED.exec(name)?.[1] ?? 0));
       }
       this.#finished = this.#serial;
-      if (this.#serial > 0) this.#latest = await this.#load(directoryName(this.#serial));
+      if (this.#serial > 0)
+        this.#latest = await this.#load(directoryName(this.#serial)).catch((error: unknown) => {
+          if (this.#onDamaged === null || !isSnapshotDamage(error)) throw error;
+          this.#onDamaged();
+          return null;
+        });
       // A directory renamed just before a crash may be there and not yet durable: until it is, the one before it is needed.
       await this.#disk.syncDirectory(this.#dir);
       for (const name of names) {

@@ -52,6 +52,9 @@ export interface SnapshotStore {
    */
   open(): Promise<void>;
 
+  /** Called before `open`, which then passes over a snapshot with a damaged manifest, and calls `onDamaged`. It stays until the next one. */
+  tolerateDamage?(onDamaged: () => void): void;
+
   /** The newest snapshot, or `null`. */
   latest(): SnapshotSource | null;
 

@@ -55,11 +55,10 @@ export async function* checkDirectory(root: string): AsyncGenerator<CheckedPart>
     const ofMessages = await messageFaults(join(dir, CURRENT), existsSync(join(dir, INCOMING)) ? null : mark);
     yield { part: "the messages", faults: ofMessages };
     const snapshots = new FileSnapshotStore({ dir: join(dir, NAMES.snapshots), group: GROUP });
-    const ofManifest = await faultsOf(() => snapshots.peek());
     const verify = async (): Promise<void> => (await snapshots.peek())?.verify();
     yield {
       part: "the snapshot",
-      faults: ofManifest.length > 0 ? ofManifest : await faultsOf(verify, BY_ITSELF),
+      faults: await faultsOf(verify, BY_ITSELF),
     };
   } finally {
     await lock.release();
@@ -74,7 +73,11 @@ async function faultsOf(check: () => Promise<unknown>, remedy?: string): Promise
   } catch (error) {
     if (!isDamage(error)) throw error;
     const { message } = asError(error);
-    return [remedy === undefined ? message : `${message.replace(`; ${DAMAGE_REMEDY}`, "")}; ${remedy}`];
+    return [
+      remedy === undefined
+        ? message
+        : `${message.replace(`; ${DAMAGE_REMEDY}`, "").replace(/\. Nothing was changed.*/, "")}; ${remedy}`,
+    ];
   }
 }
 

@@ -33,11 +33,14 @@ export function contentsOf(machine: Machine): Contents {
 export async function withReplica<Result>(
   dir: string,
   use: (replica: Replica) => Promise<Result>,
+  { toleratesDamage = false } = {},
 ): Promise<Result> {
   const ignore = (): void => undefined;
+  const messageStore = new SegmentStore({ dir, segmentBytes: limits.messageSegmentBytes });
+  if (toleratesDamage) messageStore.tolerateDamage({ onSuspect: ignore, repaired: async () => undefined });
   const replica = new Replica({
     stateStore: new LmdbStateStore({ dir }),
-    messageStore: new SegmentStore({ dir, segmentBytes: limits.messageSegmentBytes }),
+    messageStore,
     memory: givenMemory(),
     onEffect: ignore,
     onApplied: ignore,

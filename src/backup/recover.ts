@@ -27,6 +27,8 @@ import { Reserve } from "../replica/reserve.js";
 import { beginNewCluster, type Contents, contentsOf, withReplica, writeMark } from "./offline-replica.js";
 
 const PAGE_BYTES = 8 * 1024 * 1024;
+/** The only survivor may have damaged messages. It names them once it runs. */
+const AS_A_START = { toleratesDamage: true };
 const NO_BYTES = new Uint8Array(0);
 
 /** A member with its whole log applied. */
@@ -60,7 +62,11 @@ export async function recoverDirectory(
   });
   const lock = await lockDirectory(root);
   try {
-    const survivor = await withReplica(groupDir, (replica) => examine(groupDir, identity, log, replica));
+    const survivor = await withReplica(
+      groupDir,
+      (replica) => examine(groupDir, identity, log, replica),
+      AS_A_START,
+    );
     if (Object.keys(survivor.roster.members).join() === identity.nodeId && !existsSync(mark))
       throw refused(
         `node ${identity.nodeId} is the only member of its cluster and needs no recovery: start it`,
@@ -69,7 +75,7 @@ export async function recoverDirectory(
     // The log's messages may need its room, and the next start writes it again.
     await new Reserve(root).spend();
     await writeMark(mark);
-    await withReplica(groupDir, (replica) => takeOver(log, replica, survivor, identity));
+    await withReplica(groupDir, (replica) => takeOver(log, replica, survivor, identity), AS_A_START);
     await dropSnapshots(groupDir);
     await nodeDisk.unlink(mark);
     await nodeDisk.syncDirectory(root);

@@ -68,7 +68,8 @@ export class SelfRepair implements DamageControl {
   readonly #attempts = new Map<string, RepairOutcome>();
   /** By path, the state that the log has last told of. */
   #told = new Map<string, DamageState>();
-  #damagedSnapshot: SnapshotSource | null = null;
+  /** `null` for one that the start could not open. */
+  #damagedSnapshot: SnapshotSource | null | undefined;
   /** The newest snapshot may still link a file that has been replaced. */
   #hasStaleLinks = false;
   #isStateDamaged = false;
@@ -97,6 +98,9 @@ export class SelfRepair implements DamageControl {
         ),
     });
     storage.store.tolerateDamage?.({ onSuspect: () => this.#wake(), repaired: () => this.#attempted() });
+    storage.snapshots.tolerateDamage?.(() => {
+      this.#damagedSnapshot = null;
+    });
     storage.log.repairs?.onDamage(() => this.#wake());
   }
 
@@ -174,9 +178,7 @@ export class SelfRepair implements DamageControl {
   }
 
   get #isSnapshotDamaged(): boolean {
-    return (
-      this.#damagedSnapshot !== null && this.#damagedSnapshot === this.#options.storage.snapshots.latest()
-    );
+    return this.#damagedSnapshot === this.#options.storage.snapshots.latest();
   }
 
   #files(): DamagedFileRow[] {

@@ -1,4 +1,5 @@
 /** Real nodes with damaged files, and the commands of docs/damage.md. */
+
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -6,6 +7,7 @@ import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import type { ServeConfig } from "../../../src/config/config.js";
+import { limits } from "../../../src/limits/limits.js";
 import type { DamageReport } from "../../../src/overview/damage.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
@@ -143,6 +145,10 @@ class Stage {
 }
 
 it("a leader repairs a flipped bit in its oldest file, gives a backup, and lets a fourth member join", async () => {
+  // The first pass may be over before the bit is flipped.
+  const usual = { ...limits.scrub };
+  Object.assign(limits.scrub, { restMsMax: 1_000 });
+  onTestFinished(() => void Object.assign(limits.scrub, usual));
   const stage = await Stage.filled("1", "2", "3");
   const leader = await stage.leader();
   await stage.flip(leader, ALL[1]!);
@@ -164,7 +170,7 @@ it("a leader repairs a flipped bit in its oldest file, gives a backup, and lets 
   await stage.add("4", { nodeId: "4", joinUrl: stage.url(leader), peerPort: await freePort() });
   await stage.serves("4", ALL);
 
-  // Now a snapshot links the file, and the next member's join is what meets the damage.
+  // Now a snapshot links the file, so the damage is in what the next member gets.
   await stage.flip(leader, ALL[2]!);
   await stage.add("5", { nodeId: "5", joinUrl: stage.url(leader), peerPort: await freePort() });
   for (const id of ["5", leader]) await stage.serves(id, ALL);
@@ -214,7 +220,7 @@ it("a single node names its damage, and gives up exactly that", async () => {
   await stage.add("edge", { edgeOf: [stage.url("1")] });
   for (const id of ["1", "edge"]) {
     let text = "";
-    for await (const chunk of (await fetch(`${stage.url(id)}/topics/t/events?last=100`)).body!) {
+    for await (const chunk of (await fetch(`${stage.url(id)}/topics/t/stream?last=100`)).body!) {
       text += Buffer.from(chunk);
       if (text.includes(ALL[7]!)) break;
     }
@@ -247,6 +253,23 @@ it("a single node replaces its damaged log and snapshot, and doctor finds damage
     [...paths.slice(0, -1), "snapshots"].map((path) => expect.stringContaining(path)),
   );
   for (const [at, path] of paths.entries()) writeFileSync(path, sound[at]!);
+  await stage.flip("1", "contents", "snapshots");
   await stage.start("1");
   expect(await stage.history("1")).toEqual(ALL);
+  await stage.reports("1");
+  await stage.stop("1");
+  expect(await stage.faults("1")).toEqual([]);
+});
+
+it("a member that lags catches up although the leader's log is damaged", async () => {
+  const stage = await Stage.filled("1", "2", "3");
+  await stage.stop("3");
+  const init = { method: "POST", body: "<missed>", headers: { "Idempotency-Key": "missed" } };
+  await eventually(() => stage.ask("1", "topics/t/messages", init));
+  // A restart empties the cache of entries.
+  await stage.stop("1", "2");
+  await stage.start("1", "2");
+  for (const id of ["1", "2"]) await stage.flip(id, init.body, "log");
+  await stage.start("3");
+  for (const id of ["1", "2", "3"]) await stage.serves(id, [...ALL, init.body]);
 });

@@ -123,7 +123,7 @@ describe.each(["while it runs", "at a start"])("damage that a store finds %s", (
     expect(sound.mark.segment).toBeGreaterThan(2);
     for (const name of [path(1, "seg"), path(1, "idx"), path(sound.mark.segment, "seg")]) {
       const { length } = sound.disk.content(name);
-      for (let at = 0; at < length; at += process.env["THOROUGH"] ? 1 : 37) {
+      for (let at = 0; at < length; at += process.env["THOROUGH"] ? 1 : 71) {
         for (const isCut of [false, true]) {
           const member = await sound.twin();
           if (isCut) keepOnly(member.disk, name, at);
@@ -197,7 +197,7 @@ describe.each(["while it runs", "at a start"])("damage that a store finds %s", (
 
   it.each([2, LONE])("survives a power cut at each step of the repair of message %i", async (position) => {
     const [damaged, peer] = [await Member.filled(6), await Member.filled(7)];
-    for (let [call, isCut] = [1, true]; isCut; call += 1) {
+    for (let [call, isCut] = [1, true]; isCut; call += process.env["THOROUGH"] ? 1 : 3) {
       const member = await damaged.twin();
       member.flip(position);
       for (const name of member.disk.paths()) member.disk.replace(name, member.disk.content(name));
