@@ -4,6 +4,7 @@ import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { StoreMark } from "../../../src/store/message-store.js";
 import { type BlockSource, type Shortfall, UNKNOWN_TOPIC } from "../../../src/store/repair/repairs.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
+import { sample } from "../../support/effort.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";
 import {
   EMPTY_MARK,
@@ -123,7 +124,7 @@ describe.each(["while it runs", "at a start"])("damage that a store finds %s", (
     expect(sound.mark.segment).toBeGreaterThan(2);
     for (const name of [path(1, "seg"), path(1, "idx"), path(sound.mark.segment, "seg")]) {
       const { length } = sound.disk.content(name);
-      for (let at = 0; at < length; at += process.env["THOROUGH"] ? 1 : 71) {
+      for (let at = 0; at < length; at += sample(71, 1)) {
         for (const isCut of [false, true]) {
           const member = await sound.twin();
           if (isCut) keepOnly(member.disk, name, at);
@@ -197,7 +198,7 @@ describe.each(["while it runs", "at a start"])("damage that a store finds %s", (
 
   it.each([2, LONE])("survives a power cut at each step of the repair of message %i", async (position) => {
     const [damaged, peer] = [await Member.filled(6), await Member.filled(7)];
-    for (let [call, isCut] = [1, true]; isCut; call += process.env["THOROUGH"] ? 1 : 3) {
+    for (let [call, isCut] = [1, true]; isCut; call += sample(3, 1)) {
       const member = await damaged.twin();
       member.flip(position);
       for (const name of member.disk.paths()) member.disk.replace(name, member.disk.content(name));
