@@ -1,4 +1,5 @@
 /** Wires one node together: lock, open, connect, listen; closes in reverse order. Nothing is decided here. */
+
 import { takeBackup } from "../backup/take-backup.js";
 import type { ServeConfig } from "../config/config.js";
 import type { TlsService } from "../edges/listen/tls-service.js";
@@ -6,6 +7,7 @@ import { TLS_MARK } from "../edges/mqtt/refusal-notices.js";
 import { EdgeGate } from "../feed/net/edge-gate.js";
 import { feedSocketOf } from "../feed/net/feed-socket.js";
 import { limits } from "../limits/limits.js";
+import { registerDamageGauges } from "../repair/damage-gauges.js";
 import { type DataDirectory, GROUP, openDataDirectory } from "../replica/data-directory.js";
 import { registerGauges } from "../replica/gauges.js";
 import { createStorage, diskNotice, type FileStorage } from "../replica/storage.js";
@@ -113,6 +115,7 @@ async function startInDirectory(
     front.onClose(keepLimitsOfNode({ ...own, workers: workers.names }));
   }
   registerGauges(metrics, { ...storage, ...member, ...member.upkeep, ...serving, clients: front.clients });
+  registerDamageGauges(metrics, member.upkeep.repair);
   metrics.gauge("edges", "Edges and workers that this member feeds", () => member.feeds.list().length);
   const stop = once(() => stopNode(core, front, directory, workers));
   try {

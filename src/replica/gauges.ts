@@ -10,14 +10,12 @@ import type { TopicBrokers } from "../topics/registry.js";
 import type { DiskWatch } from "./disk-watch.js";
 import type { Housekeeping } from "./housekeeping.js";
 import type { MemoryWatch } from "./memory-watch.js";
-import type { SelfRepair } from "./repair/self-repair.js";
 import type { Replica } from "./replica.js";
 import type { Submitter } from "./submitter.js";
 
 export interface GaugeSources {
   readonly raft: RaftNode;
   readonly housekeeping: Housekeeping;
-  readonly repair: SelfRepair;
   readonly disk: DiskWatch;
   readonly memory: MemoryWatch;
   readonly log: Pick<LogStore, "bytes">;
@@ -52,7 +50,6 @@ export function registerGauges(metrics: Metrics, sources: GaugeSources): void {
   metrics.gauge("raft_log_bytes", "Bytes of the Raft log", () => log.bytes());
   metrics.gauge("store_bytes", "Bytes of the message segments", () => store.bytes());
   registerDiskGauges(metrics, sources);
-  registerDamageGauges(metrics, sources);
   registerServingGauges(metrics, sources);
 }
 
@@ -135,18 +132,6 @@ function registerDelayGauges(metrics: Metrics, machine: () => Machine): void {
     const { published, unauthorized, refused } = machine().delayedCounts();
     return Object.entries({ published, unauthorized, refused });
   });
-}
-
-function registerDamageGauges(metrics: Metrics, { repair }: GaugeSources): void {
-  metrics.gauge("damaged_files", "Damaged files that are not repaired yet", () => repair.damagedFiles);
-  metrics.totals("damaged_files_replaced", "Damaged files that were replaced", "outcome", () =>
-    Object.entries(repair.totals),
-  );
-  metrics.gauge(
-    "files_checked_timestamp_seconds",
-    "When the node last finished reading its files; 0 before that",
-    () => (repair.scrubber.checkedAt ?? 0) / 1000,
-  );
 }
 
 function registerDiskGauges(metrics: Metrics, { disk, raft, housekeeping }: GaugeSources): void {

@@ -1,7 +1,7 @@
 /** Port: the stored messages, written behind the log and read by cursor. segment-store.ts implements it. */
 import { JangadaError } from "../errors.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
-import type { Repairs } from "./repair/repairs.js";
+import type { Repairs } from "./repairs.js";
 
 /** A place up to which everything appended is durable; after a restart the store is cut back to the mark it is opened with. */
 export interface StoreMark {

@@ -29,6 +29,7 @@ import type {
 } from "./message-store.js";
 import { messagesDamaged } from "./message-store.js";
 import { type CheckedFile, checkStoreFile } from "./messages/file-check.js";
+import { holesIn, withGaps } from "./messages/holes.js";
 import { PastSearch } from "./messages/past-search.js";
 import { RecentMessages } from "./messages/recent-messages.js";
 import { Recovery } from "./messages/recovery.js";
@@ -37,11 +38,10 @@ import { SegmentCatalog } from "./messages/segment-catalog.js";
 import { diskError, parseStoreFileName, storeFileName } from "./messages/segment-format.js";
 import { SegmentReader } from "./messages/segment-reader.js";
 import { SegmentWriter } from "./messages/segment-writer.js";
+import { Suspects, TRIMS } from "./messages/suspects.js";
 import { TopicTable } from "./messages/topic-table.js";
-import { holesIn, withGaps } from "./repair/holes.js";
-import type { Repairs } from "./repair/repairs.js";
 import { SegmentRepairs } from "./repair/segment-repairs.js";
-import { Suspects, TRIMS } from "./repair/suspects.js";
+import type { Repairs } from "./repairs.js";
 import { NO_BYTES, Reclaimer } from "./retention/reclaimer.js";
 
 export interface SegmentStoreOptions {

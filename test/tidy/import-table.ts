@@ -174,8 +174,6 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/broker.ts",
       "src/cluster-control.ts",
       "src/commands/",
-      // Self-repair reports in the shape that operators get.
-      "src/overview/damage.ts",
       // Sizes in log lines are written as in the settings.
       "src/config/units.ts",
       "src/state-machine/",
@@ -203,6 +201,21 @@ export const IMPORT_TABLE: readonly Row[] = [
   {
     files: "src/feed/net/",
     may: [...COMMON, RUNTIME, "cluster/", "src/config/hosts.ts", "src/feed/link.ts", "node:"],
+  },
+  // Replaces a member's damaged files, and reports in the shape that operators get.
+  {
+    files: "src/repair/",
+    may: [
+      ...COMMON,
+      RUNTIME,
+      "cluster/",
+      "common/",
+      "src/overview/damage.ts",
+      "src/replica/",
+      "src/state-machine/behaviour.ts",
+      "src/store/",
+      "node:path",
+    ],
   },
   // A replica's state as a file, and as the beginning of a new cluster.
   {
@@ -328,6 +341,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/edges/",
       "src/feed/",
       "src/overview/",
+      "src/repair/",
       "src/replica/",
       "src/security/",
       "src/state-machine/",

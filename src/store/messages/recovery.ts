@@ -15,10 +15,10 @@ import {
 import { unlessDamaged } from "../../../common/errors.js";
 import { FatalError } from "../../errors.js";
 import type { StoreMark } from "../message-store.js";
-import { UNKNOWN_TOPIC } from "../repair/repairs.js";
-import { Salvage } from "../repair/salvage.js";
+import { UNKNOWN_TOPIC } from "../repairs.js";
 import { type BlockEntry, decodeGroupHeader, GROUP_HEADER_BYTES, scratch } from "./block.js";
 import { partAbove } from "./block-reader.js";
+import { Salvage } from "./salvage.js";
 import { SealedIndex } from "./sealed-index.js";
 import {
   type SealedSegment,

@@ -6,12 +6,12 @@
 import type { Disk, DiskFile } from "../../../common/disk.js";
 import { lowerBound } from "../../../common/search.js";
 import { JangadaError } from "../../errors.js";
-import { UNKNOWN_TOPIC } from "../repair/repairs.js";
-import { Suspects } from "../repair/suspects.js";
+import { UNKNOWN_TOPIC } from "../repairs.js";
 import { SealedIndex } from "./sealed-index.js";
 import { corrupt, storeFileName } from "./segment-format.js";
 import type { GrowingIndex, SegmentIndex } from "./segment-index.js";
 import { SharedReads } from "./shared-reads.js";
+import { Suspects } from "./suspects.js";
 
 /** A segment that gets no more messages. */
 export interface SealedSegment {

@@ -9,7 +9,7 @@
 
 import { crc32 } from "node:zlib";
 import { lowerBound } from "../../../common/search.js";
-import type { Hole } from "../repair/repairs.js";
+import type { Hole } from "../repairs.js";
 import { corrupt } from "./segment-format.js";
 
 const HEADER_BYTES = 32;

@@ -2,6 +2,7 @@
  * Gathers the messages of a damaged extent from its sound blocks, from memory and from other members. Members divide the stream
  * into files and blocks differently, so a copy is put together message by message, and is complete when the count is right.
  */
+
 import { bodyBytes, type StoredMessage } from "../../state-machine/effects.js";
 import {
   BLOCK_HEADER_BYTES,
@@ -14,10 +15,11 @@ import {
   RECORD_EXTRA_BYTES_MAX,
   scratch,
 } from "../messages/block.js";
+import { isLive } from "../messages/holes.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
+import type { Extent } from "../messages/salvage.js";
 import type { TopicTable } from "../messages/topic-table.js";
-import { type BlockSource, type Hole, type Shortfall, UNKNOWN_TOPIC } from "./repairs.js";
-import type { Extent } from "./salvage.js";
+import { type BlockSource, type Hole, type Shortfall, UNKNOWN_TOPIC } from "../repairs.js";
 
 /** A group for the repaired segment. */
 export interface Refilled {
@@ -31,11 +33,6 @@ export interface Refilled {
 
 export function holeOf({ topicId, firstPosition, lastPosition, messages }: BlockEntry): Hole {
   return { topicId, after: firstPosition - 1, through: lastPosition, messages };
-}
-
-/** False once retention or a deletion has removed all that is missing. */
-export function isLive(table: TopicTable, { topicId, through }: Hole): boolean {
-  return topicId === UNKNOWN_TOPIC || through > (table.found(topicId)?.floor ?? through);
 }
 
 /** Serves one attempt at one file. */

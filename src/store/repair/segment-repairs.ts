@@ -6,8 +6,10 @@ import { type Pace, readWhole, unlessMissing } from "../../../common/disk.js";
 import { isDamage, unlessDamaged } from "../../../common/errors.js";
 import { JangadaError } from "../../errors.js";
 import { checkStoreFile } from "../messages/file-check.js";
+import { HoleList, isLive } from "../messages/holes.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import { countMessages } from "../messages/recovery.js";
+import { type Place, Salvage } from "../messages/salvage.js";
 import { SealedIndex } from "../messages/sealed-index.js";
 import {
   diskBytes,
@@ -19,11 +21,8 @@ import {
 import { parseStoreFileName, type StoreFileKind, storeFileName } from "../messages/segment-format.js";
 import type { SegmentWriter } from "../messages/segment-writer.js";
 import { encodeSidecar } from "../messages/sidecar.js";
+import { TRIMS } from "../messages/suspects.js";
 import type { TopicTable } from "../messages/topic-table.js";
-import type { Reclaimer } from "../retention/reclaimer.js";
-import { type Copy, writeCopy } from "../retention/rewrite.js";
-import { HoleList } from "./holes.js";
-import { holeOf, isLive, Refill } from "./refill.js";
 import type {
   BlockPage,
   BlockQuery,
@@ -33,9 +32,10 @@ import type {
   RepairPolicy,
   Repairs,
   Shortfall,
-} from "./repairs.js";
-import { type Place, Salvage } from "./salvage.js";
-import { TRIMS } from "./suspects.js";
+} from "../repairs.js";
+import type { Reclaimer } from "../retention/reclaimer.js";
+import { type Copy, writeCopy } from "../retention/rewrite.js";
+import { holeOf, Refill } from "./refill.js";
 
 /** A page of blocks covers about this much of a segment. */
 const PAGE_BYTES = 256 * 1024;

@@ -8,12 +8,12 @@ import type {
   RewriteOutcome,
   RewritePolicy,
 } from "../message-store.js";
+import { isLive } from "../messages/holes.js";
 import type { RecentMessages } from "../messages/recent-messages.js";
 import type { KeptTrims } from "../messages/recovery.js";
 import { diskError, storeFileName } from "../messages/segment-format.js";
 import { encodeTrims, type Trims, wantsRanges, withDropped } from "../messages/trims.js";
-import { isLive } from "../repair/refill.js";
-import type { Hole } from "../repair/repairs.js";
+import type { Hole } from "../repairs.js";
 import { RetentionRound } from "./retention.js";
 import { type RewriteParts, RewriteRound } from "./rewrite.js";
 import { SegmentUsage, type Spared } from "./segment-usage.js";

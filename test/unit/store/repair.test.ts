@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished } from "vitest";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { StoreMark } from "../../../src/store/message-store.js";
-import { type BlockSource, type Shortfall, UNKNOWN_TOPIC } from "../../../src/store/repair/repairs.js";
+import { type BlockSource, type Shortfall, UNKNOWN_TOPIC } from "../../../src/store/repairs.js";
 import { SegmentStore } from "../../../src/store/segment-store.js";
 import { sample } from "../../support/effort.js";
 import { SimulatedDisk } from "../../support/simulated-disk.js";

@@ -1,6 +1,13 @@
 /** Lists of holes, and the gaps that readers get for those that were given up. */
+
 import type { ReadPage, ReadQuery, TopicSelection } from "../message-store.js";
-import { type Hole, UNKNOWN_TOPIC } from "./repairs.js";
+import { type Hole, UNKNOWN_TOPIC } from "../repairs.js";
+import type { TopicTable } from "./topic-table.js";
+
+/** False once retention or a deletion has removed all that is missing. */
+export function isLive(table: TopicTable, { topicId, through }: Hole): boolean {
+  return topicId === UNKNOWN_TOPIC || through > (table.found(topicId)?.floor ?? through);
+}
 
 /** Joins a topic's holes across neighbouring groups, so that a lost file has one for each topic instead of each block. */
 export class HoleList {

@@ -1,10 +1,10 @@
 /** What a damaged member asks of the others, and their answers: blocks of messages, and whether they are fit to lead. */
-import { ClusterError } from "../../../cluster/base/errors.js";
-import { isCount } from "../../../cluster/log/snapshot-meta.js";
-import type { RaftNode } from "../../../cluster/node.js";
-import type { CallParams } from "../../../cluster/transport/transport.js";
-import { systemCode } from "../../../common/errors.js";
-import type { BlockQuery, BlockSource, Repairs } from "../../store/repair/repairs.js";
+import { ClusterError } from "../../cluster/base/errors.js";
+import { isCount } from "../../cluster/log/snapshot-meta.js";
+import type { RaftNode } from "../../cluster/node.js";
+import type { CallParams } from "../../cluster/transport/transport.js";
+import { systemCode } from "../../common/errors.js";
+import type { BlockQuery, BlockSource, Repairs } from "../store/repairs.js";
 
 const BLOCKS = "message-blocks";
 const IS_DAMAGED = "is-damaged";

@@ -2,8 +2,12 @@
  * Reads a segment that may be damaged, and tells its sound blocks from the others. The segment's index says exactly which blocks
  * are missing. Without one, the lengths in the file lead past the damage, and the missing messages have `UNKNOWN_TOPIC`.
  */
+
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { type DiskFile, readFully } from "../../../common/disk.js";
 import { isUnreadable } from "../../../common/errors.js";
+import { TurnCounter } from "../../../common/turn-counter.js";
+import { UNKNOWN_TOPIC } from "../repairs.js";
 import {
   BLOCK_HEADER_BYTES,
   type BlockEntry,
@@ -13,12 +17,10 @@ import {
   type GroupHead,
   isSoundBlock,
   scratch,
-} from "../messages/block.js";
-import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "../messages/segment-format.js";
-import { GrowingIndex, type SegmentIndex } from "../messages/segment-index.js";
-import type { SealedFacts } from "../messages/sidecar.js";
-import { visitTopics } from "../retention/segment-usage.js";
-import { UNKNOWN_TOPIC } from "./repairs.js";
+} from "./block.js";
+import { encodeSegmentHeader, SEGMENT_HEADER_BYTES } from "./segment-format.js";
+import { GrowingIndex, type SegmentIndex } from "./segment-index.js";
+import type { SealedFacts } from "./sidecar.js";
 
 /** Checked in one turn of the event loop. */
 const READ_BYTES = 256 * 1024;
@@ -124,15 +126,19 @@ export class Salvage {
   async #rowsOf(index: SegmentIndex, group: number, offset: number, end: number): Promise<BlockEntry[]> {
     if (offset < this.#listed.offset || end >= this.#listed.end) {
       const listed = { offset, end: end + LISTED_BYTES, byGroup: new Map<number, BlockEntry[]>() };
-      const take = (_: number, entries: readonly BlockEntry[]): void => {
+      const turns = new TurnCounter();
+      await index.preload();
+      for (const topicId of index.topicIds()) {
+        const entries = await index.blocks(topicId, index.groupFirst(group) - 1, Number.POSITIVE_INFINITY);
+        if (turns.isDue(1 + entries.length)) await nextTurn();
         for (const entry of entries.filter((it) => it.offset >= offset && it.offset < listed.end)) {
           const own = index.groupAt(entry.firstPosition);
           const rows = listed.byGroup.get(own) ?? [];
           rows.push(entry);
           listed.byGroup.set(own, rows);
         }
-      };
-      await visitTopics(index, () => true, take);
+      }
+      index.unload();
       this.#listed = listed;
     }
     return (this.#listed.byGroup.get(group) ?? []).sort((a, b) => a.offset - b.offset);

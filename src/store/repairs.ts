@@ -1,6 +1,5 @@
 /** Port: finding damage in the files of a message store, and replacing it with the messages of other members. */
-import type { Pace } from "../../../common/disk.js";
-import type { RewritePolicy } from "../message-store.js";
+import type { Pace } from "../../common/disk.js";
 
 /** Stands for the topics of messages that no index lists. Topic ids count up from 1, and have 32 bits on disk. */
 export const UNKNOWN_TOPIC = 0xffff_ffff;
@@ -45,7 +44,10 @@ export type BlockSource = (query: BlockQuery) => Promise<BlockPage>;
  */
 export type Shortfall = "unanswered" | "damaged" | "removed";
 
-export interface RepairPolicy extends Pick<RewritePolicy, "atCheckpoint" | "roomBytes"> {
+export interface RepairPolicy {
+  /** Both as in `RewritePolicy`. */
+  readonly roomBytes: number;
+  readonly atCheckpoint: <T>(work: (mark: { readonly segment: number }) => Promise<T>) => Promise<T>;
   readonly sources: readonly BlockSource[];
   /** The reasons for which messages are given up. */
   readonly givesUp: readonly Shortfall[];

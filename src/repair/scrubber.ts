@@ -1,7 +1,7 @@
 /** Runs the passes in which a member reads its files to find damage: at a bounded rate, and with long rests in between. */
-import type { Pace } from "../../../common/disk.js";
-import { asError } from "../../../common/errors.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
+import type { Pace } from "../../common/disk.js";
+import { asError } from "../../common/errors.js";
+import type { Cancel, Clock } from "../runtime/clock.js";
 
 export interface ScrubLimits {
   readonly firstAfterMs: number;

@@ -1,6 +1,6 @@
 /** The segments of an open store that wait to be examined, and the positions that no reader may pass. */
 import { asError, isDamage } from "../../../common/errors.js";
-import { corrupt } from "../messages/segment-format.js";
+import { corrupt } from "./segment-format.js";
 
 /** Segments count from 1, so this number stands for the trims file. */
 export const TRIMS = 0;

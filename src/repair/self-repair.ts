@@ -3,29 +3,29 @@
  * Messages come from the other members. A damaged snapshot is taken again, and a damaged part of the log is cut off behind one.
  */
 import { basename } from "node:path";
-import { ClusterError } from "../../../cluster/base/errors.js";
-import type { SnapshotSource } from "../../../cluster/log/snapshot-store.js";
-import type { RaftNode } from "../../../cluster/node.js";
-import type { Pace } from "../../../common/disk.js";
-import { asError, unlessDamaged } from "../../../common/errors.js";
-import { RateLimitedLog } from "../../../common/rate-limited-log.js";
-import { JangadaError } from "../../errors.js";
+import { ClusterError } from "../../cluster/base/errors.js";
+import type { SnapshotSource } from "../../cluster/log/snapshot-store.js";
+import type { RaftNode } from "../../cluster/node.js";
+import type { Pace } from "../../common/disk.js";
+import { asError, unlessDamaged } from "../../common/errors.js";
+import { RateLimitedLog } from "../../common/rate-limited-log.js";
+import { JangadaError } from "../errors.js";
 import {
   DAMAGE_ADVICE,
   type DamageControl,
   type DamagedFileRow,
   type DamageReport,
   type DamageState,
-} from "../../overview/damage.js";
-import type { Cancel, Clock } from "../../runtime/clock.js";
-import type { Logger } from "../../runtime/logger.js";
-import { HOLES_SINCE } from "../../state-machine/behaviour.js";
-import { messagesDamaged } from "../../store/message-store.js";
-import type { Hole, RepairOutcome, Repairs, Shortfall } from "../../store/repair/repairs.js";
-import { GROUP, NAMES } from "../data-directory.js";
-import { EventIds } from "../event-id.js";
-import type { Replica } from "../replica.js";
-import type { Storage } from "../storage.js";
+} from "../overview/damage.js";
+import { GROUP, NAMES } from "../replica/data-directory.js";
+import { EventIds } from "../replica/event-id.js";
+import type { Replica } from "../replica/replica.js";
+import type { Storage } from "../replica/storage.js";
+import type { Cancel, Clock } from "../runtime/clock.js";
+import type { Logger } from "../runtime/logger.js";
+import { HOLES_SINCE } from "../state-machine/behaviour.js";
+import { messagesDamaged } from "../store/message-store.js";
+import type { Hole, RepairOutcome, Repairs, Shortfall } from "../store/repairs.js";
 import { RepairPeers } from "./repair-peers.js";
 import { Scrubber, type ScrubLimits } from "./scrubber.js";
 
