@@ -3,7 +3,7 @@
  * holds much deleted data on the disk. Compacts the log, never past the newest snapshot and, within a bound, not past
  * entries that a member needs. On a tight disk both happen early.
  */
-import { systemCode } from "../common/errors.js";
+import { asError, systemCode } from "../common/errors.js";
 import type { ClusterError } from "./base/errors.js";
 import type { LogIndex, NodeId, SnapshotMeta } from "./base/types.js";
 import type { LogStore } from "./log/log-store.js";
@@ -221,8 +221,10 @@ export class SnapshotKeeper {
       onBeyondRepair(error);
       return;
     }
+    // The state machine is repairing a file, which only the cause names.
+    const cause = systemCode(error) === "not_ready" ? asError(error).cause : undefined;
     onWarning(
-      { error },
+      { error: cause ?? error },
       "a snapshot could not be taken; the Raft log keeps growing until a snapshot succeeds",
     );
     this.#restRounds = REST_ROUNDS;

@@ -305,8 +305,8 @@ export class SegmentStore implements MessageStore {
     } catch (error) {
       const parsed = parseStoreFileName(file.name);
       const number = parsed === null || parsed.kind === "trims" ? TRIMS : parsed.number;
-      if (this.#opened?.catalog.suspects.note(number, error)) throw messagesDamaged(error);
-      throw diskError(error, `checking ${file.path}`);
+      const failure = diskError(error, `checking ${file.path}`);
+      throw this.#opened?.catalog.suspects.note(number, error) ? messagesDamaged(failure) : failure;
     }
   }
 
