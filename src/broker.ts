@@ -152,6 +152,8 @@ export interface Broker {
 
   /** False while the node has no memory for another event stream, or a filter that is not replicated. */
   readonly takesClients: boolean;
+  /** Why the node has no memory for another event stream or unreplicated filter of this user; `null` if it has. `filters` are taken and not counted yet. */
+  lackOfMemory(user: string, filters?: number): string | null;
   /**
    * Counts a reader's list of so many retained messages against the node's memory, until the returned function is called. `null`
    * when there is no room for it.

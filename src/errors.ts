@@ -71,7 +71,7 @@ export const ERROR_CODES = {
   overloaded: "too many requests are waiting to be committed; retry after the Retry-After seconds",
   disk_full: "the disk is full; writes are refused until there is room",
   memory_full:
-    "the memory is full: new topics, retained messages, sessions and subscriptions are refused; delete some, or give the node more memory",
+    "the memory is full: new topics, retained and delayed messages, sessions and subscriptions are refused; delete some, or give the node more memory",
   shutting_down: "the node is stopping; use another node or retry",
   internal: "the node failed to do this; its log says why",
 } as const;

@@ -1,9 +1,25 @@
 /** The arithmetic by which the user that takes most of a common limit is refused first, or loses first. */
 
-/** The part of a limit that one of several users may take while the others hold nothing. */
-export const LONE_SHARE = 0.9;
-/** Up to this part of a limit a user meets only the limit itself, so a fleet with a user for each device can fill it. */
-const SMALL_SHARE = 0.01;
+export interface FairShare {
+  /** A user may have this part of what the other users leave of a limit. */
+  readonly ofRest: number;
+  /** Up to this part of the limit a user meets only the limit itself. */
+  readonly least: number;
+}
+
+/** With `least`, a fleet that has a user for each device can fill a limit. */
+const USUAL: FairShare = { ofRest: 0.9, least: 0.01 };
+
+/**
+ * By the kinds of `ALLOWANCES`. A user at its share can go on working, but cannot fill the memory that way. Ordinary work is
+ * refused early only to a user that has over half of the memory.
+ */
+export const MEMORY_SHARES = Object.freeze({
+  lasting: USUAL,
+  passing: { ofRest: 0.94, least: 0.5 },
+  connection: { ofRest: 0.96, least: 0.5 },
+  session: { ofRest: 0.97, least: 0.5 },
+});
 
 export interface SharedUse {
   readonly max: number;
@@ -13,11 +29,11 @@ export interface SharedUse {
 }
 
 /**
- * How much more a user may take: its fair share is `part` of what the others leave. The more a user holds, the sooner it is
+ * How much more a user may take. The more a user holds, the sooner it is
  * refused, and some room always stays for smaller ones. No list of users is needed, which tokens and certificates would not give.
  */
-export function fairRoom({ max, used, held }: SharedUse, part = LONE_SHARE): number {
-  return Math.max(Math.floor(part * (max - (used - held))), Math.ceil(SMALL_SHARE * max)) - held;
+export function fairRoom({ max, used, held }: SharedUse, { ofRest, least }: FairShare = USUAL): number {
+  return Math.max(Math.floor(ofRest * (max - (used - held))), Math.ceil(least * max)) - held;
 }
 
 /** The ceiling on each size that brings their sum down to `total`. */

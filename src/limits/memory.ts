@@ -22,6 +22,8 @@ export interface MemoryUse {
   /** By the state and the member's clients. */
   readonly usedBytes: number;
   readonly limitBytes: number;
+  /** Says what takes most, and how to free it. */
+  readonly advice?: string;
 }
 
 /** A busy node without state, with its caches and queues full: in the heap, and as a process. */
@@ -73,6 +75,11 @@ const COPIED_BYTES_MAX = 128 * MIB;
 /** The bytes that count against the limit: the state at rest, and the room to work on it. */
 export function chargedBytesOf({ memoryBytes, outsideBytes, topicCount }: StateSize): number {
   return memoryBytes + TOPIC_AT_WORK_BYTES * topicCount + Math.min(outsideBytes, COPIED_BYTES_MAX);
+}
+
+/** The part of `chargedBytesOf(all)` that counts to a user. Its `memoryBytes` include the room to work on its topics. */
+export function chargedPartOf(held: Omit<StateSize, "topicCount">, all: StateSize): number {
+  return held.memoryBytes + held.outsideBytes * Math.min(1, COPIED_BYTES_MAX / all.outsideBytes);
 }
 
 /** The bytes of state and clients at which a node is full. */

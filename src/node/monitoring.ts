@@ -76,6 +76,7 @@ export function startMonitoring(
   const { metrics } = parts;
   const { links, machine, allEdges } = sources;
   serving.memory.clientBytes = () => clientBytes(front);
+  serving.memory.clientBytesOf = (user) => clientBytesOfUser(front, user);
   const meters = new Meters(clock);
   const overview = createOverview(parts, serving, sources, front, meters);
   const shared = { links, meters, lags: overview.lags, clients: () => clientsOf(front) };
@@ -130,7 +131,7 @@ function createOverview(
     metrics: parts.metrics,
     selection: (filters) => serving.brokers.selection(filters),
     status: () => serving.broker.status(),
-    memories: () => serving.memory.uses(),
+    memories: () => serving.memory.advisedUses(),
     clients: () => clientsOf(front),
     clientCount: () => front.edges.reduce((sum, edge) => sum + edge.clientCount, 0),
     ownProblems: ({ lost }) => ownProblems(parts, serving, sources, front, lost),
@@ -170,6 +171,13 @@ function clientBytes({ sockets, usage, tls }: Front): number {
     clients: usage.connections,
     filters: usage.subscriptions,
   });
+}
+
+/** Sockets are not counted by user, so a user is taken to have TLS as often as the others. */
+function clientBytesOfUser({ sockets, usage, tls }: Front, user: string): number {
+  const { connections: clients = 0, subscriptions: filters = 0 } = usage.find(user) ?? {};
+  const tlsSockets = (clients * (tls?.open ?? 0)) / Math.max(1, sockets.open, usage.connections);
+  return clientBytesOf({ sockets: clients, tlsSockets, clients, filters });
 }
 
 export function memberSources(core: Core): MonitoredSources {
@@ -216,7 +224,7 @@ function* ownProblems(
     ]);
   } else {
     // The members tell each other of their own memory.
-    yield* memoryProblems(serving.memory.uses().slice(0, 1));
+    yield* memoryProblems(serving.memory.advisedUses().slice(0, 1));
   }
   yield* ceilingProblems(config.nodeId, [
     ...stateCeilings(machine(), config.topicsMax),

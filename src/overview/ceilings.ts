@@ -7,11 +7,13 @@ const DELETE_TOPICS = "Delete unused topics (`jangada topics delete --prefix PRE
 const END_SESSIONS = "End unused sessions (`jangada sessions rm CLIENT-ID`), or set `--max-session-expiry`.";
 const CLEAR_RETAINED = `${DELETE_TOPICS}, or clear their retained messages with empty ones.`;
 const REMOVE_CONSUMERS = "Remove unused consumers (`jangada consumer rm NAME`).";
+const CANCEL_DELAYED = "Cancel delayed messages (`jangada delayed clear FILTER`, or `--of USER`).";
 const MORE_MEMBERS = "Start more members of the shares that lag.";
 
 export function stateCeilings(machine: Machine, topicsMax: number): Ceiling[] {
   const { sessions, subscriptions } = machine.sessionCounts();
   const { held, waiting } = machine.sharedCounts();
+  const delayed = machine.delayedCounts();
   const rows = [
     ["topics", machine.topicCount, topicsMax, `${DELETE_TOPICS}, or raise \`--max-topics\`.`],
     ["sessions", sessions, limits.sessionsInStateMax, END_SESSIONS],
@@ -19,6 +21,8 @@ export function stateCeilings(machine: Machine, topicsMax: number): Ceiling[] {
     ["consumers", machine.consumers.size, limits.consumersMax, REMOVE_CONSUMERS],
     ["retained messages", machine.retainedCount, limits.retainedMessagesMax, CLEAR_RETAINED],
     ["bytes of retained messages", machine.retainedBytes, limits.retainedBytesMax, CLEAR_RETAINED],
+    ["delayed messages", delayed.messages, limits.delayedMessagesMax, CANCEL_DELAYED],
+    ["bytes of delayed messages", delayed.bytes, limits.delayedBytesMax, CANCEL_DELAYED],
     ["unacknowledged messages of shares", held, limits.sharedHeldInStateMax, MORE_MEMBERS],
     ["waiting messages of shares", waiting, limits.sharedWaitingInStateMax, MORE_MEMBERS],
   ] as const;

@@ -205,7 +205,7 @@ export class Housekeeping {
       onEarly: (removals) => {
         for (const loss of this.#removals.add(removals, clock.nowMs())) onEarlyLoss?.(loss);
       },
-      ...(hasHolders && { holds }),
+      ...(hasHolders && { holds, rankHeld: (table) => needed.rank(table) }),
     });
     this.#options.onRetained?.();
     if (lostMessages === 0) return;

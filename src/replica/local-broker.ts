@@ -1,4 +1,5 @@
 /** The edges' view of this node (src/broker.ts), put together from the machine, the store, the topic brokers and the proposer. */
+
 import type { Login } from "../access/model.js";
 import type { AccessRules } from "../access/rules.js";
 import type {
@@ -32,6 +33,7 @@ import type { Machine } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/sessions/session-view.js";
 import type { Topic } from "../state-machine/topics/topics.js";
 import type { MessageStore, PastQuery, ReadPage, ReadQuery, TopicStats } from "../store/message-store.js";
+import { clientTopicOf } from "../topic-names/topic-name.js";
 import type { FilterSet } from "../topics/filter-set.js";
 import type { TopicBrokers } from "../topics/registry.js";
 import type { SubscribeRequest, Subscription } from "../topics/subscriber.js";
@@ -39,6 +41,7 @@ import type { SessionEvents } from "./edge-events.js";
 import type { EventIds } from "./event-id.js";
 import type { MemoryWatch } from "./memory-watch.js";
 import type { NodeLiveness } from "./node-liveness.js";
+import { PoolWatch } from "./pool-watch.js";
 import type { Replica } from "./replica.js";
 import { retainedPage } from "./retained-page.js";
 import type { Done, Submitter } from "./submitter.js";
@@ -55,7 +58,7 @@ export interface LocalBrokerOptions {
   /** Without it nothing is refused for lack of memory. */
   readonly memory?: Pick<
     MemoryWatch,
-    "admit" | "hasRoom" | "takesClients" | "holdList" | "saturated" | "onceDrained"
+    "admit" | "hasRoomFor" | "lackFor" | "takesClients" | "holdList" | "saturated" | "onceDrained"
   >;
   readonly stalls?: Pick<StallWatch, "unreadMs">;
   readonly sessions: Pick<SessionEvents, "listen">;
@@ -95,9 +98,11 @@ const TOPICS_SORTED_PER_TURN = 5_000;
 
 export class LocalBroker implements Broker, Management {
   readonly #options: LocalBrokerOptions;
+  readonly #pools: PoolWatch;
 
   constructor(options: LocalBrokerOptions) {
     this.#options = options;
+    this.#pools = new PoolWatch(() => options.replica.machine, options.topicsMax);
   }
 
   submit(command: Command, done: Done, login?: Login): void {
@@ -107,8 +112,12 @@ export class LocalBroker implements Broker, Management {
       done({ kind: "failed", code: "upgrade_pending" });
     else if (this.#mayBeGivenUp(command, login)) done({ kind: "failed", code: "not_ready", detail: STALLED });
     else {
-      const { memory, submitter } = this.#options;
-      const admitted = memory === undefined ? done : memory.admit(command, done);
+      const { submitter } = this.#options;
+      const admitted = this.#admit(
+        command,
+        done,
+        login?.user ?? userOf(this.#options.replica.machine, command),
+      );
       if (admitted === null) return;
       const completed = command.kind === "publish" ? command : this.#completed(command);
       submitter.submit(withActor(this.#options.replica.machine, completed, login), admitted);
@@ -117,6 +126,10 @@ export class LocalBroker implements Broker, Management {
 
   get takesClients(): boolean {
     return this.#options.memory?.takesClients ?? true;
+  }
+
+  lackOfMemory(user: string, filters = 0): string | null {
+    return this.#options.memory?.lackFor(user, filters) ?? null;
   }
 
   holdList(length: number): (() => void) | null {
@@ -309,6 +322,15 @@ export class LocalBroker implements Broker, Management {
     return this.#options.nowMs();
   }
 
+  /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
+  #admit(command: Command, done: Done, user: string): Done | null {
+    const { memory } = this.#options;
+    const admitted = memory === undefined ? done : memory.admit(command, done, user);
+    // The usual publish books no memory, and so takes nothing of the other limits either.
+    if (admitted === null || (admitted === done && command.kind === "publish")) return admitted;
+    return this.#pools.admit(command, admitted, user);
+  }
+
   /**
    * The limit is checked here, not in the machine: an operator may lower it, and a replay of the log must give the
    * acknowledged results.
@@ -316,7 +338,8 @@ export class LocalBroker implements Broker, Management {
   #wouldExceedTopics(command: Command): boolean {
     const { machine } = this.#options.replica;
     // Nothing refuses a delayed publish its topic once it is due, so the names that are waited for count here.
-    const awaited = command.kind === "delay" ? machine.delayedCounts().topics : 0;
+    const awaited =
+      command.kind === "delay" ? Math.min(machine.delayedCounts().topics, machine.expectedTopicCount) : 0;
     if (machine.topicCount + awaited < this.#options.topicsMax) return false;
     if (command.kind === "delay" && machine.isAwaited(command.topic)) return false;
     const isPublish =
@@ -340,7 +363,17 @@ export class LocalBroker implements Broker, Management {
     if (command.kind === "delay") return this.#notEarly(command);
     if (command.kind !== "open-session" || !this.announcesClients) return command;
     const { replica, memory, topicsMax } = this.#options;
-    const hasRoom = replica.machine.topicCount < topicsMax && memory?.hasRoom !== false;
+    const user = command.login?.user ?? "";
+    const making: Command = {
+      kind: "create-topic",
+      topic: clientTopicOf(command.clientId),
+      retention: {},
+      ifMissing: true,
+    };
+    const hasRoom =
+      replica.machine.topicCount < topicsMax &&
+      memory?.hasRoomFor(user) !== false &&
+      this.#pools.hasRoom(making, user);
     return hasRoom ? command : { ...command, withoutTopic: true };
   }
 
@@ -368,6 +401,15 @@ export class LocalBroker implements Broker, Management {
     const { id, name, createdAtMs, retention, nextOffset, newestPosition } = topic;
     return { id, name, createdAtMs, retention, messages, bytes, nextOffset, newestPosition };
   }
+}
+
+/** The user of a command that is submitted without a login. */
+function userOf(machine: Machine, command: Command): string {
+  if (command.kind === "open-session") return command.login?.user ?? "";
+  if (command.kind === "subscribe") return machine.session(command.session)?.login.user ?? "";
+  return command.kind === "receive"
+    ? (machine.consumers.byNumber(command.consumer)?.settings.user ?? "")
+    : "";
 }
 
 function behaviourFor(command: Command): number {

@@ -1,27 +1,38 @@
 /**
  * Refuses commands and clients for which a member has no memory. Every member holds the whole state, so the fullest decides. The refusal is
  * made before a command is submitted: the members' memory differs, and the state machine must decide alike on all of them.
+ * Of several users, the one that takes most is refused before the memory is full (limits/fair-share.ts).
  */
+
 import type { MemberMemory } from "../../cluster/disk-pressure.js";
 import type { Command } from "../commands/command.js";
+import { formatBytes } from "../config/units.js";
 import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../errors.js";
 import {
   ALLOWANCES,
   CLIENTS_SHARE_MIN,
   chargedBytesOf,
+  chargedPartOf,
+  clientBytesOf,
+  fairRoom,
   IN_FLIGHT_SHARE,
+  MEMORY_SHARES,
   type MemoryUse,
 } from "../limits/limits.js";
 import type { Logger } from "../runtime/logger.js";
 import type { Growth } from "../state-machine/growth.js";
 import type { Machine } from "../state-machine/machine.js";
+import { memoryAdvice } from "./memory-advice.js";
 import type { Done } from "./submitter.js";
 
 export interface MemoryWatchOptions {
   readonly nodeId: string;
   readonly limitBytes: number;
   /** A getter because a snapshot replaces the machine. */
-  readonly machine: () => Pick<Machine, "size" | "growthOf" | "appliedIndex" | "edgeCount">;
+  readonly machine: () => Pick<
+    Machine,
+    "size" | "growthOf" | "appliedIndex" | "edgeCount" | "access" | "holdings" | "memoryParts"
+  >;
   /** See `DiskPressure.memories`. */
   readonly peers: () => ReadonlyMap<string, MemberMemory>;
   readonly logger: Logger;
@@ -29,14 +40,23 @@ export interface MemoryWatchOptions {
 
 /** The log tells of room again below this part of the limit, so that a node at its limit does not fill it. */
 const CALM_SHARE = 0.95;
+/** Below this part of the limit no warning needs advice, which takes a look at every user. */
+const ADVISED_SHARE = 0.5;
 /** A retained message in the list of a reader that has not got it yet. */
 const LISTED_BYTES = 20;
 /** A device that is connected gets its own few retained messages even on a full node. */
 const SHORT_LIST = 100;
+/** A smaller command is taken while there is any room. One SUBSCRIBE to many shares can be larger than the heap. */
+const LARGE_BYTES = 4 * 1024 * 1024;
+/** The part of the limit by which commands in flight may pass a user's fair share. */
+const FAIR_IN_FLIGHT_SHARE = 0.02;
+/** A user's clients get this part of the limit however large its state is. */
+const OWN_CLIENTS_SHARE_MIN = CLIENTS_SHARE_MIN / 2;
 
 export class MemoryWatch {
   /** The memory of this node's clients; set when the edges exist. */
   clientBytes: () => number = () => 0;
+  clientBytesOf: (user: string) => number = () => 0;
   readonly #options: MemoryWatchOptions;
   /** The growth of commands that are submitted and not answered. */
   #bookedBytes = 0;
@@ -73,9 +93,30 @@ export class MemoryWatch {
     return [useOf(nodeId, own), ...Array.from(peers(), ([node, member]) => useOf(node, member))];
   }
 
-  /** Whether every member has room for something that stays. */
-  get hasRoom(): boolean {
-    return this.uses().every((use) => shareOf(use) < ALLOWANCES.lasting);
+  /** `uses` for operators, with what is large and whose it is. */
+  advisedUses(): readonly MemoryUse[] {
+    const { holdings } = this.#options.machine();
+    return this.uses().map((use) =>
+      shareOf(use) < ADVISED_SHARE ? use : { ...use, advice: this.#advice(use, holdings.all()) },
+    );
+  }
+
+  /** Whether every member has room for something of this user that stays. */
+  hasRoomFor(user: string): boolean {
+    const uses = this.uses();
+    return (
+      uses.every((use) => shareOf(use) < ALLOWANCES.lasting) && this.#fairRoom(uses, "lasting", user) > 0
+    );
+  }
+
+  /** See `Broker.lackOfMemory`. */
+  lackFor(user: string, filters = 0): string | null {
+    if (!this.takesClients) return NO_MEMORY_FOR_CLIENTS;
+    const moreBytes = clientBytesOf({ sockets: 0, tlsSockets: 0, clients: 0, filters });
+    if (this.clientBytesOf(user) + moreBytes < OWN_CLIENTS_SHARE_MIN * this.#options.limitBytes) return null;
+    return this.#fairRoom(this.uses().slice(0, 1), "connection", user) > moreBytes
+      ? null
+      : this.#atFairShare(user);
   }
 
   /** Whether this node takes another connection, stream or filter. */
@@ -106,14 +147,15 @@ export class MemoryWatch {
   }
 
   /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
-  admit(command: Command, done: Done): Done | null {
-    if (command.kind === "open-session" && !this.takesClients) {
-      done({ kind: "failed", code: "memory_full", detail: NO_MEMORY_FOR_CLIENTS });
+  admit(command: Command, done: Done, user = ""): Done | null {
+    const lack = command.kind === "open-session" ? this.lackFor(user) : null;
+    if (lack !== null) {
+      done({ kind: "failed", code: "memory_full", detail: lack });
       return null;
     }
     const growth = this.#options.machine().growthOf(command);
     if (growth === null || (growth.leavesNothing === true && this.#hasFewClients)) return done;
-    return this.#book(growth, done);
+    return this.#book(growth, done, user);
   }
 
   /** A state from an earlier release or a larger node may be far over the limit, and an operator must still get in. */
@@ -121,7 +163,7 @@ export class MemoryWatch {
     return this.clientBytes() + this.#listBytes < CLIENTS_SHARE_MIN * this.#options.limitBytes;
   }
 
-  #book({ kind, bytes }: Growth, done: Done): Done | null {
+  #book({ kind, bytes, leavesNothing }: Growth, done: Done, user: string): Done | null {
     // A crowd that was let in must not stop the shares and the keyed publishes of the whole cluster.
     const uses = this.uses(kind === "passing" ? ALLOWANCES.session - ALLOWANCES.passing : 0);
     const fullest = uses.reduce((one, other) => (shareOf(other) > shareOf(one) ? other : one));
@@ -131,14 +173,31 @@ export class MemoryWatch {
       done({
         kind: "failed",
         code: "memory_full",
-        detail: `node ${fullest.node}: ${ERROR_CODES.memory_full}`,
+        detail: `node ${fullest.node}: the memory is full; ${this.#advice(fullest)}, or give the node more memory`,
       });
+      return null;
+    }
+    if (
+      bytes > LARGE_BYTES &&
+      uses.some((use) => use.usedBytes + bytes > ALLOWANCES.session * use.limitBytes)
+    ) {
+      const detail = `this request needs ${formatBytes(bytes)} of memory, more than is left; ask for less, or give the nodes more memory`;
+      done({ kind: "failed", code: "memory_full", detail });
+      return null;
+    }
+    const fairBytes = leavesNothing ? Number.POSITIVE_INFINITY : this.#fairRoom(uses, kind, user);
+    if (bytes > fairBytes) {
+      done({ kind: "failed", code: "memory_full", detail: this.#atFairShare(user) });
       return null;
     }
     // Every member and every edge may have as much in flight as this process.
     const processes = uses.length + this.#options.machine().edgeCount;
     const most = ALLOWANCES[kind] + IN_FLIGHT_SHARE;
-    const roomBytes = Math.min(...uses.map((use) => most * use.limitBytes - use.usedBytes)) / processes;
+    const roomBytes =
+      Math.min(
+        fairBytes + FAIR_IN_FLIGHT_SHARE * fullest.limitBytes,
+        ...uses.map((use) => most * use.limitBytes - use.usedBytes),
+      ) / processes;
     if (this.#bookedBytes > roomBytes) {
       // Not `memory_full`: bookings are upper bounds, and the caller's next attempt finds out whether there was room.
       done({ kind: "failed", code: "overloaded" });
@@ -155,6 +214,31 @@ export class MemoryWatch {
     };
   }
 
+  /** The bytes that a user may still take on every member of `uses`, the first of which is this node. */
+  #fairRoom(uses: readonly MemoryUse[], kind: keyof typeof MEMORY_SHARES, user: string): number {
+    const { access, holdings, size } = this.#options.machine();
+    if (!access.hasSeveralUsers) return Number.POSITIVE_INFINITY;
+    const stateBytes = chargedPartOf(holdings.of(user), size);
+    const clientBytes = kind === "passing" ? 0 : this.clientBytesOf(user);
+    const rooms = uses.map(({ limitBytes: max, usedBytes: used }, at) =>
+      fairRoom({ max, used, held: stateBytes + (at === 0 ? clientBytes : 0) }, MEMORY_SHARES[kind]),
+    );
+    return Math.min(...rooms);
+  }
+
+  #atFairShare(user: string): string {
+    const holding = this.#options.machine().holdings.of(user);
+    const clientBytes = this.clientBytesOf(user);
+    const advice =
+      holding.items === 0 && clientBytes === 0 ? "send less" : `its ${memoryAdvice(holding, clientBytes)}`;
+    return `this would take the user beyond its fair share of the memory; ${advice}, or give the nodes more memory`;
+  }
+
+  #advice({ usedBytes }: MemoryUse, holdings?: Parameters<typeof memoryAdvice>[2]): string {
+    const { memoryParts, size } = this.#options.machine();
+    return memoryAdvice(memoryParts, usedBytes - chargedBytesOf(size), holdings);
+  }
+
   #release(bytes: number): void {
     this.#bookedBytes -= bytes;
     const saturation = this.#saturation;
@@ -167,7 +251,8 @@ export class MemoryWatch {
     const { logger } = this.#options;
     if (isRefused && !this.#hasWarned) {
       this.#hasWarned = true;
-      logger.error({ code: "memory_full", ...fullest }, ERROR_CODES.memory_full);
+      const advice = this.#advice(fullest, this.#options.machine().holdings.all());
+      logger.error({ code: "memory_full", ...fullest, advice }, ERROR_CODES.memory_full);
     } else if (this.#hasWarned && shareOf(fullest) < CALM_SHARE) {
       this.#hasWarned = false;
       logger.info({ ...fullest }, "there is room in memory again");

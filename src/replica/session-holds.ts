@@ -2,11 +2,15 @@
  * Finds the messages that retention would remove but kept sessions, shares or consumers still need. Sessions are scanned once a
  * round, a few each turn. Subscriptions with QoS 0 hold nothing.
  */
+
 import { TurnCounter } from "../../common/turn-counter.js";
+import type { BacklogHold } from "../state-machine/holdings.js";
 import type { Machine } from "../state-machine/machine.js";
 import type { Session } from "../state-machine/sessions/session-view.js";
+import type { HeldTable } from "../store/message-store.js";
 import { isWildcard } from "../topic-names/topic-name.js";
 import { TopicTrie } from "../topic-names/topic-trie.js";
+import { BacklogRanks, type Need } from "./backlog-ranks.js";
 
 type HoldSource = Pick<Machine, "sessions" | "sharedHolds" | "consumers" | "topicByName" | "topicById">;
 
@@ -16,10 +20,15 @@ const LOOKED_AT_PER_TURN = 2_000;
 /** The session number that stands for a share or a consumer. */
 const SHARE = 0;
 
+/** A session, or the holds of one share or consumer. */
+type Reader = Session | BacklogHold[];
+
 /** The sessions that need messages of one topic or filter. Optimised for a single session. */
 class Hold {
   /** The lowest cursor of these sessions. */
   above: number;
+  /** Its place in `BacklogRanks`; -1 if it keeps no bytes. */
+  row = -1;
   readonly #first: number;
   readonly #firstAbove: number;
   /** Further sessions, as flat pairs of number and cursor. */
@@ -110,7 +119,83 @@ export class SessionHolds {
     return sessions.size;
   }
 
-  *#otherHolds(): Iterable<{ readonly filter: string; readonly position: number }> {
+  /** See `RetentionPolicy.rankHeld`, and backlog-ranks.ts. */
+  async rank({ topicIds, ends, bytes }: HeldTable): Promise<Float64Array> {
+    const turns = new TurnCounter(LOOKED_AT_PER_TURN);
+    const eachMatch = async (
+      cells: Float64Array,
+      visit: (hold: Hold, spans: Float64Array) => void,
+    ): Promise<void> => {
+      for (const [at, topicId] of topicIds.entries()) {
+        for (const hold of this.#holdsOf(topicId)) {
+          visit(hold, cells.subarray(at * ends.length, (at + 1) * ends.length));
+          if (turns.isDue()) await this.#yieldTurn();
+        }
+      }
+    };
+    let rows = 0;
+    await eachMatch(bytes, (hold) => {
+      if (hold.row === -1) hold.row = rows++;
+    });
+    const backlogs = new BacklogRanks(rows, ends);
+    await eachMatch(bytes, ({ row }, spans) => backlogs.addTopic(row, spans));
+    for (const readers of await this.#readersByUser()) {
+      for (const reader of readers) {
+        const needs = this.#needsOf(reader);
+        backlogs.addReader(needs);
+        if (turns.isDue(1 + needs.length)) await this.#yieldTurn();
+      }
+      backlogs.endUser();
+    }
+    const ranks = new Float64Array(bytes.length).fill(Number.POSITIVE_INFINITY);
+    await eachMatch(ranks, ({ row }, spans) => backlogs.lowerTo(row, spans));
+    return ranks;
+  }
+
+  async #readersByUser(): Promise<Iterable<readonly Reader[]>> {
+    const byUser = new Map<string, Reader[]>();
+    const add = (user: string, reader: Reader): void => {
+      const readers = byUser.get(user);
+      if (readers === undefined) byUser.set(user, [reader]);
+      else readers.push(reader);
+    };
+    for (let after = 0; ; await this.#yieldTurn()) {
+      const page = this.#machine().sessions(after, LOOKED_AT_PER_TURN);
+      for (const session of page) {
+        after = session.number;
+        if (session.isKept && session.live.through < this.#through) add(session.login.user, session);
+      }
+      if (page.length < LOOKED_AT_PER_TURN) break;
+    }
+    const turns = new TurnCounter(LOOKED_AT_PER_TURN);
+    // The holds of one reader come together.
+    let holds: BacklogHold[] = [];
+    for (const hold of this.#otherHolds()) {
+      if (holds[0]?.reader === hold.reader) holds.push(hold);
+      else {
+        holds = [hold];
+        add(hold.user, holds);
+      }
+      if (turns.isDue()) await this.#yieldTurn();
+    }
+    return byUser.values();
+  }
+
+  #needsOf(reader: Reader): readonly Need[] {
+    const needs: Need[] = [];
+    const add = (filter: string, above: number): void => {
+      const hold = isWildcard(filter)
+        ? this.#byWildcard.get(filter)
+        : this.#byTopic.get(this.#machine().topicByName(filter)?.id ?? 0);
+      if (hold !== undefined && hold.row !== -1 && above < this.#through)
+        needs.push({ row: hold.row, above });
+    };
+    if (Array.isArray(reader)) for (const { filter, position } of reader) add(filter, position - 1);
+    else eachFilter(reader, add);
+    return needs;
+  }
+
+  *#otherHolds(): Iterable<BacklogHold> {
     yield* this.#machine().sharedHolds();
     yield* this.#machine().consumers.holds();
   }
@@ -128,14 +213,10 @@ export class SessionHolds {
   }
 
   /** Returns how many subscriptions were looked at. */
-  #addSession({ number, live, subscriptions }: Session): number {
-    const { through } = live;
-    if (through >= this.#through) return 0;
-    for (const { filter, share, qos, since, within = [filter] } of subscriptions) {
-      if (share !== "" || qos === 0) continue;
-      for (const part of within) this.#add(number, part, Math.max(through, since));
-    }
-    return subscriptions.length;
+  #addSession(session: Session): number {
+    if (session.live.through >= this.#through) return 0;
+    eachFilter(session, (filter, above) => this.#add(session.number, filter, above));
+    return session.subscriptions.length;
   }
 
   #add(session: number, filter: string, above: number): void {
@@ -168,5 +249,13 @@ export class SessionHolds {
     if (exact !== undefined) yield exact;
     const topic = this.#machine().topicById(topicId);
     if (topic !== undefined) yield* this.#trie.match(topic.name);
+  }
+}
+
+/** Visits each filter by which a session holds messages, with the position after which it needs them. */
+function eachFilter({ live, subscriptions }: Session, visit: (filter: string, above: number) => void): void {
+  for (const { filter, share, qos, since, within = [filter] } of subscriptions) {
+    if (share !== "" || qos === 0) continue;
+    for (const part of within) visit(part, Math.max(live.through, since));
   }
 }

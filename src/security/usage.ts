@@ -224,6 +224,11 @@ export class Usage {
     return account;
   }
 
+  /** The user's account, if it has one. */
+  find(user: string): Account | undefined {
+    return this.#accounts.get(user);
+  }
+
   /** Whether `withRoom` has to ask the node's other processes first. */
   mustAsk(limits: UserLimits, kind: Counted): boolean {
     return this.sharing !== null && limits[kind] !== 0;

@@ -141,8 +141,15 @@ export function consumerCost({ name, settings }: { name: string; settings: Consu
   return bytes;
 }
 
-export function passCost({ subscriptions }: { readonly subscriptions: readonly unknown[] }): number {
-  return COSTS.pass + COSTS.passFilter * subscriptions.length;
+export function passCost({
+  subscriptions,
+}: {
+  readonly subscriptions: readonly { readonly filter: string }[];
+}): number {
+  let bytes = COSTS.pass;
+  // A pass has its own copy of a long filter that the client has repeated.
+  for (const { filter } of subscriptions) bytes += Math.max(COSTS.passFilter, textCost(filter));
+  return bytes;
 }
 
 export function keyCost({ key, digest }: { readonly key: string; readonly digest: string }): number {

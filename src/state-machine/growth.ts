@@ -7,6 +7,7 @@ import type {
   OpenSessionCommand,
   PublishCommand,
   SubscribeCommand,
+  SubscriptionOptions,
   Will,
 } from "../commands/command.js";
 import { publishOf } from "./commands/consumer-commands.js";
@@ -19,8 +20,10 @@ import {
   consumerCost,
   delayCost,
   delayedTopicCost,
+  INLINE_BYTES_MAX,
   keyCost,
   newTopicCost,
+  passCost,
   sessionCost,
   subscriptionsCost,
   textCost,
@@ -41,6 +44,8 @@ export interface Growth {
 
 /** A device's state varies in length, so a replacement may be this much longer and still pass. A first retained message costs more. */
 const JITTER_BYTES = 128;
+/** Each repeated SUBSCRIBE may begin a pass over retained messages. They pile up only for a client that acknowledges nothing. */
+const FEW_PASSES_BYTES = 16 * 1024;
 
 /** `null` for a command that adds nothing. Every publish asks, and the usual one costs a look-up. */
 export function growthOf(state: State, command: Command): Growth | null {
@@ -101,6 +106,9 @@ function ofDelay(state: State, command: DelayCommand): Growth | null {
   const stored = messages.reduce((bytes, one) => bytes + bodyBytes(one) + one.contentType.length, 0);
   const replaced = delays.find(topic, key);
   let bytes = delayCost(command, stored, lastRetained(messages) !== undefined) - (replaced?.memoryBytes ?? 0);
+  // A large body counts twice; see `chargedBytesOf`.
+  if (bytes > JITTER_BYTES && stored > INLINE_BYTES_MAX)
+    bytes += Math.max(0, stored - (replaced?.bodyBytes ?? 0));
   if (!delays.hasTopic(topic)) bytes += delayedTopicCost(topic);
   const passing = idempotency === null || state.idempotency.isFull ? 0 : keyCost(idempotency);
   return growth(bytes > JITTER_BYTES ? "lasting" : "passing", bytes + passing);
@@ -136,13 +144,20 @@ function isHarmless({ topics, retained, timeMs }: State, will: Will): boolean {
 }
 
 /** Many clients repeat their filters at each connection, which adds nothing. */
+export function addedSubscriptions(state: State, command: SubscribeCommand): readonly SubscriptionOptions[] {
+  const present = state.sessions.byNumber(command.session)?.subscriptions ?? [];
+  const standing = new Set(present.filter((it) => it.stands).map((it) => keyOf(it.filter, it.share)));
+  return command.subscriptions.filter(({ filter, share }) => !standing.has(keyOf(filter, share)));
+}
+
 function ofSubscribe(state: State, command: SubscribeCommand): Growth | null {
   const session = state.sessions.byNumber(command.session);
   if (session === undefined) return null;
-  const standing = new Set(
-    session.subscriptions.filter((it) => it.stands).map((it) => keyOf(it.filter, it.share)),
-  );
-  const added = command.subscriptions.filter(({ filter, share }) => !standing.has(keyOf(filter, share)));
+  const added = addedSubscriptions(state, command);
+  if (added.length === 0) {
+    const bytes = passCost(command);
+    return session.passes.length * bytes < FEW_PASSES_BYTES ? null : growth("session", bytes);
+  }
   const shares = added.filter(({ filter, share }) => share !== "" && !state.shares.has(share, filter));
   return growth(
     session.isKept ? "lasting" : "session",

@@ -36,6 +36,15 @@ export class Holding {
   }
 }
 
+/** The bytes of memory by kind, of one user or of all. Consumers and rules are made by administrators, and count to no user. */
+export interface MemoryParts
+  extends Readonly<
+    Pick<Holding, "topicMemory" | "retainedMemory" | "delayMemory" | "sessionMemory" | "keyMemory">
+  > {
+  readonly consumerMemory?: number;
+  readonly ruleMemory?: number;
+}
+
 const NOTHING: Readonly<Holding> = new Holding("");
 
 export class Holdings {

@@ -14,6 +14,7 @@ import { runDue } from "./commands/session-lifecycle.js";
 import { mayEnd } from "./commands/topic-commands.js";
 import type { Consumer } from "./consumers/consumer-view.js";
 import type { DelayedView } from "./delays/delay-view.js";
+import { type Demand, demandsOf } from "./demand.js";
 import {
   type Applied,
   type CommandResult,
@@ -24,7 +25,7 @@ import {
 } from "./effects.js";
 import { type Growth, growthOf } from "./growth.js";
 import { RecordSetHash } from "./hash.js";
-import type { BacklogHold, Holdings } from "./holdings.js";
+import type { BacklogHold, Holdings, MemoryParts } from "./holdings.js";
 import { leaveCluster } from "./leave-cluster.js";
 import { loadState } from "./load-state.js";
 import type { Presences } from "./presence/presences.js";
@@ -175,6 +176,19 @@ export class Machine {
 
   growthOf(command: Command): Growth | null {
     return growthOf(this.#state, command);
+  }
+
+  demandsOf(command: Command): readonly Demand[] {
+    return demandsOf(this.#state, command);
+  }
+
+  /** The missing topics that wills and delayed publishes will make. */
+  get expectedTopicCount(): number {
+    return this.#state.topics.expectedCount;
+  }
+
+  get memoryParts(): MemoryParts {
+    return this.#state.memoryParts;
   }
 
   get holdings(): Pick<Holdings, "of" | "all"> {

@@ -2,12 +2,12 @@
 
 import { AccessRules } from "../access/rules.js";
 import { SLEW } from "../commands/command.js";
-import { limits } from "../limits/limits.js";
+import { limits, TOPIC_AT_WORK_BYTES } from "../limits/limits.js";
 import { ROOM_SINCE } from "./behaviour.js";
 import { Consumers } from "./consumers/consumers.js";
 import { Delays } from "./delays/delays.js";
 import { COSTS } from "./footprint.js";
-import { Holdings } from "./holdings.js";
+import { Holdings, type MemoryParts } from "./holdings.js";
 import { Presences } from "./presence/presences.js";
 import { AccessRecords } from "./records/access-records.js";
 import type { FormerTag } from "./records/records.js";
@@ -132,6 +132,18 @@ export class State {
       sessions.memoryBytes + passes.memoryBytes + shares.memoryBytes + this.lastWords.memoryBytes;
     const ofWork = this.delays.memoryBytes + this.consumers.memoryBytes + this.presences.memoryBytes;
     return ofTopics + ofSessions + ofWork + this.holdings.memoryBytes + COSTS.accessRule * access.size;
+  }
+
+  get memoryParts(): MemoryParts {
+    return {
+      topicMemory: this.topics.memoryBytes + TOPIC_AT_WORK_BYTES * this.topics.size,
+      retainedMemory: this.retained.memoryBytes + this.presences.memoryBytes,
+      delayMemory: this.delays.memoryBytes,
+      sessionMemory: this.sessions.memoryBytes + this.passes.memoryBytes + this.shares.memoryBytes,
+      keyMemory: this.idempotency.memoryBytes,
+      consumerMemory: this.consumers.memoryBytes,
+      ruleMemory: COSTS.accessRule * this.access.size,
+    };
   }
 
   /** The part of `memoryBytes` that lies outside the heap. */

@@ -68,6 +68,15 @@ export interface TopicStats {
 /** For each topic, the position above which a session or share needs its messages; Infinity when none does. */
 export type HoldAbove = (topicId: number) => number;
 
+/** The bytes that stay only for sessions, shares and consumers, by topic and by span of positions. */
+export interface HeldTable {
+  readonly topicIds: readonly number[];
+  /** The last position of each span, rising. */
+  readonly ends: readonly number[];
+  /** A row of spans for each topic. */
+  readonly bytes: Float64Array;
+}
+
 /** The age and the payload bytes in force for a topic. */
 export interface TopicLimits {
   readonly ageMs: number;
@@ -88,7 +97,7 @@ export interface RetentionPolicy {
   readonly nowMs: number;
   /** The limit on live bytes on disk. The oldest messages of ordinary topics go first, then those of the largest protected ones. */
   readonly bytesMax: number;
-  /** The limit on held bytes beyond `bytesMax`; the oldest are dropped first. Defaults to 0. */
+  /** The limit on held bytes beyond `bytesMax`. Defaults to 0. */
   readonly heldBytesMax?: number;
   /** All members know behaviour 5: until the next round, files may get ranges of dropped segments and very sparse groups. */
   readonly isSparseKnown?: boolean;
@@ -101,6 +110,11 @@ export interface RetentionPolicy {
    * round trims nothing that it did not ask about.
    */
   readonly holds?: (wouldGo: ReadonlyMap<number, number>) => Promise<HoldAbove>;
+  /**
+   * Called after `holds` when too much is held. Gives each cell a whole number that does not rise along a row. The highest are
+   * dropped first, and of equal ones the oldest. By default all are equal.
+   */
+  readonly rankHeld?: (table: HeldTable) => Promise<Float64Array>;
 }
 
 /** The held messages that a round of retention had to drop. */

@@ -1,14 +1,27 @@
 /** `jangada delayed`: the messages that wait to be published. */
+import { printable, toggle } from "../../config/kinds.js";
 import { formatBytes } from "../../config/units.js";
+import { ConfigError } from "../../errors.js";
 import { jsonOption, report } from "../access/api.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";
 import { askedVerb, type Verbs } from "../base/verbs.js";
 import { rowsOf, timeText } from "../remote/answers.js";
-import { address, request } from "../remote/http.js";
+import { address, fieldsOf, jsonOf, request } from "../remote/http.js";
 import { logIn, nodeOptions } from "../remote/log-in.js";
 import { explained } from "./api.js";
 
-const options = { json: jsonOption, ...nodeOptions };
+/** Cancelling a million messages takes a thousand commits. */
+const CLEARING_MS_MAX = 600_000;
+
+const options = {
+  of: {
+    kind: printable("USER"),
+    help: "ls, clear: only the messages that this user has delayed; @anonymous stands for clients without a login",
+  },
+  yes: { kind: toggle(), help: "clear: really cancel the messages, instead of only counting them" },
+  json: jsonOption,
+  ...nodeOptions,
+};
 
 type DelayedOptions = Given<typeof options>;
 
@@ -17,19 +30,21 @@ const verbs: Verbs<DelayedOptions> = {
   words: new Map([
     ["ls", { takes: ["[FILTER]"], run: list }],
     ["rm", { takes: ["TOPIC", "KEY"], run: remove }],
+    ["clear", { takes: ["[FILTER]"], run: clear }],
   ]),
-  onlyWith: {},
+  onlyWith: { of: ["ls", "clear"], yes: ["clear"] },
 };
 
 export const delayed: CliCommand = {
   name: "delayed",
-  usage: "delayed ls|rm [TOPIC KEY]",
+  usage: "delayed ls|rm|clear [TOPIC KEY]",
   summary: "list and cancel delayed messages",
   options,
   verbs,
   details: () => `Subcommands:
-  delayed ls [FILTER]    list the waiting messages with topic, key, due time and size, soonest first
-  delayed rm TOPIC KEY   cancel a waiting message
+  delayed ls [FILTER]      list the waiting messages with topic, key, due time and size, soonest first
+  delayed rm TOPIC KEY     cancel a waiting message
+  delayed clear [FILTER]   count the messages of a filter, or with --of of a user; --yes cancels them
 
 ${optionsHelp(options)}`,
   async run(argv) {
@@ -37,9 +52,11 @@ ${optionsHelp(options)}`,
       [["key", "topic"], "topic and key are arguments: jangada delayed rm lamp/off hall"],
     ]);
     const { verb, args } = askedVerb(verbs, positionals, given);
+    if (verb.run === clear && args.length === 0 && given.of === undefined)
+      throw new ConfigError("delayed clear needs FILTER or --of USER; the filter '#' stands for all topics");
     const base = await logIn(given);
     await verb.run(base, args, given).catch((failure: unknown) => {
-      throw explained(failure, base, "delays");
+      throw explained(failure, base, verb.run === clear ? "`delayed clear`" : "delays");
     });
     return 0;
   },
@@ -50,7 +67,7 @@ export function cancelDelayed(base: URL, topic: string, key: string): Promise<st
 }
 
 async function list(base: URL, [filter]: readonly string[], given: DelayedOptions): Promise<void> {
-  for await (const row of rowsOf(base, "delayed", { topic: filter })) {
+  for await (const row of rowsOf(base, "delayed", { topic: filter, user: given.of })) {
     const { topic, key, due, bytes, user } = row;
     const cells = [String(topic), String(key), timeText(Number(due)), formatBytes(Number(bytes))];
     await report(given, row, [user ? [...cells, `user ${user}`] : cells]);
@@ -64,4 +81,12 @@ async function remove(
 ): Promise<void> {
   await cancelDelayed(base, topic, key);
   await report(given, { topic, key }, [`cancelled ${key} of ${topic}`]);
+}
+
+async function clear(base: URL, [filter]: readonly string[], given: DelayedOptions): Promise<void> {
+  const url = address(base, "delayed/all", { topic: filter, user: given.of, preview: String(!given.yes) });
+  const answer = fieldsOf(jsonOf(await request(url, { method: "DELETE" }, CLEARING_MS_MAX)));
+  const { messages, bytes } = answer;
+  const all = `${messages} delayed ${messages === 1 ? "message" : "messages"} (${formatBytes(Number(bytes))})`;
+  await report(given, answer, [given.yes ? `cancelled ${all}` : `nothing cancelled: --yes cancels ${all}`]);
 }

@@ -241,9 +241,9 @@ function subscribeTo(
       return refused(client, "not_authorized", filter);
     const isLocal = !client.session.isKept && share === "";
     const existed = isLocal && client.subscriptions.has(filter);
-    const hasMemory = !isLocal || client.context.broker.takesClients;
-    const lack = existed ? null : hasMemory ? quota.take(options) : "memory_full";
-    if (lack !== null) return refused(client, lack, nameOf(options), NO_ROOM[lack]);
+    const noMemory = isLocal ? client.context.broker.lackOfMemory(client.access.login.user, at) : null;
+    const lack = existed ? null : noMemory === null ? quota.take(options) : "memory_full";
+    if (lack !== null) return refused(client, lack, nameOf(options), noMemory ?? NO_ROOM[lack]);
     if (isLocal) {
       client.subscriptions.add(options);
       sys.add(options, existed);

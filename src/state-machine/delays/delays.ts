@@ -84,7 +84,7 @@ class OfTopic extends Map<string, Waiting> {
 export class Delays {
   /** Messages whose time came, counted by this process and no part of the state. */
   readonly tally = { published: 0, unauthorized: 0, refused: 0 };
-  readonly #quota: DelayQuota;
+  readonly quota: DelayQuota;
   readonly #holdings: Holdings;
   readonly #topics: Pick<Topics, "expect">;
   readonly #byTopic = new Map<string, OfTopic>();
@@ -102,7 +102,7 @@ export class Delays {
   constructor(quota: DelayQuota, holdings: Holdings, topics: Pick<Topics, "expect">) {
     this.#holdings = holdings;
     this.#topics = topics;
-    this.#quota = quota;
+    this.quota = quota;
   }
 
   /** The messages that wait and their stored bytes, as they count against the quota. */
@@ -161,7 +161,7 @@ export class Delays {
     const factor = replaced === undefined ? 1 : REPLACEMENT_ALLOWANCE;
     const messages = this.#messages + body.messages.length - (replaced?.count ?? 0);
     const bytes = this.#bytes + record.body.byteLength - (replaced?.bodyBytes ?? 0);
-    if (messages > factor * this.#quota.messagesMax || bytes > factor * this.#quota.bytesMax) return false;
+    if (messages > factor * this.quota.messagesMax || bytes > factor * this.quota.bytesMax) return false;
     if (replaced !== undefined) this.remove(replaced);
     const waiting = new Waiting(this.#nextNumber, record, body);
     this.#nextNumber += 1;

@@ -48,6 +48,16 @@ export class RetainedMessages {
     this.#onGone = onGone;
   }
 
+  get ceiling(): RetainedCeiling {
+    return this.#ceiling();
+  }
+
+  /** Also true if the message that would have expired was replaced. */
+  mayHaveExpired(nowMs: number): boolean {
+    const dueMs = this.#expiring.nextMs();
+    return dueMs !== 0 && dueMs <= nowMs;
+  }
+
   /** Includes expired messages. */
   get count(): number {
     return this.#byTopic.size;

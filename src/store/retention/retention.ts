@@ -5,10 +5,12 @@
 
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { TurnCounter } from "../../../common/turn-counter.js";
+import { levelFor } from "../../limits/limits.js";
 import type { EarlyRemoval, HoldAbove, RetentionOutcome, RetentionPolicy } from "../message-store.js";
 import type { Segment, SegmentCatalog } from "../messages/segment-catalog.js";
 import { ROW_BYTES } from "../messages/sidecar.js";
 import type { TopicState, TopicTable } from "../messages/topic-table.js";
+import { cutsOfHeld, type HeldExcess } from "./held-cuts.js";
 import { isWasteful } from "./rewrite-choice.js";
 import { liveBytes, type SegmentUsage, type Usage, visitTopics } from "./segment-usage.js";
 import { TrimPlan } from "./trim-plan.js";
@@ -75,14 +77,22 @@ export class RetentionRound implements RetentionOutcome {
       return false;
     });
     if (heldTopics.size === 0) return;
-    const cut = await this.#cutOfHeld(proposal);
-    if (cut === 0) return;
-    await this.plan.advance(heldTopics, ({ lastPosition, messages }, { state }) => {
-      if (lastPosition > Math.min(cut, proposal.floorOf(state))) return false;
+    const held = await this.#countHeld(proposal);
+    if (held.excessBytes <= 0) return;
+    const ranges = Array.from(heldTopics, (state) => ({
+      topicId: state.ref.id,
+      above: this.plan.floorOf(state),
+      through: proposal.floorOf(state),
+    }));
+    const cuts = await cutsOfHeld(catalog, { ...held, ranges }, this.#policy.rankHeld);
+    const losers = [...heldTopics].filter(({ ref }) => cuts.has(ref.id));
+    await this.plan.advance(losers, ({ lastPosition, messages }, { state }) => {
+      if (lastPosition > Math.min(cuts.get(state.ref.id) ?? 0, proposal.floorOf(state))) return false;
       this.lost.set(state.ref.id, lastPosition);
       this.lostMessages += messages;
       return true;
     });
+    await this.#countHeld(proposal);
   }
 
   /** The part of the plan that is within the topics' own limits. */
@@ -165,8 +175,8 @@ export class RetentionRound implements RetentionOutcome {
     });
   }
 
-  /** Counts the held bytes that may stay, and returns the position up to which the others go; 0 for none. */
-  async #cutOfHeld(proposal: TrimPlan): Promise<number> {
+  /** Counts the bytes that the plan keeps beyond the proposal, and how many of them are too many. */
+  async #countHeld(proposal: TrimPlan): Promise<Omit<HeldExcess, "ranges">> {
     const { bytesMax, heldBytesMax = 0 } = this.#policy;
     const proposed = await proposal.usages();
     const parts = [...(await this.plan.usages())].map(([segment, usage]) => {
@@ -175,14 +185,11 @@ export class RetentionRound implements RetentionOutcome {
       const bytes = Math.max(0, stayingBytes(usage) - stayingBytes(without));
       return { segment, bytes, ordinary, protected: Math.max(0, usage.protected - without.protected) };
     });
-    const held = new Map(parts.map(({ segment, bytes }) => [segment, bytes]));
     const unusedBytes = Math.max(0, bytesMax - sum([...proposed.values()].map(stayingBytes)));
-    const cut = cutFor(held, sum(held.values()) - heldBytesMax - unusedBytes);
-    for (const part of parts.filter(({ segment }) => segment.lastPosition > cut)) {
-      this.held.ordinary += part.ordinary;
-      this.held.protected += part.protected;
-    }
-    return cut;
+    this.held.ordinary = sum(parts.map((part) => part.ordinary));
+    this.held.protected = sum(parts.map((part) => part.protected));
+    const segments = parts.filter((part) => part.bytes + part.ordinary + part.protected > 0);
+    return { segments, excessBytes: sum(parts.map(({ bytes }) => bytes)) - heldBytesMax - unusedBytes };
   }
 
   /** Whether the segment has a message above its topic's floor. */
@@ -232,16 +239,4 @@ function cutFor(bytesBySegment: ReadonlyMap<Segment, number>, excessBytes: numbe
     cut = lastPosition;
   }
   return cut;
-}
-
-/** The ceiling on each size that brings their sum down to `total`. */
-function levelFor(sizes: Iterable<number>, total: number): number {
-  const rising = Float64Array.from(sizes).sort();
-  let left = total;
-  for (const [place, size] of rising.entries()) {
-    const level = left / (rising.length - place);
-    if (size > level) return level;
-    left -= size;
-  }
-  return Number.POSITIVE_INFINITY;
 }

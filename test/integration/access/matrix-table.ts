@@ -85,6 +85,7 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "POST /topics/{topic}/records": ["publish", 201, "", { payload: "1" }],
   "POST /topic/records": ["publish", 201, "topic=TOPIC", { payload: "1" }],
   "GET /delayed": ["connect", 200],
+  "DELETE /delayed/all": ["connect", 200, "topic=TOPIC"],
   "DELETE /delayed": ["publish", 404, "topic=TOPIC&key=unknown"],
   "GET /topics/{topic}/messages": ["history", 200],
   "GET /topic/messages": ["history", 200, "topic=TOPIC"],

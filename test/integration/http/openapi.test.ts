@@ -62,7 +62,7 @@ it("has every route of the contract", () => {
   ).toEqual(
     [
       ...["GET /overview", "DELETE /topics"],
-      ...["GET /delayed", "DELETE /delayed"],
+      ...["GET /delayed", "DELETE /delayed", "DELETE /delayed/all"],
       ...["GET /presence/clients", "PUT /presence/clients"],
       "GET /consumers",
       ...["GET", "PUT", "PATCH", "DELETE"].map((method) => `${method} /consumers/{name}`),

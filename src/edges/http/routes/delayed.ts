@@ -1,16 +1,18 @@
 /** /delayed: the delayed messages that wait. */
+
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
 import { inTurns, Leaders } from "../../../overview/pacing.js";
 import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
-import { filterMatches, isTopicFilter, isTopicName, isWildcard } from "../../../topic-names/topic-name.js";
+import { isTopicName } from "../../../topic-names/topic-name.js";
 import { isDelayKey, KEY_RULE } from "../../delay-rules.js";
 import { assertMet } from "../access/requirement.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { submitted } from "../context.js";
 import { due } from "../request/delay.js";
 import { keyOfCursor, nextCursor, pageOf, pageQuery } from "../request/query.js";
+import { clearDelayedRoute, type Selection, selectionOf, selectionQuery } from "./clear-delayed.js";
 import { count, NO_CONTENT, positive, type Route, type RouteContext, route, WRITE_ERRORS } from "./route.js";
 
 type Place = Pick<DelayedView, "dueMs" | "number">;
@@ -48,16 +50,16 @@ async function firstAfter(
   { broker, gate }: RouteContext,
   login: Login,
   {
-    filter,
+    selection,
     after,
     limit,
-  }: { readonly filter: string | undefined; readonly after: Place; readonly limit: number },
+  }: { readonly selection: Selection; readonly after: Place; readonly limit: number },
 ): Promise<readonly DelayedView[]> {
   const rights = gate.rightsOf(login);
   const first = new Leaders<DelayedView>(limit, byDueTime);
-  await inTurns(broker.delayed(filter === undefined || isWildcard(filter) ? null : filter), (waiting) => {
+  await inTurns(broker.delayed(selection.topic), (waiting) => {
     const { number, dueMs, topic, key, user, count, payloadBytes } = waiting;
-    if (byDueTime(waiting, after) <= 0 || (filter !== undefined && !filterMatches(filter, topic))) return;
+    if (byDueTime(waiting, after) <= 0 || !selection.has(waiting)) return;
     // A copy, because the due time of the original is cleared if it is published during the walk.
     if (rights.mayWrite(topic) || rights.mayRead(topic))
       first.offer({ number, dueMs, topic, key, user, count, payloadBytes });
@@ -73,20 +75,23 @@ export const delayedRoutes: readonly Route[] = [
     tag: "messages",
     summary: "Lists the delayed messages of the topics that the client may read or write, the next due first",
     requires: "admission",
-    query: { topic: z.string().optional().describe("A topic or a filter."), ...pageQuery, consistency },
+    query: { ...selectionQuery, ...pageQuery, consistency },
     answer: {
       status: 200,
       description: "A page.",
       body: z.object({ delayed: z.array(waitingSchema), next: nextCursor }).meta({ id: "DelayedPage" }),
     },
-    errors: ["invalid_filter", "no_leader"],
+    errors: ["invalid_filter", "not_authorized", "no_leader"],
     async handle({ query, request }, context) {
-      const { topic: filter, cursor, limit } = query;
-      if (filter !== undefined && !isTopicFilter(filter)) throw new JangadaError("invalid_filter");
+      const { cursor, limit } = query;
       const after = placeOf(cursor);
       await awaitConsistency(context, query);
       const login = await context.guard.admit(request, (known) => known);
-      const found = await firstAfter(context, login, { filter, after, limit: limit + 1 });
+      const found = await firstAfter(context, login, {
+        selection: selectionOf(context, login, query),
+        after,
+        limit: limit + 1,
+      });
       const { rows, next } = pageOf(found, limit, ({ dueMs, number }) => `${dueMs}/${number}`);
       // The rights may have changed during the walk.
       const rights = context.gate.rightsOf(login);
@@ -119,4 +124,6 @@ export const delayedRoutes: readonly Route[] = [
       });
     },
   }),
+
+  clearDelayedRoute,
 ];

@@ -1,0 +1,170 @@
+/** DELETE /delayed/all. Messages go by ordinary commands in small steps, so other commands pass between them. */
+import type { IncomingMessage } from "node:http";
+import { setImmediate as nextTurn } from "node:timers/promises";
+import * as z from "zod";
+import { TurnCounter } from "../../../../common/turn-counter.js";
+import { ANONYMOUS, type Login } from "../../../access/model.js";
+import { JangadaError } from "../../../errors.js";
+import { inTurns } from "../../../overview/pacing.js";
+import type { DelayedView } from "../../../state-machine/delays/delay-view.js";
+import { filterMatches, isTopicFilter, isWildcard } from "../../../topic-names/topic-name.js";
+import { assertMet, refusal } from "../access/requirement.js";
+import { type HttpContext, loginOf, submitted } from "../context.js";
+import { flag, Query } from "../request/query.js";
+import { count, type Route, route, WRITE_ERRORS } from "./route.js";
+
+const CANCELLED_PER_STEP = 1_000;
+
+export const selectionQuery = {
+  topic: z.string().optional().describe("A topic or a filter."),
+  user: z
+    .string()
+    .min(1)
+    .optional()
+    .describe(
+      "The publisher, or @anonymous for those without a login. Another user's name needs the right to read $SYS/#.",
+    ),
+};
+
+export interface Selection {
+  /** The one topic to look at; `null` for all. */
+  readonly topic: string | null;
+  has(waiting: DelayedView): boolean;
+}
+
+/** Throws `invalid_filter`, or a refusal for a login that may not learn which user has delayed a message. */
+export function selectionOf(
+  { gate }: HttpContext,
+  login: Login,
+  query: { readonly topic?: string | undefined; readonly user?: string | undefined },
+): Selection {
+  const { topic: filter } = query;
+  if (filter !== undefined && !isTopicFilter(filter)) throw new JangadaError("invalid_filter");
+  const user = query.user === ANONYMOUS ? "" : query.user;
+  if (user !== undefined && user !== login.user && !gate.rightsOf(login).mayRead("$SYS/#"))
+    throw refusal(
+      login,
+      "select the delayed messages of another user",
+      "that needs the right to read $SYS/#",
+    );
+  return {
+    topic: filter === undefined || isWildcard(filter) ? null : filter,
+    has: (waiting) =>
+      (user === undefined || waiting.user === user) &&
+      (filter === undefined || filterMatches(filter, waiting.topic)),
+  };
+}
+
+class Sum {
+  messages = 0;
+  bytes = 0;
+
+  add({ count, payloadBytes }: DelayedView): void {
+    this.messages += count;
+    this.bytes += payloadBytes;
+  }
+}
+
+export const clearDelayedRoute: Route = route({
+  operationId: "clearDelayed",
+  method: "DELETE",
+  path: "/delayed/all",
+  tag: "messages",
+  summary:
+    "Cancels the delayed messages of a filter, a user or both, in the topics that the client may write; after a failure some may be left",
+  requires: "admission",
+  query: { ...selectionQuery, preview: flag.describe("Only counts the messages.") },
+  answer: {
+    status: 200,
+    description: "The number of messages, and the bytes of their payloads.",
+    body: z.object({ messages: count, bytes: count }).meta({ id: "ClearedDelayed" }),
+  },
+  errors: ["invalid_filter", "not_authorized", ...WRITE_ERRORS],
+  before: assertSelects,
+  async handle({ query, request }, context) {
+    const { audit, broker, cluster, gate } = context;
+    await cluster.readBarrier();
+    const login = await loginOf(context, request);
+    const { topic, has } = selectionOf(context, login, query);
+    const rights = gate.rightsOf(login);
+    const isChosen = (waiting: DelayedView): boolean => has(waiting) && rights.mayWrite(waiting.topic);
+    const found = new Sum();
+    let newest = 0;
+    await inTurns(broker.delayed(topic), (waiting) => {
+      if (!isChosen(waiting)) return;
+      found.add(waiting);
+      newest = Math.max(newest, waiting.number);
+    });
+    if (query.preview || newest === 0) return found;
+    audit.note(request, [
+      `cancel ${found.messages} delayed messages of ${JSON.stringify({ topic: query.topic, user: query.user })}`,
+    ]);
+    const end = audit.begin(request, login);
+    const cancelled = new Sum();
+    try {
+      // Later messages stay, or a busy publisher could keep this request going for ever.
+      await cancelAll(
+        context,
+        request,
+        { topic, has: (it) => it.number <= newest && isChosen(it) },
+        cancelled,
+      );
+    } catch (error) {
+      end(error instanceof JangadaError ? error.code : "internal");
+      if (!(error instanceof JangadaError)) throw error;
+      const outcome = `cancelled at least ${cancelled.messages} of ${found.messages} messages`;
+      throw new JangadaError(error.code, `${error.message}; ${outcome}: repeat the request for the rest`);
+    }
+    end("done");
+    return cancelled;
+  },
+});
+
+/** A misspelt or forgotten parameter would cancel too much. */
+function assertSelects({ url = "" }: IncomingMessage): void {
+  const names = new Query(url).names().filter((name) => name !== "preview");
+  if (names.length === 0 || names.some((name) => name !== "topic" && name !== "user"))
+    throw new JangadaError(
+      "invalid_request",
+      "this route needs ?topic=FILTER, ?user=NAME or both, and takes only ?preview=true besides; write # as %23",
+    );
+}
+
+async function cancelAll(
+  context: HttpContext,
+  request: IncomingMessage,
+  { topic, has }: Selection,
+  cancelled: Sum,
+): Promise<void> {
+  const step: DelayedView[] = [];
+  const submitStep = async (): Promise<void> => {
+    await context.guard.admit(request, (login) => {
+      for (const waiting of step) assertMet(context.gate, login, "write", waiting.topic);
+      return Promise.all(step.map((waiting) => cancel(context, login, waiting, cancelled)));
+    });
+    step.length = 0;
+  };
+  const turns = new TurnCounter();
+  for (const waiting of context.broker.delayed(topic)) {
+    if (has(waiting) && step.push(waiting) === CANCELLED_PER_STEP) await submitStep();
+    else if (turns.isDue()) await nextTurn();
+  }
+  await submitStep();
+}
+
+async function cancel(
+  context: HttpContext,
+  login: Login,
+  waiting: DelayedView,
+  cancelled: Sum,
+): Promise<void> {
+  const { topic, key, dueMs } = waiting;
+  // Its key may stand for another message by now.
+  if (dueMs === 0) return;
+  try {
+    await submitted(context, { kind: "cancel-delay", topic, key }, login);
+    cancelled.add(waiting);
+  } catch (error) {
+    if (!(error instanceof JangadaError && error.code === "delayed_not_found")) throw error;
+  }
+}

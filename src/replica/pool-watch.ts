@@ -1,0 +1,90 @@
+/**
+ * Refuses a command that would take its user beyond a fair share of a counted limit, such as that of topics. Like a lack of memory,
+ * this is decided before the command is submitted. The limits themselves are checked elsewhere.
+ */
+import type { Command } from "../commands/command.js";
+import type { ErrorCode } from "../errors.js";
+import { fairRoom } from "../limits/limits.js";
+import type { Demand, Pool } from "../state-machine/demand.js";
+import { Holdings } from "../state-machine/holdings.js";
+import type { Machine } from "../state-machine/machine.js";
+import type { Done } from "./submitter.js";
+
+const CLEAR = "delete some by retaining an empty payload";
+const CANCEL = "wait until some are due, or cancel some with `jangada delayed clear`";
+const END = "end some sessions with `jangada sessions rm`";
+
+const REFUSALS: Readonly<Record<Pool, readonly [code: ErrorCode, subject: string, remedy: string]>> = {
+  topics: ["too_many_topics", "topics", "delete topics or raise --max-topics"],
+  retained: ["retained_full", "retained messages", CLEAR],
+  retainedBytes: ["retained_full", "bytes of retained messages", CLEAR],
+  delayed: ["delayed_full", "delayed messages", CANCEL],
+  delayedBytes: ["delayed_full", "bytes of delayed messages", CANCEL],
+  sessions: ["too_many_sessions", "sessions", END],
+  subscriptions: ["too_many_subscriptions", "subscriptions", END],
+  willBytes: ["too_many_sessions", "bytes of wills", END],
+};
+
+type Source = Pick<Machine, "access" | "demandsOf" | "holdings">;
+
+export class PoolWatch {
+  readonly #machine: () => Source;
+  readonly #topicsMax: number;
+  /** The demands of commands that are submitted and not answered, or one burst would pass the share. */
+  readonly #booked = new Holdings();
+  readonly #bookedTopics = new Set<string | undefined>();
+
+  /** `machine` is a getter because a snapshot replaces the machine. */
+  constructor(machine: () => Source, topicsMax: number) {
+    this.#machine = machine;
+    this.#topicsMax = topicsMax;
+  }
+
+  hasRoom(command: Command, user: string): boolean {
+    return this.#demandsOf(command).every((demand) => this.#fits(demand, user));
+  }
+
+  /** Returns the callback with which to submit the command, or `null` after refusing it through `done`. */
+  admit(command: Command, done: Done, user: string): Done | null {
+    const demands = this.#demandsOf(command);
+    if (demands.length === 0) return done;
+    const refused = demands.find((demand) => !this.#fits(demand, user));
+    if (refused !== undefined) {
+      const [code, subject, remedy] = REFUSALS[refused.pool];
+      const detail = `this user has its fair share of the ${this.#maxOf(refused)} ${subject}, and the rest is for other users; ${remedy}`;
+      done({ kind: "failed", code, detail });
+      return null;
+    }
+    this.#book(demands, user, 1);
+    return (result) => {
+      this.#book(demands, user, -1);
+      done(result);
+    };
+  }
+
+  #demandsOf(command: Command): readonly Demand[] {
+    const machine = this.#machine();
+    if (!machine.access.hasSeveralUsers) return [];
+    return machine.demandsOf(command).filter(({ more, topic }) => more > 0 && !this.#bookedTopics.has(topic));
+  }
+
+  #maxOf({ pool, max }: Demand): number {
+    return pool === "topics" ? Math.min(max, this.#topicsMax) : max;
+  }
+
+  #fits(demand: Demand, user: string): boolean {
+    const { pool, used, more } = demand;
+    const held = this.#machine().holdings.of(user)[pool];
+    return this.#booked.of(user)[pool] + more <= fairRoom({ max: this.#maxOf(demand), used, held });
+  }
+
+  #book(demands: readonly Demand[], user: string, sign: 1 | -1): void {
+    const booked = this.#booked.count(user, sign);
+    for (const { pool, more, topic } of demands) {
+      booked[pool] += sign * more;
+      if (topic === undefined) continue;
+      if (sign === 1) this.#bookedTopics.add(topic);
+      else this.#bookedTopics.delete(topic);
+    }
+  }
+}

@@ -1,0 +1,188 @@
+/** On a whole node, a greedy user takes all it can of something that users share, and another user does not notice. */
+import { connectAsync, type IClientOptions, type MqttClient } from "mqtt";
+import { expect, it, onTestFinished } from "vitest";
+import { ClusterNode } from "../../../load/lib/cluster-node.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { LoopbackTerrain } from "../../../load/lib/terrain.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { jangada } from "../cli/in-process.js";
+import { Api, payloadsOf, receiptsOf } from "../consumers/api.js";
+import { as, PASSWORD } from "../http/access/closed-host.js";
+
+type Users = Record<"root" | "greedy" | "billing", Api>;
+
+/** Each may read and write under its own name. */
+async function usersAt(url: string): Promise<Users> {
+  const root = new Api(url, as("root"));
+  for (const name of ["root", "greedy", "billing"])
+    await root.do("POST /access/users", { name, password: PASSWORD });
+  await root.do("POST /access/grants", { to: "@users", rights: ["read", "write"], filter: "%u/#" });
+  return { root, greedy: new Api(url, as("greedy")), billing: new Api(url, as("billing")) };
+}
+
+async function started(overrides: Parameters<typeof startTestNode>[0] = {}): Promise<TestNode> {
+  const node = await startTestNode(overrides);
+  onTestFinished(() => node.close());
+  return node;
+}
+
+async function greedyClient(
+  port: number,
+  options: IClientOptions = {},
+  host = "127.0.0.1",
+): Promise<MqttClient> {
+  const login = { username: "greedy", password: PASSWORD, protocolVersion: 5, reconnectPeriod: 0 } as const;
+  const client = await connectAsync({ host, port, ...login, ...options });
+  onTestFinished(() => client.endAsync(true));
+  return client;
+}
+
+const typed = (url: string, line: string) =>
+  jangada(line, { JANGADA_URL: url, JANGADA_USER: "root", JANGADA_PASSWORD: PASSWORD });
+const delay = (api: Api, topic: string, payload = "x") =>
+  api.ask(`POST /topic/messages?topic=${topic}&delay=3650d`, payload);
+
+it.each([
+  ["one topic", 1],
+  ["many topics, each smaller than the jobs", 100],
+])("the largest backlog loses, when it is in %s", async (_, topics) => {
+  const small = { messageSegmentBytes: 100_000, retentionBytes: 300_000 };
+  const first = await started(small);
+  const { root, greedy, billing } = await usersAt(first.url);
+  await root.add("billing", { as: "billing" });
+  await root.do("POST /access/grants", { to: "greedy", rights: ["read"], filter: "#" });
+  const kept = { clientId: "away", clean: false, properties: { sessionExpiryInterval: 3_600 } };
+  const client = await greedyClient(first.mqttPort, kept);
+  await client.subscribeAsync("#", { qos: 1 });
+  await client.endAsync();
+  await billing.publish("billing/jobs", ...["1", "2", "3", "4", "5"].map((job) => job.padEnd(5_000)));
+  for (let n = 0; n < 100; n += 1) await greedy.publish(`greedy/${n % topics}`, "x".repeat(15_000));
+
+  // Retention has its first round when a node starts.
+  await first.stop();
+  const { url } = await started({ ...small, sessionBacklogBytes: 400_000, dataDir: first.dataDir });
+  expect(payloadsOf(await new Api(url, as("billing")).drain("billing")).map(Number)).toEqual([1, 2, 3, 4, 5]);
+  const listed: { bytes: number }[] = (await new Api(url, as("root")).do("GET /topics?prefix=greedy/"))
+    .topics;
+  const left = listed.reduce((sum, { bytes }) => sum + bytes, 0);
+  expect(left).toBeLessThan(700_000);
+  expect(left).toBeGreaterThan(450_000);
+});
+
+it("delayed messages and filters fill only their user's share of the memory, and the remedy frees it", async () => {
+  const directory = temporaryDirectory("fair");
+  const place = await new LoopbackTerrain(directory).place(1);
+  const node = new ClusterNode(1, place, [], ["--max-old-space-size=72", "--max-semi-space-size=1"]);
+  onTestFinished(() => node.kill().then(() => removeDirectory(directory)));
+  await node.start();
+  const url = `http://${node.http.host}:${node.http.port}`;
+  const { root, greedy, billing } = await usersAt(url);
+  const large = "x".repeat(100_000);
+  let taken = 0;
+  while ((await delay(greedy, "greedy/later", large)).status < 300) taken += 1;
+
+  expect((await delay(billing, "billing/later", large)).status).toBe(202);
+  await billing.do("POST /topic/messages?topic=billing/state&retain=true", "x");
+  expect((await delay(greedy, "greedy/later", large)).json).toMatchObject({
+    code: "memory_full",
+    detail: expect.stringMatching(/fair share.*delayed messages take most.*jangada delayed clear/),
+  });
+
+  await root.do("PATCH /access/users/greedy", { blocked: true });
+  expect((await typed(url, "delayed clear --of greedy")).out).toContain(`--yes cancels ${taken} delayed`);
+  expect((await typed(url, "delayed clear --of greedy --yes")).out).toContain(`cancelled ${taken} delayed`);
+  expect((await root.do("GET /delayed")).delayed).toMatchObject([{ user: "billing" }]);
+
+  await root.do("PATCH /access/users/greedy", { blocked: false });
+  const client = await greedyClient(node.mqtt.port, {}, node.mqtt.host);
+  await expect(
+    client.subscribeAsync(Array.from({ length: 24_000 }, (_, n) => `greedy/${n}`)),
+  ).rejects.toThrow("Quota exceeded");
+  await billing.publish("billing/new", "x");
+});
+
+it("a burst of new topics leaves some for other users, also after a restart", async () => {
+  const first = await started({ topicsMax: 50 });
+  const { billing } = await usersAt(first.url);
+  const client = await greedyClient(first.mqttPort);
+  const burst = Array.from({ length: 200 }, (_, n) =>
+    client.publishAsync(`greedy/${n >> 1}`, "x", { qos: 1 }),
+  );
+  const taken = (await Promise.allSettled(burst)).filter(({ status }) => status === "fulfilled");
+  await billing.publish("billing/a", "x");
+  expect(taken).toHaveLength(2 * 45);
+
+  await first.stop();
+  const { url, mqttPort } = await started({ topicsMax: 50, dataDir: first.dataDir });
+  const greedy = new Api(url, as("greedy"));
+  expect((await delay(greedy, "greedy/new")).outcome).toBe("too_many_topics");
+  const will = { topic: "greedy/will", payload: Buffer.from("x") };
+  await expect(greedyClient(mqttPort, { will })).rejects.toThrow("Quota exceeded");
+  await greedy.publish("greedy/0", "x");
+  await new Api(url, as("billing")).publish("billing/b", "x");
+});
+
+it("delayed messages are cancelled by filter and by user, within the client's rights", async () => {
+  const { url, mqttPort } = await started();
+  const { root, greedy, billing } = await usersAt(url);
+  const client = await greedyClient(mqttPort);
+  await Promise.all(
+    Array.from({ length: 1_200 }, (_, n) =>
+      client.publishAsync(`$delayed/3600/greedy/${n % 7}`, "xy", { qos: 1 }),
+    ),
+  );
+  for (const api of [billing, root]) for (const topic of ["billing/a", "billing/b"]) await delay(api, topic);
+
+  for (const query of ["", "preview=true", "user=", "topic=", "topic=%23&usr=greedy", "topic=a%23"])
+    expect((await root.ask(`DELETE /delayed/all?${query}`)).status, query).toBe(400);
+  for (const line of ["GET /delayed", "DELETE /delayed/all"])
+    expect((await greedy.ask(`${line}?user=billing`)).outcome).toBe("not_authorized");
+  expect(await greedy.do("DELETE /delayed/all?topic=%23")).toEqual({ messages: 1_200, bytes: 2_400 });
+  expect(await billing.do("DELETE /delayed/all?topic=%2B/a&user=billing")).toEqual({ messages: 1, bytes: 1 });
+  expect((await root.do("GET /delayed?user=billing")).delayed).toMatchObject([{ topic: "billing/b" }]);
+  expect((await typed(url, "delayed clear billing/b --yes")).out).toContain("cancelled 2 delayed messages");
+  expect((await root.do("GET /delayed")).delayed).toMatchObject([{ topic: "billing/a", user: "root" }]);
+});
+
+it("a public topic does not make a user's jobs public, and `workers` names who may pull", async () => {
+  const { url } = await started();
+  const { root, greedy, billing } = await usersAt(url);
+  const visitor = new Api(url);
+  for (const to of ["@everyone", "@anonymous"])
+    await root.do("POST /access/grants", { to, rights: ["read"], filter: "prices" });
+  await root.add("bills", { filters: ["prices"], as: "billing" });
+  const pulls = () =>
+    Promise.all(
+      [visitor, greedy, billing, root].map(
+        async (api) => (await api.ask("POST /consumers/bills/pull")).status,
+      ),
+    );
+  expect(await pulls()).toEqual([401, 403, 200, 200]);
+  await root.publish("prices", "1");
+  const done = receiptsOf(await billing.pull("bills"));
+  expect((await visitor.ask("POST /consumers/bills/ack", { done })).status).toBe(401);
+  expect(await billing.ack("bills", { done })).toEqual([]);
+
+  await typed(url, "consumer set bills --worker greedy --worker @staff");
+  expect(await root.do("PATCH /consumers/bills", { maxOpen: 5 })).toMatchObject({
+    workers: ["greedy", "@staff"],
+  });
+  expect(await pulls()).toEqual([401, 200, 200, 200]);
+
+  // A later user of the same name is no worker, and with `workers` no grant makes it one.
+  await root.do("DELETE /access/users/greedy");
+  await root.do("POST /access/users", { name: "greedy", password: PASSWORD });
+  await root.do("POST /access/grants", { to: "greedy", rights: ["read"], filter: "prices" });
+  expect(await pulls()).toEqual([401, 403, 200, 200]);
+  await typed(url, "consumer set bills --unset worker");
+  expect(await pulls()).toEqual([401, 200, 200, 200]);
+
+  await root.do("PATCH /consumers/bills", { workers: ["@everyone"] });
+  const waiting = visitor.ask("POST /consumers/bills/pull?wait=300");
+  await root.shows("bills", { waitingPulls: 1 });
+  await root.do("PATCH /consumers/bills", { workers: [] });
+  await root.publish("prices", "2");
+  expect((await waiting).status).toBe(403);
+  expect(await billing.pull("bills", "wait=60")).toMatchObject([{ payload: "2", attempt: 1 }]);
+  expect((await root.ask("PATCH /consumers/bills", { workers: ["@"] })).status).toBe(400);
+});

@@ -1,0 +1,183 @@
+/** Which user a node refuses near a common limit, and whose held messages it drops first. */
+import { describe, expect, it } from "vitest";
+import type { Command } from "../../../src/commands/command.js";
+import { chargedBytesOf } from "../../../src/limits/limits.js";
+import { MemoryWatch } from "../../../src/replica/memory-watch.js";
+import { PoolWatch } from "../../../src/replica/pool-watch.js";
+import { SessionHolds } from "../../../src/replica/session-holds.js";
+import { silentLogger } from "../../../src/runtime/logger.js";
+import type { MachineOptions } from "../../../src/state-machine/machine.js";
+import { delayOf } from "../state-machine/delay-script.js";
+import type { Driver } from "../state-machine/driver.js";
+import { publish } from "../state-machine/fleet-commands.js";
+import { open, subscribe, willOf } from "../state-machine/session-script.js";
+import { by, consumerOf, loginOf, presenceOf, withUsers } from "../state-machine/user-script.js";
+
+const LIMIT = 2 ** 19;
+const payload = new Uint8Array(1_000);
+type Make = (user: string, n: number) => Command;
+
+const topic: Make = (user, n) => publish(`${user}/${n}`);
+const retained: Make = (user, n) => publish(`${user}/${n}`, { retain: true, payload });
+const delayed: Make = (user, n) => delayOf(user, `${n}`, {}, { payload });
+const session: Make = (user, n) => open(`${user}${n}`, { login: loginOf(user) });
+const will: Make = (user, n) =>
+  open(`${user}${n}`, { login: loginOf(user), expirySeconds: 0, will: willOf("wills", { payload }) });
+const filter: Make = (user, n) =>
+  subscribe(user === "greedy" ? 1 : 2, 1, { filter: `${n}`.padEnd(900, "x") });
+
+function watched(options: MachineOptions = {}, users = ["greedy", "ana"]) {
+  const driver = withUsers(options, users);
+  driver.apply(publish("wills", { retain: true }), ...users.map((user) => session(user, -1)));
+  const machine = () => driver.machine;
+  const memory = new MemoryWatch({
+    nodeId: "1",
+    limitBytes: LIMIT,
+    machine,
+    peers: () => new Map(),
+    logger: silentLogger,
+  });
+  return { driver, memory, pools: new PoolWatch(machine, 1e6) };
+}
+
+/** Submits until the first refusal. */
+function fill(driver: Driver, watch: MemoryWatch | PoolWatch, user: string, make: Make) {
+  const outcome = { taken: 0, refusal: "" };
+  while (outcome.refusal === "" && outcome.taken < 5_000) {
+    const command = by(user, make(user, outcome.taken));
+    watch.admit(
+      command,
+      (result) => {
+        if (result.kind === "failed") outcome.refusal = `${result.code}: ${result.detail}`;
+        else outcome.taken += 1;
+      },
+      user,
+    )?.(driver.result(command));
+  }
+  return outcome;
+}
+
+describe("the memory", () => {
+  it.each<[string, string, Make]>([
+    ["topics", "topics", topic],
+    ["retained messages", "retained messages", retained],
+    ["delayed messages", "delayed messages", delayed],
+    ["kept sessions", "sessions", session],
+    ["wills", "sessions", will],
+    ["subscriptions", "sessions", filter],
+    ["unread passes", "sessions", () => subscribe(1, 1, { filter: `${"x".repeat(900)}/#` })],
+    ["presences", "topics", (user, n) => presenceOf(`${user}/${n}`, n)],
+    ["keys", "idempotency keys", (user, n) => publish(user, {}, `${n}`)],
+  ])("keeps room for others beside one user's %s, unless that is the only user", (_, named, make) => {
+    const { driver, memory } = watched();
+    expect(fill(driver, memory, "greedy", make).refusal).toMatch(
+      new RegExp(`^memory_full.*fair share.*its ${named}`),
+    );
+    expect(chargedBytesOf(driver.machine.size)).toBeGreaterThan(0.89 * LIMIT);
+    expect(memory.advisedUses()[0]?.advice).toMatch(new RegExp(`^${named}.*"greedy"`));
+    expect(fill(driver, memory, "ana", topic).taken).toBeGreaterThan(8);
+
+    const alone = watched({}, ["greedy"]);
+    expect(fill(alone.driver, alone.memory, "greedy", make).refusal).toContain(`is full; ${named}`);
+    expect(chargedBytesOf(alone.driver.machine.size)).toBeGreaterThanOrEqual(LIMIT);
+  });
+
+  it("lets a user at its share renew a delay, send a key and connect", () => {
+    const { driver, memory } = watched();
+    fill(driver, memory, "greedy", delayed);
+    const renewal = delayOf("greedy", "0", {}, { payload: new Uint8Array(1_100) });
+    for (const command of [renewal, publish("wills", {}, "key"), session("greedy", -1)])
+      expect(memory.admit(command, () => undefined, "greedy")).not.toBeNull();
+  });
+
+  it("is not filled by one burst", () => {
+    const { driver, memory } = watched();
+    const burst = Array.from({ length: 1_000 }, (_, n) => by("greedy", topic("greedy", n)));
+    driver.apply(...burst.filter((command) => memory.admit(command, () => undefined, "greedy") !== null));
+    expect([memory.hasRoomFor("greedy"), memory.hasRoomFor("ana")]).toEqual([false, true]);
+  });
+
+  it("refuses one command that is larger than all of it", () => {
+    const { driver, memory } = watched({}, ["greedy"]);
+    const shares = Array.from({ length: 2_000 }, (_, n) => ({ filter: "a", share: `g${n}` }));
+    expect(fill(driver, memory, "greedy", () => subscribe(1, 1, ...shares))).toEqual({
+      taken: 0,
+      refusal: expect.stringContaining("more than is left"),
+    });
+  });
+});
+
+it.each<[MachineOptions, string, Make]>([
+  [{ topicsMax: 100 }, "too_many_topics", topic],
+  [{ topicsMax: 100 }, "too_many_topics", (user, n) => delayOf(`${user}/${n}`, "k")],
+  [{ retainedMessagesMax: 100 }, "retained_full", retained],
+  [{ retainedBytesMax: 100_000 }, "retained_full", retained],
+  [{ delayedMessagesMax: 100 }, "delayed_full", delayed],
+  [{ delayedBytesMax: 102_000 }, "delayed_full", delayed],
+  [{ sessionsMax: 100 }, "too_many_sessions", session],
+  [{ willBytesMax: 100_000 }, "too_many_sessions", will],
+  [{ subscriptionsMax: 100 }, "too_many_subscriptions", filter],
+])("each user gets nine tenths of what the others leave of %j", (options, code, make) => {
+  const { driver, pools } = watched(options);
+  const { taken, refusal } = fill(driver, pools, "greedy", make);
+  expect(refusal).toContain(`${code}: this user has its fair share`);
+  expect(taken).toBeOneOf([88, 89, 90]);
+  expect(fill(driver, pools, "ana", make).taken).toBeOneOf([8, 9]);
+});
+
+describe("held messages", () => {
+  /** Each reader is a user and a filter; each topic has bytes in an older and a newer span. */
+  async function ranked(
+    readers: readonly (readonly [string, string])[],
+    bytes: Record<string, number[]>,
+  ): Promise<number[]> {
+    const driver = withUsers();
+    const names = Object.keys(bytes);
+    driver.apply(...readers.map(([user, filter], n) => consumerOf(`c${n}`, { user, filters: [filter] })));
+    driver.apply(...[...names, ...names].map((name) => publish(name)));
+    const topicIds = names.map((name) => driver.machine.topicByName(name)!.id);
+    const holds = new SessionHolds(
+      () => driver.machine,
+      async () => undefined,
+    );
+    await holds.gather(new Map(topicIds.map((id) => [id, driver.machine.head])));
+    const ends = [names.length, 2 * names.length];
+    return [...(await holds.rank({ topicIds, ends, bytes: Float64Array.from(Object.values(bytes).flat()) }))];
+  }
+
+  it("of a user with many small readers go before those of another's larger reader", async () => {
+    const ranks = await ranked(
+      [
+        ["greedy", "a"],
+        ["greedy", "b"],
+        ["ana", "c"],
+      ],
+      { a: [4, 4], b: [4, 4], c: [5, 5] },
+    );
+    expect(ranks).toEqual([16, 8, 16, 8, 10, 5]);
+  });
+
+  it("of the largest reader go first among those of one user, or without logins", async () => {
+    expect(
+      await ranked(
+        [
+          ["", "a"],
+          ["", "b"],
+        ],
+        { a: [50, 50], b: [1, 1] },
+      ),
+    ).toEqual([102, 52, 2, 1]);
+  });
+
+  it("count once for a user's fleet, and stay for the smallest user that needs them", async () => {
+    const ranks = await ranked(
+      [
+        ["greedy", "#"],
+        ["ana", "b"],
+        ["ana", "b"],
+      ],
+      { a: [50, 50], b: [1, 1] },
+    );
+    expect(ranks).toEqual([102, 51, 2, 1]);
+  });
+});

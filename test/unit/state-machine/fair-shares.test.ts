@@ -1,0 +1,197 @@
+/** What the machine counts to each user, and which user loses at its limits. */
+import { readFileSync } from "node:fs";
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { decodeEnvelope } from "../../../src/commands/codec/decode.js";
+import { EnvelopeEncoder } from "../../../src/commands/codec/encode.js";
+import type { Command } from "../../../src/commands/command.js";
+import { Machine } from "../../../src/state-machine/machine.js";
+import { delayOf } from "./delay-script.js";
+import type { Driver } from "./driver.js";
+import { publish } from "./fleet-commands.js";
+import { close, open, subscribe, willOf } from "./session-script.js";
+import { by, consumerOf, loginOf, presenceOf, sixthGoldenDriver, withUsers } from "./user-script.js";
+
+const times = <Item>(count: number, make: (n: number) => Item): Item[] =>
+  Array.from({ length: count }, (_, n) => make(n));
+const keyed = (user: string, n: number): Command => by(user, publish(user, {}, `key-${n}`));
+
+describe("a full table of idempotency keys", () => {
+  it("forgets the oldest of the user that has most", () => {
+    const driver = withUsers({ idempotencyKeysMax: 100, idempotencyAgeMs: 1_000 });
+    const ofAna = times(5, (n) => keyed("ana", n));
+    driver.apply(...ofAna);
+    driver.checkpoint();
+    driver.restart();
+    driver.apply(...times(1_000, (n) => keyed("greedy", n)));
+    expect(driver.apply(...ofAna).results).toMatchObject(times(5, () => ({ replayed: true })));
+    expect(driver.apply(keyed("greedy", 905), keyed("greedy", 904)).results).toMatchObject([
+      { replayed: true },
+      { replayed: false },
+    ]);
+    driver.timeMs += 1_000;
+    driver.apply({ kind: "tick" });
+    expect(driver.machine.idempotencyKeyCount).toBe(0);
+  });
+
+  it("forgets the oldest of all while an older member may be in the cluster", () => {
+    const driver = withUsers({ idempotencyKeysMax: 3 }, undefined, 6);
+    driver.apply(keyed("ana", 0), ...times(3, (n) => keyed("greedy", n)));
+    expect(driver.result(keyed("ana", 0))).toMatchObject({ replayed: false });
+  });
+});
+
+describe("the shares of all users", () => {
+  const join = (driver: Driver): void =>
+    void driver.apply(
+      open("g", { login: loginOf("greedy") }),
+      subscribe(1, 1, ...times(20, (n) => ({ filter: "greedy", share: `g${n}` }))),
+      open("a", { login: loginOf("ana") }),
+      subscribe(2, 1, { filter: "ana", share: "a" }),
+    );
+
+  it("lose the waiting messages of the user that has most, even if each of its shares is small", () => {
+    const driver = withUsers({ sharedWaitingMax: 100 });
+    join(driver);
+    driver.apply(close(1, 1), close(2, 1));
+    driver.apply(
+      ...times(10, () => publish("greedy")),
+      ...times(30, () => publish("ana")),
+      ...times(10, () => publish("greedy")),
+    );
+    expect([...driver.machine.shares.values()].at(-1)?.backlog.size).toBe(30);
+    const { waiting, lost } = driver.machine.sharedCounts();
+    expect(waiting).toBeLessThanOrEqual(100);
+    expect(waiting + lost).toBe(430);
+  });
+
+  it("go on when one user's members hold all that may be held", () => {
+    const driver = withUsers({ sharedHeldMax: 20 });
+    join(driver);
+    driver.apply(publish("greedy"), publish("ana"));
+    expect(driver.machine.session(2)?.shared).toHaveLength(1);
+  });
+});
+
+it("counts wills, delayed messages, presences and announcements to the user that caused them", () => {
+  const driver = withUsers();
+  driver.apply(
+    { kind: "announce-clients", isOn: true },
+    open("a", { login: loginOf("ana"), will: willOf("will", { retain: true }) }),
+    by("ana", delayOf("later", "k", {}, { retain: true })),
+    by("ana", presenceOf("here", 1)),
+  );
+  expect(driver.machine.holdings.of("ana")).toMatchObject({
+    topics: 4,
+    retained: 2,
+    delayed: 1,
+    sessions: 1,
+  });
+  driver.timeMs += 1_000;
+  driver.apply(
+    close(1, 1, { withWill: true, expirySeconds: 0 }),
+    by("rui", publish("here", { retain: true })),
+  );
+  expect(driver.machine.holdings.of("ana")).toMatchObject({
+    topics: 4,
+    retained: 3,
+    delayed: 0,
+    sessions: 0,
+  });
+  driver.apply(
+    ...[...driver.machine.allTopics()].map(({ name }): Command => ({ kind: "delete-topic", topic: name })),
+  );
+  expect([...driver.machine.holdings.all()]).toEqual([]);
+});
+
+it("decides the same after a restart at any point, and its sums stay those of the state", () => {
+  const makers: readonly ((user: string, n: number, machine: Machine) => Command)[] = [
+    keyed,
+    (user, n) => by(user, publish(`t${n}`, { retain: true, payload: new Uint8Array(300 * n) }, user)),
+    (user, n) => by(user, publish(`t${n}`)),
+    (user, n) => by(user, delayOf(`t${n}`, user, { idempotency: { key: user, digest: "00" } })),
+    (user, n) => by(user, presenceOf(`t${n}`, n)),
+    (user, n) => by(user, { kind: "create-topic", topic: `t${n}`, retention: {}, ifMissing: false }),
+    (_, n) => ({ kind: "delete-topic", topic: `t${n}` }),
+    (user, n) => consumerOf(`t${n}`, { workers: [user] }),
+    (user, n) => open(user, { login: loginOf(user), cleanStart: n === 0, will: willOf(`t${n}`) }),
+    (user, n, machine) => {
+      const { number = 0, epoch = 0 } = machine.sessionOf(user) ?? {};
+      return n === 0
+        ? close(number, epoch)
+        : subscribe(number, epoch, { filter: "#" }, { filter: "#", share: `g${n}` });
+    },
+  ];
+  const step = fc.tuple(
+    fc.constantFrom(...makers),
+    fc.constantFrom("greedy", "ana", "rui"),
+    fc.nat(3),
+    fc.boolean(),
+  );
+  const sums = ({ holdings }: Machine) =>
+    ["greedy", "ana", "rui"].map((user) => {
+      // A topic that several users wait for counts to the first, which the records do not tell.
+      const { user: _, items, topics, delayMemory, ...exact } = holdings.of(user);
+      return exact;
+    });
+  fc.assert(
+    fc.property(fc.array(step, { minLength: 60, maxLength: 90 }), (steps) => {
+      const options = {
+        idempotencyKeysMax: 4,
+        idempotencyAgeMs: 4_000,
+        sharedWaitingMax: 5,
+        sharedHeldMax: 2,
+      };
+      const [running, restarted] = [withUsers(options), withUsers(options)];
+      for (const [make, user, n, restarts] of steps) {
+        const command = make(user, n, running.machine);
+        for (const driver of [running, restarted]) driver.timeMs += 100;
+        expect(restarted.result(command)).toEqual(running.result(command));
+        restarted.checkpoint();
+        if (restarts) restarted.restart();
+      }
+      restarted.restart();
+      expect(restarted.machine.stateHash()).toBe(running.machine.stateHash());
+      expect(sums(restarted.machine)).toEqual(sums(running.machine));
+      for (const { machine } of [running, restarted]) {
+        const total = (of: "topics" | "delayMemory") =>
+          [...machine.holdings.all()].reduce((sum, it) => sum + it[of], 0);
+        expect(total("topics")).toBe(machine.topicCount + machine.expectedTopicCount);
+        expect(total("delayMemory")).toBe(machine.memoryParts.delayMemory);
+      }
+    }),
+    { numRuns: 25 },
+  );
+});
+
+describe("behaviour 6", () => {
+  const lines = readFileSync(new URL("../golden/state-behaviour-6.txt", import.meta.url), "utf8")
+    .trim()
+    .split("\n");
+
+  it("is written byte for byte as its release wrote it, and that loads", () => {
+    const driver = sixthGoldenDriver();
+    driver.checkpoint();
+    expect(driver.records().map(({ key, value }) => `${Buffer.from(value).toString("hex")} ${key}`)).toEqual(
+      lines,
+    );
+    const records = lines
+      .map((line) => line.split(" "))
+      .map(([hex, key]) => ({ key: key!, value: Buffer.from(hex!, "hex") }));
+    driver.machine = Machine.load(records);
+    driver.apply({ kind: "adopt-behaviour", behaviour: 7 }, by("ana", publish("a", { retain: true })));
+    expect(driver.result(by("ana", publish("a", { retain: true }, "key")))).toMatchObject({ replayed: true });
+    expect(driver.machine.holdings.of("")).toMatchObject({ topics: 3, retained: 1 });
+    expect(driver.machine.holdings.of("ana")).toMatchObject({ delayed: 1, retained: 1 });
+  });
+
+  it("has no consumer with workers, which needs version 7 of commands", () => {
+    const commands = [consumerOf("b", { workers: ["ana", "@staff"] }), keyed("ana", 1)];
+    expect(sixthGoldenDriver().result(commands[0]!)).toMatchObject({ code: "upgrade_pending" });
+    const encoder = new EnvelopeEncoder();
+    encoder.begin("1", 1);
+    for (const command of commands) encoder.add(command);
+    const bytes = encoder.finish(1, 1);
+    expect([bytes[0], decodeEnvelope(bytes).commands[0]]).toEqual([7, commands[0]]);
+  });
+});

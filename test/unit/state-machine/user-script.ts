@@ -1,0 +1,68 @@
+/** A machine with users, and their commands in short. */
+import { type Login, NO_LOGIN } from "../../../src/access/model.js";
+import type { Command, ConsumerSettings } from "../../../src/commands/command.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import type { MachineOptions } from "../../../src/state-machine/machine.js";
+import { delayOf } from "./delay-script.js";
+import { Driver } from "./driver.js";
+import { publish } from "./fleet-commands.js";
+import { open, subscribe, willOf } from "./session-script.js";
+
+export const loginOf = (user: string): Login => ({ ...NO_LOGIN, by: "password", user, revision: 1 });
+export const by = (user: string, command: Command): Command => ({
+  ...command,
+  actor: { revision: 1, login: loginOf(user) },
+});
+
+/** Each user may read and write everything. */
+export function withUsers(
+  options: MachineOptions = {},
+  users = ["greedy", "ana", "rui"],
+  behaviour = NEWEST_BEHAVIOUR,
+): Driver {
+  const driver = new Driver(options);
+  const changes = users.flatMap(
+    (name) =>
+      [
+        { op: "set-user", name, password: "hash" },
+        { op: "grant", to: name, right: "read", filter: "#" },
+        { op: "grant", to: name, right: "write", filter: "#" },
+      ] as const,
+  );
+  driver.apply({ kind: "adopt-behaviour", behaviour }, { kind: "change-access", changes });
+  return driver;
+}
+
+export function consumerOf(name: string, more: Partial<ConsumerSettings> = {}): Command {
+  const settings = {
+    filters: [name],
+    user: "",
+    order: "topic",
+    maxOpen: 1,
+    ackWaitMs: 1_000,
+    maxAttempts: 1,
+    backoffMs: [],
+    destination: "",
+    ...more,
+  } as const;
+  return { kind: "put-consumer", name, revision: 0, settings, seek: null, isPaused: null, redrives: false };
+}
+
+export function presenceOf(topic: string, hold: number): Command {
+  return { kind: "hold-presence", hold, topic, graceMs: 0, clientId: "", autoCreate: true, info: null };
+}
+
+/** test/unit/golden/state-behaviour-6.txt has the records that commit 4b71903 wrote for this. */
+export function sixthGoldenDriver(): Driver {
+  const driver = withUsers({}, ["ana", "rui"], 6);
+  driver.apply(
+    consumerOf("a", { user: "ana" }),
+    by("ana", publish("a", { retain: true }, "key")),
+    by("ana", { kind: "create-topic", topic: "named", retention: { bytes: 9 }, ifMissing: false }),
+    by("ana", delayOf("later", "k", { idempotency: { key: "key", digest: "00" } })),
+    by("rui", presenceOf("here", 1)),
+    open("device", { login: loginOf("rui"), will: willOf("gone") }),
+    subscribe(1, 1, { filter: "#" }, { filter: "a", share: "g" }),
+  );
+  return driver;
+}
