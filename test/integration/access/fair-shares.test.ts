@@ -81,19 +81,19 @@ it("delayed messages and filters fill only their user's share of the memory, and
   let taken = 0;
   while ((await delay(greedy, "greedy/later", large)).status < 300) taken += 1;
 
-  expect((await delay(billing, "billing/later", large)).status).toBe(202);
+  expect((await delay(billing, "billing/later", large)).status).toBe(201);
   await billing.do("POST /topic/messages?topic=billing/state&retain=true", "x");
   expect((await delay(greedy, "greedy/later", large)).json).toMatchObject({
     code: "memory_full",
     detail: expect.stringMatching(/fair share.*delayed messages take most.*jangada delayed clear/),
   });
 
-  await root.do("PATCH /access/users/greedy", { blocked: true });
+  await root.do("PATCH /access/users?name=greedy", { blocked: true });
   expect((await typed(url, "delayed clear --of greedy")).out).toContain(`--yes cancels ${taken} delayed`);
   expect((await typed(url, "delayed clear --of greedy --yes")).out).toContain(`cancelled ${taken} delayed`);
   expect((await root.do("GET /delayed")).delayed).toMatchObject([{ user: "billing" }]);
 
-  await root.do("PATCH /access/users/greedy", { blocked: false });
+  await root.do("PATCH /access/users?name=greedy", { blocked: false });
   const client = await greedyClient(node.mqtt.port, {}, node.mqtt.host);
   await expect(
     client.subscribeAsync(Array.from({ length: 24_000 }, (_, n) => `greedy/${n}`)),
@@ -170,7 +170,7 @@ it("a public topic does not make a user's jobs public, and `workers` names who m
   expect(await pulls()).toEqual([401, 200, 200, 200]);
 
   // A later user of the same name is no worker, and with `workers` no grant makes it one.
-  await root.do("DELETE /access/users/greedy");
+  await root.do("DELETE /access/users?name=greedy");
   await root.do("POST /access/users", { name: "greedy", password: PASSWORD });
   await root.do("POST /access/grants", { to: "greedy", rights: ["read"], filter: "prices" });
   expect(await pulls()).toEqual([401, 403, 200, 200]);
