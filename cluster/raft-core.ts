@@ -22,6 +22,7 @@
  */
 
 import { assertInvariant } from "../common/errors.js";
+import type { LogTime } from "../common/log-time.js";
 import {
   type ConfState,
   EMPTY_HARD_STATE,
@@ -64,7 +65,6 @@ import type { LogStore } from "./log/log-store.js";
 import { LogSender } from "./log-sender.js";
 import { OwnRemoval } from "./own-removal.js";
 import type { Transport } from "./transport/transport.js";
-import type { LogTime } from "./wall-clocks.js";
 
 /** The leader writes its time into each batch that it appends, because the batch may have waited for long at its origin. */
 export interface Dating {

@@ -1,23 +1,12 @@
 /** Asks the voters for their wall clocks, and for the log's time if they have it. */
 
+import type { LogTime, TimeBounds } from "../common/log-time.js";
 import type { NodeId, Ticker } from "./base/types.js";
 import type { Calls } from "./calls.js";
 import { fieldsOf, isCount } from "./log/snapshot-meta.js";
 
 const METHOD = "wall-clock";
 const TIMEOUT_MS_MIN = 1_000;
-
-/** The log's time at a node, and how far that may be behind the true time. */
-export interface LogTime {
-  readonly timeMs: number;
-  readonly lagMs: number;
-}
-
-/** The true time lies between these two, unless a majority's clocks are wrong. They differ when a voter is silent. */
-export interface TimeBounds {
-  readonly earliestMs: number;
-  readonly latestMs: number;
-}
 
 export interface ClockPoll extends TimeBounds {
   /** The asking node is the only voter. */

@@ -5,7 +5,7 @@
  * A step forward cuts every running duration short. The time therefore steps over the cluster's downtime before the first entry is
  * dated. A lag that remains is written into the entries, and the state machine stretches new durations by what slewing will take.
  */
-import type { LogTime, TimeBounds } from "../../cluster/wall-clocks.js";
+import type { LogTime, TimeBounds } from "../../common/log-time.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import { SLEW } from "./command.js";
 

@@ -120,7 +120,7 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
 
   // The only way to change state: commands and their encoding.
-  { files: "src/commands/", may: [...COMMON, RUNTIME, "src/access/"] },
+  { files: "src/commands/", may: [...COMMON, RUNTIME, "common/log-time.ts", "src/access/"] },
 
   // What is kept. One file knows lmdb.
   {
@@ -366,6 +366,8 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/consumers/",
       "src/node/ports.ts",
       "src/presence/",
+      "src/runtime/stall-watch.ts",
+      "src/state-machine/behaviour.ts",
       "src/state-machine/effects.ts",
       "src/replica/",
       "src/topics/",

@@ -1,14 +1,12 @@
 /** The leader's date in an envelope that is encoded already. */
+import type { LogTime } from "../../../common/log-time.js";
 import * as format from "./format.js";
 
 /**
  * The envelope with this time. A later time of its own stays, unless it could step over a lag. A change is made in a copy, because the
  * bytes may be in the log already.
  */
-export function dated(
-  payload: Uint8Array,
-  { timeMs, lagMs }: { readonly timeMs: number; readonly lagMs: number },
-): Uint8Array {
+export function dated(payload: Uint8Array, { timeMs, lagMs }: LogTime): Uint8Array {
   const given = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
   const isOlder = given.readBigUInt64LE(format.TIME_AT) < timeMs;
   const hasDeadline = (given.readUInt8(format.FLAGS_AT) & format.HAS_DEADLINE) !== 0;
