@@ -223,6 +223,13 @@ const httpLimits = {
   /** SSE: a comment this often keeps proxies awake; `retry:` tells browsers how long to wait before reconnecting. */
   sseCommentPeriodMs: 15_000,
   sseRetryMs: 1_000,
+  /** HTTP/2: the client of a stream with a presence gets a PING in each period, and has so many periods to answer it. */
+  presencePingPeriodMs: 12_000,
+  presencePingPeriodsMax: 2,
+  /** HTTP/1.1: the longest life of such a stream whose client reconnects, that client's wait, and the least grace for its return. */
+  presenceRenewalMs: 60_000,
+  renewalRetryMs: 250,
+  renewalGraceMs: 5_000,
 };
 
 /** Connections before the login, and while they close. */

@@ -88,6 +88,10 @@ export class Lifecycle {
     if (isPaused) this.onPause();
   }
 
+  get isCutOff(): boolean {
+    return this.#isCutOff;
+  }
+
   /** See `ContactWatch`. */
   cutOffIs(isCutOff: boolean): void {
     this.#isCutOff = isCutOff;

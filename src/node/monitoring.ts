@@ -9,6 +9,7 @@ import { nodeCeiling, stateCeilings } from "../overview/ceilings.js";
 import { ClientFinder } from "../overview/clients/finder.js";
 import { NodeClients } from "../overview/clients/node-clients.js";
 import { registerConsumerMetrics } from "../overview/consumer-metrics.js";
+import { cutOffProblem } from "../overview/cut-off.js";
 import { type DamageReport, damageProblems } from "../overview/damage.js";
 import { Inquiry, MY_MEMBER, type NodeLinks, roleOf } from "../overview/inquiry.js";
 import { forScrapes, registerLagGauge } from "../overview/lags.js";
@@ -206,7 +207,7 @@ export function edgeSources(core: EdgeCore): MonitoredSources {
 }
 
 function* ownProblems(
-  { config }: FrontParts,
+  { config, lifecycle }: FrontParts,
   serving: Serving,
   { machine, retention, damage }: MonitoredSources,
   front: Front,
@@ -216,6 +217,8 @@ function* ownProblems(
   const nodeId = nodeOf(config.nodeId);
   const [mqtt, http] = front.edges;
   if (damage !== undefined) yield* damageProblems(damage(), clock.nowMs());
+  // Without a leader, the overview has that problem already.
+  if (lifecycle.isCutOff && lifecycle.knowsLeader) yield cutOffProblem(nodeId);
   if (retention !== null) {
     const { latest, held } = retention();
     yield* removalProblems(nodeId, { latest, lost, nowMs: serving.clock.nowMs() });

@@ -63,6 +63,19 @@ export interface StreamSource {
   onLost(attempt: number, failure: JangadaError | undefined): number;
 }
 
+/** The items of a connection, and of those that renew it. No timer comes between them, since a hidden tab's timers can be a minute late. */
+async function* renewing(
+  connect: () => Promise<AsyncIterable<StreamItem>>,
+): AsyncGenerator<StreamItem, void, void> {
+  for (let isFirst = true, goesOn = true; goesOn; isFirst = false) {
+    goesOn = false;
+    for await (const item of await connect()) {
+      if (item.kind === "renewal") goesOn = true;
+      else if (isFirst || item.kind !== "open") yield item;
+    }
+  }
+}
+
 /** Joins one connection after another into one stream, each from the cursor that the last has reached. */
 export async function* resuming(
   start: Cursor,
@@ -75,7 +88,7 @@ export async function* resuming(
   for (let attempt = 1; !isOver(); attempt += 1) {
     let reason: JangadaError | undefined;
     try {
-      for await (const item of await source.connect(cursor, retained)) {
+      for await (const item of renewing(() => source.connect(cursor, retained))) {
         if (isOver()) return;
         if (item.kind === "open") source.onOpen();
         else attempt = 0;

@@ -4,6 +4,7 @@ import type { Credentials } from "./credentials.js";
 import { JangadaError } from "./errors.js";
 import { Exchange, type Request } from "./exchange.js";
 import { checkedRecord, objectIn } from "./message.js";
+import { page } from "./page.js";
 import { type Cursor, RETAINED_PENDING, type StreamItem } from "./stream-item.js";
 import {
   APPLIED_HEADER,
@@ -27,6 +28,13 @@ export interface StreamRequest {
 
 /** For `Accept`. A node reports temporary refusals only to clients that accept the second type, unlike EventSource. */
 export const STREAM_TYPES = "text/event-stream, application/problem+json";
+/**
+ * Lets a node end a stream with a presence now and then, to see whether the reader is still there. Only pages ask for that: a
+ * program that works on one message for long would come back too late.
+ */
+const RENEWED_STREAM_TYPES = "text/event-stream;renew=true, application/problem+json";
+/** A node announces a renewal by this `retry:`. */
+const RENEWAL_RETRY_MS = 250;
 /** Has the newest event id at the time that the stream opens; with `last` or `since`, the id after which it begins. */
 export const POSITION_HEADER = "jangada-position";
 /** The status for a stream that starts after its end. */
@@ -80,6 +88,9 @@ export function streamParser(tellsPlaces = false): (text: string) => StreamItem[
     onComment: (upTo) => {
       if (upTo !== "") ready.push({ kind: "idle", upTo });
     },
+    onRetry: (retryMs) => {
+      if (retryMs === RENEWAL_RETRY_MS) ready.push({ kind: "renewal" });
+    },
     onEvent: (event) => ready.push(...itemsOf(event)),
   });
   // The parser does not report such an id.
@@ -107,7 +118,7 @@ function httpRequest(
     method: "GET",
     path: "stream",
     query: { topic: filters, format: "json", retained, from, ...streamQuery(more, cursor === "live") },
-    headers: { accept: STREAM_TYPES },
+    headers: { accept: page.location === undefined ? STREAM_TYPES : RENEWED_STREAM_TYPES },
     credentials,
     signal,
   };

@@ -17,6 +17,8 @@ export type StreamItem =
   | { readonly kind: "idle"; readonly id?: undefined; readonly upTo: string }
   /** An id without an event. Only for a reader that asks, since they are not shared between tabs. */
   | { readonly kind: "place"; readonly id: string }
+  /** The node ends this connection only to see the reader come back. `resuming` does that, and does not pass the item on. */
+  | { readonly kind: "renewal"; readonly id?: undefined }
   /** The stream's only topic was deleted, or `until` is reached: nothing follows. */
   | { readonly kind: "deleted" | "end"; readonly id?: undefined };
 

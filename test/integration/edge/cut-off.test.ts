@@ -82,6 +82,9 @@ it.each([
     503, 503,
   ]);
 
+  if (cut === "mute")
+    expect(await (await cluster.during(fetch(`${node.url}/overview`))).text()).toContain('"kind":"cut_off"');
+
   const late = await follow("topic=a&from=earliest");
   await cluster.pass(5_500);
   expect([late.data, ended.splice(0)]).toEqual([["stored"], ["stream"]]);

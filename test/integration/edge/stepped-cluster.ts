@@ -10,7 +10,11 @@ import { ManualClock } from "../../support/manual-clock.js";
 import { TcpProxy } from "../../support/tcp-proxy.js";
 import { edgeOf, type Logged, type Settings, threeMembers } from "./stage.js";
 
+// A node would take the real time that a slow step needs for a suspension of its machine.
+vi.mock("node:os", async (original) => ({ ...(await original<object>()), uptime: () => 0 }));
+
 const STEP_MS = 25;
+const PATIENCE_MS = 70_000;
 /** A round trip over the loopback takes two turns of the event loop. */
 const TURNS_PER_STEP = 4;
 
@@ -75,7 +79,12 @@ export class SteppedCluster {
       isDone = true;
     };
     work.then(end, end);
-    for (await wait(1); !isDone; await wait(1)) await this.#step();
+    const endMs = this.#clock.monotonicMs() + PATIENCE_MS;
+    for (await wait(1); !isDone; await wait(1)) {
+      if (this.#clock.monotonicMs() > endMs)
+        throw new Error(`not done within ${PATIENCE_MS} ms of the cluster's time`);
+      await this.#step();
+    }
     return work;
   }
 

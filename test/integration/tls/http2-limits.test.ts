@@ -10,8 +10,10 @@ import { limits } from "../../../src/limits/limits.js";
 import { systemClock } from "../../../src/runtime/clock.js";
 import { silentLogger } from "../../../src/runtime/logger.js";
 import { pairOf } from "../../../src/security/certificate-files.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
 import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
+import { TcpProxy } from "../../support/tcp-proxy.js";
 import { until } from "../../support/until.js";
 import { middle, root, server } from "./certificates.js";
 import { ask2, Exchange, follow2, pinged, sessionAt } from "./http2-client.js";
@@ -42,6 +44,26 @@ async function start(
   });
   return { ...host, https, clock };
 }
+
+test("streams with a presence end within 40 s when their client answers no PING, and other streams stay", async () => {
+  const { https, edge, clock, broker } = await start();
+  await new Promise((done) => broker.submit({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR }, done));
+  const cable = await TcpProxy.to(https);
+  onTestFinished(() => cable.close());
+  const session = await sessionAt(cable.address);
+  await follow2(session, "a");
+  // More than the ten PINGs that Node lets a connection have under way.
+  for (let tab = 0; tab < 12; tab += 1) await new Exchange(session, "GET /stream?presence=ana").answered();
+  for (let passedMs = 0; passedMs < 120_000; passedMs += 6_000) {
+    clock.advance(6_000);
+    await pinged(session);
+  }
+  expect(edge.clientCount).toBe(13);
+  cable.swallow(true);
+  clock.advance(40_000);
+  expect(edge.clientCount).toBe(1);
+  await until(() => [...broker.machine.presences.all()].every(({ holders }) => holders.size === 0));
+});
 
 test("a stream that is not read falls behind alone, and catches up without loss", async () => {
   const { https, edge } = await start();

@@ -2,7 +2,7 @@
 import type { FastifyReply, FastifyRequest } from "fastify";
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
-import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../errors.js";
+import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { PresenceRequest } from "../../../presence/presences.js";
 import { type Account, hasRates } from "../../../security/usage.js";
@@ -113,7 +113,8 @@ async function open(
   const admit: Admit = (judge) => guard.admit(request.raw, judge);
   const plan = await caughtUp(context, () => streamPlanOf(context, streamFormats, request.raw, subject));
   // Before the client may learn whether a topic exists.
-  const { readable, head } = await admit((login) => ({
+  const { readable, head, user } = await admit((login) => ({
+    user: login.user,
     readable: permitted(context, login, plan),
     head: streamHeaders(plan.format, login),
   }));
@@ -122,7 +123,8 @@ async function open(
     return reply.code(204).header("Cache-Control", "no-store").send();
   if (request.method === "HEAD") return reply.headers({ ...positionHeader(context), ...head }).send();
   await assertTopicsExist(context, plan.filters);
-  if (!context.broker.takesClients) throw new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS);
+  const lack = context.broker.lackOfMemory(user);
+  if (lack !== null) throw new JangadaError("memory_full", lack);
   const { past } = plan;
   const found =
     past === null ? plan : startingAfter(plan, await startOfPast(context, reply.raw, readable, past));

@@ -189,6 +189,8 @@ export interface StreamFormat {
   heartbeat(id: string): string;
   /** The first bytes. */
   readonly opening: string;
+  /** Asks the client to come back at once. The next opening restores its usual wait. */
+  readonly renewal: string;
   /** Tells the reader that it has everything up to `id`, so that it resumes there. */
   place(id: string): string;
   /** Retained messages, before the stream. As events they carry no id: the reader's last id must not go back to theirs. */
@@ -224,6 +226,7 @@ const sseFrame: Frame = {
   place: idOnly,
   gap: gapEvent,
   deleted: deletedEvent,
+  renewal: retryField(limits.renewalRetryMs),
   end: endEvent,
 };
 
@@ -245,6 +248,7 @@ const lineFrame: Frame = {
   place: () => "",
   gap: gapLine,
   deleted: deletedLine,
+  renewal: "",
   end: endLine,
 };
 

@@ -1,6 +1,7 @@
 /** The presence of one stream. It is held before the stream opens, so that a refusal can still be answered as a problem. */
 import type { Login } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
 import type { Hold, PresenceRequest, Presences } from "../../../presence/presences.js";
 import { refusal } from "../access/requirement.js";
 
@@ -8,6 +9,7 @@ export class StreamPresence {
   /** Called when the right to write the topic has ended. The open stream sets it. */
   onRevoked: () => void = () => undefined;
   readonly #hold: Hold;
+  readonly #holdForRenewal: () => Hold;
   readonly #topic: string;
   readonly #login: Login;
   #isRevoked = false;
@@ -21,6 +23,8 @@ export class StreamPresence {
       this.onRevoked();
     };
     this.#hold = presences.hold({ ...request, login, clientId: "", ended });
+    this.#holdForRenewal = () =>
+      presences.hold({ ...request, graceMs: limits.renewalGraceMs, login, clientId: "", ended });
   }
 
   /** Rejects if the cluster has refused the presence. A missing leader is no refusal: a browser would give up for good. */
@@ -35,6 +39,17 @@ export class StreamPresence {
   /** Throws the refusal if the right has ended since the hold began. */
   assertHeld(): void {
     if (this.#isRevoked) throw refusal(this.#login, `write ${JSON.stringify(this.#topic)}`);
+  }
+
+  /**
+   * Makes the presence outlast a renewal of its stream, however short its grace is, by a second hold that ends at once. Resolves with
+   * false if the cluster has no room for a hold: it would refuse the client's next stream too.
+   */
+  async prolong(): Promise<boolean> {
+    const hold = this.#holdForRenewal();
+    const code = await hold.refusal;
+    hold.release();
+    return code === null;
   }
 
   release(): void {

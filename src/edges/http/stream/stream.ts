@@ -175,6 +175,13 @@ export class EventStream implements SubscriberSink, ConnectedClient {
     this.#options.response.end();
   }
 
+  /** Ends a stream that has caught up, and tells the client where to go on. Its connection stays for the next request. */
+  renew(): void {
+    const { eventId, format } = this.#options;
+    if (this.#subscription !== null)
+      this.end(format.renewal + format.place(eventId(this.#subscription.cursor)));
+  }
+
   /** Ends a stream that has lost its right. A reader that keeps up keeps its connection, which a pool may reuse at once. */
   revoke(): void {
     if (this.#over) return;

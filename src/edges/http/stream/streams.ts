@@ -18,6 +18,7 @@ import { RetainedQueue } from "../../retained-queue.js";
 import { accountWithRoom, keptFilters, readableFilters, takePlace } from "../access/stream-rights.js";
 import type { HttpContext } from "../context.js";
 import { outletOf } from "./outlet.js";
+import { PresenceWatch, type WatchedStream } from "./presence-watch.js";
 import { EventStream, HEARTBEATS_PER_PERIOD } from "./stream.js";
 import type { StreamFormat } from "./stream-formats.js";
 import type { StreamPlan } from "./stream-plan.js";
@@ -37,6 +38,11 @@ const REVOKED: Departure = {
 const EXPIRED: Departure = { code: "login_expired", detail: "the login has expired" };
 const FAILED: Departure = { code: "internal", detail: "the stream failed" };
 const COMPLETE: Departure = { code: "ended", detail: "the stream has sent its last message" };
+const RENEWED: Departure = {
+  code: "renewed",
+  detail: "the client is to connect again, to show that it is present",
+};
+const SILENT: Departure = { code: "connection_lost", detail: "the client has stopped answering" };
 const TOPIC_DELETED: Departure = { code: "topic_not_found", detail: "the stream's topic was deleted" };
 
 /** The head of a stream's response. */
@@ -52,11 +58,13 @@ export class EventStreams {
   /** Streams whose departure is logged. They stay open until their last bytes are sent. */
   readonly #ended = new WeakSet<EventStream>();
   readonly #cancelHeartbeat: Cancel;
+  readonly #presenceWatch: PresenceWatch;
   readonly #idPrefix: string;
   #nextId = 1;
 
   constructor(context: HttpContext) {
     this.#context = context;
+    this.#presenceWatch = new PresenceWatch(context.clock);
     this.#idPrefix = streamPrefixOf(context.broker.status().nodeId);
     this.#log = new ConnectionLog(context.logger, context.clock, "sse", context.clientEvents);
     this.#cancelHeartbeat = context.clock.every(limits.sseCommentPeriodMs / HEARTBEATS_PER_PERIOD, () => {
@@ -107,6 +115,7 @@ export class EventStreams {
       closed: () => {
         if (!this.#open.delete(id)) return;
         cancelExpiry();
+        cancelWatch?.();
         leavePlace();
         presence?.release();
         if (stream.isComplete) this.#ending(stream, COMPLETE);
@@ -125,10 +134,25 @@ export class EventStreams {
     const leavePlace = takePlace(account, filters);
     const cancelExpiry = gate.atExpiry(login, () => this.#ending(stream, EXPIRED).revoke());
     if (presence !== null) presence.onRevoked = () => this.#ending(stream, REVOKED).revoke();
+    const cancelWatch =
+      presence && this.#presenceWatch.add(request, response, this.#watched(stream, presence));
     this.#open.set(id, stream);
     this.#log.arrived(stream.view(), {});
     stream.open(subscription, { ...extraHeaders, ...streamHeaders(format, login) });
     return true;
+  }
+
+  #watched(stream: EventStream, presence: StreamPresence): WatchedStream {
+    const { broker } = this.#context;
+    // A client that is behind would see the end too late, and a browser that is refused its next stream gives up for good.
+    const mayRenew = (): boolean =>
+      stream.isCaughtUp && broker.lackOfMemory(stream.login.user) === null && broker.readiness().ready;
+    return {
+      lost: () => this.#ending(stream, SILENT).destroy(),
+      renew: async () => {
+        if (mayRenew() && (await presence.prolong())) this.#ending(stream, RENEWED).renew();
+      },
+    };
   }
 
   /** Logs the first reason for a stream's end. */

@@ -1,0 +1,102 @@
+/** Streams with a presence over HTTP/1.1, whose clients cannot be asked whether they are there. */
+import { EventSource } from "eventsource";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { follow } from "../../../clients/js/src/follow.js";
+import { Nodes } from "../../../clients/js/src/nodes.js";
+import type { Command } from "../../../src/commands/command.js";
+import { NEWEST_BEHAVIOUR } from "../../../src/state-machine/behaviour.js";
+import { FilterSet } from "../../../src/topics/filter-set.js";
+import { startHttpHost } from "../../support/http-edge-host.js";
+import { ManualClock } from "../../support/manual-clock.js";
+import { StreamClient } from "../../support/stream-client.js";
+import { until } from "../../support/until.js";
+import { publish } from "../../unit/state-machine/fleet-commands.js";
+
+const AS_EVENT_SOURCE = { accept: "text/event-stream", "cache-control": "no-cache", pragma: "no-cache" };
+
+async function start() {
+  const clock = new ManualClock();
+  const host = await startHttpHost({ clock });
+  const { broker, edge } = host;
+  const commit = (command: Command) => new Promise((done) => broker.submit(command, done));
+  await commit({ kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR });
+  onTestFinished(async () => {
+    const closed = host.close();
+    clock.advance(2_000);
+    await closed;
+  });
+  const passMinute = async (): Promise<void> => {
+    await until(() => edge.clients().every((client) => !client.view().behind));
+    clock.advance(60_000);
+    for (let round = 0; round < 3; round += 1) await commit({ kind: "tick" });
+  };
+  const presentAfter = async (ms: number): Promise<string[]> => {
+    broker.timeMs += ms;
+    await commit({ kind: "tick" });
+    return broker.retained(new FilterSet([{ filter: "#", qos: 0 }])).map(({ topic }) => topic.name);
+  };
+  return { ...host, commit, passMinute, presentAfter, ids: () => edge.clients().map(({ id }) => id) };
+}
+
+it("a page that does not come back loses its presence after a minute, and other streams stay open", async () => {
+  const { url, edge, passMinute, presentAfter } = await start();
+  await StreamClient.open(`${url}/stream?presence=page&grace=0`, AS_EVENT_SOURCE);
+  await StreamClient.open(`${url}/stream?presence=curl`);
+  await StreamClient.open(`${url}/stream?topic=a`, AS_EVENT_SOURCE);
+  await passMinute();
+  expect(await presentAfter(4_000)).toEqual(["page", "curl"]);
+  expect([await presentAfter(1_000), edge.clientCount]).toEqual([["curl"], 2]);
+});
+
+it("an EventSource comes back without a loss, a repeat or a departure, even without a grace", async () => {
+  const { url, commit, passMinute, presentAfter, ids } = await start();
+  const source = new EventSource(`${url}/stream?topic=%23&retained=true&presence=ana&grace=0`);
+  onTestFinished(() => source.close());
+  const topics: string[] = [];
+  source.onmessage = ({ data }) => topics.push(JSON.parse(data).topic);
+  await until(() => topics.length === 1);
+  const before = ids();
+  await passMinute();
+  await commit(publish("meanwhile"));
+  await until(() => topics.includes("meanwhile"));
+  expect(ids()).not.toEqual(before);
+  expect([topics, await presentAfter(10_000)]).toEqual([["ana", "meanwhile"], ["ana"]]);
+});
+
+it("the client in a page comes back without telling of a lost connection", async () => {
+  const { url, commit, passMinute, ids } = await start();
+  vi.stubGlobal("location", { origin: url });
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const states: string[] = [];
+  const request = {
+    filters: ["a"],
+    retained: false,
+    more: { presence: "ana" },
+    credentials: { token: "" },
+    signal: undefined,
+  };
+  const items = follow(new Nodes([url]), request, "live", ({ state }) => states.push(state));
+  await items.next();
+  const before = ids();
+  await passMinute();
+  await commit(publish("a"));
+  for await (const { kind } of items) {
+    if (kind === "idle") continue;
+    expect([kind, states]).toEqual(["message", ["open"]]);
+    expect(ids()).not.toEqual(before);
+    break;
+  }
+});
+
+it("a stream is not renewed while the node would refuse its presence", async () => {
+  const { url, broker, edge, passMinute } = await start();
+  await StreamClient.open(`${url}/stream?presence=ana`, AS_EVENT_SOURCE);
+  const full = vi
+    .spyOn(broker, "submit")
+    .mockImplementation((_, done) => done({ kind: "failed", code: "disk_full" }));
+  await passMinute();
+  expect(edge.clientCount).toBe(1);
+  full.mockRestore();
+  await passMinute();
+  expect(edge.clientCount).toBe(0);
+});
