@@ -298,6 +298,8 @@ const mqttLimits = {
   subscribePacketBytesMax: 4 * MIB,
   /** Filters in one such packet; also the upper bound of `--max-subscriptions`. */
   packetFiltersMax: 100_000,
+  /** The filters of such packets that wait for commit, all connections together: past it further packets wait their turn. */
+  pendingFiltersMax: 50_000,
   /** The part of an oversized PUBLISH that is kept to refuse it: the longest possible topic and the allowed properties. */
   refusedPublishBytesMax: 130 * KIB,
 

@@ -67,6 +67,34 @@ export function clientBytesOf(
   return ofClients + Math.max(0, sockets - clients) * otherSocket + tlsSockets * tls;
 }
 
+/** The parts of a `FilterSet` that decide its cost. */
+interface Filters {
+  readonly asked: readonly unknown[];
+  readonly filters: readonly { readonly filter: string }[];
+  readonly key: string;
+}
+
+/** `CLIENT_COSTS` allow for filters of this length, and for so many wildcards of a client. */
+const USUAL_FILTER_LENGTH = 48;
+const USUAL_WILDCARDS = 16;
+/** A character is in the filter and in the set's key, with up to two bytes. A wildcard may need a branch of the trie. */
+const FILTER_COSTS = Object.freeze({ character: 4, wildcard: 300, part: 150 });
+
+/** What a subscriber's filters take beyond `CLIENT_COSTS`: long ones, many wildcards, and the parts of narrowed ones. */
+export function extraBytesOf({ asked, filters, key }: Filters): number {
+  const wildcards = filters.reduce((sum, { filter }) => sum + Number(/[+#]/.test(filter)), 0);
+  return (
+    FILTER_COSTS.character * Math.max(0, key.length - USUAL_FILTER_LENGTH * asked.length) +
+    FILTER_COSTS.wildcard * Math.max(0, wildcards - USUAL_WILDCARDS) +
+    FILTER_COSTS.part * Math.max(0, filters.length - asked.length)
+  );
+}
+
+/** A pending pass over retained messages keeps its filters, even if the client has replaced or removed them. */
+export function passBytesOf({ filters, key }: Filters): number {
+  return FILTER_COSTS.part * filters.length + FILTER_COSTS.character * key.length;
+}
+
 /** Every topic may be in use at once: it then has a meter, and a place in a checkpoint or in a round of retention. */
 export const TOPIC_AT_WORK_BYTES = 550;
 /** A checkpoint copies new payloads three times, and this much of them can arrive during the one before. */

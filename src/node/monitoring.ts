@@ -76,8 +76,8 @@ export function startMonitoring(
 ): Monitoring & { readonly stop: Cancel } {
   const { metrics } = parts;
   const { links, machine, allEdges } = sources;
-  serving.memory.clientBytes = () => clientBytes(front);
   serving.memory.clientBytesOf = (user) => clientBytesOfUser(front, user);
+  serving.memory.clientBytes = () => clientBytes(front) + serving.brokers.filterBytes + front.usage.passBytes;
   const meters = new Meters(clock);
   const overview = createOverview(parts, serving, sources, front, meters);
   const shared = { links, meters, lags: overview.lags, clients: () => clientsOf(front) };

@@ -205,6 +205,8 @@ export class Usage {
   refused = 0;
   connections = 0;
   subscriptions = 0;
+  /** The memory of the filters that wait for their retained messages. */
+  passBytes = 0;
   readonly #accounts = new Map<string, Account>();
   #sweepAt = ACCOUNTS_KEPT;
 

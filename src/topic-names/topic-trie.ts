@@ -1,6 +1,7 @@
 /**
  * Finds all filters that match a name, in time proportional to the name's depth. Exact filters are in a map; wildcard
- * filters form a tree by level, which branches only where two filters differ. A test compares it with `filterMatches`.
+ * filters form a tree by level, which branches only where two filters differ, so it has no more branches than filters. A
+ * test compares it with `filterMatches`.
  */
 import { type Held, valuesOf, withoutValue, withValue } from "./small-set.js";
 import { filterMatches, isWildcard } from "./topic-name.js";
@@ -19,6 +20,8 @@ class Leaf<Value> {
 type Slot<Value> = Branch<Value> | Leaf<Value>;
 
 class Branch<Value> {
+  /** The levels that all its filters have after the one that leads here, each with a slash behind it. */
+  stem = "";
   /** By level. */
   #named: Map<string, Slot<Value>> | null = null;
   #any: Slot<Value> | undefined;
@@ -30,6 +33,16 @@ class Branch<Value> {
   get isEmpty(): boolean {
     const { here, below } = this;
     return this.#named === null && this.#any === undefined && here === undefined && below === undefined;
+  }
+
+  /** The only child, fit to take this branch's place, if the branch holds nothing else; otherwise the branch. */
+  collapsed(): Slot<Value> {
+    const children = (this.#named?.size ?? 0) + Number(this.#any !== undefined);
+    if (children !== 1 || this.here !== undefined || this.below !== undefined) return this;
+    const [level = "+"] = this.#named?.keys() ?? [];
+    const child = this.child(level) ?? this;
+    if (child instanceof Branch) child.stem = [this.stem, level, "/", child.stem].join("");
+    return child;
   }
 
   /** The child for `+`. */
@@ -122,20 +135,43 @@ function plant<Value>(root: Branch<Value>, filter: string, value: Value): void {
     }
     at = end + 1;
     const slot = branch.child(level);
-    if (slot instanceof Branch) branch = slot;
-    else if (slot?.filter === filter) {
-      slot.held = withValue(slot.held, value);
-      return;
-    } else if (slot === undefined) {
+    if (slot === undefined) {
       branch.put(level, new Leaf(filter, value));
       return;
-    } else {
-      const fork = forkAt(slot, at);
-      branch.put(level, fork);
-      branch = fork;
     }
+    if (slot instanceof Leaf && slot.filter === filter) {
+      slot.held = withValue(slot.held, value);
+      return;
+    }
+    const stem = sharedLevels(slot instanceof Leaf ? `${slot.filter}/`.slice(at) : slot.stem, filter, at);
+    at += stem.length;
+    const fork = slot instanceof Leaf ? forkAt(slot, at) : splitAt(slot, stem.length);
+    fork.stem = stem;
+    branch.put(level, fork);
+    branch = fork;
   }
   branch.here = withValue(branch.here, value);
+}
+
+/** The first levels of a stem, as far as the filter has the same from `at` on. */
+function sharedLevels(stem: string, filter: string, at: number): string {
+  let length = 0;
+  for (let nth = 0; nth < stem.length && at + nth <= filter.length; nth += 1) {
+    if (stem[nth] !== (filter[at + nth] ?? "/")) break;
+    if (stem[nth] === "/") length = nth + 1;
+  }
+  return stem.slice(0, length);
+}
+
+/** The branch at `length` characters of the stem: a new one above this, unless the stem ends there. */
+function splitAt<Value>(branch: Branch<Value>, length: number): Branch<Value> {
+  const { stem } = branch;
+  if (length === stem.length) return branch;
+  const fork = new Branch<Value>();
+  const end = levelEnd(stem, length);
+  fork.put(stem.slice(length, end), branch);
+  branch.stem = stem.slice(end + 1);
+  return fork;
 }
 
 /** A branch that holds the leaf, whose levels from `at` on are below it. */
@@ -163,8 +199,10 @@ function uproot<Value>(branch: Branch<Value>, filter: string, at: number, value:
   }
   const slot = branch.child(level);
   if (slot instanceof Branch) {
-    uproot(slot, filter, end + 1, value);
+    if (sharedLevels(slot.stem, filter, end + 1) !== slot.stem) return;
+    uproot(slot, filter, end + 1 + slot.stem.length, value);
     if (slot.isEmpty) branch.drop(level);
+    else branch.put(level, slot.collapsed());
   } else if (slot?.filter === filter) {
     const held = withoutValue(slot.held, value);
     if (held === undefined) branch.drop(level);
@@ -185,7 +223,21 @@ function visit<Value>(branch: Branch<Value>, name: string, at: number, found: Se
   if (wildcardsMatch) follow(branch.any, name, end + 1, found);
 }
 
+/** Where the name goes on after the levels from `at` on that match the stem; -1 if they do not. */
+function afterStem(stem: string, name: string, at: number): number {
+  let next = at;
+  for (let nth = 0; nth < stem.length; nth += 1) {
+    if (next > name.length) return -1;
+    if (stem[nth] === "+") next = levelEnd(name, next);
+    else if (stem[nth] === (next === name.length ? "/" : name[next])) next += 1;
+    else return -1;
+  }
+  return next;
+}
+
 function follow<Value>(slot: Slot<Value> | undefined, name: string, at: number, found: Set<Value>): void {
-  if (slot instanceof Branch) visit(slot, name, at, found);
-  else if (slot !== undefined && filterMatches(slot.filter, name)) collect(slot.held, found);
+  if (slot instanceof Branch) {
+    const next = afterStem(slot.stem, name, at);
+    if (next !== -1) visit(slot, name, next, found);
+  } else if (slot !== undefined && filterMatches(slot.filter, name)) collect(slot.held, found);
 }

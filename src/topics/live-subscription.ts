@@ -2,6 +2,7 @@
  * A running subscription: live (handed every batch of its broker at the flush) or behind (goes through recent batches and pages
  * of the store, as fast as its sink takes them, until its cursor meets the broker's). A slow sink costs a cursor, not memory.
  */
+import { extraBytesOf } from "../limits/limits.js";
 import type { CatchUp, Page, PageReader, PageWaiter, Straggler } from "./catch-up.js";
 import type { FilterSet } from "./filter-set.js";
 import type { DeliveryBatch, FilterChange, FilterWay, SubscriberSink, Subscription } from "./subscriber.js";
@@ -18,6 +19,8 @@ export interface Fanout {
   readonly flusher: Flusher;
   readonly catchUp: CatchUp;
   readonly slices: Slices;
+  /** The sum of `extraBytesOf` for all subscriptions. */
+  filterBytes: number;
   /** Creates the broker if there is none. */
   brokerFor(filters: FilterSet): TopicBroker;
   /** The broker's last subscriber has left. */
@@ -44,6 +47,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
   /** Pending filter changes, ascending. A subscription that has any is behind. */
   #changes: FilterChange[];
   #changesAsked = 0;
+  #filterBytes = 0;
 
   /** The changes are above the cursor, ascending, and not above the head. */
   constructor(
@@ -58,6 +62,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     this.#cursor = cursor;
     this.#changes = [...changes];
     this.#broker = fanout.brokerFor(filters);
+    this.#count(extraBytesOf(filters));
     this.#enter();
   }
 
@@ -102,6 +107,7 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     if (this.#state === "closed") return;
     this.#cursor = this.cursor;
     this.#state = "closed";
+    this.#count(0);
     this.#leave();
     this.#changes = [];
   }
@@ -288,7 +294,13 @@ export class LiveSubscription implements Subscription, Straggler, PageWaiter {
     if (broker !== this.#broker) this.#leave();
     this.#cursor = Math.max(this.#cursor, at);
     this.#broker = broker;
+    this.#count(extraBytesOf(filters));
     this.#enter();
+  }
+
+  #count(filterBytes: number): void {
+    this.#fanout.filterBytes += filterBytes - this.#filterBytes;
+    this.#filterBytes = filterBytes;
   }
 
   #enter(): void {

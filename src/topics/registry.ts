@@ -81,10 +81,16 @@ export class TopicBrokers {
       flusher: this.#flusher,
       catchUp: this.#catchUp,
       slices,
+      filterBytes: 0,
       brokerFor: (filters) => this.#byKey.get(filters.key) ?? this.#add(filters),
       emptied: (broker) => this.#remove(broker),
       onError: options.onError,
     };
+  }
+
+  /** The memory of the subscribers' filters, as far as their number does not tell it. */
+  get filterBytes(): number {
+    return this.#fanout.filterBytes;
   }
 
   /** Takes every effect of the state machine, and ignores those that are about sessions. */

@@ -367,6 +367,7 @@ export class Client
     this.#keepAlive?.stop();
     this.#pacer?.stop();
     this.access.end();
+    this.subscriptions.end();
     const sentThrough = this.#delivery?.close().sentThrough ?? 0;
     this.context.clients.remove(this);
     this.context.meters?.clients.delete(this);

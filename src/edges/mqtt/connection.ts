@@ -45,7 +45,7 @@ export const Hold = {
   Resting: 64,
   /** The pacer's queue is full. */
   Rate: 128,
-  /** The node's other processes are asked how many subscriptions the user has there. */
+  /** The node's other processes are asked how many subscriptions the user has there, or a packet waits in `PendingFilters`. */
   Room: 256,
 } as const;
 export type Hold = (typeof Hold)[keyof typeof Hold];

@@ -17,6 +17,7 @@ import type { ConnectionContext } from "./connection.js";
 import type { MadeKeys } from "./delayed-topic.js";
 import type { DeliveryContext } from "./delivery/context.js";
 import type { TopicCache } from "./packets/topic-cache.js";
+import type { PendingFilters } from "./pending-filters.js";
 import type { RefusedConnects } from "./refusal-notices.js";
 import type { LostOpens, SessionCloser } from "./session-closer.js";
 import type { SysBoard } from "./sys/sys-board.js";
@@ -59,6 +60,7 @@ export interface MqttEdgeOptions extends TransportOptions {
 export interface EdgeContext extends MqttEdgeOptions, Omit<ConnectionContext, "metrics"> {
   readonly topics: TopicCache;
   readonly madeKeys: MadeKeys;
+  readonly pendingFilters: PendingFilters;
   readonly delivery: DeliveryContext;
   readonly closer: SessionCloser;
   readonly lostOpens: LostOpens;

@@ -19,6 +19,7 @@ import { MadeKeys } from "./delayed-topic.js";
 import { createDeliveryContext } from "./delivery/context.js";
 import { Handshake, PendingConnects } from "./handshake.js";
 import { TopicCache } from "./packets/topic-cache.js";
+import { PendingFilters } from "./pending-filters.js";
 import { RefusedConnects } from "./refusal-notices.js";
 import { LostOpens, SessionCloser } from "./session-closer.js";
 import { SysBoard } from "./sys/sys-board.js";
@@ -87,10 +88,12 @@ class MqttServer implements MqttEdge, SessionListener {
       }),
       clients,
       topics: new TopicCache(),
+      pendingFilters: new PendingFilters(clock),
       madeKeys: new MadeKeys(options.random),
       flusher: new ReplyFlusher(),
       departures: new TurnBudget(clock),
       delivery: createDeliveryContext({
+        usage: options.gate.usage,
         broker,
         metrics,
         logger,

@@ -9,6 +9,7 @@ import { isUnreadable, narrowedBytes, type Rights } from "../../access/rights.js
 import type { SubscriptionOptions } from "../../commands/command.js";
 import { ERROR_CODES, NO_MEMORY_FOR_CLIENTS } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
+import type { Cancel } from "../../runtime/clock.js";
 import type { Account } from "../../security/usage.js";
 import { type CommandResult, LATE } from "../../state-machine/effects.js";
 import type { Departure } from "../connection-log.js";
@@ -68,6 +69,10 @@ function wantsRetained(
 /** A change of filters that takes longer than this is followed by a pause in reading, `REST_FACTOR` times as long as the change. */
 const CHANGE_MS = 10;
 const REST_FACTOR = 4;
+/** A client may always have one packet of this size under way, so a device does not wait behind gateways. */
+const SMALL_PACKET_BYTES = 256;
+
+type Handler = (client: SubscribingClient, bytes: Buffer, start: number, end: number) => void;
 
 export class Subscriptions {
   /** Filters of SUBSCRIBEs that wait for commit. */
@@ -77,8 +82,9 @@ export class Subscriptions {
   #unanswered = 0;
   #byFilter: Map<string, SubscriptionOptions> | null = null;
   /** Added since `applyChanges`, and asking for retained messages (MQTT 5.0, 3.8.3.1). */
-  #wanted: SubscriptionOptions[] = [];
+  #wanted: Map<string, SubscriptionOptions> | null = null;
   #isChanged = false;
+  #cancelWait: Cancel | null = null;
 
   constructor(client: SubscribingClient) {
     this.#client = client;
@@ -111,14 +117,16 @@ export class Subscriptions {
     const isWanted = wantsRetained(options, this.#byFilter.has(filter));
     this.#byFilter.set(filter, options);
     this.#isChanged = true;
-    if (isWanted) this.#wanted.push(options);
+    if (!isWanted) return;
+    this.#wanted ??= new Map();
+    this.#wanted.set(filter, options);
   }
 
   /** Returns whether the local subscription existed. */
   remove(filter: string): boolean {
     if (this.#byFilter?.delete(filter) !== true) return false;
     this.#isChanged = true;
-    this.#wanted = this.#wanted.filter((wanted) => wanted.filter !== filter);
+    this.#wanted?.delete(filter);
     return true;
   }
 
@@ -140,21 +148,51 @@ export class Subscriptions {
     this.#isChanged = false;
     const { connection, context, delivery } = this.#client;
     const startMs = context.clock.monotonicMs();
-    delivery.setFilters(this.local(), this.#wanted.splice(0));
+    const wanted = [...(this.#wanted?.values() ?? [])];
+    this.#wanted = null;
+    delivery.setFilters(this.local(), wanted);
     const tookMs = context.clock.monotonicMs() - startMs;
     if (tookMs < CHANGE_MS) return;
     connection.hold(Hold.Resting);
     context.clock.after(REST_FACTOR * tookMs, () => this.#client.release(Hold.Resting));
   }
 
+  /** Handles a packet now, or stops reading until `PendingFilters` has room for it. */
+  inTurn(handle: Handler, bytes: Buffer, start: number, end: number): void {
+    const client = this.#client;
+    const { connection, context } = client;
+    if (context.pendingFilters.hasRoom || (this.isIdle && end - start <= SMALL_PACKET_BYTES)) {
+      handle(client, bytes, start, end);
+      return;
+    }
+    const body = Buffer.from(bytes.subarray(start, end));
+    connection.hold(Hold.Room);
+    this.#cancelWait = context.pendingFilters.wait(() => {
+      this.#cancelWait = null;
+      // Reading resumes only after this turn, and not if `handle` holds the connection again.
+      client.release(Hold.Room);
+      connection.attempt(() => {
+        handle(client, body, 0, body.length);
+        if (connection.isOpen) client.afterRead();
+      });
+    });
+  }
+
+  /** The connection is over. */
+  end(): void {
+    this.#cancelWait?.();
+  }
+
   /** A SUBSCRIBE or UNSUBSCRIBE was submitted. */
-  awaitAnswer(): void {
+  awaitAnswer(filters: number): void {
+    this.#client.context.pendingFilters.add(filters);
     this.#unanswered += 1;
     if (this.#unanswered >= limits.subscribesInFlightMax) this.#client.connection.hold(Hold.Subscriptions);
   }
 
   /** A SUBSCRIBE or UNSUBSCRIBE was committed or refused. */
-  answered(): void {
+  answered(filters: number): void {
+    this.#client.context.pendingFilters.remove(filters);
     this.#unanswered -= 1;
     this.count();
     this.#client.pumpSoon();
@@ -205,6 +243,10 @@ interface Replicated {
 
 /** Answers with one code a filter, in their order (MQTT-3.8.4-6). Throws `PacketRefused` as `decodeSubscribe` does. */
 export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
+  client.subscriptions.inTurn(takeSubscribe, bytes, start, end);
+}
+
+function takeSubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
   const { packetId, subscriptions: asked } = decodeSubscribe(client.level, bytes, start, end);
   const subscriptions = client.connect.isBridge ? asked.map(subscriptionOfBridge) : asked;
   const { access, connection, context } = client;
@@ -215,7 +257,9 @@ export function handleSubscribe(client: SubscribingClient, bytes: Buffer, start:
   }
   connection.hold(Hold.Room);
   const wanted = { connections: 0, subscriptions: subscriptions.length };
+  context.pendingFilters.add(subscriptions.length);
   void usage.withRoom(access.login.user, access.rights.limits, wanted, () => {
+    context.pendingFilters.remove(subscriptions.length);
     if (!connection.isOpen) return;
     connection.attempt(() => {
       subscribeTo(client, packetId, subscriptions);
@@ -336,11 +380,11 @@ function subscribe(
   const { number, epoch } = session;
   const subscriptions = replicated.map(({ options }) => options);
   client.beforeSubscribe();
-  client.subscriptions.awaitAnswer();
+  client.subscriptions.awaitAnswer(replicated.length);
   client.subscriptions.filtersAsked += replicated.length;
   context.broker.submit({ kind: "subscribe", session: number, epoch, subscriptions }, (result) => {
     client.subscriptions.filtersAsked -= replicated.length;
-    client.subscriptions.answered();
+    client.subscriptions.answered(replicated.length);
     if (!connection.isOpen) return;
     if (result.kind === "failed" && (result === LATE || isUnanswerable(result.code))) {
       client.fail(result.code, "SUBSCRIBE could not be answered");
@@ -396,6 +440,10 @@ export function handleUnsubscribe(
   start: number,
   end: number,
 ): void {
+  client.subscriptions.inTurn(takeUnsubscribe, bytes, start, end);
+}
+
+function takeUnsubscribe(client: SubscribingClient, bytes: Buffer, start: number, end: number): void {
   const { packetId, filters } = decodeUnsubscribe(client.level, bytes, start, end);
   const replicated: Removal[] = [];
   const codes = filters.map((name, at): Reason => {
@@ -421,9 +469,9 @@ function unsubscribe(
   const { context, session, connection, level } = client;
   const { number, epoch } = session;
   const filters = replicated.map(({ name }) => name);
-  client.subscriptions.awaitAnswer();
+  client.subscriptions.awaitAnswer(replicated.length);
   context.broker.submit({ kind: "unsubscribe", session: number, epoch, filters }, (result) => {
-    client.subscriptions.answered();
+    client.subscriptions.answered(replicated.length);
     if (!connection.isOpen) return;
     if (
       result.kind === "failed" &&

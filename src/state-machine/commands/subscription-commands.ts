@@ -98,6 +98,8 @@ class SubscriptionChange {
   readonly #asking = new Map<string, SubscriptionOptions>();
   /** Subscriptions of earlier commands that still wait for retained messages. */
   readonly #waiting: number;
+  /** Their filters; made when first needed. */
+  #waitingFor: Set<string> | null = null;
   readonly #max: number;
   /** The limit on current and ended subscriptions together; at the limit, ended ones with QoS 0 are dropped. */
   readonly #recordsMax: number;
@@ -193,8 +195,8 @@ class SubscriptionChange {
     if (!isTopicFilter(filter) || (share !== "" && !isShareName(share))) return "invalid_filter";
     if (share === "" && !this.#session.isKept) return "invalid_request";
     // An unfinished pass for the same filter delivers its remaining messages anyway.
-    const isServed = present !== undefined && this.#isWaitingFor(filter);
-    if (!isServed && !this.#mayAsk && this.#asksForRetained(options, present !== undefined))
+    const isServed = (): boolean => present !== undefined && this.#isWaitingFor(filter);
+    if (!this.#mayAsk && this.#asksForRetained(options, present !== undefined) && !isServed())
       return "too_many_subscriptions";
     if (present === undefined) return this.#isFull() ? "too_many_subscriptions" : null;
     const grows = share === "" && !areSameTerms(present, options);
@@ -207,9 +209,10 @@ class SubscriptionChange {
   }
 
   #isWaitingFor(filter: string): boolean {
-    return this.#session.passes.some(({ subscriptions }) =>
-      subscriptions.some((one) => one.filter === filter),
+    this.#waitingFor ??= new Set(
+      this.#session.passes.flatMap(({ subscriptions }) => subscriptions.map((one) => one.filter)),
     );
+    return this.#waitingFor.has(filter);
   }
 
   /** Reserves bytes for the parts of a narrowed filter; false when they do not fit. */

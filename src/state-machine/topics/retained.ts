@@ -3,6 +3,7 @@
  * empty payload deletes it. An expired one is left out of answers, and goes when its room is needed.
  */
 
+import { TopicTrie } from "../../topic-names/topic-trie.js";
 import { type Due, DueTimes } from "../due-times.js";
 import { bodyBytes, type StoredMessage } from "../effects.js";
 import { retainedCost, retainedOutside, type Sized, treeCostMax } from "../footprint.js";
@@ -11,6 +12,9 @@ import type { RecordBatch } from "../records/record-batch.js";
 import { encodeRetained, recordKey } from "../records/records.js";
 import { RetainedMessage } from "./retained-message.js";
 import { TopicTree } from "./topic-tree.js";
+
+/** A look-up in a trie of filters takes about as long as so many steps in the tree of topics. */
+const STEPS_PER_MATCH = 8;
 
 /** The expiry of a message, which may have been replaced by then. */
 interface Expiring extends Due {
@@ -154,13 +158,27 @@ export class RetainedMessages {
 
   /** The unexpired messages that match one of the filters, in position order. Their payloads are getters, so a long list copies none. */
   matching(filters: readonly string[], nowMs: number): StoredMessage[] {
-    const ids = new Set<number>();
-    for (const filter of filters) this.#topics.find(filter, ids);
+    const ids = this.#idsMatching(filters);
     const isMost = ids.size > this.#byTopic.size / SORTED_SHARE;
     const found = isMost
       ? [...this.#byTopic.values()].filter(({ topic }) => ids.has(topic.id))
       : [...ids].flatMap((id) => this.#byTopic.get(id) ?? []).sort((a, b) => a.position - b.position);
     return found.filter((message) => isAlive(message, nowMs));
+  }
+
+  /** Each of 50,000 filters such as `+/+/x` walks the whole tree. Once that shows, each topic is tried on the remaining filters instead. */
+  #idsMatching(filters: readonly string[]): Set<number> {
+    const ids = new Set<number>();
+    const remaining = new TopicTrie<true>();
+    let stepsLeft = STEPS_PER_MATCH * (this.#byTopic.size + filters.length);
+    for (const filter of filters) {
+      if (stepsLeft > 0) stepsLeft -= this.#topics.find(filter, ids);
+      else remaining.add(filter, true);
+    }
+    if (remaining.isEmpty) return ids;
+    for (const { topic } of this.#byTopic.values())
+      if (remaining.match(topic.name).size > 0) ids.add(topic.id);
+    return ids;
   }
 
   /** About how many records `writeChanges` has to write. */

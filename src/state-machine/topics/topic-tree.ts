@@ -48,9 +48,11 @@ export class TopicTree {
     this.#remove(this.#root, name, name.split("/"), 0);
   }
 
-  /** Puts the ids of topics that a valid filter matches (MQTT 3.1.1, 4.7) into `found`. */
-  find(filter: string, found: Set<number>): void {
-    collect(this.#root, { filter, levels: filter.split("/"), found }, 0);
+  /** Puts the ids of topics that a valid filter matches (MQTT 3.1.1, 4.7) into `found`. Returns the number of places that it looked at. */
+  find(filter: string, found: Set<number>): number {
+    const search: Search = { filter, levels: filter.split("/"), found, steps: 0 };
+    collect(this.#root, search, 0);
+    return search.steps;
   }
 
   #remove(branch: Branch, name: string, levels: readonly string[], depth: number): void {
@@ -94,10 +96,12 @@ interface Search {
   readonly filter: string;
   readonly levels: readonly string[];
   readonly found: Set<number>;
+  steps: number;
 }
 
 function collect(slot: Branch | TopicRef, search: Search, depth: number): void {
   const { filter, levels, found } = search;
+  search.steps += 1;
   if (!(slot instanceof Branch)) {
     if (filterMatches(filter, slot.name)) found.add(slot.id);
     return;
@@ -114,16 +118,18 @@ function collect(slot: Branch | TopicRef, search: Search, depth: number): void {
   for (const [name, child] of slot.children) {
     // MQTT-4.7.2-1.
     if (depth === 0 && name.startsWith("$")) continue;
-    if (level === "#") collectAll(child, found);
+    if (level === "#") collectAll(child, search);
     else collect(child, search, depth + 1);
   }
 }
 
-function collectAll(slot: Branch | TopicRef, found: Set<number>): void {
+function collectAll(slot: Branch | TopicRef, search: Search): void {
+  const { found } = search;
+  search.steps += 1;
   if (!(slot instanceof Branch)) {
     found.add(slot.id);
     return;
   }
   if (slot.here !== null) found.add(slot.here.id);
-  for (const child of slot.children.values()) collectAll(child, found);
+  for (const child of slot.children.values()) collectAll(child, search);
 }

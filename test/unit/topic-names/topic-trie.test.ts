@@ -42,6 +42,27 @@ describe("the trie says what a scan of all filters says", () => {
     );
   });
 
+  test("while filters that share long runs of levels come and go", () => {
+    const random = seededRandom(9);
+    const pick = (from: readonly string[]): string => from[Math.floor(random.unit() * from.length)]!;
+    const levels = (rare: readonly string[]): string =>
+      Array.from({ length: 1 + random.unit() * 7 }, () => (random.unit() < 0.75 ? "a" : pick(rare))).join(
+        "/",
+      );
+    const trie = new TopicTrie<string>();
+    const held = new Set<string>();
+    for (let step = 0; step < 5_000; step += 1) {
+      const filter = levels(["+", "", "ab"]) + pick(["", "/#", "/+"]);
+      trie.add(filter, filter);
+      held.add(filter);
+      const gone = held.size > 8 ? pick([...held]) : levels(["+", ""]);
+      trie.remove(gone, gone);
+      held.delete(gone);
+      const name = levels(["", "ab"]);
+      expect([...trie.match(name)].sort()).toEqual([...held].filter((it) => filterMatches(it, name)).sort());
+    }
+  });
+
   test("with every filter of two levels and a `#`, and several values under each, until the last is gone", () => {
     const levels = ["a", "b", "", "+"];
     const filters = levels

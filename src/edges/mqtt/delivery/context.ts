@@ -12,6 +12,8 @@ import { PublishEncoder } from "./publish-encoder.js";
 
 export interface DeliveryContextOptions {
   readonly broker: Broker;
+  /** Counts against the node's memory. */
+  readonly usage?: { passBytes: number };
   readonly metrics: Pick<EdgeMetrics, "messagesOut" | "bytesOut" | "dropped">;
   readonly logger: Logger;
   readonly clock: Clock;

@@ -180,7 +180,7 @@ export class Delivery implements Pump, LiveOwner {
     if (this.#isRunning) this.exchanges.reporter.close();
     this.#isRunning = false;
     this.#live.close();
-    this.#retained?.releasePlan();
+    this.#retained?.close();
     this.#outbox.close();
     return { sentThrough: this.#live.sentThrough };
   }

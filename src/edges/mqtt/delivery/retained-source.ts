@@ -4,6 +4,7 @@
  */
 
 import { JangadaError, NO_MEMORY_FOR_CLIENTS } from "../../../errors.js";
+import { passBytesOf } from "../../../limits/limits.js";
 import { clientNumberOf, type StoredMessage } from "../../../state-machine/effects.js";
 import type { RetainedPass } from "../../../state-machine/sessions/session-view.js";
 import { isWildcard } from "../../../topic-names/topic-name.js";
@@ -29,9 +30,13 @@ interface Pass {
 
 /** Messages looked up in one turn of the event loop. */
 const LOOKED_UP_PER_TURN = 1_024;
+/** Trying so many filters on a message takes as long as looking it up. */
+const FILTERS_PER_LOOK_UP = 256;
 
 /** Pending passes of a session that is not kept; further ones are merged into the newest. */
 const PASSES_MAX = 64;
+/** On a node without memory, a client whose pending passes hold more than this cannot ask for another. */
+const FEW_PASS_BYTES = 64 * 1024;
 
 export class RetainedSource {
   /** How many messages the source has dealt with. */
@@ -44,6 +49,8 @@ export class RetainedSource {
   readonly #clientNumber: number;
   /** Oldest first. */
   #passes: Pass[] = [];
+  #passBytes = 0;
+  #isClosed = false;
   #newestSource = 0;
   /** The source continues in a later turn. */
   #isScheduled = false;
@@ -70,10 +77,15 @@ export class RetainedSource {
 
   /** Adds a pass for a session that is not kept. */
   want(wanted: readonly Filter[]): void {
+    if (this.#passBytes > FEW_PASS_BYTES && !this.#options.context.broker.takesClients) {
+      this.#options.onFailed(new JangadaError("memory_full", NO_MEMORY_FOR_CLIENTS));
+      return;
+    }
     const joined = this.#passes.length >= PASSES_MAX ? this.#passes.pop() : undefined;
     const filters = new FilterSet([...(joined?.filters.asked ?? []), ...wanted], this.#clientNumber);
     const asOf = this.#options.context.broker.head;
     this.#passes.push({ asOf, filters, progress: null, plan: null, next: 0, cursor: 0 });
+    this.#count(passBytesOf(filters) - (joined === undefined ? 0 : passBytesOf(joined.filters)));
   }
 
   /** Adds the new passes of a kept session. An earlier connection may have sent all of a resumed pass. */
@@ -96,23 +108,38 @@ export class RetainedSource {
       const filters = new FilterSet(subscriptions, this.#clientNumber);
       const pass: Pass = { asOf, filters, progress, plan: null, next: 0, cursor: through };
       this.#passes.push(pass);
+      this.#count(passBytesOf(filters));
     }
   }
 
   /** Offers messages until one has to wait. A pass above the head `asOfMax` sends only messages of the in-flight table. */
   pump(asOfMax: number): void {
-    for (let left = LOOKED_UP_PER_TURN; !this.#isScheduled && this.#sender.outbox.isWritable; left -= 1) {
+    const cost = 1 + Math.floor(this.#live.filters.filters.length / FILTERS_PER_LOOK_UP);
+    for (let left = LOOKED_UP_PER_TURN; !this.#isScheduled && this.#sender.outbox.isWritable; left -= cost) {
       const pass = this.#passes[0];
       if (pass === undefined) return;
-      if (left === 0) this.#goOnLater();
+      if (left <= 0) this.#goOnLater();
       else if (pass.plan === null) this.#makePlan(pass);
       else if (pass.next === pass.plan.size) this.#finish(pass);
       else if (!this.#offerNext(pass, pass.plan, asOfMax)) return;
     }
   }
 
-  /** The pass is over, or the connection. */
-  releasePlan(): void {
+  /** The connection is over. */
+  close(): void {
+    this.#releasePlan();
+    this.#count(-this.#passBytes);
+    this.#isClosed = true;
+  }
+
+  #count(bytes: number): void {
+    if (this.#isClosed) return;
+    const { usage } = this.#options.context;
+    this.#passBytes += bytes;
+    if (usage !== undefined) usage.passBytes += bytes;
+  }
+
+  #releasePlan(): void {
     this.#release?.();
     this.#release = null;
   }
@@ -145,7 +172,8 @@ export class RetainedSource {
   }
 
   #finish(pass: Pass): void {
-    this.releasePlan();
+    this.#releasePlan();
+    this.#count(-passBytesOf(pass.filters));
     pass.cursor = pass.asOf;
     // Unlike `shift`, this frees the spare capacity.
     this.#passes = this.#passes.slice(1);
