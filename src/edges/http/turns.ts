@@ -3,10 +3,20 @@
  * alternate, so a flood from one of them delays another by a single turn.
  */
 import type { ServerResponse } from "node:http";
-import { setImmediate as nextTurn } from "node:timers/promises";
+import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import type { Clock } from "../../runtime/clock.js";
+
+/** A commit takes several turns of the event loop. So that each does not wait for a costly request, a pause follows such a one. */
+const REST_SHARE = 0.25;
+const REST_MS_MIN = 5;
+const REST_MS_MAX = 100;
+
+function restAfter(tookMs: number): Promise<void> {
+  const restMs = Math.min(REST_SHARE * tookMs, REST_MS_MAX);
+  return restMs < REST_MS_MIN ? nextTurn() : wait(restMs);
+}
 
 function tooBusy(): JangadaError {
   return new JangadaError(
@@ -30,12 +40,12 @@ export class Turns {
   async run<Result>(user: string, response: ServerResponse, work: () => Promise<Result>): Promise<Result> {
     if (this.#free > 0) this.#free -= 1;
     else await this.#turn(user, response);
+    const startMs = this.#clock.monotonicMs();
     try {
       return await work();
     } finally {
       if (this.#waiting.size === 0) this.#free += 1;
-      // Heartbeats and deliveries get through in between.
-      else void nextTurn().then(() => this.#handOn());
+      else void restAfter(this.#clock.monotonicMs() - startMs).then(() => this.#handOn());
     }
   }
 

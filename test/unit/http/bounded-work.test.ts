@@ -1,0 +1,86 @@
+/** The parts that bound a request's memory. test/integration/large-requests tries them on whole nodes. */
+import { IncomingMessage, ServerResponse } from "node:http";
+import { Socket } from "node:net";
+import fc from "fast-check";
+import type { FastifyRequest } from "fastify";
+import { expect, it } from "vitest";
+import * as z from "zod";
+import { AnswerText } from "../../../src/edges/http/answer-text.js";
+import { BodyReader } from "../../../src/edges/http/request/body.js";
+import { bodyOf } from "../../../src/edges/http/request/json-body.js";
+import { Turns } from "../../../src/edges/http/turns.js";
+import { limits } from "../../../src/limits/limits.js";
+import { ManualClock } from "../../support/manual-clock.js";
+
+const response = (): ServerResponse => new ServerResponse(new IncomingMessage(new Socket()));
+
+function parsed(json: unknown, schema: z.ZodType, spareBytes = 2 ** 30): unknown {
+  const request = { body: Buffer.from(JSON.stringify(json)), headers: {} } as FastifyRequest;
+  return bodyOf(request, schema, { entries: undefined, spareHeapBytes: () => spareBytes });
+}
+
+it("users take turns, so a flood does not keep another user waiting", async () => {
+  const turns = new Turns(new ManualClock(), 1);
+  let order = "";
+  await Promise.all([..."aaaabb"].map((user) => turns.run(user, response(), async () => (order += user))));
+  expect(order).toBe("aababa");
+});
+
+it("no work is done for a client that has left or waited too long, and a failure frees its turn", async () => {
+  const clock = new ManualClock();
+  const turns = new Turns(clock, 1);
+  let fail = (_error: Error): void => undefined;
+  const first = turns.run("a", response(), () => new Promise((_resolve, reject) => (fail = reject)));
+  const leaving = response();
+  const [left, late] = [leaving, response()].map((it) => turns.run("a", it, async () => "done"));
+  leaving.emit("close");
+  await expect(left).rejects.toMatchObject({ code: "overloaded" });
+  clock.advance(limits.httpTurnWaitMs);
+  await expect(late).rejects.toMatchObject({ code: "overloaded" });
+  fail(new Error("broken"));
+  await expect(first).rejects.toThrow("broken");
+  expect(await turns.run("a", response(), async () => "done")).toBe("done");
+});
+
+it("an answer in pieces is the text of JSON.stringify", () => {
+  const long = Array(3).fill("😀\0".repeat(5_000));
+  fc.assert(
+    fc.property(fc.jsonValue(), fc.boolean(), (value, isLong) => {
+      const answer = { missing: undefined, value, rows: isLong ? long : [undefined, Number.NaN] };
+      const whole = new AnswerText().addJson(answer).whole();
+      expect([Buffer.isBuffer(whole), String(whole)]).toEqual([isLong, JSON.stringify(answer)]);
+    }),
+  );
+});
+
+it("the validation of a list stops at its first fault, however deep it lies", () => {
+  const seen = new Set<number>();
+  const item = z.number().refine((number) => seen.add(number) && number < 2, "too high");
+  const schema = z.object({ rows: z.array(z.object({ items: z.array(item).default([]) })).nullish() });
+  expect(() => parsed({ rows: [{}, { items: [...Array(5_000).keys()] }] }, schema)).toThrow(
+    "rows.1.items.2: too high",
+  );
+  expect([...seen]).toEqual([0, 1, 2]);
+});
+
+it("a list that suits only one option of a union is taken whole", () => {
+  const list = Array(1_000).fill(1);
+  expect(parsed(list, z.union([z.array(z.string()), z.array(z.number())]))).toEqual(list);
+});
+
+it("a body for which the heap has no room is refused with the remedy", () => {
+  const text = "x".repeat(2 ** 20);
+  expect(() => parsed(text, z.string(), 2 ** 22)).toThrow(/4 MiB to spare.*--max-old-space-size/);
+  expect(parsed(text, z.string(), 2 ** 23)).toBe(text);
+});
+
+it("a complete body has its room until it is answered", () => {
+  const bodies = new BodyReader(new ManualClock());
+  const first = response();
+  expect([bodies.hold(first, limits.httpBodyBytesHeldMax), bodies.hold(response(), 1)]).toEqual([
+    true,
+    false,
+  ]);
+  first.emit("close");
+  expect(bodies.hold(response(), 1)).toBe(true);
+});
