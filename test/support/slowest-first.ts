@@ -7,6 +7,7 @@ const SLOWEST = [
   "sim/sim-of-many",
   "cluster/open-job",
   "access/matrix",
+  "large-requests/",
   "cluster/",
   "docs/",
   "sim/",
