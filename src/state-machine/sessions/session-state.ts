@@ -28,6 +28,9 @@ export function ownedWill(will: Will): Will {
   return Object.freeze({ topic, payload, contentType, qos, retain, properties, expirySeconds, delaySeconds });
 }
 
+/** So many stay a list, which is smaller than a set. */
+const FEW_MEMBERSHIPS = 16;
+
 export class SessionState implements Session {
   readonly number: number;
   readonly clientId: string;
@@ -47,14 +50,14 @@ export class SessionState implements Session {
   subscriptionsBytes = 0;
   live: DeliveryProgress;
   passes: readonly PassProgress[] = NONE;
-  /** Includes shares that the session has left while it still holds their messages. */
-  memberships: readonly SharedMember[] = NONE;
   inflight: readonly OpenExchange[] | null = null;
   openedAt = 0;
   closedAt = 0;
   sentThrough = 0;
   marks = 0;
   #incoming: Set<number> | null = null;
+  /** A set during changes to a long list: copying it for each of 50,000 shares in a SUBSCRIBE would stop every node for long. */
+  #memberships: readonly SharedMember[] | Set<SharedMember> = NONE;
 
   constructor(number: number, clientId: string, isKept: boolean, createdAtMs: number, through: number) {
     this.number = number;
@@ -62,6 +65,19 @@ export class SessionState implements Session {
     this.isKept = isKept;
     this.createdAtMs = createdAtMs;
     this.live = new DeliveryProgress(through);
+  }
+
+  /** Includes shares that the session has left while it still holds their messages. Later changes do not affect the list. */
+  get memberships(): readonly SharedMember[] {
+    if (this.#memberships instanceof Set) this.#memberships = [...this.#memberships];
+    return this.#memberships;
+  }
+
+  setMembership(member: SharedMember, isMember: boolean): void {
+    const all = this.#memberships instanceof Set ? this.#memberships : new Set(this.#memberships);
+    if (isMember) all.add(member);
+    else all.delete(member);
+    this.#memberships = all.size > FEW_MEMBERSHIPS ? all : [...all];
   }
 
   get shared(): readonly SharedItem[] {

@@ -96,7 +96,7 @@ export class SharedGroup {
     if (present !== undefined) return present;
     const member = new SharedMember(session, this);
     this.#members.set(session.number, member);
-    session.memberships = [...session.memberships, member];
+    session.setMembership(member, true);
     return member;
   }
 
@@ -336,7 +336,7 @@ export class SharedGroup {
     const { session } = member;
     this.#changed(member);
     this.#members.delete(session.number);
-    session.memberships = session.memberships.filter((it) => it !== member);
+    session.setMembership(member, false);
   }
 
   #changed(member: SharedMember): void {
