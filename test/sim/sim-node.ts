@@ -208,6 +208,8 @@ export class SimNode {
 
   /** Whether what was done to its disk is why. */
   #explains(error: unknown): boolean {
+    // A read that has waited for a repair in vain.
+    if (error instanceof Error && codeOf(error) === "not_ready") return this.#explains(error.cause);
     return this.faults?.explains(error) === true || this.#isOfDamage(error);
   }
 

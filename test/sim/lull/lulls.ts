@@ -20,6 +20,8 @@ import { ADD_CONSUMER, CONSUMER, JOBS, Waiters } from "./waiters.js";
 const RECOVERY_MS = 15_000;
 /** A process that answers reads serves its other clients within this time. */
 const SOON_MS = 3_000;
+/** A process that is cut off sends its clients away after 30 beats of five ticks. */
+const SENT_AWAY_TICKS = 5 * 36;
 const RETRY_MS = 100;
 
 export interface Cast {
@@ -72,11 +74,14 @@ export class Lulls {
     world.counts["quiet seconds"] += Math.round(quietMs / 1_000);
     if (world.violation !== null) return;
 
-    const faultMs = strike(luck.pick(profile.lulls.mishaps), this.#stage, place, luck);
+    const mishap = luck.pick(profile.lulls.mishaps);
+    const faultMs = strike(mishap, this.#stage, place, luck);
     sleepers.leave(this.#serving);
     // The writes of these clients would tell a node that starts the time.
     if (place.scope.alive) world.after(luck.around(2 * profile.tickMs), () => this.#stir(place, luck));
     await world.runUntil(world.nowMs + faultMs);
+    const isCutOff = mishap.endsWith("cut") && setting.history.voters.size > 1;
+    if (isCutOff && faultMs > SENT_AWAY_TICKS * profile.tickMs) waiters.haveLeft();
     if (place.scope.alive) await this.#writesResume(place);
     else await this.#firstClientsReturn(`${name}b`, place, luck);
     await this.#allServe();

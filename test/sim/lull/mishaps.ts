@@ -30,7 +30,7 @@ export function strike(mishap: Mishap, stage: Stage, place: Life, luck: Chance):
       stage.group.nodes.find((node) => node.id === id)?.crash("in a lull", "unnoticed restart");
       return 0;
     case "outage":
-      return outage(stage, luck);
+      return outage(stage, luck.of(0.3) ? place : null, luck);
     case "freeze":
       world.fault("long freeze");
       place.scope.pausedUntilMs = world.nowMs + ms;
@@ -48,15 +48,19 @@ export function strike(mishap: Mishap, stage: Stage, place: Life, luck: Chance):
   }
 }
 
-/** All members lose their power. They return together, or some of them later. */
-function outage({ setting: { world }, group }: Stage, luck: Chance): number {
+/** The members lose their power, and return together or one by one. A `survivor` stands still meanwhile, and keeps its time. */
+function outage({ setting: { world }, group }: Stage, survivor: Life | null, luck: Chance): number {
   const leastMs = luck.pick([0, 500, 5_000, 30_000]);
   let mostMs = 0;
   for (const node of group.standing) {
+    if (node.life === survivor) continue;
     const ms = leastMs + (luck.of(0.3) ? luck.between(0, 8_000) : 0);
     mostMs = Math.max(mostMs, ms);
     node.downUntilMs = world.nowMs + ms;
     node.crash("in an outage", "power cut of all nodes", true);
   }
+  if (survivor === null) return mostMs;
+  mostMs += luck.between(0, 8_000);
+  survivor.scope.pausedUntilMs = world.nowMs + mostMs;
   return mostMs;
 }

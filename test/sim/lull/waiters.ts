@@ -58,6 +58,14 @@ export class Waiters {
     await this.#subscriber.hears("suback");
   }
 
+  /** Their process has been cut off for longer than the stated time. */
+  haveLeft(): void {
+    this.#setting.world.check(
+      this.#subscriber.isSentAway,
+      () => `served: ${this.#place.id} is cut off, and keeps its subscriber`,
+    );
+  }
+
   /** The job has been published. */
   async areServedWithin(ms: number): Promise<void> {
     const { world } = this.#setting;

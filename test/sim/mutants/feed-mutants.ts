@@ -43,7 +43,7 @@ export const FEED: readonly Mutant[] = [
     conditions: withEdges({ hostileMs: 2_000, tabs: 8 }, { apart: 1, workers: 0, strokeMs: 5_000 }),
     edits: [
       ...edit("dist/src/node/serving.js", "isSameOwner(effect.of, sessions.owner)", "false"),
-      ...edit(EDGE_CORE, "presences.holdAgain();", "{}"),
+      ...edit(EDGE_CORE, "listener.onForgotten();", "{}"),
     ],
     shows: /is open, and not present/,
   },

@@ -379,11 +379,7 @@ const SESSIONS: readonly Mutant[] = [
     name: "sessions: a session does not end when its time is over",
     rule: "MQTT 5.0, 3.1.2.11.2",
     nodes: 1,
-    edits: edit(
-      `${MACHINE}/sessions/session-state.js`,
-      "return this.expirySeconds === SESSION_NEVER_EXPIRES ? 0",
-      "return this.expirySeconds > 0 ? 0",
-    ),
+    edits: edit(`${MACHINE}/commands/session-lifecycle.js`, "after(session.expirySeconds)", "0"),
     conditions: ROAMERS,
     shows: /is there as|is due, and is not published/,
   },

@@ -66,7 +66,11 @@ export const PRESENCE: readonly Mutant[] = [
     rule: "a presence lasts for the grace of each holder",
     nodes: 1,
     conditions: withTabs(),
-    edits: edit(TABLE, "Math.max(presence.endsAtMs, nowMs + graceMs)", "nowMs + graceMs"),
+    edits: edit(
+      TABLE,
+      "Math.max(presence.endsAtMs, nowMs + this.#stretched(graceMs))",
+      "nowMs + this.#stretched(graceMs)",
+    ),
     shows: /appear where/,
   },
   {
@@ -104,7 +108,7 @@ export const PRESENCE: readonly Mutant[] = [
     conditions: { profile: { ...CUT_OFF.profile, snapshotLogBytes: 300 } },
     edits: edit(
       "dist/src/node/serving.js",
-      "presences.holdAgain();\n        },\n        onLeader",
+      "onForgotten();\n        },\n        onLeader",
       "},\n        onLeader",
     ),
     shows: /is open, and not present/,

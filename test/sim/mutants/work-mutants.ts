@@ -43,7 +43,11 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a message is offered again after ackWaitSeconds",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${MACHINE}/consumers/consumer-state.js`, "isPushed ? 0 : nowMs + settings.ackWaitMs", "0"),
+    edits: edit(
+      `${MACHINE}/consumers/consumer-state.js`,
+      "isPushed ? 0 : nowMs + this.#others.stretched(settings.ackWaitMs)",
+      "0",
+    ),
     shows: /stale receipt for good|lacks the end of/,
   },
   {
