@@ -150,7 +150,7 @@ export function withLulls(lulls: Partial<Profile["lulls"]>, more: Partial<Profil
     strokeMs: 3_000,
     tickMs: 50,
     thinkMs: 400,
-    readMs: 2_000,
+    readMs: 600,
     calmFactor: 1,
     whimMs: 300,
     goneAfterMs: 1_000,
