@@ -27,26 +27,29 @@ describe("a pull that waits gets the next job", () => {
   });
 });
 
-it.each(["isolated", "mute"] as const)("an edge keeps its publishers when its member is %s", async (cut) => {
-  const cluster = await SteppedCluster.start();
-  const edge = await cluster.edge();
-  const client = await cluster.during(clientAt(edge));
-  const { edges, leaderId } = await cluster.status();
-  const member = cluster.members[Number(edges[0]!.member) - 1]!;
-  // A leader that is not heard steps down, and so knows of its trouble.
-  if (member.node.nodeId === leaderId)
-    await cluster.during(new Api(member.url, {}).do("POST /cluster/leader"));
-  cluster.cut(member, cut);
-  let acknowledged = 0;
-  for (let sent = 0; sent < 160; sent += 1) {
-    client.publish("a", String(sent), { qos: 1 }, (error) => {
-      if (!error) acknowledged += 1;
-    });
-    await cluster.pass(50);
-  }
-  await cluster.pass(1_000);
-  expect([client.connected, acknowledged]).toEqual([true, 160]);
-});
+it.each(["isolated", "mute", "lagging"] as const)(
+  "an edge keeps its publishers when its member is %s",
+  async (cut) => {
+    const cluster = await SteppedCluster.start();
+    const edge = await cluster.edge();
+    const client = await cluster.during(clientAt(edge));
+    const { edges, leaderId } = await cluster.status();
+    const member = cluster.members[Number(edges[0]!.member) - 1]!;
+    // A leader that is not heard steps down, and so knows of its trouble.
+    if (member.node.nodeId === leaderId)
+      await cluster.during(new Api(member.url, {}).do("POST /cluster/leader"));
+    cluster.cut(member, cut);
+    let acknowledged = 0;
+    for (let sent = 0; sent < 160; sent += 1) {
+      client.publish("a", String(sent), { qos: 1 }, (error) => {
+        if (!error) acknowledged += 1;
+      });
+      await cluster.pass(50);
+    }
+    await cluster.pass(1_000);
+    expect([client.connected, acknowledged]).toEqual([true, 160]);
+  },
+);
 
 it.each([
   ["a member", "isolated"],

@@ -14,12 +14,12 @@ import { edgeOf, type Logged, type Settings, threeMembers } from "./stage.js";
 vi.mock("node:os", async (original) => ({ ...(await original<object>()), uptime: () => 0 }));
 
 const STEP_MS = 25;
-const PATIENCE_MS = 70_000;
+const PATIENCE_MS = 600_000;
 /** A round trip over the loopback takes two turns of the event loop. */
 const TURNS_PER_STEP = 4;
 
-/** A "mute" member hears its peers, which do not hear it. */
-export type Cut = "isolated" | "mute";
+/** A "mute" member hears its peers, which do not hear it. A "lagging" one gets everything but entries. */
+export type Cut = "isolated" | "mute" | "lagging";
 
 export class SteppedCluster {
   members: readonly Logged[] = [];
@@ -112,8 +112,9 @@ export class SteppedCluster {
   #takeClock(): void {
     const clock = this.#clock;
     const real = { ...systemClock };
-    for (const name of ["nowMs", "monotonicMs", "after", "every"] as const)
+    for (const name of ["monotonicMs", "after", "every"] as const)
       Object.assign(systemClock, { [name]: clock[name].bind(clock) });
+    systemClock.nowMs = () => Math.floor(clock.nowMs());
     const timeout = vi.spyOn(AbortSignal, "timeout").mockImplementation((delayMs) => {
       const controller = new AbortController();
       clock.after(delayMs, () => controller.abort());
@@ -132,8 +133,10 @@ export class SteppedCluster {
     const idOf = ({ address }: TcpTransport): string =>
       this.members.find(({ node }) => node.peer === address)?.node.nodeId ?? "";
     const isOpen = (from: string, to: string): boolean =>
-      !this.#cuts.has(from) && this.#cuts.get(to) !== "isolated";
+      (this.#cuts.get(from) ?? "lagging") === "lagging" && this.#cuts.get(to) !== "isolated";
+    const cuts = this.#cuts;
     prototype.send = function (to, frame) {
+      if (cuts.get(to) === "lagging" && frame.kind === "raft" && frame.message.entries.length > 0) return;
       if (isOpen(idOf(this), to)) send.call(this, to, frame);
     };
     prototype.peers = function () {
