@@ -15,7 +15,8 @@ describe("a disk call that fails", () => {
   test.each(FAILURES)(
     "%s: the node goes on or stops and says so; what was acknowledged is there afterwards, once",
     async (failure) => {
-      const first = 7 + 5 * FAILURES.indexOf(failure);
+      // No start does without its first calls. Later ones come in varying order, and a node may outlive all that a sample hits.
+      const first = 2 + FAILURES.indexOf(failure);
       const report = await sweep({ failure, first, step: STEP, width: 2 });
       expect(report.violations).toEqual([]);
       expect(report.acknowledged).toBeGreaterThan(0);

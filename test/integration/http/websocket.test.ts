@@ -231,7 +231,7 @@ describe("what a client may cost", () => {
     const stream = await served();
     const closed = once(stream.resume(), "close");
     raw.socket.pause();
-    raw.send(Buffer.concat(Array.from({ length: 200_000 }, () => clientFrame(Opcode.Ping, "a".repeat(125)))));
+    raw.send(Buffer.concat(Array(200_000).fill(clientFrame(Opcode.Ping, "a".repeat(125)))));
     await closed;
   });
 

@@ -25,8 +25,9 @@ function arrived(): string[] {
   return server.broker.store.messages.map(({ payload }) => Buffer.from(payload).toString());
 }
 
-function onOneConnection(): void {
-  expect(arrived()).toEqual(ARRIVED);
+/** At QoS 0 a client may have ended before the edge has read all that it sent. */
+async function onOneConnection(): Promise<void> {
+  await expect.poll(arrived).toEqual(ARRIVED);
   expect(server.metrics.of("connections")).toBe(1);
 }
 
@@ -52,13 +53,13 @@ describe.each(CASES)("protocol level %i, QoS %i", (version, qos) => {
     await client.endAsync();
     const refused = outcomes.flatMap(({ status }, i) => (status === "rejected" ? [i] : []));
     expect(refused).toEqual(isNewer && qos > 0 ? [REFUSED_AT] : []);
-    onOneConnection();
+    await onOneConnection();
   });
 
   it("mosquitto_pub -l", async (context) => {
     const args = ["-V", isFive(version) ? "mqttv5" : "mqttv311", "-h", "127.0.0.1", "-p", `${server.port}`];
     await feed(programOr(context, "mosquitto_pub"), [...args, "-q", `${qos}`, "-t", TOPIC, "-l"]);
-    onOneConnection();
+    await onOneConnection();
   });
 
   it("paho-mqtt", async (context) => {
@@ -69,7 +70,7 @@ describe.each(CASES)("protocol level %i, QoS %i", (version, qos) => {
     );
     if (!isThere) context.skip("paho-mqtt is not installed here");
     await feed(python, ["-c", PAHO, `${server.port}`, `${version}`, `${qos}`, TOPIC]);
-    onOneConnection();
+    await onOneConnection();
   });
 });
 
