@@ -182,7 +182,7 @@ it("a public topic does not make a user's jobs public, and `workers` names who m
   await root.shows("bills", { waitingPulls: 1 });
   await root.do("PATCH /consumers/bills", { workers: [] });
   await root.publish("prices", "2");
-  expect((await waiting).status).toBe(403);
+  expect((await waiting).outcome).toBe("login_required");
   expect(await billing.pull("bills", "wait=60")).toMatchObject([{ payload: "2", attempt: 1 }]);
   expect((await root.ask("PATCH /consumers/bills", { workers: ["@"] })).status).toBe(400);
 });
