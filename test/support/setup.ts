@@ -1,6 +1,8 @@
 /** Runs before each test file, and makes the process and its assertions cheaper. */
+import fc from "fast-check";
 import { chai, expect } from "vitest";
 import { keepTickShape } from "../../src/runtime/tick-shape.js";
+import { sample } from "./effort.js";
 
 /** vitest compares bytes one by one, and then again as properties. Arrays of different classes are left to it. */
 function sameBytes(one: unknown, other: unknown): boolean | undefined {
@@ -13,4 +15,6 @@ if (chai.config.useProxy) {
   chai.config.useProxy = false;
   expect.addEqualityTesters([sameBytes]);
   keepTickShape();
+  // `npm test` gives the same result every time. The thorough run tries new inputs.
+  fc.configureGlobal(sample({ seed: 1 }, {}));
 }
