@@ -7,19 +7,13 @@ export interface FairShare {
   readonly least: number;
 }
 
-/** With `least`, a fleet that has a user for each device can fill a limit. */
-const USUAL: FairShare = { ofRest: 0.9, least: 0.01 };
-
+/** For what is new and stays. With `least`, a fleet that has a user for each device can fill a limit. */
+export const GROWTH_SHARE: FairShare = { ofRest: 0.9, least: 0.01 };
 /**
- * By the kinds of `ALLOWANCES`. A user at its share can go on working, but cannot fill the memory that way. Ordinary work is
- * refused early only to a user that has over half of the memory.
+ * For what comes with ordinary work, such as a connection or a slightly longer value. A user at its `GROWTH_SHARE` goes on working
+ * until the limit is nearly reached, but cannot fill it that way.
  */
-export const MEMORY_SHARES = Object.freeze({
-  lasting: USUAL,
-  passing: { ofRest: 0.94, least: 0.5 },
-  connection: { ofRest: 0.96, least: 0.5 },
-  session: { ofRest: 0.97, least: 0.5 },
-});
+export const WORK_SHARE: FairShare = { ofRest: 0.97, least: 0.5 };
 
 export interface SharedUse {
   readonly max: number;
@@ -32,7 +26,7 @@ export interface SharedUse {
  * How much more a user may take. The more a user holds, the sooner it is
  * refused, and some room always stays for smaller ones. No list of users is needed, which tokens and certificates would not give.
  */
-export function fairRoom({ max, used, held }: SharedUse, { ofRest, least }: FairShare = USUAL): number {
+export function fairRoom({ max, used, held }: SharedUse, { ofRest, least }: FairShare): number {
   return Math.max(Math.floor(ofRest * (max - (used - held))), Math.ceil(least * max)) - held;
 }
 

@@ -15,9 +15,10 @@ import {
   chargedPartOf,
   clientBytesOf,
   fairRoom,
+  GROWTH_SHARE,
   IN_FLIGHT_SHARE,
-  MEMORY_SHARES,
   type MemoryUse,
+  WORK_SHARE,
 } from "../limits/limits.js";
 import type { Logger } from "../runtime/logger.js";
 import type { Growth } from "../state-machine/growth.js";
@@ -51,7 +52,7 @@ const LARGE_BYTES = 4 * 1024 * 1024;
 /** The part of the limit by which commands in flight may pass a user's fair share. */
 const FAIR_IN_FLIGHT_SHARE = 0.02;
 /** A user's clients get this part of the limit however large its state is. */
-const OWN_CLIENTS_SHARE_MIN = CLIENTS_SHARE_MIN / 2;
+const OWN_CLIENTS_SHARE_MIN = 0.025;
 
 export class MemoryWatch {
   /** The memory of this node's clients; set when the edges exist. */
@@ -215,13 +216,16 @@ export class MemoryWatch {
   }
 
   /** The bytes that a user may still take on every member of `uses`, the first of which is this node. */
-  #fairRoom(uses: readonly MemoryUse[], kind: keyof typeof MEMORY_SHARES, user: string): number {
+  #fairRoom(uses: readonly MemoryUse[], kind: keyof typeof ALLOWANCES, user: string): number {
     const { access, holdings, size } = this.#options.machine();
     if (!access.hasSeveralUsers) return Number.POSITIVE_INFINITY;
     const stateBytes = chargedPartOf(holdings.of(user), size);
     const clientBytes = kind === "passing" ? 0 : this.clientBytesOf(user);
     const rooms = uses.map(({ limitBytes: max, usedBytes: used }, at) =>
-      fairRoom({ max, used, held: stateBytes + (at === 0 ? clientBytes : 0) }, MEMORY_SHARES[kind]),
+      fairRoom(
+        { max, used, held: stateBytes + (at === 0 ? clientBytes : 0) },
+        kind === "lasting" ? GROWTH_SHARE : WORK_SHARE,
+      ),
     );
     return Math.min(...rooms);
   }

@@ -4,7 +4,7 @@
  */
 import type { Command } from "../commands/command.js";
 import type { ErrorCode } from "../errors.js";
-import { fairRoom } from "../limits/limits.js";
+import { fairRoom, GROWTH_SHARE, WORK_SHARE } from "../limits/limits.js";
 import type { Demand, Pool } from "../state-machine/demand.js";
 import { Holdings } from "../state-machine/holdings.js";
 import type { Machine } from "../state-machine/machine.js";
@@ -75,7 +75,10 @@ export class PoolWatch {
   #fits(demand: Demand, user: string): boolean {
     const { pool, used, more } = demand;
     const held = this.#machine().holdings.of(user)[pool];
-    return this.#booked.of(user)[pool] + more <= fairRoom({ max: this.#maxOf(demand), used, held });
+    return (
+      this.#booked.of(user)[pool] + more <=
+      fairRoom({ max: this.#maxOf(demand), used, held }, demand.isWork ? WORK_SHARE : GROWTH_SHARE)
+    );
   }
 
   #book(demands: readonly Demand[], user: string, sign: 1 | -1): void {

@@ -145,7 +145,7 @@ export class SessionHolds {
         backlogs.addReader(needs);
         if (turns.isDue(1 + needs.length)) await this.#yieldTurn();
       }
-      backlogs.endUser();
+      await backlogs.endUser(this.#yieldTurn);
     }
     const ranks = new Float64Array(bytes.length).fill(Number.POSITIVE_INFINITY);
     await eachMatch(ranks, ({ row }, spans) => backlogs.lowerTo(row, spans));

@@ -3,7 +3,7 @@ import type { Command, DelayCommand, OpenSessionCommand, PublishCommand } from "
 import { firstAnswerTo } from "./commands/delay-commands.js";
 import { lastRetained } from "./commands/publish.js";
 import { bodyBytes } from "./effects.js";
-import { addedSubscriptions } from "./growth.js";
+import { addedSubscriptions, JITTER_BYTES } from "./growth.js";
 import { willBytesOf } from "./sessions/sessions.js";
 import type { State } from "./state.js";
 
@@ -25,6 +25,8 @@ export interface Demand {
   /** By all users. */
   readonly used: number;
   readonly max: number;
+  /** See `WORK_SHARE`. */
+  readonly isWork?: boolean;
   /** The new topic, which several commands in flight make only once. */
   readonly topic?: string;
 }
@@ -69,6 +71,7 @@ function ofRetained({ retained, topics, timeMs }: State, { topic, messages }: Pu
     {
       pool: "retainedBytes",
       more: bodyBytes(message) - presentBytes,
+      isWork: presentBytes > 0 && bodyBytes(message) - presentBytes <= JITTER_BYTES,
       used: retained.bytes,
       max: ceiling.bytes,
     },
@@ -85,7 +88,13 @@ function ofDelay(state: State, { topic, key, messages, autoCreate }: DelayComman
   return [
     ...ofTopic(state, topic, autoCreate),
     { pool: "delayed", more: count, used: delays.messages, max: messagesMax },
-    { pool: "delayedBytes", more: bytes, used: delays.bytes, max: bytesMax },
+    {
+      pool: "delayedBytes",
+      more: bytes,
+      isWork: replaced !== undefined && bytes <= JITTER_BYTES,
+      used: delays.bytes,
+      max: bytesMax,
+    },
   ];
 }
 
@@ -93,9 +102,11 @@ function ofOpen(state: State, { clientId, will }: OpenSessionCommand): Demand[] 
   const { sessions, sessionsMax, willBytesMax } = state;
   const known = sessions.byClientId(clientId);
   const bytes = willBytesOf(will) - willBytesOf(known?.will ?? null);
-  return [
+  const demands: Demand[] = [
     ...(will === null ? [] : ofTopic(state, will.topic, true)),
     { pool: "sessions", more: Number(known === undefined), used: sessions.size, max: sessionsMax },
     { pool: "willBytes", more: bytes, used: sessions.willBytes, max: willBytesMax },
   ];
+  // A device that returns with its will must reach its backlog.
+  return known?.isKept ? demands.map((demand) => ({ ...demand, isWork: true })) : demands;
 }

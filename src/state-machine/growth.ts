@@ -43,7 +43,7 @@ export interface Growth {
 }
 
 /** A device's state varies in length, so a replacement may be this much longer and still pass. A first retained message costs more. */
-const JITTER_BYTES = 128;
+export const JITTER_BYTES = 128;
 /** Each repeated SUBSCRIBE may begin a pass over retained messages. They pile up only for a client that acknowledges nothing. */
 const FEW_PASSES_BYTES = 16 * 1024;
 

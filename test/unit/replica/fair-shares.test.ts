@@ -125,6 +125,16 @@ it.each<[MachineOptions, string, Make]>([
   expect(fill(driver, pools, "ana", make).taken).toBeOneOf([8, 9]);
 });
 
+it("a user at its shares resumes a session with a will, and stores a slightly longer value", () => {
+  const { driver, pools } = watched({ topicsMax: 100, retainedBytesMax: 100_000 });
+  fill(driver, pools, "greedy", retained);
+  driver.apply(by("ana", retained("ana", 0)), by("ana", retained("ana", 1)));
+  const connect = (id: string) => open(id, { login: loginOf("greedy"), will: willOf("new") });
+  const store = (bytes: number) => publish("greedy/0", { retain: true, payload: new Uint8Array(bytes) });
+  const commands = [connect("greedy-1"), store(1_010), connect("another"), store(2_000)];
+  expect(commands.map((command) => pools.hasRoom(command, "greedy"))).toEqual([true, true, false, false]);
+});
+
 describe("held messages", () => {
   /** Each reader is a user and a filter; each topic has bytes in an older and a newer span. */
   async function ranked(

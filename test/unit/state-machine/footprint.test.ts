@@ -138,6 +138,8 @@ describe.each(Object.entries(LOADS))("the memory of %s", (_, load) => {
     for (const { number: consumer } of [...driver.machine.consumers.all()])
       driver.apply({ kind: "delete-consumer", consumer });
     for (let hold = 1; hold <= 50; hold += 1) driver.apply({ kind: "release-presence", hold });
+    // Displaced connections are remembered for a while, for their last words.
+    driver.timeMs += 60_000;
     driver.apply({ kind: "tick" });
     for (const { name: topic } of [...driver.machine.allTopics()])
       driver.apply({ kind: "delete-topic", topic });
