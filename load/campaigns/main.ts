@@ -31,7 +31,7 @@ await launch("campaign", {
   upgrade: here("upgrade", "a rolling upgrade from the last release under load"),
   backup: here("backup", "restore and recovery of a cluster under load"),
   retention: here("retention", "a topic's own retention beside much other traffic"),
-  soak: here("soak", "an hour of mixed load and faults, with flat memory"),
+  soak: here("soak", "an hour of all features at once under faults, with flat memory; needs Linux"),
   compose: here(
     "compose",
     "the compose file while nodes are killed, cut off and paused; needs Docker or Podman",

@@ -15,9 +15,12 @@ export function basic({ name, password }: Account): string {
   return `Basic ${Buffer.from(`${name}:${password}`).toString("base64")}`;
 }
 
+export function loginHeader(account: Account | undefined): Record<string, string> {
+  return account === undefined ? {} : { authorization: basic(account) };
+}
+
 export async function post(address: Address, path: string, body: object, account?: Account): Promise<string> {
-  const login = account === undefined ? {} : { authorization: basic(account) };
-  const headers = { "content-type": "application/json", ...login };
+  const headers = { "content-type": "application/json", ...loginHeader(account) };
   const url = `http://${address.host}:${address.port}${path}`;
   for (const end = performance.now() + PENDING_MS; ; await delay(50)) {
     const answer = await fetch(url, { method: "POST", headers, body: JSON.stringify(body) });

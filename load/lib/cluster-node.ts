@@ -22,7 +22,8 @@ export interface ClusterStatus {
 }
 
 const STATUS_TIMEOUT_MS = 2_000;
-const START_TIMEOUT_MS = 60_000;
+/** A new member loads a snapshot first, which takes minutes on a busy machine. */
+const START_TIMEOUT_MS = 300_000;
 
 export class ClusterNode {
   readonly id: number;

@@ -1,5 +1,6 @@
 /** HTTP for the load programs: requests one after another on one kept-alive socket, and the whole history of a topic. */
 import { Agent, type IncomingMessage, request } from "node:http";
+import { loginHeader } from "./accounts.js";
 import type { Address } from "./server.js";
 
 export interface Answer {
@@ -27,11 +28,11 @@ export class HttpConnection {
   readonly #address: Address;
   readonly #agent = new Agent({ keepAlive: true, maxSockets: 1 });
 
-  readonly #timeoutMs: number;
+  timeoutMs: number;
 
   constructor(address: Address, timeoutMs = ANSWER_TIMEOUT_MS) {
     this.#address = address;
-    this.#timeoutMs = timeoutMs;
+    this.timeoutMs = timeoutMs;
   }
 
   /** Rejects when the connection breaks before the whole answer is there: the request's outcome is then unknown. */
@@ -41,15 +42,15 @@ export class HttpConnection {
     body?: string,
     headers: Readonly<Record<string, string>> = {},
   ): Promise<Answer> {
-    const { host, port } = this.#address;
+    const { host, port, login } = this.#address;
     const length = body === undefined ? {} : { "content-length": String(Buffer.byteLength(body)) };
     return new Promise((resolve, reject) => {
       const asked = request({
         ...{ host, port, method, path, agent: this.#agent },
-        headers: { ...length, ...headers },
-        timeout: this.#timeoutMs,
+        headers: { ...length, ...loginHeader(login), ...headers },
+        timeout: this.timeoutMs,
       });
-      asked.once("timeout", () => asked.destroy(new Error(`no answer for ${this.#timeoutMs} ms`)));
+      asked.once("timeout", () => asked.destroy(new Error(`no answer for ${this.timeoutMs} ms`)));
       asked.once("error", reject);
       asked.once("response", (response) => {
         readBody(response).then((text) => resolve({ status: response.statusCode ?? 0, body: text }), reject);

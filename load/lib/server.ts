@@ -1,4 +1,5 @@
 /** The node under test as a real process: the built command, free ports of 127.0.0.1, a data directory of its own. */
+import type { Account } from "./accounts.js";
 import { Child } from "./children.js";
 import { builtFile } from "./paths.js";
 
@@ -9,6 +10,8 @@ export interface Address {
   readonly caFile?: string | undefined;
   /** For a plain port: the address to connect from. */
   readonly localAddress?: string | undefined;
+  /** For an HTTP port: the user that `HttpConnection` and `openSse` log in as. */
+  readonly login?: Account | undefined;
 }
 
 export interface Server {

@@ -1,6 +1,7 @@
 /** One parsed SSE stream. It does not reconnect. */
 import { request } from "node:http";
 import { createParser, type EventSourceMessage } from "eventsource-parser";
+import { loginHeader } from "./accounts.js";
 import type { Address } from "./server.js";
 
 export interface SseHandlers {
@@ -26,7 +27,11 @@ export function openSse(
   handlers: SseHandlers,
   moreHeaders: Readonly<Record<string, string>> = {},
 ): Promise<SseStream> {
-  const headers: Record<string, string> = { accept: "text/event-stream", ...moreHeaders };
+  const headers: Record<string, string> = {
+    accept: "text/event-stream",
+    ...loginHeader(address.login),
+    ...moreHeaders,
+  };
   if (lastEventId !== null) headers["last-event-id"] = lastEventId;
   return new Promise((resolve, reject) => {
     const { host, port } = address;

@@ -17,6 +17,7 @@ export type ViolationKind =
   | "disconnected"
   | "forbidden"
   | "protocol"
+  | "early"
   | "late"
   | "grows"
   | "stuck"

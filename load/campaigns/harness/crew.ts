@@ -3,6 +3,7 @@
  * and an HTTP publisher with Idempotency-Keys. The campaign places them on nodes, or lets them wander.
  */
 
+import type { Account } from "../../lib/accounts.js";
 import type { Cluster } from "../../lib/cluster.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { waitUntil } from "../../lib/support.js";
@@ -21,6 +22,12 @@ export interface CrewOptions {
   readonly pauseMs: number;
   /** The most unanswered publishes of one MQTT publisher. */
   readonly window: number;
+  /** A factor for the time that a wandering client stays. */
+  readonly stretch?: () => number;
+  /** The user of the MQTT clients. */
+  readonly login?: Account;
+  /** Where wandering clients go, in place of `Cluster.anyNode`. */
+  readonly anyNode?: () => ClusterNode | undefined;
 }
 
 const TOPIC = "sessions/load/a";
@@ -58,11 +65,12 @@ export class Crew {
     return [...this.subscribers, ...this.#publishers.map(({ seat }) => seat)];
   }
 
-  readonly #anyNode = (): ClusterNode | undefined => this.#options.cluster.anyNode(this.#options.random);
+  readonly #anyNode = (): ClusterNode | undefined =>
+    this.#options.anyNode?.() ?? this.#options.cluster.anyNode(this.#options.random);
 
   /** Connects the subscribers to the first node and the publishers to the second. */
   async begin(): Promise<void> {
-    const { cluster, random, report } = this.#options;
+    const { cluster, random, report, login } = this.#options;
     const [first, second = first] = cluster.servers.filter(({ running }) => running);
     if (first === undefined || second === undefined) throw new Error("no node runs");
     const ackDelayMs = (): number => Math.floor(random() * ACK_DELAY_MS_MAX);
@@ -71,11 +79,11 @@ export class Crew {
     for (const { name, level, qos, filters } of KINDS) {
       const audit = new Audit(this.history, `sub-${name}`, qos, report);
       const onMessage = (payload: string): void => audit.deliver(keyInPayload(payload));
-      const seat = new Seat({ name: audit.name, level, ackDelayMs, report, events: { onMessage } });
+      const seat = new Seat({ name: audit.name, level, login, ackDelayMs, report, events: { onMessage } });
       this.#audits.push(audit);
       this.subscribers.push(seat);
       this.#publishers.push({
-        seat: new Seat({ name: `pub-${name}`, level, report, events: { onDone } }),
+        seat: new Seat({ name: `pub-${name}`, level, login, report, events: { onDone } }),
         qos,
       });
       await seat.settle(first, true);
@@ -116,12 +124,12 @@ export class Crew {
   }
 
   #scheduleHop(seat: Seat): void {
-    const { random } = this.#options;
+    const { random, stretch = () => 1 } = this.#options;
     const hop = (): void => {
       seat.hop(random() < DISCONNECT_CHANCE);
       this.#scheduleHop(seat);
     };
-    this.#hops.set(seat, setTimeout(hop, STAY_MS.min + random() * (STAY_MS.max - STAY_MS.min)));
+    this.#hops.set(seat, setTimeout(hop, stretch() * (STAY_MS.min + random() * (STAY_MS.max - STAY_MS.min))));
   }
 
   #publish(): void {

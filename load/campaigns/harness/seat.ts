@@ -3,6 +3,7 @@
  * is let in, and writes down when it was away and whether its session was still there.
  */
 
+import type { Account } from "../../lib/accounts.js";
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay, waitUntil } from "../../lib/support.js";
 import type { Report } from "./campaign.js";
@@ -11,6 +12,7 @@ import { type ClientEvents, ClientStore, type Level, StrictClient } from "./stri
 export interface SeatOptions {
   readonly name: string;
   readonly level: Level;
+  readonly login?: Account | undefined;
   readonly ackDelayMs?: () => number;
   readonly events: Omit<ClientEvents, "onClose" | "onComplaint">;
   readonly report: Report;
@@ -93,7 +95,7 @@ export class Seat {
 
   /** Resolves when the connection has ended; with null if it was refused. */
   async #connect(node: ClusterNode): Promise<Promise<void> | null> {
-    const { name, level, events, ackDelayMs, report } = this.#options;
+    const { name, level, login, events, ackDelayMs, report } = this.#options;
     let over: () => void = () => undefined;
     const closed = new Promise<void>((resolve) => {
       over = resolve;
@@ -102,7 +104,7 @@ export class Seat {
       const { client, sessionPresent } = await StrictClient.open(
         node.mqtt,
         {
-          ...{ clientId: name, level, kept: true, clean: !this.#wasHere },
+          ...{ clientId: name, level, login, kept: true, clean: !this.#wasHere },
           ...(ackDelayMs === undefined ? {} : { ackDelayMs }),
         },
         this.store,

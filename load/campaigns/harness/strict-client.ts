@@ -73,6 +73,7 @@ export interface Will {
   readonly topic: string;
   readonly payload: string;
   readonly qos: QoS;
+  readonly properties?: { readonly willDelayInterval: number };
 }
 
 export interface ClientOptions {
@@ -85,7 +86,11 @@ export interface ClientOptions {
   /** How long, in 5.0, where it does; an hour when left out. */
   readonly expirySeconds?: number;
   readonly will?: Will;
-  readonly login?: Account;
+  readonly login?: Account | undefined;
+  /** Of the CONNECT, in 5.0. */
+  readonly userProperties?: Record<string, string>;
+  /** How long the client waits for its CONNACK. */
+  readonly connectTimeoutMs?: number;
   /** Between a message and its acknowledgement; 0 acknowledges at once. */
   readonly ackDelayMs?: () => number;
 }
@@ -147,7 +152,10 @@ export class StrictClient {
     return new Promise((resolve, reject) => {
       const socket = connect({ host, port, noDelay: true });
       const client = new StrictClient(socket, options, store, events);
-      const timer = setTimeout(() => socket.destroy(new Error("no CONNACK")), CONNECT_TIMEOUT_MS);
+      const timer = setTimeout(
+        () => socket.destroy(new Error("no CONNACK")),
+        options.connectTimeoutMs ?? CONNECT_TIMEOUT_MS,
+      );
       socket.once("error", reject);
       socket.once("close", () => {
         clearTimeout(timer);
@@ -174,12 +182,25 @@ export class StrictClient {
   }
 
   #connectPacket(): Packet {
-    const { level, clientId, clean, kept, will, login, expirySeconds = SESSION_SECONDS } = this.#options;
+    const {
+      level,
+      clientId,
+      clean,
+      kept,
+      will,
+      login,
+      userProperties,
+      expirySeconds = SESSION_SECONDS,
+    } = this.#options;
+    const properties = {
+      ...(kept && { sessionExpiryInterval: expirySeconds }),
+      ...(userProperties && { userProperties }),
+    };
     return {
       ...{ cmd: "connect", protocolId: "MQTT", protocolVersion: level, clientId, keepalive: 0 },
       // 3.1.1 knows one flag for both: a session that is not kept begins clean.
       clean: level === 5 ? clean : !kept,
-      ...(level === 5 && kept ? { properties: { sessionExpiryInterval: expirySeconds } } : {}),
+      ...(level === 5 ? { properties } : {}),
       ...(login === undefined ? {} : { username: login.name, password: Buffer.from(login.password) }),
       ...(will === undefined ? {} : { will: { ...will, payload: Buffer.from(will.payload), retain: false } }),
     };

@@ -1,93 +1,123 @@
-/**
- * One fault after another, by chance: kill, pause, restart, a cut where there is something to cut, and now and then a member that
- * comes back without its disk. The first node is never restarted, so a slow leak shows there.
- */
-
-import type { Cluster } from "../../lib/cluster.js";
+/** One fault after another. Kinds and victims are dealt like cards, so that a short run meets each of them too. */
 import type { ClusterNode } from "../../lib/cluster-node.js";
 import { delay } from "../../lib/support.js";
 import type { Cut } from "../../lib/terrain.js";
-import { pick, type Report } from "../harness/campaign.js";
+import { type Log, pick, type Report, waitForMore } from "../harness/campaign.js";
+import { killWorkers, workersOf } from "../harness/edges.js";
 import { stopCleanly, wipeAndReplace } from "../harness/node-ends.js";
+import { LASTING_NODE, type Site } from "./site.js";
+import { PATIENCE_MS } from "./stage.js";
 
-export const FAULT_KINDS = ["kill", "pause", "restart", "cut", "wipe"] as const;
-export type FaultKind = (typeof FAULT_KINDS)[number];
+export const KINDS = ["kill", "pause", "cut", "one-way", "restart", "kill-worker", "wipe"] as const;
+export type Kind = (typeof KINDS)[number];
+const SURVIVED: readonly Kind[] = ["pause", "cut", "one-way"];
+const ROLES = ["leader", "follower", "edge"] as const;
+/** Of pauses and cuts. They end before a command's deadline, after it, and after a node has sent its clients away. */
+const HOLDS_MS = [4_000, 12_000, 18_000] as const;
+/** A quick restart may go unnoticed. */
+const DOWN_MS_MAX = 8_000;
 
 export interface FaultOptions {
-  readonly cluster: Cluster;
+  readonly site: Site;
+  readonly kinds: readonly Kind[];
   readonly random: () => number;
-  readonly canCut: boolean;
   readonly report: Report;
-  readonly log: (line: string) => void;
-  /** A node has been started. */
+  readonly log: Log;
   readonly onStarted: (node: ClusterNode) => void;
 }
 
-/** The one that lives through it all. */
-export const LASTING_NODE = 1;
-const HOLD_MS = { min: 1_000, max: 8_000 } as const;
-const EQUAL_TIMEOUT_MS = 60_000;
-const WEIGHTS: Readonly<Record<FaultKind, number>> = { kill: 4, pause: 3, restart: 3, cut: 4, wipe: 1 };
-const CUTS: readonly Cut[] = ["both", "hearing", "speaking"];
+/** Gives each card once, in a random order, and then begins again. */
+function dealer<Card>(cards: readonly Card[], random: () => number): () => Card {
+  let left: readonly Card[] = [];
+  return () => {
+    if (left.length === 0) left = cards;
+    const card = pick(left, random);
+    left = left.filter((other) => other !== card);
+    return card;
+  };
+}
 
 export class Faults {
-  readonly counts: Record<FaultKind, number> = { kill: 0, pause: 0, restart: 0, cut: 0, wipe: 0 };
+  readonly counts = new Map<Kind, number>();
   readonly #options: FaultOptions;
+  readonly #nextKind: () => Kind;
+  readonly #nextRole: () => (typeof ROLES)[number];
+  readonly #nextHoldMs: () => number;
 
   constructor(options: FaultOptions) {
     this.#options = options;
+    this.#nextKind = dealer(options.kinds, options.random);
+    this.#nextRole = dealer(ROLES, options.random);
+    this.#nextHoldMs = dealer(HOLDS_MS, options.random);
+  }
+
+  get hasTriedAll(): boolean {
+    return this.counts.size === new Set(this.#options.kinds).size;
   }
 
   /** One fault, from its beginning until it has healed. */
   async strike(): Promise<void> {
-    const kind = this.#choose();
-    const { cluster, log, random } = this.#options;
-    const nodes = cluster.nodes.filter(({ id }) => this.#spares(kind) || id !== LASTING_NODE);
-    const victim = pick(nodes, random);
-    log(`  ${kind} of node ${victim.id}`);
+    const { site, log } = this.#options;
+    const kind = this.#nextKind();
+    const leader = await site.cluster.leader();
+    const victim = this.#victimOf(kind, leader);
+    const role = victim === leader ? "leader" : victim.isEdge ? "edge" : "follower";
+    log(`${kind}: ${role} ${victim.id}, while node ${site.edge.memberId} feeds the edge`);
     await this.#perform(kind, victim);
-    this.counts[kind] += 1;
-    const behind = await cluster.waitUntilEqual(EQUAL_TIMEOUT_MS);
-    // Under load some node is always an entry behind, so all nodes only have to answer.
-    if (behind !== null && (await cluster.statuses()).length < cluster.nodes.length)
-      this.#options.report("stuck", `after ${kind}: ${behind}`);
+    log("  healed");
+    this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
   }
 
-  /** Whether the process lives on. */
-  #spares(kind: FaultKind): boolean {
-    return kind === "pause" || kind === "cut";
+  #victimOf(kind: Kind, leader: ClusterNode): ClusterNode {
+    const { site, random } = this.#options;
+    const members = site.cluster.nodes.filter(({ id }) => SURVIVED.includes(kind) || id !== LASTING_NODE);
+    if (kind === "wipe" || kind === "kill-worker") return pick(members, random);
+    const role = this.#nextRole();
+    if (role === "edge") return site.edge;
+    if (role === "leader" && members.includes(leader)) return leader;
+    return pick(
+      members.filter((member) => member !== leader),
+      random,
+    );
   }
 
-  #choose(): FaultKind {
-    const { random, canCut } = this.#options;
-    const kinds = FAULT_KINDS.filter((kind) => kind !== "cut" || canCut);
-    let left = random() * kinds.reduce((sum, kind) => sum + WEIGHTS[kind], 0);
-    for (const kind of kinds) {
-      left -= WEIGHTS[kind];
-      if (left < 0) return kind;
+  async #perform(kind: Kind, victim: ClusterNode): Promise<void> {
+    const { site, random, report, onStarted } = this.#options;
+    switch (kind) {
+      case "kill":
+        await victim.kill();
+        await delay(DOWN_MS_MAX * random() ** 2);
+        return this.#start(victim);
+      case "pause":
+        victim.pause();
+        await this.#hold();
+        return victim.resume();
+      case "cut":
+        return this.#cut(victim, "both");
+      case "one-way":
+        return this.#cut(victim, pick(["hearing", "speaking"], random));
+      case "restart":
+        await stopCleanly(victim, report);
+        return this.#start(victim);
+      case "kill-worker":
+        return killWorkers(victim, [pick(await workersOf(victim), random)])();
+      case "wipe":
+        return onStarted(await wipeAndReplace(site.cluster, victim, report));
     }
-    return "kill";
   }
 
-  async #perform(kind: FaultKind, victim: ClusterNode): Promise<void> {
-    const { cluster, random, report, onStarted } = this.#options;
-    const holdMs = HOLD_MS.min + random() * (HOLD_MS.max - HOLD_MS.min);
-    if (kind === "kill") {
-      await victim.kill();
-      await delay(holdMs);
-      await this.#start(victim);
-    } else if (kind === "pause") {
-      victim.pause();
-      await delay(holdMs);
-      victim.resume();
-    } else if (kind === "restart") {
-      await stopCleanly(victim, report);
-      await this.#start(victim);
-    } else if (kind === "cut") {
-      await cluster.terrain.cut(victim.id, pick(CUTS, random));
-      await delay(holdMs);
-      await cluster.terrain.heal();
-    } else onStarted(await wipeAndReplace(cluster, victim, report));
+  #hold(): Promise<void> {
+    return delay(this.#nextHoldMs() + 1_000 * this.#options.random());
+  }
+
+  async #cut({ id }: ClusterNode, cut: Cut): Promise<void> {
+    const { site, log } = this.#options;
+    const { heldBytes } = site.terrain;
+    await site.terrain.cut(id, cut);
+    await waitForMore(1, [["bytes held back", () => site.terrain.heldBytes]], PATIENCE_MS);
+    await this.#hold();
+    log(`  ${cut}: ${site.terrain.heldBytes - heldBytes} bytes were held back`);
+    await site.terrain.heal();
   }
 
   async #start(node: ClusterNode): Promise<void> {

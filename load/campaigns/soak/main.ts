@@ -1,266 +1,177 @@
 /**
- * `npm run campaign soak -- [--minutes 60] [--fault-seconds 60] [--seed N] [--json FILE]`: three nodes under everything at once, with a fault
- * every minute or so. Every publisher's row is checked at every watcher as it comes, sessions every few minutes; at the end memory,
- * descriptors and disk have to be flat. Exit code 1 for a violation or growth.
+ * `npm run campaign soak -- [--minutes 60] [--fault-seconds 15] [--only FAULTS] [--old PATH] [--seed N] [--json FILE]`: all features at once
+ * (features/) on members, workers and an edge (site.ts), under one fault after another (faults.ts). Each feature checks its own promises, and
+ * has to work again after every fault. At the end of a long run, memory, descriptors and disk have to be flat. `--old` tries another build.
+ * Exit code 1 for a violation or growth.
  */
-
-import { writeFileSync } from "node:fs";
-import { Cluster } from "../../lib/cluster.js";
-import type { ClusterNode } from "../../lib/cluster-node.js";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename, join } from "node:path";
 import { Options } from "../../lib/options.js";
 import { delay, runMain, seededRandom, setDeadline, waitUntil } from "../../lib/support.js";
-import { formatNumber, renderText, type Table } from "../../lib/table.js";
-import { LoopbackTerrain, type Terrain } from "../../lib/terrain.js";
-import { NamespaceTerrain, namespacesUnavailable } from "../faults/namespaces.js";
-import { Campaign, inDirectory } from "../harness/campaign.js";
-import { Crew } from "../harness/crew.js";
-import {
-  publishRow,
-  receiveVisitors,
-  type SoakLoad,
-  type VisitorCounts,
-  type Watcher,
-  watch,
-} from "./clients.js";
-import { Faults, LASTING_NODE } from "./faults.js";
-import { fill } from "./fill.js";
-import { FIGURES, type Sample, type Trend, trendOf } from "./flatness.js";
-import { probeArgs } from "./memory.js";
-import { Rows } from "./rows.js";
-import { sampleAll, sampleHeld } from "./samples.js";
+import { formatNumber, renderText } from "../../lib/table.js";
+import { Campaign, inDirectory, messageOf, type Report } from "../harness/campaign.js";
+import { lastCode } from "../harness/node-ends.js";
+import { Faults, KINDS, type Kind } from "./faults.js";
+import { GROWTH_MINUTES_MIN, Growth, tableOf } from "./growth.js";
+import { Pace } from "./pace.js";
+import { LASTING_NODE, type Site, startSite } from "./site.js";
+import { type Begin, type Feature, PATIENCE_MS, RETRY_MS, Stage } from "./stage.js";
 
-/** Small, so that everything has been trimmed and used again many times. */
-const FLAGS = [
-  ...["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"],
-  ...["--snapshot-log-bytes", "34MiB", "--retention-bytes", "48MiB"],
-];
-const SAMPLE_MS = 5_000;
-/** A collection stops the node for a tenth of a second. */
-const HELD_SAMPLE_MS = 10_000;
-/** So often the sessions stand still and are checked. */
-const FAULTS_BETWEEN_CHECKS = 4;
-const PUBLISH_PAUSE_MS = 30;
-const SESSION_PAUSE_MS = 100;
-const ALL_WITHIN_MS = 90_000;
-const SLOW_WITHIN_MS = 120_000;
+const FEATURES = new URL("./features/", import.meta.url);
 /** Beyond the minutes: filling at the beginning, waiting for the subscribers at the end. */
 const SETTLING_SECONDS = 900;
-const BYTES_PER_MIB = 1024 * 1024;
+/** A member that has lost its disk has to end with one of these. */
+const EXPECTED_ENDS: readonly (string | null)[] = ["member_wiped", "join_refused"];
+
+interface Plan {
+  readonly seconds: number;
+  /** The mean time from the end of a fault to the next one. */
+  readonly faultSeconds: number;
+  readonly kinds: readonly Kind[];
+  readonly seed: number;
+  readonly isLong: boolean;
+}
 
 class Soak {
-  readonly campaign = new Campaign((line) => this.#say(line));
-  readonly samples: Sample[] = [];
-  readonly counts: VisitorCounts = { visits: 0, shared: 0, topics: 0, qos0: 0, live: 0 };
-  readonly rows: Rows;
-  readonly crew: Crew;
-  readonly faults: Faults;
-  readonly #cluster: Cluster;
+  readonly campaign = new Campaign((line) => console.log(`${Math.round(this.#seconds())} s: ${line}`));
+  readonly growth = new Growth();
+  readonly #pace = new Pace();
+  readonly #site: Site;
+  readonly #plan: Plan;
+  /** Only the faults draw from it, so that a seed repeats them. */
   readonly #random: () => number;
+  readonly #faults: Faults;
+  readonly #features: { readonly name: string; readonly stage: Stage; readonly feature: Feature }[] = [];
   #startedMs = performance.now();
-  readonly #bornMs = new Map<number, number>();
-  #publishedAtHalf = 0;
-  #goesOn = true;
+  #recoveryMsMax = 0;
 
-  constructor(cluster: Cluster, random: () => number, canCut: boolean) {
-    this.#cluster = cluster;
-    this.#random = random;
+  constructor(site: Site, plan: Plan) {
+    this.#site = site;
+    this.#plan = plan;
+    this.#random = seededRandom(plan.seed);
     const { report, log } = this.campaign;
-    this.rows = new Rows(report);
-    this.crew = new Crew({ cluster, random, report, pauseMs: SESSION_PAUSE_MS, window: 4 });
-    const onStarted = ({ id }: ClusterNode): void => {
-      this.#bornMs.set(id, performance.now());
-    };
-    for (const node of cluster.nodes) onStarted(node);
-    this.faults = new Faults({ cluster, random, canCut, report, log, onStarted });
-  }
-
-  #say(line: string): void {
-    console.log(`${Math.round(this.#seconds)} s: ${line}`);
-  }
-
-  get #seconds(): number {
-    return (performance.now() - this.#startedMs) / 1000;
-  }
-
-  async run(seconds: number, faultSeconds: number): Promise<void> {
-    this.#say("filling what has a ceiling");
-    await fill(this.#cluster);
-    this.#startedMs = performance.now();
-    const load: SoakLoad = {
-      anyNode: () => this.#cluster.anyNode(this.#random),
-      rows: this.rows,
+    this.#faults = new Faults({
+      site,
+      kinds: plan.kinds,
       random: this.#random,
-      goesOn: () => this.#goesOn,
-    };
-    const watchers = await Promise.all([1, 2, 3].map((at) => watch(load, `watcher-${at}`, false)));
-    const slow = await Promise.all([1, 2].map((at) => watch(load, `slow-${at}`, true)));
-    await this.crew.begin();
-    this.crew.wander();
-    this.crew.startLoad();
-    const visitors = receiveVisitors(load, this.counts);
-    const publishers = Promise.all([
-      ...[1, 2, 3].map((at) => publishRow(load, `single-${at}`, "single", PUBLISH_PAUSE_MS)),
-      publishRow(load, "batch-1", "batch", PUBLISH_PAUSE_MS * 4),
-      publishRow(load, "retained-1", "retained", PUBLISH_PAUSE_MS * 10),
-    ]);
-    const sampling = Promise.all([this.#sample(), this.#sampleHeld(), this.#countFromHalf(seconds)]);
-    await this.#strikeUntil(seconds, faultSeconds);
-    this.#goesOn = false;
-    await Promise.all([publishers, visitors, sampling, this.crew.stopLoad()]);
-    await this.crew.check();
-    await this.#hasAll(watchers, ALL_WITHIN_MS);
-    await this.#hasAll(slow, SLOW_WITHIN_MS);
-    for (const watcher of [...watchers, ...slow]) watcher.stream.stop();
-    await this.#agree();
-    await this.crew.close();
-  }
-
-  async #strikeUntil(seconds: number, faultSeconds: number): Promise<void> {
-    for (let strikes = 1; ; strikes++) {
-      const dueSeconds = this.#seconds + faultSeconds * (0.5 + this.#random());
-      await delay(Math.max(0, Math.min(dueSeconds, seconds) - this.#seconds) * 1000);
-      if (this.#seconds >= seconds - 1) return;
-      await this.faults.strike();
-      if (strikes % FAULTS_BETWEEN_CHECKS !== 0) continue;
-      await this.crew.stopLoad();
-      await this.crew.check();
-      this.crew.startLoad();
-      this.#say(`${this.rows.acknowledgedCount} in rows, ${this.campaign.violations.length} violations`);
-    }
-  }
-
-  #ageOf({ id }: ClusterNode): number {
-    return (performance.now() - (this.#bornMs.get(id) ?? 0)) / 1000;
-  }
-
-  async #sample(): Promise<void> {
-    while (this.#goesOn) {
-      this.samples.push(...sampleAll(this.#cluster, this.#seconds, (node) => this.#ageOf(node)));
-      await delay(SAMPLE_MS);
-    }
-  }
-
-  async #sampleHeld(): Promise<void> {
-    const node = this.#cluster.node(LASTING_NODE);
-    while (this.#goesOn) {
-      this.samples.push(...(await sampleHeld(node, this.#seconds, this.#ageOf(node))));
-      await delay(HELD_SAMPLE_MS);
-    }
-  }
-
-  /** All that was published so far, as far as its publishers know. */
-  get #published(): number {
-    const { rows, counts, crew } = this;
-    return rows.acknowledgedCount + counts.qos0 + counts.topics + crew.history.acknowledgedCount;
-  }
-
-  async #countFromHalf(seconds: number): Promise<void> {
-    await waitUntil(() => this.#seconds >= seconds / 2 || !this.#goesOn, seconds * 1000);
-    this.#publishedAtHalf = this.#published;
-  }
-
-  get publishedSinceHalf(): number {
-    return this.#published - this.#publishedAtHalf;
-  }
-
-  async #hasAll(watchers: readonly Watcher[], timeoutMs: number): Promise<void> {
-    const lacking = (): string[] =>
-      watchers.flatMap(({ reader }) =>
-        this.rows.lacking(reader.seen).map((what) => `a watcher lacks ${what}`),
-      );
-    await waitUntil(() => lacking().length === 0, timeoutMs);
-    for (const what of lacking()) this.campaign.report("missing", what);
-  }
-
-  /** With the load stopped, all nodes reach the same index. */
-  async #agree(): Promise<void> {
-    const behind = await this.#cluster.waitUntilEqual(ALL_WITHIN_MS);
-    if (behind !== null) this.campaign.report("stuck", behind);
-  }
-
-  /** A figure that grows or has too few samples is a violation. */
-  judge(seconds: number): readonly Trend[] {
-    return FIGURES.flatMap((figure) => {
-      const trend = trendOf(this.samples, figure, seconds);
-      if (trend === null) this.campaign.report("stuck", `${figure}: too few samples`);
-      else if (!trend.isFlat)
-        this.campaign.report("grows", `${figure}: ${trend.gain.toFixed(1)} over the second half`);
-      return trend ?? [];
+      report,
+      log,
+      onStarted: this.growth.onStarted,
     });
   }
-}
 
-function tableOf(trends: readonly Trend[], minutes: number): Table {
-  const fixed = (value: number): string => value.toFixed(1);
-  return {
-    title: `What nodes take, second half of ${minutes} minutes`,
-    columns: ["", "mean", "gain over the half", "allowed", "per hour", "flat"],
-    rows: trends.map(({ figure, mean, gain, gainMax, perHour, isFlat }) => [
-      figure,
-      ...[mean, gain, gainMax, perHour].map(fixed),
-      isFlat ? "yes" : "no",
-    ]),
-    notes: [
-      `By the slope within samples of the same node and age. Node ${LASTING_NODE}, which is never restarted, is asked what it holds after a collection;`,
-      "descriptors, sockets, disk and rss are those of all nodes.",
-    ],
-  };
-}
+  readonly #seconds = (): number => (performance.now() - this.#startedMs) / 1000;
 
-/** Bytes that each of so many publishes would have to leave in the heap to pass the bound. */
-function bytesToShow(publishes: number, trends: readonly Trend[]): number {
-  const heap = trends.find(({ figure }) => figure === "live heap, MiB");
-  return heap === undefined ? 0 : Math.ceil((heap.gainMax * BYTES_PER_MIB) / publishes);
-}
+  async run(): Promise<void> {
+    const { cluster } = this.#site;
+    await this.#beginFeatures();
+    this.campaign.log(`the load begins at ${new Date().toISOString()}`);
+    this.#startedMs = performance.now();
+    const checked = this.#features.map(async ({ stage, feature }) => {
+      await stage.load();
+      await feature.check?.().catch((error) => stage.report("stuck", messageOf(error)));
+    });
+    const goesOn = (): boolean => this.#plan.isLong && this.#features.some(({ stage }) => stage.goesOn);
+    const sampled = this.growth.watch(cluster, this.#seconds, goesOn);
+    await this.#strike();
+    for (const { stage } of this.#features) stage.goesOn = false;
+    await Promise.all([...checked, sampled]);
+    const behind = await cluster.waitUntilEqual(PATIENCE_MS);
+    if (behind !== null) this.campaign.report("stuck", behind);
+    this.campaign.log("all features are checked");
+  }
 
-function figuresOf(soak: Soak, trends: readonly Trend[]): Record<string, number> {
-  const { rows, crew, counts, faults } = soak;
-  const own = trends.flatMap(({ figure, mean, gain }) => [
-    [`${figure}`, Number(mean.toFixed(1))],
-    [`${figure}, gain over the second half`, Number(gain.toFixed(1))],
-  ]);
-  const sessions = Object.entries(crew.figures);
-  const struck = Object.entries(faults.counts).map(([kind, count]) => [`faults: ${kind}`, count]);
-  return {
-    "messages in rows": rows.acknowledgedCount,
-    "publishes in the second half": soak.publishedSinceHalf,
-    "bytes a publish that would show in the heap": bytesToShow(soak.publishedSinceHalf, trends),
-    ...Object.fromEntries([...sessions, ...struck, ...own]),
-    "short sessions": counts.visits,
-    "shared deliveries": counts.shared,
-    "live deliveries": counts.live,
-    "QoS 0 publishes": counts.qos0,
-    "topics made and deleted": counts.topics,
-  };
+  async #beginFeatures(): Promise<void> {
+    const site = this.#site;
+    const { seed, isLong } = this.#plan;
+    const random = seededRandom(seed + 1);
+    for (const file of readdirSync(FEATURES).filter((name) => name.endsWith(".js"))) {
+      const name = basename(file, ".js");
+      const report: Report = (kind, detail) => this.campaign.report(kind, `${name}: ${detail}`);
+      const stage = await Stage.create(name, { site, random, report, isLong, pace: this.#pace });
+      const { begin } = (await import(new URL(file, FEATURES).href)) as { begin: Begin };
+      this.#features.push({ name, stage, feature: await begin(stage) });
+    }
+    // A node loads the code of bridges and webhooks when it first leads, which would later look like growth.
+    if (isLong)
+      await this.#features[0]?.stage.manage("POST", "/cluster/leader", { id: String(LASTING_NODE) });
+  }
+
+  /** Goes on beyond the planned time until each kind of fault has struck. */
+  async #strike(): Promise<void> {
+    const { seconds, faultSeconds } = this.#plan;
+    for (;;) {
+      const calmSeconds = Math.min(faultSeconds * (0.5 + this.#random()), seconds - this.#seconds());
+      await Promise.all([this.#expectWork(), delay(Math.max(0, calmSeconds) * 1000)]);
+      if (this.#seconds() >= seconds && this.#faults.hasTriedAll) return;
+      await this.#faults.strike();
+    }
+  }
+
+  /** Rejects unless every count of work rises. One piece may have been under way already, so it takes two. */
+  async #expectWork(): Promise<void> {
+    const sinceMs = performance.now();
+    const before = new Map(this.#counts("work"));
+    const idle = (): string[] =>
+      this.#counts("work").flatMap(([name, count]) => (count < (before.get(name) ?? 0) + 2 ? [name] : []));
+    if (!(await waitUntil(() => idle().length === 0, PATIENCE_MS, RETRY_MS)))
+      throw new Error(`no work for ${PATIENCE_MS} ms without a fault: ${idle().join("; ")}`);
+    this.#recoveryMsMax = Math.max(this.#recoveryMsMax, performance.now() - sinceMs);
+  }
+
+  #counts(kind: "work" | "figures"): (readonly [string, number])[] {
+    return this.#features.flatMap(({ name, feature }) =>
+      Object.entries(feature[kind]?.() ?? {}).map(([what, count]) => [`${name}: ${what}`, count] as const),
+    );
+  }
+
+  /** A worker that fails is replaced, so only the log shows it. */
+  checkLogs(): void {
+    const { directory } = this.#site;
+    for (const file of readdirSync(directory).filter((name) => name.endsWith(".log"))) {
+      for (const line of readFileSync(join(directory, file), "utf8").split("\n"))
+        if (line.includes('"level":60') && !EXPECTED_ENDS.includes(lastCode(line)))
+          this.campaign.report("wrong_answer", `${file}: ${line}`);
+    }
+  }
+
+  get figures(): Record<string, number> {
+    return Object.fromEntries([
+      ...[...this.#counts("work"), ...this.#counts("figures")].sort(),
+      ...Array.from(this.#faults.counts, ([kind, count]) => [`faults: ${kind}`, count]),
+      ["pace of the clients, % of the full one", Math.round(100 * this.#pace.share)],
+      ["longest wait until every feature had worked again, ms", Math.round(this.#recoveryMsMax)],
+    ]);
+  }
 }
 
 async function main(): Promise<number> {
-  const given = new Options(["minutes", "fault-seconds", "seed", "json"]);
+  const given = new Options(["minutes", "fault-seconds", "only", "old", "seed", "json"]);
   const minutes = given.number("minutes", 60);
-  const faultSeconds = given.number("fault-seconds", 60);
+  const faultSeconds = given.number("fault-seconds", 15);
+  const kinds = given.words("only", KINDS);
   const seed = given.seed();
-  setDeadline((minutes * 60 + SETTLING_SECONDS) * 1000, "soak");
-  const uncuttable = namespacesUnavailable();
-  console.log(
-    `soak: ${minutes} minutes, --seed ${seed}${uncuttable === null ? "" : `; no cuts: ${uncuttable}`}`,
-  );
+  const [seconds, isLong] = [minutes * 60, minutes >= GROWTH_MINUTES_MIN];
+  setDeadline((seconds + SETTLING_SECONDS) * 1000, "soak");
+  console.log(`soak: ${minutes} minutes, --seed ${seed}`);
   const { violations } = await inDirectory("soak", async (directory) => {
-    const terrain: Terrain =
-      uncuttable === null ? await NamespaceTerrain.create(directory) : new LoopbackTerrain(directory);
-    const cluster = await Cluster.start({ size: 3, terrain, flags: FLAGS, nodeArgs: probeArgs() });
-    const soak = new Soak(cluster, seededRandom(seed), uncuttable === null);
-    await soak.campaign.step(() => soak.run(minutes * 60, faultSeconds));
-    await cluster.close();
-    await terrain.close();
-    const trends = soak.judge(minutes * 60);
-    const figures = figuresOf(soak, trends);
-    console.log(`\n${renderText(tableOf(trends, minutes))}\n`);
+    const site = await startSite(directory, given.oldProgram());
+    const soak = new Soak(site, { seconds, faultSeconds, kinds, seed, isLong });
+    const { campaign, growth } = soak;
+    await campaign.step(() => soak.run());
+    soak.checkLogs();
+    await site.cluster.close();
+    await site.terrain.close();
+    const trends = isLong ? growth.judge(seconds, campaign.report) : [];
+    const { figures } = soak;
+    const tooShort = `Growth is judged in runs of ${GROWTH_MINUTES_MIN} minutes or more.`;
+    console.log(`\n${isLong ? renderText(tableOf(trends, minutes)) : tooShort}\n`);
     for (const [name, value] of Object.entries(figures)) console.log(`${name}: ${formatNumber(value)}`);
-    console.log(`violations: ${soak.campaign.violations.length}`);
+    console.log(`violations: ${campaign.violations.length}`);
     const file = given.text("json", "");
     if (file !== "")
-      writeFileSync(file, `${JSON.stringify({ seed, minutes, trends, figures, samples: soak.samples })}\n`);
-    return soak.campaign;
+      writeFileSync(file, `${JSON.stringify({ seed, minutes, trends, figures, samples: growth.samples })}\n`);
+    return campaign;
   });
   return violations.length === 0 ? 0 : 1;
 }

@@ -2,7 +2,53 @@
 
 import { beforeEach, describe, expect, it } from "vitest";
 import { type Sample, slopeWithin, trendOf } from "../../../load/campaigns/soak/flatness.js";
+import { Register } from "../../../load/campaigns/soak/register.js";
 import { payloadOf, RowReader, Rows } from "../../../load/campaigns/soak/rows.js";
+import { Timetable } from "../../../load/campaigns/soak/timetable.js";
+
+describe("a register whose values are unanswered, acknowledged, refused and unanswered", () => {
+  it.each([
+    [[1, 1, 2, 4], 4, []],
+    [[2], 2, []],
+    [[1, 2, 1], 2, ["reordered"]],
+    [[1], 2, ["missing"]],
+    [[2, 3], 3, ["refused_but_stored"]],
+    [[2, 5], 2, ["phantom"]],
+    [[1, 2], 1, ["wrong_answer"]],
+    [[2, 4], 2, ["wrong_answer"]],
+  ])("with the log %j and %i retained has the faults %j", (log, retained, faults) => {
+    const found: string[] = [];
+    const register = new Register("door", (kind) => found.push(kind));
+    register.next();
+    register.settle(register.next(), "ok");
+    register.settle(register.next(), "refused");
+    register.next();
+    for (const number of log) register.take(number);
+    register.beginRead()(retained);
+    register.judge();
+    expect(found).toEqual(faults);
+  });
+});
+
+describe("a timetable", () => {
+  it.each([
+    [["due"], []],
+    [["due", "open"], []],
+    [[], ["missing"]],
+    [["due", "due"], ["doubled"]],
+    [["due", "cancelled"], ["phantom"]],
+    [["due", "stranger"], ["phantom"]],
+    [["due", "in an hour"], ["early"]],
+  ])("after %j has the faults %j", (arrivals, faults) => {
+    const found: string[] = [];
+    const timetable = new Timetable((kind) => found.push(kind));
+    for (const fate of ["due", "open", "cancelled"] as const) timetable.add(fate, 0).fate = fate;
+    timetable.add("in an hour", 3_600_000);
+    for (const payload of arrivals) timetable.take(payload);
+    timetable.judge();
+    expect(found).toEqual(faults);
+  });
+});
 
 describe("rows", () => {
   let found: string[];

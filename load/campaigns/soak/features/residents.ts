@@ -1,0 +1,71 @@
+/**
+ * Clients that know only one node, and never hang up by themselves: a publisher, a stream, an MQTT subscriber and a pull at each member and
+ * at the edge. After a fault each of them has to be served again, or be sent away so that it connects anew.
+ */
+import { JSON_BODY, type Pulled } from "../../../lib/consumer-api.js";
+import type { Address } from "../../../lib/server.js";
+import { Numbering } from "../../harness/deliveries.js";
+import { SLOTS } from "../site.js";
+import {
+  counterIn,
+  type Feature,
+  isPassing,
+  jsonOf,
+  PATIENCE_MS,
+  RETRY_MS,
+  type Request,
+  type Stage,
+} from "../stage.js";
+
+/** A pull that has become deaf must not be rescued by the end of its wait. */
+const WAIT_MS = 2 * PATIENCE_MS;
+
+export async function begin(stage: Stage): Promise<Feature> {
+  const work: Record<string, number> = {};
+  for (const slot of SLOTS) {
+    const counter = (client: string): (() => void) => counterIn(work, `${client} at slot ${slot}`);
+    const topic = `residents/${slot}`;
+    const home = (): Address => stage.http(stage.nodeAt(slot));
+    stage.repeat(700, (number) => stage.publish(topic, String(number), "?qos=1", home));
+    await stream(stage, topic, home, counter("stream"));
+    await pull(stage, slot, home, counter("pull"));
+    const onMessage = counter("MQTT");
+    stage.repeat(RETRY_MS, async () => {
+      const client = await stage.connect(stage.nodeAt(slot), { clientId: topic }, { onMessage });
+      if (await stage.subscribe(client, topic, 1))
+        await stage.rest(Number.POSITIVE_INFINITY, () => !client?.isOpen);
+      client?.disconnect();
+    });
+  }
+  return { work: () => work };
+}
+
+function stream(stage: Stage, topic: string, home: () => Address, count: () => void): Promise<void> {
+  const numbering = new Numbering(topic, stage.report);
+  const take = (payload: string): void => {
+    numbering.take(Number(payload));
+    count();
+  };
+  return stage.follow(topic, take, home);
+}
+
+async function pull(stage: Stage, slot: number, home: () => Address, count: () => void): Promise<void> {
+  const path = `/consumers/resident-${slot}`;
+  await stage.manage("PUT", path, { filters: [`residents/${slot}`], as: stage.login.name });
+  const request: Request = ["POST", `${path}/pull?max=10&wait=${WAIT_MS / 1000}`];
+  const pullOnce = async (): Promise<void> => {
+    const answer = await stage.tryAt(home(), request, 2 * WAIT_MS);
+    const done = isPassing(answer)
+      ? []
+      : jsonOf<Pulled>(request, answer).messages.map(({ receipt }) => receipt);
+    if (done.length === 0) return;
+    await stage.ask(["POST", `${path}/ack`, JSON.stringify({ done }), JSON_BODY], home);
+    count();
+  };
+  let ended: Promise<void> | undefined;
+  stage.repeat(RETRY_MS / 2, () => {
+    // The last pull gets no job any more.
+    ended ??= stage.rest(Number.POSITIVE_INFINITY);
+    return Promise.race([pullOnce(), ended]);
+  });
+}

@@ -1,0 +1,39 @@
+/** A share at QoS 2, whose members keep their sessions and change their nodes. Each message reaches exactly one of them. */
+import { Audit } from "../../harness/deliveries.js";
+import { History } from "../../harness/history.js";
+import { checkSessions } from "../../harness/inspect.js";
+import { Seat } from "../../harness/seat.js";
+import { counterIn, type Feature, type Stage } from "../stage.js";
+
+const TOPIC = "shares/work";
+const LEVELS = [4, 5, 5] as const;
+const STAY_MS = 10_000;
+
+export async function begin(stage: Stage): Promise<Feature> {
+  const { report, login } = stage;
+  const history = new History();
+  // The members have no order among them.
+  const audit = new Audit(history, "the share", 2, (kind, detail) => {
+    if (kind !== "reordered") report(kind, detail);
+  });
+  const work: Record<string, number> = {};
+  for (const [slot, level] of LEVELS.entries()) {
+    const name = `member-${slot}`;
+    const count = counterIn(work, `messages of ${name}`);
+    const onMessage = (key: string): void => {
+      count();
+      audit.deliver(key);
+    };
+    const seat = new Seat({ name, level, login, report, events: { onMessage } });
+    await seat.settle(stage.nodeAt(slot), true);
+    await stage.until(`${name} has joined`, () => stage.subscribe(seat.client, `$share/crew/${TOPIC}`, 2));
+    seat.roam(stage.anyNode);
+    stage.repeat(STAY_MS, (stay) => seat.hop(stay % 3 === 0));
+  }
+  stage.repeat(150, async (number) => {
+    const attempt = history.invoke("http", number, TOPIC, { qos: 2 });
+    await stage.publish(TOPIC, attempt.key, "?qos=2");
+    history.ok(attempt);
+  });
+  return { work: () => work, check: () => checkSessions(history, [audit], report) };
+}

@@ -1,0 +1,76 @@
+/** Event streams that change their node and resume by their last id. Each gets every publisher's row whole and in order. */
+import { topicPath } from "../../../lib/http-client.js";
+import { waitUntil } from "../../../lib/support.js";
+import { ResumingStream } from "../../harness/follower.js";
+import { FILLER, fill } from "../fill.js";
+import { payloadOf, RowReader, Rows } from "../rows.js";
+import { type Feature, PATIENCE_MS, type Stage } from "../stage.js";
+
+const TOPICS: readonly string[] = ["streams/a", "streams/b", "streams/c/deep"];
+/** Large enough that the log is cut and segments are dropped every minute or two. */
+const PAYLOAD_BYTES = 8_192;
+const PUBLISHERS = [
+  { row: "single-1", count: 1, pauseMs: 150, query: "" },
+  { row: "single-2", count: 1, pauseMs: 150, query: "" },
+  { row: "batch", count: 5, pauseMs: 250, query: "" },
+  { row: "retained", count: 1, pauseMs: 500, query: "?retain=true" },
+] as const;
+/** A watcher looks for another node now and then, as clients behind a load balancer do. */
+const STAY_MS = 45_000;
+const SLOW_MS = { reads: 40_000, rests: 25_000 } as const;
+
+export async function begin(stage: Stage): Promise<Feature> {
+  if (stage.isLong) await fill(stage, TOPICS);
+  const rows = new Rows(stage.report);
+  const quick = await Promise.all([1, 2, 3].map((at) => watch(stage, rows, `watcher-${at}`, false)));
+  const slow = await Promise.all([1, 2].map((at) => watch(stage, rows, `slow-${at}`, true)));
+  for (const { row, count, pauseMs, query } of PUBLISHERS) {
+    stage.repeat(pauseMs, async (at) => {
+      const payloads = Array.from({ length: count }, (_, i) => payloadOf(row, at * count + i, PAYLOAD_BYTES));
+      const body = count === 1 ? payloads[0] : payloads.map((one) => `${JSON.stringify(one)}\n`).join("");
+      const type = count === 1 ? "text/plain" : "application/x-ndjson";
+      const path = `${topicPath(TOPICS[at % TOPICS.length] ?? "")}/messages${query}`;
+      await stage.ask(["POST", path, body, { "content-type": type, "idempotency-key": `${row}-${at}` }]);
+      rows.acknowledged(row, (at + 1) * count - 1);
+    });
+  }
+  const countOf = ({ seen }: RowReader): number =>
+    [...seen.values()].reduce((sum, { last }) => sum + last + 1, 0);
+  return {
+    work: () => ({ "messages at each watcher": Math.min(...quick.map(countOf)) }),
+    async check() {
+      const lacking = (): string[] => [...quick, ...slow].flatMap(({ seen }) => rows.lacking(seen));
+      await waitUntil(() => lacking().length === 0, PATIENCE_MS);
+      for (const what of lacking()) stage.report("missing", `a watcher lacks ${what}`);
+    },
+  };
+}
+
+/** A slow watcher stops reading late in each long stay at a node. */
+async function watch(stage: Stage, rows: Rows, name: string, isSlow: boolean): Promise<RowReader> {
+  const reader = new RowReader(name, rows, isSlow);
+  const stream = new ResumingStream({
+    path: `${topicPath("streams/#")}/stream`,
+    addressAt: () => stage.http(),
+    onEvent: ({ id, event, data }) => {
+      if (event === "gap") return reader.tellGap(data);
+      const payload = payloadIn(data);
+      // Retained messages come before the stream, without an id.
+      if (id !== undefined && payload !== FILLER) reader.take(id, payload);
+    },
+    onOpen: ({ close, pause, resume }) => {
+      setTimeout(close, STAY_MS * (0.5 + stage.random()));
+      if (!isSlow) return;
+      setTimeout(pause, SLOW_MS.reads);
+      setTimeout(resume, SLOW_MS.reads + SLOW_MS.rests);
+    },
+  });
+  await stage.open(stream);
+  return reader;
+}
+
+/** The payload in an event's envelope. A line of a batch is JSON in turn. */
+function payloadIn(data: string): string {
+  const { payload } = JSON.parse(data) as { payload: string };
+  return payload.startsWith('"') ? String(JSON.parse(payload)) : payload;
+}

@@ -1,0 +1,33 @@
+/**
+ * Slows the soak's clients down while this process cannot keep up. It also relays the cluster's links, so on a busy machine a fixed load would
+ * delay every commit, and clients that give up would only add to that.
+ */
+const LOOK_MS = 500;
+/** The share of the time in which the event loop works, or waits for a processor. */
+const UTILIZATION_MAX = 0.6;
+const STRETCH = { max: 8, up: 1.3, down: 1.1 } as const;
+
+export class Pace {
+  /** The factor for the clients' pauses, and for the times after which they give up. */
+  stretch = 1;
+  #sum = 0;
+  #looks = 0;
+
+  constructor() {
+    let last = performance.eventLoopUtilization();
+    setInterval(() => {
+      const isBusy = performance.eventLoopUtilization(last).utilization > UTILIZATION_MAX;
+      last = performance.eventLoopUtilization();
+      this.stretch = isBusy
+        ? Math.min(STRETCH.max, this.stretch * STRETCH.up)
+        : Math.max(1, this.stretch / STRETCH.down);
+      this.#sum += 1 / this.stretch;
+      this.#looks += 1;
+    }, LOOK_MS).unref();
+  }
+
+  /** The mean pace so far, as a share of the full one. */
+  get share(): number {
+    return this.#sum / this.#looks;
+  }
+}

@@ -1,0 +1,53 @@
+/** A topic whose only writer publishes rising numbers, one at a time. A number may be stored again, but never after a higher one. Pure. */
+import type { Report } from "../harness/campaign.js";
+
+export class Register {
+  readonly topic: string;
+  /** The last number that was given out, acknowledged, and seen in the log. */
+  written = 0;
+  acknowledged = 0;
+  stored = 0;
+  readonly #report: Report;
+  readonly #outcomes = new Map<number, "ok" | "refused">();
+  readonly #seen = new Set<number>();
+
+  constructor(topic: string, report: Report) {
+    this.topic = topic;
+    this.#report = (kind, detail) => report(kind, `${topic}: ${detail}`);
+  }
+
+  next(): number {
+    this.written += 1;
+    return this.written;
+  }
+
+  settle(number: number, outcome: "ok" | "refused"): void {
+    this.#outcomes.set(number, outcome);
+    if (outcome === "ok") this.acknowledged = number;
+  }
+
+  /** The topic's next message in the log. */
+  take(number: number): void {
+    if (!(number <= this.written)) this.#report("phantom", `${number} was never published`);
+    else if (number < this.stored) this.#report("reordered", `${number} comes after ${this.stored}`);
+    else this.stored = number;
+    this.#seen.add(number);
+  }
+
+  /** Called before a read of the retained message. The returned function takes the number that was read. */
+  beginRead(): (number: number) => void {
+    const least = Math.max(this.acknowledged, this.stored);
+    return (number) => {
+      if (!(number >= least && number <= this.written))
+        this.#report("wrong_answer", `${number} is retained, although ${least} was committed`);
+    };
+  }
+
+  /** When the log has been read to its end. */
+  judge(): void {
+    for (const [number, outcome] of this.#outcomes) {
+      if (outcome === "ok" && !this.#seen.has(number)) this.#report("missing", `${number} was acknowledged`);
+      if (outcome === "refused" && this.#seen.has(number)) this.#report("refused_but_stored", `${number}`);
+    }
+  }
+}

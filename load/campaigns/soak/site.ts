@@ -1,0 +1,59 @@
+/** The soak's processes: three members, two of them with workers, and an edge. The cluster has users, and relays on all its links. */
+import { type Account, Administrator } from "../../lib/accounts.js";
+import { Cluster } from "../../lib/cluster.js";
+import type { ClusterNode } from "../../lib/cluster-node.js";
+import type { Address } from "../../lib/server.js";
+import { LoopbackTerrain, type Place } from "../../lib/terrain.js";
+import { WORKER_FLAGS } from "../harness/edges.js";
+import { probeArgs } from "./memory.js";
+import { RelayTerrain } from "./relay-terrain.js";
+
+/** It is never restarted and serves its clients in its own process, so a slow leak shows there. */
+export const LASTING_NODE = 1;
+const MEMBERS = 3;
+const EDGE = MEMBERS + 1;
+/** A slot names a member or the edge, and stays valid when a member is replaced. */
+export const SLOTS: readonly number[] = [0, 1, 2, 3];
+
+/** Small, so that everything has been trimmed and used again many times. */
+const FLAGS = [
+  ...["--log-segment-bytes", "17MiB", "--message-segment-bytes", "17MiB"],
+  ...["--snapshot-log-bytes", "34MiB", "--retention-bytes", "48MiB"],
+];
+
+export interface Site {
+  readonly directory: string;
+  /** The HTTP addresses of its nodes have the administrator's login. */
+  readonly cluster: Cluster;
+  readonly edge: ClusterNode;
+  readonly terrain: RelayTerrain;
+}
+
+/** `program` is another build than this one. */
+export async function startSite(directory: string, program?: string): Promise<Site> {
+  const loopback = LoopbackTerrain.withSecret(directory);
+  let account: Account | undefined;
+  const terrain = new RelayTerrain({
+    async place(id): Promise<Place> {
+      const place = await loopback.place(id);
+      const http = {
+        ...place.http,
+        get login(): Account | undefined {
+          return account;
+        },
+      };
+      const workers = id === LASTING_NODE || id === EDGE ? [] : WORKER_FLAGS;
+      return { ...place, ...(program && { program }), http, flags: [...place.flags, ...workers] };
+    },
+  });
+  const cluster = await Cluster.start({ size: MEMBERS, terrain, flags: FLAGS, nodeArgs: probeArgs() });
+  const members: Address[] = [];
+  for (const slot of SLOTS.slice(0, MEMBERS)) {
+    const target = (): ClusterNode => cluster.nodes[slot] ?? cluster.node(LASTING_NODE);
+    members.push(await terrain.relay(() => ({ id: target().id, address: target().http }), EDGE));
+  }
+  // Before the edge starts, which then knows the administrator from its first request.
+  account = (await Administrator.first(cluster.node(LASTING_NODE).http)).account;
+  const edge = await cluster.addEdge({ members });
+  return { directory, cluster, edge, terrain };
+}

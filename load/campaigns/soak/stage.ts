@@ -1,0 +1,288 @@
+/**
+ * What the soak gives a feature, and what it asks of it. Each file in features/ is one feature and exports `begin`. The feature has a user
+ * with the file's name, who may read and write the topics under that name.
+ */
+import type { Account } from "../../lib/accounts.js";
+import type { ClusterNode } from "../../lib/cluster-node.js";
+import { JSON_BODY } from "../../lib/consumer-api.js";
+import { type Answer, type HistoryRecord, HttpConnection, topicPath } from "../../lib/http-client.js";
+import type { Address } from "../../lib/server.js";
+import { delay, waitUntil } from "../../lib/support.js";
+import { messageOf, pick, type Report } from "../harness/campaign.js";
+import { ResumingStream } from "../harness/follower.js";
+import { isSuccess } from "../harness/publishers.js";
+import {
+  type ClientEvents,
+  type ClientOptions,
+  ClientStore,
+  StrictClient,
+} from "../harness/strict-client.js";
+import type { Pace } from "./pace.js";
+import { type Site, SLOTS } from "./site.js";
+
+/** Sets a feature up before the first fault. Its load is the tasks that it gives to `run` and `repeat`. */
+export type Begin = (stage: Stage) => Promise<Feature>;
+
+export interface Feature {
+  /** Counts of finished work. Each has to rise again after every fault. */
+  work(): Readonly<Record<string, number>>;
+  /** Further counts for the report. */
+  figures?(): Readonly<Record<string, number>>;
+  /** The last checks, when the faults have healed and the feature's tasks have ended. */
+  check?(): Promise<void>;
+}
+
+export interface StageOptions {
+  readonly site: Site;
+  readonly random: () => number;
+  readonly report: Report;
+  readonly pace: Pace;
+  /** The run is long enough to be judged for growth. */
+  readonly isLong: boolean;
+}
+
+export type Request = Parameters<HttpConnection["ask"]>;
+
+/** Longer than a fault and the longest back-off after it, also on a busy machine. */
+export const PATIENCE_MS = 120_000;
+export const RETRY_MS = 200;
+/** A client that may safely repeat its request goes elsewhere after this time. */
+const GIVE_UP_MS = 3_000;
+/** 0 is no answer, and 408 means that the node was paused while the request arrived. */
+const PASSING_STATUSES: readonly number[] = [0, 408, 503, 504];
+
+export class Stage implements StageOptions {
+  readonly site: Site;
+  login: Account = { name: "", password: "" };
+  readonly random: () => number;
+  readonly report: Report;
+  readonly isLong: boolean;
+  readonly pace: Pace;
+  /** The load is on. */
+  goesOn = false;
+  readonly #tasks: (() => Promise<void>)[] = [];
+  readonly #idle = new Map<string, HttpConnection>();
+
+  private constructor(options: StageOptions) {
+    this.site = options.site;
+    this.random = options.random;
+    this.report = options.report;
+    this.pace = options.pace;
+    this.isLong = options.isLong;
+  }
+
+  static async create(name: string, options: StageOptions): Promise<Stage> {
+    const stage = new Stage(options);
+    await stage.#untilAllApplied();
+    stage.login = await stage.addUser(name);
+    await stage.grant(name, ["read", "write"], `${name}/#`);
+    return stage;
+  }
+
+  /** With a generated password. If the answer with it is lost, the user is made anew. */
+  async addUser(name: string): Promise<Account> {
+    const request: Request = ["POST", "/access/users", JSON.stringify({ name }), JSON_BODY];
+    const answer = await this.insist(request, () => this.anyNode().http, PATIENCE_MS);
+    if (answer.status !== 409) return jsonOf(request, answer);
+    await this.remove(`/access/users?name=${name}`);
+    return this.addUser(name);
+  }
+
+  /** For the set-up: it waits until every node knows of the grant. */
+  async grant(to: string, rights: readonly ("read" | "write")[], filter: string): Promise<void> {
+    await this.manage("POST", "/access/grants", { to, rights, filter });
+    await this.#untilAllApplied();
+  }
+
+  async #untilAllApplied(): Promise<void> {
+    for (const slot of SLOTS) {
+      const read = (): Promise<Answer> => this.tryAt(this.nodeAt(slot).http, ["GET", "/retained?topic=none"]);
+      await this.until("a node is up to date", async () => isSuccess(await read()));
+    }
+  }
+
+  /** Adds a task, which has to end when the load does. */
+  run(task: () => Promise<void>): void {
+    this.#tasks.push(task);
+  }
+
+  /** Adds a task that takes one step after another, numbered from 0. */
+  repeat(pauseMs: number, step: (number: number) => Promise<void> | void): void {
+    this.run(async () => {
+      for (let number = 0; this.goesOn; number++) {
+        await step(number);
+        await this.rest(pauseMs * (0.5 + this.random()));
+      }
+    });
+  }
+
+  /** Starts the tasks, and resolves when they have ended. A task that throws is a violation. */
+  async load(): Promise<void> {
+    this.goesOn = true;
+    await Promise.all(
+      this.#tasks.map((task) => task().catch((error) => this.report("stuck", messageOf(error)))),
+    );
+  }
+
+  /** Waits so long at the full pace, or until the load ends or `isOver` says so. */
+  async rest(fullPaceMs: number, isOver = (): boolean => false): Promise<void> {
+    const ms = fullPaceMs * this.pace.stretch;
+    if (ms <= RETRY_MS) await delay(ms);
+    else await waitUntil(() => !this.goesOn || isOver(), ms, Math.min(ms, RETRY_MS * this.pace.stretch));
+  }
+
+  /** Rejects if the condition does not come true. */
+  async until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+    if (!(await waitUntil(condition, PATIENCE_MS, RETRY_MS / 2)))
+      throw new Error(`waited ${PATIENCE_MS} ms in vain until ${what}`);
+  }
+
+  get #giveUpMs(): number {
+    return GIVE_UP_MS * this.pace.stretch;
+  }
+
+  nodeAt(slot: number): ClusterNode {
+    return this.site.cluster.nodes[slot] ?? this.site.edge;
+  }
+
+  /** A member or the edge. Like a real client, it does not know which of them is paused or cut off. */
+  readonly anyNode = (except?: ClusterNode): ClusterNode => {
+    const { cluster, edge } = this.site;
+    return pick(
+      [...cluster.nodes, edge].filter((node) => node !== except),
+      this.random,
+    );
+  };
+
+  /** A node's HTTP address with the feature's login. */
+  http(node: ClusterNode = this.anyNode()): Address {
+    return { ...node.http, login: this.login };
+  }
+
+  /** One attempt. Without an answer the status is 0, and the body is the reason. */
+  async tryAt(address: Address, request: Request, timeoutMs = PATIENCE_MS): Promise<Answer> {
+    const key = `${address.port} ${address.login?.name}`;
+    const connection = this.#idle.get(key) ?? new HttpConnection(address);
+    connection.timeoutMs = timeoutMs;
+    this.#idle.delete(key);
+    const answer = await connection.ask(...request).catch((error) => ({ status: 0, body: messageOf(error) }));
+    this.#idle.get(key)?.close();
+    this.#idle.set(key, connection);
+    return answer;
+  }
+
+  /** Repeats a request until its answer is final. */
+  async insist(
+    request: Request,
+    where = (): Address => this.http(),
+    timeoutMs = this.#giveUpMs,
+  ): Promise<Answer> {
+    for (const endMs = performance.now() + PATIENCE_MS; ; await delay(RETRY_MS * this.pace.stretch)) {
+      const answer = await this.tryAt(where(), request, timeoutMs);
+      if (!isPassing(answer) || performance.now() > endMs) return answer;
+    }
+  }
+
+  /** Like `insist`, but rejects for a refusal. */
+  async ask<Shape>(...asked: Parameters<Stage["insist"]>): Promise<Shape> {
+    return jsonOf(asked[0], await this.insist(...asked));
+  }
+
+  /** Asks a member as the administrator, and waits for each answer. A change that an edge has given up could still come later. */
+  manage<Shape>(method: Request[0], path: string, json?: object): Promise<Shape> {
+    return this.ask(
+      [method, path, JSON.stringify(json), json && JSON_BODY],
+      () => this.anyNode(this.site.edge).http,
+      PATIENCE_MS,
+    );
+  }
+
+  /** Deletes as the administrator. An attempt without an answer may have done it already. */
+  async remove(path: string): Promise<void> {
+    const answer = await this.insist(["DELETE", path], () => this.anyNode().http, PATIENCE_MS);
+    if (answer.status !== 404) jsonOf(["DELETE", path], answer);
+  }
+
+  /** Publishes exactly once. The payload is the Idempotency-Key too. */
+  async publish(topic: string, payload: string, query = "", where?: () => Address): Promise<void> {
+    const headers = { "content-type": "text/plain", "idempotency-key": payload };
+    await this.ask(["POST", `${topicPath(topic)}/messages${query}`, payload, headers], where);
+  }
+
+  /** One attempt to connect, by default with a clean session of MQTT 5.0; `null` if it fails. */
+  connect(
+    node: ClusterNode,
+    options: Partial<ClientOptions> & Pick<ClientOptions, "clientId">,
+    events: ClientEvents = {},
+    store = new ClientStore(),
+  ): Promise<StrictClient | null> {
+    const usual = {
+      level: 5,
+      clean: true,
+      kept: false,
+      login: this.login,
+      connectTimeoutMs: this.#giveUpMs,
+    } as const;
+    const onComplaint = (what: string): void =>
+      this.report("protocol", `node ${node.id} to ${options.clientId}: ${what}`);
+    return StrictClient.open(node.mqtt, { ...usual, ...options }, store, { onComplaint, ...events }).then(
+      ({ client }) => client,
+      () => null,
+    );
+  }
+
+  /** One attempt; whether the subscription was granted. */
+  async subscribe(client: StrictClient | null | undefined, filter: string, qos: 1 | 2): Promise<boolean> {
+    const granted = await Promise.race([client?.subscribe([filter], qos), delay(this.#giveUpMs)]);
+    return granted?.[0] === qos;
+  }
+
+  /** Gives every message of a filter once, in the log's order. Retention is short, so the history could not be read at the end. */
+  async follow(
+    filter: string,
+    onMessage: (payload: string, topic: string) => void,
+    where = (): Address => this.http(),
+  ): Promise<void> {
+    const stream = new ResumingStream({
+      path: `${topicPath(filter)}/stream?format=json&from=earliest`,
+      addressAt: where,
+      onEvent: ({ event = "message", data }) => {
+        if (event !== "message") return this.report("gap", `${filter}: event ${event}: ${data}`);
+        const { payload = "", topic } = JSON.parse(data) as HistoryRecord;
+        onMessage(payload, topic);
+      },
+      onRefused: (detail) => {
+        if (!detail.endsWith("answered 408")) this.report("wrong_answer", detail);
+      },
+    });
+    await this.open(stream);
+  }
+
+  open(stream: ResumingStream): Promise<void> {
+    return this.until("a stream opens", () =>
+      stream.open().then(
+        () => true,
+        () => false,
+      ),
+    );
+  }
+}
+
+/** Adds a count to a feature's work, and returns the function that raises it. */
+export function counterIn(work: Record<string, number>, name: string): () => void {
+  work[name] = 0;
+  return () => {
+    work[name] = (work[name] ?? 0) + 1;
+  };
+}
+
+/** Whether a fault explains the answer. */
+export function isPassing({ status }: Answer): boolean {
+  return PASSING_STATUSES.includes(status);
+}
+
+/** Throws for a refusal. */
+export function jsonOf<Shape>([method, path]: Request, answer: Answer): Shape {
+  if (!isSuccess(answer)) throw new Error(`${method} ${path}: ${answer.status} ${answer.body}`);
+  return JSON.parse(answer.body || "null") as Shape;
+}

@@ -1,0 +1,62 @@
+/** Messages that the cluster publishes after a wait: each comes once and not early, or never if it was called off. */
+import type { Report } from "../harness/campaign.js";
+
+/** The log's time runs this much faster while it catches up with the clocks (docs/cluster.md). */
+const LOG_TIME_RATE_MAX = 1.05;
+
+/** Reports something that happens now, although its wait cannot have begun before `sinceMs` (of `performance.now`). */
+export function expectWaited(report: Report, what: string, sinceMs: number, waitMs: number): void {
+  const passedMs = performance.now() - sinceMs;
+  if (passedMs * LOG_TIME_RATE_MAX < waitMs)
+    report("early", `${what} after ${Math.round(passedMs)} of ${waitMs} ms`);
+}
+
+export interface Entry {
+  readonly payload: string;
+  /** `open` while the sender does not know whether the cluster has it. */
+  fate: "open" | "due" | "cancelled";
+}
+
+export class Timetable {
+  readonly #report: Report;
+  readonly #entries = new Map<string, Entry & { readonly sinceMs: number; readonly waitMs: number }>();
+  readonly #came = new Set<string>();
+
+  constructor(report: Report) {
+    this.#report = report;
+  }
+
+  /** Called before the cluster can know of the message. */
+  add(payload: string, waitMs: number): Entry {
+    const entry = { payload, waitMs, sinceMs: performance.now(), fate: "open" } as const;
+    this.#entries.set(payload, entry);
+    return entry;
+  }
+
+  take(payload: string): void {
+    const entry = this.#entries.get(payload);
+    if (entry === undefined) this.#report("phantom", `${payload} was never sent`);
+    else if (this.#came.has(payload)) this.#report("doubled", `${payload} came twice`);
+    else expectWaited(this.#report, `${payload} came`, entry.sinceMs, entry.waitMs);
+    this.#came.add(payload);
+  }
+
+  get count(): number {
+    return this.#came.size;
+  }
+
+  get isComplete(): boolean {
+    return [...this.#entries.values()].every(
+      ({ payload, fate }) => fate !== "due" || this.#came.has(payload),
+    );
+  }
+
+  judge(): void {
+    for (const { payload, fate } of this.#entries.values()) {
+      const hasCome = this.#came.has(payload);
+      if (fate === "due" && !hasCome) this.#report("missing", `${payload} never came`);
+      if (fate === "cancelled" && hasCome)
+        this.#report("phantom", `${payload} came, although it was cancelled`);
+    }
+  }
+}
