@@ -129,10 +129,12 @@ export function* diskProblems(disks: ReadonlyMap<string, DiskUse>): Iterable<Pro
 }
 
 export function* memoryProblems(uses: readonly MemoryUse[]): Iterable<Problem> {
-  for (const { node, usedBytes, limitBytes } of uses) {
+  for (const { node, usedBytes, limitBytes, advice } of uses) {
     const use = `state and clients take ${formatBytes(usedBytes)} of ${formatBytes(limitBytes)}`;
-    const remedy =
-      "Delete unused topics (`jangada topics delete --prefix PREFIX`) or sessions (`jangada sessions rm CLIENT-ID`), or restart the node with more memory (`--max-old-space-size` in `NODE_OPTIONS`, and the container's limit).";
+    const relief = advice
+      ? escaped(advice.charAt(0).toUpperCase() + advice.slice(1))
+      : "Delete unused topics (`jangada topics delete --prefix PREFIX`) or sessions (`jangada sessions rm CLIENT-ID`)";
+    const remedy = `${relief}, or restart the node with more memory (\`--max-old-space-size\` in \`NODE_OPTIONS\`, and the container's limit).`;
     if (usedBytes >= limitBytes) {
       const cause = `The memory of node ${node} is full (${use}), so new topics, retained messages and kept sessions are refused.`;
       yield problem("memory_full", true, { node, cause, remedy });
