@@ -403,7 +403,8 @@ export class SegmentLog implements LogStore {
       try {
         for (const segment of dropped) {
           await this.#closeSegment(segment);
-          await this.#pool.recycle(segment.path, segment.capacity);
+          if (this.#damaged.has(segment)) await this.#pool.discard(segment.path);
+          else await this.#pool.recycle(segment.path, segment.capacity);
         }
       } catch (error) {
         throw this.#fail(error, `dropping old segments in ${this.#options.dir}`);

@@ -6,8 +6,9 @@
  *
  * Spares have names of their own and mean nothing to recovery: a crash at any point costs at most the work.
  */
+
 import { join } from "node:path";
-import { type Disk, zeroFill } from "../../common/disk.js";
+import { type Disk, unlessMissing, zeroFill } from "../../common/disk.js";
 import { roundUp } from "./record.js";
 import type { SpareFile } from "./segment-file.js";
 
@@ -99,6 +100,12 @@ export class SegmentPool {
     } else {
       await this.#disk.unlink(path);
     }
+    await this.#disk.syncDirectory(this.#directory);
+  }
+
+  /** Removes a damaged file, which may be missing already and must not get new entries. Durable when it resolves. */
+  async discard(path: string): Promise<void> {
+    await unlessMissing(this.#disk.unlink(path));
     await this.#disk.syncDirectory(this.#directory);
   }
 

@@ -96,7 +96,7 @@ export class Keeper {
     if (consumer.isUnauthorized) return;
     const jobs = messages.flatMap((message) => this.#jobOf(consumer, message, isRedrive) ?? []);
     const { after } = range;
-    const trimmedThrough = parts.broker.trimmedThrough(filters, after);
+    const trimmedThrough = parts.broker.trimmedThrough(filters, after, next);
     const through = Math.min(next, range.through);
     await this.#submit({
       kind: "fill",

@@ -56,7 +56,8 @@ export class Refill {
       for (const { bytes } of extent.blocks) found.addBlocks(bytes);
       found.addRecent(this.#recent);
       const shortfall = await this.#ask(found);
-      yield { after, through: found.through, blocks: found.blocks(), holes: found.holes(), shortfall };
+      const left = found.holes().filter((hole) => isLive(this.#table, hole));
+      yield { after, through: found.through, blocks: found.blocks(), holes: left, shortfall };
       after = found.through;
     }
   }
@@ -134,8 +135,12 @@ class Found {
     const byTopic = this.#byTopic();
     return this.#wanted.flatMap((hole) => {
       const own = byTopic.get(hole.topicId) ?? [];
-      const found = own.filter(({ position }) => position > hole.after && position <= hole.through).length;
-      return found < hole.messages ? [{ ...hole, messages: hole.messages - found }] : [];
+      const found = own.filter(({ position }) => position > hole.after && position <= hole.through);
+      if (found.length >= hole.messages) return [];
+      // Retention removes a topic's oldest messages, so a peer may have only the end of a block.
+      const tail = found.findLast(({ offset }, i) => found[i - 1]?.offset !== offset - 1);
+      const through = tail && found.at(-1)?.position === hole.through ? tail.position - 1 : hole.through;
+      return [{ ...hole, through, messages: hole.messages - found.length }];
     });
   }
 

@@ -242,6 +242,9 @@ it("a single node replaces its damaged log and snapshot, and doctor finds damage
     await stage.ask("1", "damage/check", { method: "POST" });
     await stage.reports("1");
   }
+  rmSync(stage.files("1", "log").findLast((path) => path.endsWith(".seg"))!);
+  await stage.ask("1", "damage/check", { method: "POST" });
+  await stage.reports("1");
   await stage.stop("1");
   expect(await stage.faults("1")).toEqual([]);
 

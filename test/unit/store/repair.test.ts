@@ -303,3 +303,19 @@ it("needs no peer for an index, the trims file or removed messages, and retentio
   expect(await member.repair([])).toEqual(["repaired", "repaired"]);
   await (await member.start()).expectToHave(ALL.filter(({ topic }) => topic.id !== 3));
 });
+
+it("keeps the part of a block that a peer has", async () => {
+  const [member, peer] = [await Member.filled(6), await Member.filled(3)];
+  for (const store of [member, peer]) store.flip(8);
+  await member.repair([peer.source], ["damaged"]);
+  await member.expectToHave(without(8));
+  expect((await readAll(member.store)).gaps).toEqual([10]);
+});
+
+it("does not take a peer whose files are being replaced for one that has removed the messages", async () => {
+  const [member, peer] = [await Member.filled(6), await Member.filled(7)];
+  member.flip(8);
+  const before = peer.repairs;
+  await peer.store.open(peer.mark, topicOf);
+  expect(await member.repair([(asked) => before.blocks(asked)], ["removed"])).toEqual(["unanswered"]);
+});
