@@ -87,6 +87,9 @@ it("delayed messages and filters fill only their user's share of the memory, and
     code: "memory_full",
     detail: expect.stringMatching(/fair share.*delayed messages take most.*jangada delayed clear/),
   });
+  expect((await root.do("GET /overview")).problems).toContainEqual(
+    expect.objectContaining({ remedy: expect.stringMatching(/^Delayed messages take most.*"greedy"/) }),
+  );
 
   await root.do("PATCH /access/users?name=greedy", { blocked: true });
   expect((await typed(url, "delayed clear --of greedy")).out).toContain(`--yes cancels ${taken} delayed`);
