@@ -47,6 +47,8 @@ export class LogClock implements Clock {
   #doubtMs = 0;
   /** The clocks have disagreed with each other or with the log since the start, so the downtime is not known yet. */
   #mayStep = true;
+  /** The date of the last entry, and the part of its lag that this clock is known to share. */
+  #appliedMs = 0;
   #appliedLagMs = 0;
   #jumps = 0;
   #lookedWallMs: number;
@@ -155,6 +157,11 @@ export class LogClock implements Clock {
     return stepMs;
   }
 
+  /** The new leader may have resumed the time after a downtime, so the next entry's lag counts as news. */
+  leaderChanged(): void {
+    this.#appliedLagMs = 0;
+  }
+
   report(): ClockReport | null {
     const time = this.logTime();
     return time && { ...time, ...this.#bounds() };
@@ -203,6 +210,8 @@ export class LogClock implements Clock {
     const isBehind = Math.max(appliedMs, heardMs) - this.#timeMs > SLACK_MS;
     if (isBehind || monotonicMs - this.#lookedMonotonicMs >= LOOK_MS) this.#look(monotonicMs);
     this.#timeMs = Math.max(this.#timeMs, appliedMs);
+    if (appliedMs === this.#appliedMs) return;
+    this.#appliedMs = appliedMs;
     if (lagMs - this.#appliedLagMs > SLACK_MS) this.#fallBack(appliedMs, lagMs - this.#appliedLagMs);
     this.#appliedLagMs = lagMs;
   }

@@ -197,7 +197,7 @@ function createConsumers(
 function listenerOf(
   { config, lifecycle }: ServingPorts,
   { replica }: Upstream,
-  { brokers, submitter, sessions }: Parts,
+  { brokers, submitter, sessions, clock }: Parts,
   { consumers, presences }: Pick<Serving, "consumers" | "presences">,
 ): StateListener {
   const onForgotten = (): void => {
@@ -226,6 +226,7 @@ function listenerOf(
     },
     onLeader: (leaderId) => {
       lifecycle.leaderIs(leaderId);
+      clock.leaderChanged();
       if (leaderId !== "") submitter.leaderFound();
       consumers.lookAtAll();
     },

@@ -15,6 +15,7 @@ describe("a log clock", () => {
   let own: ManualClock;
   let suspendedMs: number;
   let appliedMs: number;
+  let lagMs: number;
   let leads: boolean;
   let jumps: number[];
   let clock: LogClock;
@@ -23,7 +24,7 @@ describe("a log clock", () => {
     new LogClock({
       clock: own,
       uptimeMs: () => own.monotonicMs() + suspendedMs,
-      applied: () => ({ timeMs: appliedMs, lagMs: 0 }),
+      applied: () => ({ timeMs: appliedMs, lagMs }),
       leads: () => leads,
       onJump: (jumpMs) => jumps.push(jumpMs),
     });
@@ -49,6 +50,7 @@ describe("a log clock", () => {
     own = new ManualClock(START_MS);
     suspendedMs = 0;
     appliedMs = START_MS;
+    lagMs = 0;
     leads = true;
     jumps = [];
     clock = create();
@@ -227,6 +229,19 @@ describe("a log clock", () => {
     clock.nowMs();
     pass(2_000);
     expect([clock.nowMs(), clock.calendarMs()]).toEqual([own.nowMs(), own.nowMs()]);
+  });
+
+  it("goes back to the time of a cluster that has restarted without it, but not for a slow entry", () => {
+    leads = false;
+    lagMs = 3_000;
+    appliedMs += 1;
+    clock.heard({ timeMs: appliedMs, lagMs });
+    pass(10_000);
+    appliedMs += 7_000;
+    expect(clock.nowMs()).toBe(appliedMs + 3_000);
+    clock.leaderChanged();
+    appliedMs += 1;
+    expect(clock.nowMs()).toBe(appliedMs);
   });
 
   it("catches up after the machine was suspended, which is no jump", () => {
