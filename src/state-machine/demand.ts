@@ -62,7 +62,7 @@ function ofTopic({ topics, topicsMax: max }: State, topic: string, isMade: boole
 
 function ofRetained({ retained, topics, timeMs }: State, { topic, messages }: PublishCommand): Demand[] {
   const message = lastRetained(messages);
-  // Expired messages give their room back only at the ceiling, so a user must be able to get there.
+  // Expired messages give their room back only with the next entry, so they must not keep this one out.
   if (message === undefined || message.payload.byteLength === 0 || retained.mayHaveExpired(timeMs)) return [];
   const presentBytes = retained.bytesOf(topics.byName(topic)?.id ?? 0);
   const { ceiling } = retained;

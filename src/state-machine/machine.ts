@@ -7,6 +7,7 @@ import type { AccessRules } from "../access/rules.js";
 import type { Command, Envelope } from "../commands/command.js";
 import { assertInvariant } from "../errors.js";
 import type { GivenMemory, StateSize } from "../limits/limits.js";
+import { FAIR_SHARES_SINCE } from "./behaviour.js";
 import { applyCommand, outlivesDeadline } from "./commands/apply-command.js";
 import { publishDue } from "./commands/delay-commands.js";
 import { announceClients, endDuePresences } from "./commands/presence-commands.js";
@@ -216,6 +217,7 @@ export class Machine {
     state.lagMs = envelope.lagMs ?? state.lagMs;
     const isLate = followsLate || (deadline !== undefined && state.timeMs > deadline.atMs);
     if (isLate) state.origins.markLate(origin);
+    if (state.behaviour >= FAIR_SHARES_SINCE) state.retained.expire(state.timeMs);
     state.lastWords.expire(state.timeMs);
     state.idempotency.expire(state.timeMs);
     state.nodes.heard(origin, incarnation);

@@ -26,6 +26,11 @@ interface Expiring extends Due {
 /** When more than one message in this many matches, filtering all in order is cheaper than sorting the matches. */
 const SORTED_SHARE = 8;
 
+/** No user is at its fair share below this part of a ceiling. */
+const CROWDED_SHARE = 0.8;
+/** Bounds the pause of one envelope. */
+const EXPIRED_PER_ENVELOPE_MAX = 4_096;
+
 export interface RetainedCeiling {
   readonly messages: number;
   readonly bytes: number;
@@ -112,6 +117,14 @@ export class RetainedMessages {
   ): boolean {
     while (!this.#fits(topicId, message)) if (!this.#deleteExpired(nowMs)) return false;
     return true;
+  }
+
+  /** Deletes expired messages near a ceiling, so that fair shares are judged by the live ones. */
+  expire(nowMs: number): void {
+    if (!this.mayHaveExpired(nowMs)) return;
+    const { messages, bytes } = this.#ceiling();
+    if (this.count < CROWDED_SHARE * messages && this.#bytes < CROWDED_SHARE * bytes) return;
+    for (let i = 0; i < EXPIRED_PER_ENVELOPE_MAX; i += 1) if (!this.#deleteExpired(nowMs)) return;
   }
 
   /** A replacement that is no larger than the present message always fits. */

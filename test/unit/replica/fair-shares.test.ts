@@ -191,3 +191,11 @@ describe("held messages", () => {
     expect(ranks).toEqual([102, 51, 2, 1]);
   });
 });
+
+it("a retained message that has expired does not suspend the shares of the others", () => {
+  const { driver, pools } = watched({ retainedMessagesMax: 200 });
+  driver.apply(by("greedy", publish("old", { retain: true, payload, expiresAtMs: driver.timeMs + 1 })));
+  driver.timeMs += 1;
+  expect(fill(driver, pools, "greedy", retained).refusal).toMatch(/^retained_full.*fair share/);
+  expect(fill(driver, pools, "ana", retained).taken).toBeGreaterThan(10);
+});
