@@ -177,7 +177,7 @@ const httpLimits = {
   bodyEntriesMax: 10_000,
   /** Bodies above `managementBodyBytesMax` that are complete and not answered yet, all connections together. */
   httpBodyBytesHeldMax: 64 * MIB,
-  /** Answers that one reading route makes at a time, and how long a request waits for its turn. */
+  /** Answers that one reading route makes at a time, and how long a read waits for its turn. */
   httpReadsAtOnce: 4,
   httpTurnWaitMs: 30_000,
   /** The body of PUT /access and POST /access/import: 50,000 users with two grants each are about 22 MiB as an indented document. */

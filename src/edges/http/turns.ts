@@ -7,6 +7,7 @@ import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promis
 import { JangadaError } from "../../errors.js";
 import { limits } from "../../limits/limits.js";
 import type { Clock } from "../../runtime/clock.js";
+import { isReading } from "./context.js";
 
 /** A commit takes several turns of the event loop. So that each does not wait for a costly request, a pause follows such a one. */
 const REST_SHARE = 0.25;
@@ -68,7 +69,9 @@ export class Turns {
         leave();
         reject(tooBusy());
       };
-      const cancel = this.#clock.after(limits.httpTurnWaitMs, giveUp);
+      // A change that its sender has given up must not be made long afterwards.
+      const waitMs = isReading(response.req.method) ? limits.httpTurnWaitMs : limits.submitPatienceMs;
+      const cancel = this.#clock.after(waitMs, giveUp);
       response.once("close", giveUp);
       line.add(enter);
     });

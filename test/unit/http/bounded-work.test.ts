@@ -74,13 +74,12 @@ it("a body for which the heap has no room is refused with the remedy", () => {
   expect(parsed(text, z.string(), 2 ** 23)).toBe(text);
 });
 
-it("a complete body has its room until it is answered", () => {
+it("a complete body has its room until it is answered, and one user cannot take all room", () => {
   const bodies = new BodyReader(new ManualClock());
+  const half = limits.httpBodyBytesHeldMax / 2;
   const first = response();
-  expect([bodies.hold(first, limits.httpBodyBytesHeldMax), bodies.hold(response(), 1)]).toEqual([
-    true,
-    false,
-  ]);
+  expect(bodies.hold("a", first, half)).toBe(true);
+  expect([..."abc"].map((user) => bodies.hold(user, response(), half))).toEqual([false, true, false]);
   first.emit("close");
-  expect(bodies.hold(response(), 1)).toBe(true);
+  expect(bodies.hold("a", response(), half)).toBe(true);
 });

@@ -4,9 +4,9 @@ import { problemOfChange } from "../../../access/check.js";
 import { type AccessChange, LIMIT_NAMES, type User } from "../../../access/model.js";
 import { JangadaError } from "../../../errors.js";
 
-/** Quoted where it could be misread. */
+/** Quoted where it could be misread. It searches, because matching all of a name of megabytes overflows the stack. */
 function word(text: string): string {
-  return /^[^\s",\p{C}]+$/u.test(text) ? text : JSON.stringify(text);
+  return text === "" || /[\s",\p{C}]/u.test(text) ? JSON.stringify(text) : text;
 }
 
 function fieldsOf({ password, groups, blocked }: Partial<User>): string {

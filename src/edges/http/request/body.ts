@@ -107,6 +107,7 @@ export class BodyReader {
   readonly #uploads = new Set<Upload>();
   #bytesUnderWay = 0;
   #bytesHeld = 0;
+  readonly #heldByUser = new Map<string, number>();
 
   constructor(clock: Pick<Clock, "monotonicMs">) {
     this.#clock = clock;
@@ -153,15 +154,21 @@ export class BodyReader {
   }
 
   /** Counts a complete body until its response closes. Returns false, counting nothing, if there is no room. */
-  hold(response: ServerResponse, bytes: number): boolean {
-    if (this.#bytesHeld + bytes > limits.httpBodyBytesHeldMax) return false;
+  hold(user: string, response: ServerResponse, bytes: number): boolean {
+    // A user holds no more than is still free, which leaves room for the next user.
+    const freeBytes = limits.httpBodyBytesHeldMax - this.#bytesHeld;
     // A destroyed response emits no further `close`.
-    if (response.destroyed) return false;
-    this.#bytesHeld += bytes;
-    response.once("close", () => {
-      this.#bytesHeld -= bytes;
-    });
+    if ((this.#heldByUser.get(user) ?? 0) + bytes > freeBytes || response.destroyed) return false;
+    this.#countHeld(user, bytes);
+    response.once("close", () => this.#countHeld(user, -bytes));
     return true;
+  }
+
+  #countHeld(user: string, bytes: number): void {
+    this.#bytesHeld += bytes;
+    const held = (this.#heldByUser.get(user) ?? 0) + bytes;
+    if (held === 0) this.#heldByUser.delete(user);
+    else this.#heldByUser.set(user, held);
   }
 
   #unpack(

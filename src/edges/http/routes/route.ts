@@ -49,8 +49,8 @@ export interface RouteContext extends HttpContext {
   readonly backups: { running: number };
   /** Each route has its own, unless its `atOnce` is unlimited. */
   readonly turns: Turns | null;
-  /** Large bodies of all routes are worked on one at a time. */
-  readonly largeBodies: Turns;
+  /** Large bodies are worked on one at a time. Acknowledgements must not wait behind an import until their leases end. */
+  readonly largeBodies: Readonly<Record<"ofAdmins" | "ofOthers", Turns>>;
   /** The text of /openapi.json. */
   readonly openApi: () => string;
 }
@@ -199,7 +199,8 @@ export function route<
         request: request.raw,
         reply: reply.code(answer.status),
       };
-      const { gate, guard, largeBodies, spareHeapBytes } = context;
+      const { gate, guard, spareHeapBytes } = context;
+      const largeBodies = context.largeBodies[requires === "admin" ? "ofAdmins" : "ofOthers"];
       const work = (): unknown => {
         const parsed = body && bodyOf(request, body, { entries: bodyEntries?.(), spareHeapBytes });
         return handle({ body: parsed, ...call } as Call<Params, Query, z.output<Body>>, context);

@@ -11,7 +11,7 @@ import { asError } from "../../../../common/errors.js";
 import { ERROR_CODES, JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import { AnswerText } from "../answer-text.js";
-import { type HttpContext, originProblem } from "../context.js";
+import { type HttpContext, loginOf, originProblem } from "../context.js";
 import { refuseUnread } from "../linger.js";
 import { type Problem, problemOf, problemOfError } from "../problem.js";
 import { PUBLISH, PUBLISH_RECORDS, PublishRoute } from "../publish/publish.js";
@@ -247,11 +247,13 @@ function addRequestHandling(app: FastifyInstance, context: HttpContext): RouteTa
     if (refused === undefined) done(null, sent);
     else done(refused);
   });
-  app.addHook("preValidation", ({ body }, reply, done) => {
-    if (!isLarge(body) || context.bodies.hold(reply.raw, body.length)) done();
-    else
-      done(
-        new JangadaError("overloaded", "too many large request bodies wait at this node: try again later"),
+  app.addHook("preValidation", async ({ body, raw }, reply) => {
+    if (!isLarge(body)) return;
+    const { user } = await loginOf(context, raw);
+    if (!context.bodies.hold(user, reply.raw, body.length))
+      throw new JangadaError(
+        "overloaded",
+        "too many large request bodies wait at this node: try again later",
       );
   });
   app.addHook("preParsing", (request, reply, _payload, done) => {
@@ -325,7 +327,7 @@ function addRoutes(app: FastifyInstance, edge: HttpContext, lasting: Lasting): v
     tree: { selections: new Selections(edge.broker, clock), values: new LastValues(edge.broker) },
     rankings: { topics: new Ranking(clock), sessions: new Ranking(clock), clients: new Ranking(clock) },
     backups: { running: 0 },
-    largeBodies: new Turns(clock, 1),
+    largeBodies: { ofAdmins: new Turns(clock, 1), ofOthers: new Turns(clock, 1) },
     // Built at the first request, so that a start does not wait for it.
     openApi: () => (openApi ??= openApiText([PUBLISH, PUBLISH_RECORDS, ...ROUTES])),
   };
