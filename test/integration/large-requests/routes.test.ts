@@ -1,0 +1,244 @@
+/** Walks every route of /openapi.json on a well-filled node with a heap of 256 MiB. No route is named here but to fill the node. */
+import { setMaxListeners } from "node:events";
+import { gzipSync } from "node:zlib";
+import { expect, it } from "vitest";
+import { Administrator, basic } from "../../../load/lib/accounts.js";
+import { connectPacket } from "../../../load/lib/mqtt-packets.js";
+import { sample } from "../../support/effort.js";
+import { bodiesOf, least, NAME, type Operation, operationsOf, targetOf } from "./requests.js";
+import {
+  type Asked,
+  ask,
+  begin,
+  CALLERS,
+  converse,
+  MIB,
+  type Role,
+  retain,
+  type Stage,
+  staged,
+  subscribe,
+  times,
+} from "./stage.js";
+
+type Headers = NonNullable<Asked["headers"]>;
+
+interface Filled extends Stage {
+  readonly admin: Headers;
+  /** A login without any grant. */
+  readonly stranger: Headers;
+}
+
+/** As JSON in the heap it is twelve times as large. */
+const CONTROLS = `€${"\x01".repeat(MIB - 3)}`;
+const PAYLOAD = sample("x".repeat(MIB / 8), CONTROLS);
+const long = (at: number, length: number): string => `many/${at}/`.padEnd(length, "x");
+
+async function filled(stage: Stage): Promise<Filled> {
+  const { front } = stage;
+  const root = await Administrator.first(front.http);
+  const admin = { authorization: basic(root.account) };
+  const stranger = { authorization: basic(await root.addUser("stranger")) };
+  const put = async (path: string, json: object): Promise<void> => {
+    const { status, text } = await ask(front, {
+      method: "PUT",
+      path,
+      headers: admin,
+      body: JSON.stringify(json),
+    });
+    expect(Math.floor(status / 100), text.slice(0, 300)).toBe(2);
+  };
+  const send = async (id: string, packets: readonly Buffer[]): Promise<void> => {
+    const { answers } = await converse(front, [connectPacket(id, false, root.account), ...packets]);
+    expect(answers.length).toBe(1 + packets.length);
+  };
+  const names = [NAME, ...times(sample(1_000, 30_000), (at) => `user-${at}`)];
+  await put("/access", {
+    users: [{ name: "root", groups: ["@admins"] }, ...["stranger", ...names].map((name) => ({ name }))],
+    grants: names.map((to, at) => ({ to, right: "read", filter: long(at, 100) })),
+    limits: names.map((to) => ({ to, connections: 100 })),
+  });
+  await put(`/consumers/${NAME}`, { filters: ["#"] });
+  for (let at = 0; at < sample(5, 100); at += 1)
+    await put(`/consumers/c${at}`, { filters: times(64, (nth) => long(nth, 999)) });
+  await send("publisher", [
+    ...times(8, () => retain(NAME, PAYLOAD)),
+    ...times(7, (at) => retain(`${NAME}/${at}`, PAYLOAD)),
+    ...times(sample(1_000, 12_000), (at) => retain(long(at, 1_000))),
+    ...times(sample(200, 1_000), (at) => retain(`$delayed/86400/${long(at, 900)}`)),
+  ]);
+  await send(NAME, [subscribe(times(sample(2_000, 40_000), (at) => long(at, 80)))]);
+  await Promise.all(times(sample(50, 1_000), (at) => send(long(at, 250), [])));
+  return { ...stage, admin, stranger };
+}
+
+/** A refusal may say that the node is busy or full, and never that it has failed. */
+function isAnswer(status: number): boolean {
+  return (status >= 200 && status < 500) || [503, 504, 507].includes(status);
+}
+
+/** All callers ask at once. In the small sample the rest hang up when so much has been answered. */
+const ENOUGH_BYTES = sample(2 * MIB, Number.POSITIVE_INFINITY);
+
+async function askForMost({ front, admin, assertAlive }: Filled, operation: Operation): Promise<void> {
+  const { method, path, requestBody, responses } = operation;
+  const [content] = Object.values(requestBody?.content ?? {});
+  const body = content === undefined ? "" : JSON.stringify(least(content.schema));
+  const leaving = new AbortController();
+  const { signal } = leaving;
+  setMaxListeners(0, signal);
+  const statuses: number[] = [];
+  let bytes = 0;
+  const call = async (caller: number): Promise<void> => {
+    const answer = await begin(front, {
+      method,
+      path: targetOf(operation, caller),
+      headers: admin,
+      body,
+      signal,
+    });
+    if (signal.aborted) return;
+    statuses.push(answer?.statusCode ?? 0);
+    // A stream stays unread, and so does the answer of the first caller.
+    const length = Number(answer?.headers["content-length"] ?? 0);
+    if (caller > 0 && length > 0) answer?.resume();
+    bytes += length;
+    if (bytes > ENOUGH_BYTES) leaving.abort();
+  };
+  await Promise.all(times(CALLERS, call));
+  const name = `${CALLERS} callers of ${method} ${path}`;
+  await assertAlive(name);
+  leaving.abort();
+  expect
+    .soft(
+      statuses.filter((status) => !isAnswer(status)),
+      name,
+    )
+    .toEqual([]);
+  if (method !== "GET" || !("200" in responses) || statuses.includes(200)) return;
+  // A busy node may refuse a whole crowd. Any other refusal means that it lacks something named `NAME`, and the route was not tried.
+  expect(statuses, name).toContain(503);
+  const alone = async () =>
+    (await begin(front, { method, path: targetOf(operation), headers: admin }))?.destroy().statusCode;
+  await expect.poll(alone, { message: name }).toBe(200);
+}
+
+async function sendMost(
+  { front, admin, stranger, assertAlive }: Filled,
+  operation: Operation,
+): Promise<void> {
+  const { method, parameters = [], requestBody } = operation;
+  const path = targetOf(operation);
+  for (const [type, { schema }] of Object.entries(requestBody?.content ?? { "text/plain": { schema: {} } })) {
+    const send = (body: string | Buffer, headers: Headers) =>
+      ask(front, { method, path, body, headers: { "content-type": type, ...headers } });
+    const check = async (what: string, body: string | Buffer, headers: Headers): Promise<number> => {
+      const name = `${method} ${path} with ${what}`;
+      const { status, text } = await send(body, headers);
+      if (!isAnswer(status)) await assertAlive(name);
+      expect.soft(status, `${name}: ${text.slice(0, 200)}`).toSatisfy(isAnswer);
+      return status;
+    };
+    const tooLarge = await send("x", { ...admin, "content-length": 2 ** 32 });
+    expect(tooLarge.status, `${method} ${path}: ${tooLarge.text}`).toBe(413);
+    if (requestBody === undefined) continue;
+    const bytesMax = Number(/at most (\d+) bytes/.exec(tooLarge.text)![1]);
+    for (const [what, text] of bodiesOf(schema, bytesMax)) {
+      const body = Buffer.from(text);
+      for (const headers of sample(what.includes(" at body") ? [stranger] : [], [stranger, {}])) {
+        const status = await check(`${what}, without a right`, body, headers);
+        // Only a caller with a right can make the node read a large body.
+        expect
+          .soft(body.length > 65_536 ? [401, 403] : [400, 401, 403, 415], `${path}: ${what}`)
+          .toContain(status);
+      }
+      await check(what, body, admin);
+    }
+    for (const { name } of parameters.filter((parameter) => parameter.in === "header"))
+      await check(`many lines and a long ${name}`, "1\n".repeat(10_000), {
+        ...admin,
+        [name]: "x".repeat(15_000),
+      });
+    const [[what, body] = ["", ""]] = bodiesOf(schema, bytesMax);
+    const packed = gzipSync(body, { level: 1 });
+    const senders = Math.min(CALLERS, sample(Math.ceil((8 * MIB) / body.length), CALLERS));
+    await Promise.all(
+      times(senders, () => check(`${what}, packed`, packed, { ...admin, "content-encoding": "gzip" })),
+    );
+    await assertAlive(`the bodies of ${method} ${path}`);
+  }
+}
+
+it.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))(
+  "no request ends a process: at the %s",
+  { timeout: sample(600_000, 3_600_000) },
+  async (role) => {
+    const node = await filled(await staged(role));
+    const all = operationsOf((await ask(node.front, { method: "GET", path: "/openapi.json" })).text);
+    expect(all.length).toBeGreaterThan(60);
+    // Deletions come last, so that the other routes find the node full.
+    const rank = ({ method }: Operation): number => Number(method !== "GET") + Number(method === "DELETE");
+    for (const operation of all.sort((one, other) => rank(one) - rank(other))) {
+      // The same route, with its name spelled in the query.
+      if (sample(operation.operationId.endsWith("InQuery"), false)) continue;
+      await askForMost(node, operation);
+      if (operation.method !== "GET") await sendMost(node, operation);
+    }
+    const last = await ask(node.front, {
+      method: "POST",
+      path: `/topics/${NAME}%2F0/messages`,
+      headers: node.admin,
+      body: "x",
+    });
+    expect(last.status, last.text).toBe(201);
+  },
+);
+
+it("an acknowledgement of 700,000 numbers is refused: unread without the right, and by its count with it", async () => {
+  const { front } = await staged("member");
+  const root = await Administrator.first(front.http);
+  const admin = { authorization: basic(root.account) };
+  const stranger = { authorization: basic(await root.addUser("stranger")) };
+  const ack = (name: string, headers: Headers, length: number) =>
+    ask(front, {
+      method: "POST",
+      path: `/consumers/${name}/ack`,
+      headers,
+      body: `{"retry":[${Array(length).fill(1)}]}`,
+    });
+  expect((await ack("none", stranger, 700_000)).status).toBe(403);
+  await ask(front, { method: "PUT", path: "/consumers/jobs", headers: admin, body: '{"filters":["a"]}' });
+  expect((await ack("jobs", admin, 700_000)).text).toContain("at most 10000 receipts");
+  expect((await ack("jobs", admin, 59_000)).text).toContain("retry.0: must be a receipt");
+});
+
+it("pages of control characters end early, and their links lead to every message", async () => {
+  const { front } = await staged("member");
+  const topics = times(8, (at) => `t/${at}`);
+  await converse(front, [connectPacket("publisher"), ...topics.map((topic) => retain(topic, CONTROLS))]);
+  for (const path of ["/messages", "/retained"]) {
+    const pages: string[][] = [];
+    for (let query: string | undefined = "?topic=%23"; query !== undefined; ) {
+      const answer: Response = await fetch(`http://${front.http.host}:${front.http.port}${path}${query}`);
+      const { messages } = (await answer.json()) as { messages: { topic: string; payload: string }[] };
+      pages.push(messages.filter(({ payload }) => payload === CONTROLS).map(({ topic }) => topic));
+      query = /<(.*)>/.exec(answer.headers.get("link") ?? "")?.[1];
+    }
+    expect(pages).toEqual([topics.slice(0, 3), topics.slice(3, 6), topics.slice(6)]);
+  }
+});
+
+it("a name of megabytes is refused as a bad name", async () => {
+  const { front } = await staged("member");
+  const body = JSON.stringify({ users: [{ name: "a" }, { name: `€${"x".repeat(8 * MIB)}` }], grants: [] });
+  expect((await ask(front, { method: "PUT", path: "/access", body })).status).toBe(400);
+});
+
+it("a batch whose headers would be stored as 150 MB is refused", async () => {
+  const { front } = await staged("member");
+  const headers = { "content-type": "application/x-ndjson", "jangada-response-topic": "x".repeat(15_000) };
+  const publish = (lines: number) =>
+    ask(front, { method: "POST", path: "/topics/a/messages", headers, body: "1\n".repeat(lines) });
+  expect(await publish(10_000)).toEqual({ status: 413, text: expect.stringContaining("batch_too_large") });
+  expect((await publish(100)).status).toBe(201);
+});
