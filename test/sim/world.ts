@@ -230,7 +230,7 @@ export class World {
 
   /** A pause is over before its time. What waited for its end comes first, or what was sent later would overtake it. */
   wake(scope: Scope): void {
-    scope.pausedUntilMs = 0;
+    scope.pausedUntilMs = Math.min(scope.pausedUntilMs, this.nowMs);
     for (const event of this.#queue.take((one) => one.isParked && one.scope === scope)) {
       this.#queue.push(Object.assign(event, { atMs: this.nowMs }));
     }

@@ -9,8 +9,9 @@ import type { MqttConnection } from "../mqtt-client.js";
 import type { World } from "../world.js";
 import type { Proposal } from "./proposals.js";
 
-/** Nodes cannot tell the order of two events at different nodes that lie closer together than this. */
-const CLEARLY_MS = 2_500;
+/** Nodes tell the order of two events that lie so far apart. A node that was frozen knows less exactly when a packet came. */
+const CLEARLY_MS = 900;
+const CLEARLY_FROZEN_MS = 2_500;
 /** The commands with which a client can undo its own later work. */
 const WRITES: ReadonlySet<string> = new Set([
   "publish",
@@ -61,13 +62,13 @@ export class OrderBook {
 
   /** In the log, the connection with one will ends the one with another. */
   takesOver(will: string | null, presentWill: string | null): void {
-    const [arrivedMs, presentMs] = [will, presentWill].map(
-      (it) => this.#connections.get(it ?? "")?.arrivedMs,
-    );
-    if (arrivedMs === undefined || presentMs === undefined) return;
-    const earlierMs = Math.round(presentMs - arrivedMs);
+    const [taker, present] = [will, presentWill].map((it) => this.#connections.get(it ?? ""));
+    if (taker?.arrivedMs === undefined || present?.arrivedMs === undefined) return;
+    const earlierMs = Math.round(present.arrivedMs - taker.arrivedMs);
+    const frozenUntilMs = Math.max(taker.life.scope.pausedUntilMs, present.life.scope.pausedUntilMs);
+    const wasFrozen = frozenUntilMs > taker.arrivedMs - CLEARLY_MS;
     this.#world.check(
-      earlierMs < CLEARLY_MS,
+      earlierMs < (wasFrozen ? CLEARLY_FROZEN_MS : CLEARLY_MS),
       () =>
         `order: the CONNECT of ${will} takes over that of ${presentWill}, which came ${earlierMs} ms later`,
     );
@@ -78,7 +79,7 @@ export class OrderBook {
       if (effect.kind === "append") for (const message of effect.messages) this.#stored(message);
     this.#latestMs = Math.max(this.#latestMs, atMs);
     const lateMs = Math.round(this.#latestMs - atMs);
-    if (!isPromised || lateMs <= this.#patienceMs + CLEARLY_MS) return;
+    if (!isPromised || lateMs <= this.#patienceMs + CLEARLY_FROZEN_MS) return;
     for (const [at, { kind }] of envelope.commands.entries()) {
       this.#world.check(
         !WRITES.has(kind) || results[at]?.kind === "failed",
