@@ -4,6 +4,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "n
 import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { connect } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
 import type { ServeConfig } from "../../../src/config/config.js";
@@ -12,6 +13,8 @@ import type { DamageReport } from "../../../src/overview/damage.js";
 import { eventually } from "../../support/eventually.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { run } from "../cli/in-process.js";
+import { run as runProcess } from "../cli/support.js";
+import { clientAt } from "../edge/stage.js";
 
 /** Each message fills a block, and three fill a file. */
 const PADDING = ".".repeat(20_000);
@@ -229,6 +232,38 @@ it("a single node names its damage, and gives up exactly that", async () => {
   await stage.stop("edge");
   await stage.expectBackup("1", left);
   expect(await stage.faults("1")).toEqual([]);
+});
+
+it("a kept session, a share and a consumer go on behind what was given up", async () => {
+  const stage = await Stage.filled("1");
+  const filters = ["u", "$share/g/u"];
+  const kept = (clientId: string) => ({ clientId, clean: false, protocolVersion: 4 as const });
+  for (const filter of filters) {
+    const client = await clientAt(stage.nodes.get("1")!, kept(filter));
+    await client.subscribeAsync(filter, { qos: 1 });
+    await client.endAsync();
+  }
+  expect(await stage.jangada("1", "consumer add jobs u")).toMatchObject({ code: 0 });
+  const jobs = ALL.map((text) => text.replace("message", "job"));
+  for (const job of jobs) await stage.ask("1", "topics/u/messages", { method: "POST", body: job + PADDING });
+  await stage.stop("1");
+  await stage.flip("1", jobs[2]!);
+  await stage.start("1");
+  await stage.ask("1", "damage/check", { method: "POST" });
+  await stage.reports("1", "no-copy");
+  expect(await stage.jangada("1", "damage give-up --yes")).toMatchObject({ code: 0 });
+
+  const left = jobs.toSpliced(2, 1);
+  for (const filter of filters) {
+    const got: string[] = [];
+    const client = connect(`mqtt://${stage.nodes.get("1")!.node.mqtt}`, kept(filter));
+    onTestFinished(() => client.endAsync(true));
+    client.on("message", (_topic, payload) => got.push(String(payload).replace(PADDING, "")));
+    await expect.poll(() => got).toEqual(left);
+  }
+  const { stdout } = await runProcess(["sub", "--consumer", "jobs", "--count", "7", "--url", stage.url("1")]);
+  expect(stdout.toString().match(/<job \d>/g)).toEqual(left);
+  await expect.poll(async () => JSON.stringify(await stage.ask("1", "consumers/jobs"))).toContain('"lost":1');
 });
 
 it("a single node replaces its damaged log and snapshot, and doctor finds damage in every part", async () => {
