@@ -20,6 +20,8 @@ import { type Begin, type Feature, PATIENCE_MS, RETRY_MS, Stage } from "./stage.
 const FEATURES = new URL("./features/", import.meta.url);
 /** Beyond the minutes: filling at the beginning, waiting for the subscribers at the end. */
 const SETTLING_SECONDS = 900;
+/** A fatal line, or the end of a worker that was not killed. */
+const FAILURE = /"level":60|"reason":"it (exited with code [^0]|was killed by SIG(?!KILL))/;
 /** A member that has lost its disk has to end with one of these. */
 const EXPECTED_ENDS: readonly (string | null)[] = ["member_wiped", "join_refused"];
 
@@ -130,7 +132,7 @@ class Soak {
     const { directory } = this.#site;
     for (const file of readdirSync(directory).filter((name) => name.endsWith(".log"))) {
       for (const line of readFileSync(join(directory, file), "utf8").split("\n"))
-        if (line.includes('"level":60') && !EXPECTED_ENDS.includes(lastCode(line)))
+        if (FAILURE.test(line) && !EXPECTED_ENDS.includes(lastCode(line)))
           this.campaign.report("wrong_answer", `${file}: ${line}`);
     }
   }

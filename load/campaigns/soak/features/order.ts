@@ -18,7 +18,7 @@ const ACK_TIMEOUT_MS = 1_000;
 const AWAY_MS = 4_000;
 /** A 504 that took this long has settled its write. Any other unknown outcome needs `SETTLED_MS` (docs/guarantees.md). */
 const DEADLINE_MS = 10_000;
-const SETTLED_MS = 30_000;
+const SETTLED_MS = 12_000;
 
 interface Writer {
   readonly stage: Stage;
