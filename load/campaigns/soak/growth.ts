@@ -13,6 +13,8 @@ export const GROWTH_MINUTES_MIN = 15;
 const SAMPLE_MS = 5_000;
 /** A collection stops the node for a tenth of a second. */
 const HELD_SAMPLE_MS = 10_000;
+/** On a busy machine a collection takes seconds, and the node needs time to catch up before the next. */
+const REST_FACTOR = 10;
 
 export class Growth {
   readonly samples: Sample[] = [];
@@ -27,7 +29,11 @@ export class Growth {
     const ageOf = ({ id }: ClusterNode): number => (performance.now() - (this.#bornMs.get(id) ?? 0)) / 1000;
     const lasting = cluster.node(LASTING_NODE);
     const every = async (ms: number, sample: () => Sample[] | Promise<Sample[]>): Promise<void> => {
-      for (; goesOn(); await delay(ms)) this.samples.push(...(await sample()));
+      while (goesOn()) {
+        const sinceMs = performance.now();
+        this.samples.push(...(await sample()));
+        await delay(Math.max(ms, REST_FACTOR * (performance.now() - sinceMs)));
+      }
     };
     await Promise.all([
       every(SAMPLE_MS, () => sampleAll(cluster, seconds(), ageOf)),

@@ -37,6 +37,7 @@ interface Plan {
 class Soak {
   readonly campaign = new Campaign((line) => console.log(`${Math.round(this.#seconds())} s: ${line}`));
   readonly growth = new Growth();
+  isFinished = false;
   readonly #pace = new Pace();
   readonly #site: Site;
   readonly #plan: Plan;
@@ -80,6 +81,7 @@ class Soak {
     await Promise.all([...checked, sampled]);
     const behind = await cluster.waitUntilEqual(PATIENCE_MS);
     if (behind !== null) this.campaign.report("stuck", behind);
+    this.isFinished = true;
     this.campaign.log("all features are checked");
   }
 
@@ -164,7 +166,7 @@ async function main(): Promise<number> {
     soak.checkLogs();
     await site.cluster.close();
     await site.terrain.close();
-    const trends = isLong ? growth.judge(seconds, campaign.report) : [];
+    const trends = isLong && soak.isFinished ? growth.judge(seconds, campaign.report) : [];
     const { figures } = soak;
     const tooShort = `Growth is judged in runs of ${GROWTH_MINUTES_MIN} minutes or more.`;
     console.log(`\n${isLong ? renderText(tableOf(trends, minutes)) : tooShort}\n`);
