@@ -207,8 +207,9 @@ export function route<
       };
       const turns = [context.turns, isLarge(request.body) ? largeBodies : null].filter((it) => it !== null);
       if (turns.length === 0) return work();
-      // Requests that wait for a leader must not keep local reads from their turns.
-      await awaitConsistency(context, call.query);
+      // Requests that wait for a leader must not keep local reads from their turns. With a cursor the handler
+      // waits, because only it can refuse a bad one first.
+      if (!("cursor" in call.query && call.query["cursor"])) await awaitConsistency(context, call.query);
       return inTurn(context, reply, turns, async () => {
         // The right may have ended during the wait. The guard checks the other requirements after the handler.
         if (requires === "admin" && !gate.isOpen)
