@@ -155,11 +155,12 @@ export class NodeLiveness {
   #end(node: string, incarnation: number): void {
     if (this.#ending.has(node)) return;
     this.#ending.add(node);
-    this.#options.logger.info(
-      { node },
-      "a node does not answer, so the cluster treats its clients as disconnected",
-    );
-    this.#options.submit({ kind: "node-down", node, incarnation }, () => this.#ending.delete(node));
+    const { submit, logger } = this.#options;
+    submit({ kind: "node-down", node, incarnation }, ({ kind }) => {
+      this.#ending.delete(node);
+      if (kind !== "failed")
+        logger.info({ node }, "a node does not answer, so the cluster treats its clients as disconnected");
+    });
   }
 
   /** A backlog is drained tick after tick, since `applied` follows each. A refused tick is repeated after a period. */

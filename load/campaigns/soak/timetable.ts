@@ -1,14 +1,13 @@
 /** Messages that the cluster publishes after a wait: each comes once and not early, or never if it was called off. */
 import type { Report } from "../harness/campaign.js";
 
-/** The log's time runs this much faster while it catches up with the clocks (docs/cluster.md). */
-const LOG_TIME_RATE_MAX = 1.05;
+/** A new leader's time may be behind by as long as a message takes between two nodes. */
+const SPREAD_MS = 50;
 
 /** Reports something that happens now, although its wait cannot have begun before `sinceMs` (of `performance.now`). */
 export function expectWaited(report: Report, what: string, sinceMs: number, waitMs: number): void {
   const passedMs = performance.now() - sinceMs;
-  if (passedMs * LOG_TIME_RATE_MAX < waitMs)
-    report("early", `${what} after ${Math.round(passedMs)} of ${waitMs} ms`);
+  if (passedMs + SPREAD_MS < waitMs) report("early", `${what} after ${Math.round(passedMs)} of ${waitMs} ms`);
 }
 
 export interface Entry {

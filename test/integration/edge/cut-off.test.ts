@@ -1,5 +1,6 @@
 /** A node that looks well serves, and one that cannot serve says so. All times are those of the cluster's stepped clock. */
 import { describe, expect, it } from "vitest";
+import { until } from "../../support/until.js";
 import { Api, payloadsOf } from "../consumers/api.js";
 import { clientAt, post, streamAt, subscribed } from "./stage.js";
 import { SteppedCluster } from "./stepped-cluster.js";
@@ -46,7 +47,8 @@ it.each(["isolated", "mute", "lagging"] as const)(
       });
       await cluster.pass(50);
     }
-    await cluster.pass(1_000);
+    // TCP may hold the last packets back, and it does not run by the stepped clock.
+    await cluster.during(until(() => !client.connected || acknowledged === 160));
     expect([client.connected, acknowledged]).toEqual([true, 160]);
   },
 );
