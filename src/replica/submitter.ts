@@ -5,6 +5,7 @@
  * proposed again as it is, until it is applied: the machine takes each sequence once and in order. A batch that reaches the
  * log after its deadline only uses up its sequence.
  */
+import { overdue } from "../commands/codec/date.js";
 import { EnvelopeEncoder } from "../commands/codec/encode.js";
 import type { Command, Deadline } from "../commands/command.js";
 import { ERROR_CODES, type ErrorCode, FatalError } from "../errors.js";
@@ -42,10 +43,10 @@ export interface SubmitterOptions {
   };
 }
 
-/** A closed batch. Its payload never changes, so that a repeat is recognised. */
+/** A closed batch. Its commands never change, because any of its copies may be the one that is applied. */
 interface Batch {
   readonly sequence: number;
-  readonly payload: Uint8Array;
+  payload: Uint8Array;
   /** Emptied when the callers are told that the outcome is not known; the batch goes on without them. */
   waiting: readonly Done[];
   readonly commands: number;
@@ -402,6 +403,8 @@ export class Submitter {
 
   #answerUnknown(batch: Batch): void {
     const { waiting } = batch;
+    // After a downtime the log's time may lag, and so may not have reached the deadline.
+    if (waiting.length > 0) batch.payload = overdue(batch.payload);
     batch.waiting = [];
     for (const done of waiting) done({ kind: "failed", code: "outcome_unknown" });
   }

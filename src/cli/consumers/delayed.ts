@@ -42,9 +42,9 @@ export const delayed: CliCommand = {
   options,
   verbs,
   details: () => `Subcommands:
-  delayed ls [FILTER]      list the waiting messages with topic, key, due time and size, soonest first
+  delayed ls [FILTER]      list waiting messages with topic, key, due time and size, soonest first
   delayed rm TOPIC KEY     cancel a waiting message
-  delayed clear [FILTER]   count the messages of a filter, or with --of of a user; --yes cancels them
+  delayed clear [FILTER]   count those of a filter or a user (--of); --yes cancels them
 
 ${optionsHelp(options)}`,
   async run(argv) {

@@ -1,4 +1,4 @@
-/** The leader's date in an envelope that is encoded already. */
+/** The date and the deadline of an envelope that is encoded already. */
 import type { LogTime } from "../../../common/log-time.js";
 import * as format from "./format.js";
 
@@ -17,4 +17,10 @@ export function dated(payload: Uint8Array, { timeMs, lagMs }: LogTime): Uint8Arr
   copy.writeBigUInt64LE(BigInt(timeMs), format.TIME_AT);
   if (lags) copy.writeBigUInt64LE(BigInt(lagMs), format.LAG_AT);
   return copy;
+}
+
+/** A copy of the envelope that is late at any time, if it has a deadline. */
+export function overdue(payload: Uint8Array): Uint8Array {
+  if (((payload[format.FLAGS_AT] ?? 0) & format.HAS_DEADLINE) === 0) return payload;
+  return new Uint8Array(payload).fill(0, format.DEADLINE_AT, format.LAG_AT);
 }

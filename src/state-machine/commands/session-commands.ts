@@ -10,7 +10,7 @@ import type {
   SessionProgress,
 } from "../../commands/command.js";
 import { INFLIGHT_TABLE_SINCE, REVOCATIONS_SINCE } from "../behaviour.js";
-import { type CommandResult, DISPLACED, DONE, type EffectList } from "../effects.js";
+import { type CommandResult, DISPLACED, DONE, type EffectList, LATE } from "../effects.js";
 import {
   CHANGED_PROGRESS,
   CHANGED_SESSION,
@@ -53,6 +53,8 @@ export function applyOpen(
   if (!state.access.admits(login))
     return { kind: "failed", code: login.user === "" ? "login_required" : "login_failed" };
   if (known !== undefined && !mayTake(state, known, login, command.cleanStart)) return FOREIGN_SESSION;
+  // It waited at its node while the cluster restarted with an earlier time, so its arrival cannot be compared with others.
+  if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
   const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
   if (knownSinceMs > arrivedMs + ARRIVAL_SLACK_MS) return OVERTAKEN;
   if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
@@ -60,8 +62,7 @@ export function applyOpen(
   const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, login));
   const present = known === undefined ? undefined : takeOver(state, known, cleanStart, effects);
   const isKept = command.expirySeconds > 0;
-  const sinceMs = Math.min(arrivedMs, state.timeMs);
-  const session = present ?? state.sessions.create(clientId, isKept, sinceMs, state.head);
+  const session = present ?? state.sessions.create(clientId, isKept, arrivedMs, state.head);
   if (present === undefined && isKept && state.behaviour >= INFLIGHT_TABLE_SINCE) session.setInflight(0, []);
   state.sessions.setLogin(session, login);
   fitToRights(state, session);
@@ -69,7 +70,7 @@ export function applyOpen(
   session.expirySeconds = command.expirySeconds;
   session.endsAtMs = 0;
   session.willAtMs = 0;
-  session.sinceMs = sinceMs;
+  session.sinceMs = arrivedMs;
   session.openedAt = state.head;
   state.sessions.setOwner(session, node.owner);
   node.sessions.add(session);

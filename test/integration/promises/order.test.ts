@@ -1,7 +1,7 @@
 /** A command that its sender has given up does not overtake what came after it. */
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Life } from "../../sim/life.js";
-import { delayed, retained, StagedCluster } from "./staged-cluster.js";
+import { delayed, HOUR_MS, retained, StagedCluster } from "./staged-cluster.js";
 
 const KEPT = { clean: false, properties: { sessionExpiryInterval: 600 } };
 
@@ -126,6 +126,17 @@ it("a write whose outcome was unknown never applies, also in a cluster that has 
   expect(await cluster.request(follower, retained("door", "open"))).toBe("outcome_unknown");
   await heal();
   expect(cluster.payloadsOf("door")).toEqual([]);
+});
+
+it("a write whose outcome was unknown never applies, also when a wrong clock hides the cluster's downtime", async () => {
+  const [first, second] = cluster.nodes;
+  for (const node of cluster.nodes) node.crash("in a power cut");
+  expect(await cluster.request(cluster.edge, retained("door", "open"))).toBe("outcome_unknown");
+  second!.wallOffsetMs = -HOUR_MS;
+  await cluster.start(first!, second!);
+  await cluster.pass(5_000);
+  await cluster.request(cluster.edge, retained("door", "closed"));
+  expect(cluster.payloadsOf("door")).toEqual(["closed"]);
 });
 
 it("a request that has waited in the socket of a frozen node is refused", async () => {
