@@ -92,6 +92,9 @@ it("moves a mosquitto with TLS, passwords, an ACL, retained messages and a bridg
   const sensor = await clientOf(asSensor);
   const atSensor = await hearing(sensor, "commands/#");
   await (await clientOf(asAdmin)).publishAsync("config/rate", "10", { qos: 1, retain: true });
+  // mosquitto sends a retained message twice if it comes before its bridge is connected.
+  await sensor.publishAsync("sensors/heat", "first", { qos: 1 });
+  await hears(atHub, "site-7/sensors/heat first");
   await sensor.publishAsync("sensors/heat", "before", { qos: 1, retain: true });
   await hears(atHub, "site-7/sensors/heat before");
 
@@ -115,7 +118,7 @@ it("moves a mosquitto with TLS, passwords, an ACL, retained messages and a bridg
   await sensor.publishAsync("sensors/heat", "after", { qos: 1 });
   await hub.publishAsync("site-7/commands/a", "after", { qos: 1 });
   await Promise.all([hears(atHub, "site-7/sensors/heat after"), hears(atSensor, "commands/a after")]);
-  expect(atHub.map((line) => line.split(" ")[1])).toEqual(["before", "last", "early", "after"]);
+  expect(atHub.map((line) => line.split(" ")[1])).toEqual(["first", "before", "last", "early", "after"]);
   expect(atSensor).toEqual(["commands/a to mosquitto", "commands/a between", "commands/a after"]);
   const atAdmin = await hearing(await clientOf(asAdmin), "#");
   await Promise.all([hears(atAdmin, "config/rate 10"), hears(atAdmin, "sensors/heat before")]);

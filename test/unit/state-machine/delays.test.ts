@@ -272,7 +272,8 @@ it("a new message is lasting growth, at least as the state counts it, and a rene
   const growth = driver.machine.growthOf(command);
   driver.apply(command);
   expect(growth?.kind).toBe("lasting");
-  expect((growth?.bytes ?? 0) / driver.machine.size.memoryBytes).toBeCloseTo(1, 1);
+  const { memoryBytes, outsideBytes } = driver.machine.size;
+  expect((growth?.bytes ?? 0) / (memoryBytes + outsideBytes)).toBeCloseTo(1, 1);
   expect(driver.machine.growthOf(command)).toBeNull();
 });
 
