@@ -5,6 +5,8 @@ import { Api, payloadsOf } from "../consumers/api.js";
 import { clientAt, post, streamAt, subscribed } from "./stage.js";
 import { SteppedCluster } from "./stepped-cluster.js";
 
+/** A client pings by the real clock, and its node would wait by the stepped one. */
+const NO_PINGS = { keepalive: 0 };
 const AS_EVENT_SOURCE = { accept: "text/event-stream", "cache-control": "no-cache", pragma: "no-cache" };
 
 describe("a pull that waits gets the next job", () => {
@@ -33,7 +35,7 @@ it.each(["isolated", "mute", "lagging"] as const)(
   async (cut) => {
     const cluster = await SteppedCluster.start();
     const edge = await cluster.edge();
-    const client = await cluster.during(clientAt(edge));
+    const client = await cluster.during(clientAt(edge, NO_PINGS));
     const { edges, leaderId } = await cluster.status();
     const member = cluster.members[Number(edges[0]!.member) - 1]!;
     // A leader that is not heard steps down, and so knows of its trouble.
@@ -49,7 +51,7 @@ it.each(["isolated", "mute", "lagging"] as const)(
     }
     // TCP may hold the last packets back, and it does not run by the stepped clock.
     await cluster.during(until(() => !client.connected || acknowledged === 160));
-    expect([client.connected, acknowledged]).toEqual([true, 160]);
+    expect([client.connected, acknowledged], JSON.stringify(edge.lines)).toEqual([true, 160]);
   },
 );
 
@@ -62,7 +64,9 @@ it.each([
   const [leader, follower] = await cluster.byRole();
   const node = kind === "an edge" ? await cluster.edge() : follower;
   const statusOf = async (answer: Promise<Response>) => (await cluster.during(answer)).status;
-  const [client, bystander] = await cluster.during(Promise.all([clientAt(node), clientAt(leader)]));
+  const [client, bystander] = await cluster.during(
+    Promise.all([clientAt(node, NO_PINGS), clientAt(leader, NO_PINGS)]),
+  );
   await cluster.during(subscribed(client, "a"));
   await cluster.during(new Api(leader.url, {}).add("jobs"));
   await cluster.during(post(node, "a", "stored"));

@@ -1,6 +1,6 @@
 /**
  * Three whole members and their edges in this process, with links that a test can cut. Their clock moves only while the test waits,
- * and stands still while a disk works. A minute therefore passes quickly, and a busy machine changes no outcome.
+ * and stands still while a disk works or a socket connects. A minute therefore passes quickly, and a busy machine changes no outcome.
  */
 import { setImmediate as nextTurn, setTimeout as wait } from "node:timers/promises";
 import { onTestFinished, vi } from "vitest";
@@ -92,7 +92,8 @@ export class SteppedCluster {
     this.#clock.advance(STEP_MS);
     for (let turn = 0; turn < TURNS_PER_STEP; turn += 1) {
       await nextTurn();
-      while (process.getActiveResourcesInfo().some((kind) => /^(FSReq|CloseReq)/.test(kind))) await wait(1);
+      while (process.getActiveResourcesInfo().some((kind) => /^(FSReq|CloseReq|ConnectWrap)/.test(kind)))
+        await wait(1);
     }
   }
 
