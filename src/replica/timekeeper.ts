@@ -70,7 +70,9 @@ export class Timekeeper {
     const { clock, isLeader, appliedMs } = this.#options;
     const nowMs = clock.nowMs();
     if (isLeader() && appliedMs() > 0 && nowMs - appliedMs() >= TICK_AFTER_MS) this.#tick();
-    if (clock.monotonicMs() >= this.#askAtMs || clock.jumps > this.#jumps) void this.#ask();
+    // Only the leader's time runs fast. A member that fell behind it would date the expiry of messages too early.
+    const lags = (clock.logTime()?.lagMs ?? 0) > 0;
+    if (lags || clock.monotonicMs() >= this.#askAtMs || clock.jumps > this.#jumps) void this.#ask();
   }
 
   async #ask(onSet?: () => void): Promise<void> {

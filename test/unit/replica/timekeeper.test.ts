@@ -79,6 +79,13 @@ it("asks at once, every ten seconds, and when its wall clock is set, whether or 
   expect(asked).toBe(7);
 });
 
+it("asks every second while the log's time has a lag to make up", async () => {
+  await keeper.start(() => true);
+  own.jump(HOUR_MS);
+  await pass(5);
+  expect(asked).toBe(6);
+});
+
 it("asks again in a second when there is no majority", async () => {
   await keeper.start(() => true);
   majorityMs = () => null;
