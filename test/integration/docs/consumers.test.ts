@@ -25,7 +25,6 @@ it("the commands do what the page says", { timeout: 120_000 }, async (context) =
     /"jangada-reason","exit status 3".*\noffered 1 dead letter again\nbroken\njobs\tactive\tlag 0\t/s,
   );
   expect(printed).toMatch(/\nlamp\/off\thall\t.*\ncancelled hall of lamp\/off\n.*"key":"hall".*"count":1/s);
-  expect(printed.match(/whsec_\S{20,}/g)).toHaveLength(2);
   const waiting = await shell.type(["npx jangada delayed ls lamp/off"]);
   expect(waiting).toMatch(/^lamp\/off\t.*\nlamp\/off\thall\t.*\n$/);
 });

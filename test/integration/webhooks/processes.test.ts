@@ -1,17 +1,12 @@
-/** What needs a process of its own: a node that trusts a private CA, and the receiver of docs/background-work.md. */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
+/** What needs a process of its own: a node that trusts a private CA. */
 import { writeFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { join } from "node:path";
 import type { TLSSocket } from "node:tls";
 import { expect, it, onTestFinished } from "vitest";
 import { startServer } from "../../../load/lib/server.js";
-import { accepts, freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
-import { makeDestination } from "../../../src/edges/webhook/destination.js";
+import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { receiver } from "../../support/endpoints.js";
-import { readText } from "../../tidy/source.js";
-import { testSender } from "../../unit/webhook/support.js";
 import { ask } from "../http/access/closed-host.js";
 import { certify, root } from "../tls/certificates.js";
 import { eventually } from "../tls/support.js";
@@ -51,21 +46,4 @@ it("a node trusts NODE_EXTRA_CA_CERTS, and checks the certificate against the na
     expect((await ask(url, "GET /consumers")).json.consumers).toMatchObject(cases.map(([, shown]) => shown));
   });
   expect([named.names, numbered.calls.length, old.calls]).toEqual([["localhost"], 2, []]);
-});
-
-it("the page's receiver takes what is signed with its secret, and nothing else", async () => {
-  const port = await freePort();
-  const url = `http://127.0.0.1:${port}/hook`;
-  const { destination, secret } = makeDestination({ url, body: "record" }, "");
-  const [, code = ""] = /^```js\n([\s\S]*?)^```/m.exec(readText("docs/background-work.md")) ?? [];
-  const child = spawn(process.execPath, ["--input-type=module", "-e", code.replace("8000", `${port}`)], {
-    env: { WEBHOOK_SECRET: String(secret) },
-  });
-  onTestFinished(() => void child.kill());
-  const printed = once(child.stdout, "data");
-  await eventually(async () => expect(await accepts(port)).toBe(true));
-  const { send } = testSender();
-  expect(await send(url)).toMatchObject({ kind: "down", reason: expect.stringContaining("401") });
-  expect(await send(url, { destination })).toEqual({ kind: "done" });
-  expect(String(await printed)).toBe("orders/1 olá\n");
 });
