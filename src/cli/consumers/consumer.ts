@@ -26,7 +26,15 @@ import { awaitLink, bridgeColumns, isBridge, noteLink, shownBridge } from "./bri
 import { bodyOf, settings, time } from "./settings.js";
 
 /** What `--unset` takes, and the field of each. */
-const REMOVABLE = { to: "to", as: "as", worker: "workers", filters: "filters", ...BRIDGE_FIELDS } as const;
+const REMOVABLE = {
+  to: "to",
+  as: "as",
+  worker: "workers",
+  header: "headers",
+  "max-rate": "maxRate",
+  filters: "filters",
+  ...BRIDGE_FIELDS,
+} as const;
 type Removable = keyof typeof REMOVABLE;
 
 const options = {
@@ -37,7 +45,7 @@ const options = {
   ...settings,
   unset: repeatable(
     { ...oneOf(Object.keys(REMOVABLE) as Removable[]), placeholder: "FLAG" },
-    "set: remove a setting, named like its flag: to (workers then pull), as, worker, or a flag of a bridge; filters removes a bridge's outgoing filters",
+    "set: remove a setting, named like its flag: to (workers then pull), as, worker, header, max-rate, or a flag of a bridge; filters removes a bridge's outgoing filters",
   ),
   grace: {
     kind: time(),

@@ -5,6 +5,7 @@ import { parseDurationMs } from "../../config/units.js";
 import { limits } from "../../limits/limits.js";
 import { type Given, repeatable } from "../base/command.js";
 import { bridgeBodyOf, bridgeSettings, isBrokerAddress } from "./bridge-flags.js";
+import { headerSettings, headersOf } from "./headers.js";
 
 const WAIT_SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
 
@@ -20,6 +21,19 @@ function times(): Kind<readonly number[]> {
   const expected = "times separated by commas, such as 1s,30s,5m";
   const schema = z.preprocess((written) => String(written).split(","), z.array(time(expected).schema));
   return { placeholder: "TIMES", expected, schema, format: String };
+}
+
+function rate(): Kind<number> {
+  const expected = "a number of messages a second above 0, such as 100 or 0.5";
+  const error = { error: `must be ${expected}` };
+  const read = (written: unknown): number =>
+    /^\s*\d*\.?\d+\s*$/.test(String(written)) ? Number(written) : Number.NaN;
+  return {
+    placeholder: "N",
+    expected,
+    schema: z.preprocess(read, z.number(error).positive(error)),
+    format: String,
+  };
 }
 
 /** The node checks the rest, and its refusal does not repeat a password. */
@@ -38,6 +52,11 @@ export const settings = {
   body: {
     kind: oneOf(["record", "payload"]),
     help: "whether a webhook gets the message as a JSON record, or only its payload (default: record)",
+  },
+  ...headerSettings,
+  "max-rate": {
+    kind: rate(),
+    help: "the most messages a second that a webhook or a bridge sends (default: no limit)",
   },
   as: {
     kind: printable("USER"),
@@ -78,6 +97,8 @@ export async function bodyOf(given: Given<typeof settings>): Promise<Readonly<Re
     ...((isBrokerAddress(to) || fallbacks.length > 0) && { fallbacks }),
     ...(await bridgeBodyOf(given)),
     body: given.body,
+    headers: await headersOf(given),
+    maxRate: given["max-rate"],
     as: given.as,
     workers: given.worker,
     order: given.order,

@@ -1,9 +1,11 @@
 /**
- * A consumer's destination: its address, the form of the body, and the signing secrets. The replicated state keeps it as JSON text
- * that only this file reads and writes. No error here repeats the address, which may hold a password or a token.
+ * A consumer's destination: its address, the form of the body, its headers, its rate and the signing secrets. The replicated state
+ * keeps it as JSON text that only this file reads and writes. No error here repeats the address,
+ * which may hold a password or a token.
  */
 import { randomBytes } from "node:crypto";
 import { JangadaError } from "../../errors.js";
+import { checkedHeaders, invalidHeaders, type OwnHeaders, valueIn } from "./headers.js";
 
 /** The JSON record of a message, or its bare payload. */
 export type BodyForm = "record" | "payload";
@@ -14,6 +16,22 @@ export interface Destination {
   readonly secret: string;
   /** The secret before the last rotation, which signs too until `untilMs`. */
   readonly previous?: { readonly secret: string; readonly untilMs: number };
+  readonly headers?: OwnHeaders | undefined;
+  /** Pushes a second. */
+  readonly maxRate?: number | undefined;
+}
+
+/** `null` removes a field, and a missing one stays. */
+export interface GivenDestination extends Pick<Destination, "url" | "body"> {
+  readonly headers?: OwnHeaders | null | undefined;
+  readonly maxRate?: number | null | undefined;
+}
+
+export interface ShownDestination {
+  readonly to: string;
+  readonly body: BodyForm;
+  readonly headers?: OwnHeaders;
+  readonly maxRate?: number;
 }
 
 export const SECRET_PREFIX = "whsec_";
@@ -64,6 +82,36 @@ function unmasked(url: URL, present: string | undefined): string {
   throw invalid(`${MASK} stands for a part of the address that is not shown; give the whole address`);
 }
 
+function maskedHeaders(headers: OwnHeaders): OwnHeaders {
+  return Object.fromEntries(Object.keys(headers).map((name) => [name, MASK]));
+}
+
+/** A stored value goes only to the origin that it was given for. Otherwise a slip in the address would hand it to a stranger. */
+function headersFor(
+  url: URL,
+  given: GivenDestination["headers"],
+  present: Destination | undefined,
+): OwnHeaders | undefined {
+  const stored = present?.headers ?? {};
+  const kept = (name: string): string => {
+    const value = valueIn(stored, name);
+    if (value === undefined || present === undefined)
+      throw invalidHeaders(`${MASK} keeps the present value, but there is no ${name} yet; give its value`);
+    if (new URL(present.url).origin !== url.origin)
+      throw invalidHeaders(
+        `${name} was given for another scheme, host or port; give the headers again with the new address, or remove them`,
+      );
+    return value;
+  };
+  const wanted = Object.entries(checkedHeaders(given === undefined ? maskedHeaders(stored) : (given ?? {})));
+  const headers = checkedHeaders(
+    Object.fromEntries(wanted.map(([name, value]) => [name, value === MASK ? kept(name) : value])),
+  );
+  if (url.username + url.password !== "" && valueIn(headers, "Authorization") !== undefined)
+    throw invalidHeaders("the login in the address is sent as Authorization too; leave one of them out");
+  return wanted.length === 0 ? undefined : headers;
+}
+
 function newSecret(): string {
   return SECRET_PREFIX + randomBytes(SECRET_BYTES).toString("base64");
 }
@@ -73,15 +121,23 @@ export function readDestination(destination: string): Destination {
 }
 
 /**
- * Keeps the secrets of `before`. If that is "", it makes a secret and returns it. Throws `invalid_request` for a bad address.
+ * Keeps the secrets of `before`. If that is "", it makes a secret and returns it. Throws `invalid_request` for a bad address or header.
  */
 export function makeDestination(
-  { url, body }: Pick<Destination, "url" | "body">,
+  given: GivenDestination,
   before: string,
 ): { destination: string; secret: string | null } {
   const present = before === "" ? undefined : readDestination(before);
   const secret = present?.secret ?? newSecret();
-  const made: Destination = { ...present, url: unmasked(parseAddress(url), present?.url), body, secret };
+  const url = unmasked(parseAddress(given.url), present?.url);
+  const made: Destination = {
+    ...present,
+    url,
+    body: given.body,
+    secret,
+    headers: headersFor(new URL(url), given.headers, present),
+    maxRate: given.maxRate === undefined ? present?.maxRate : (given.maxRate ?? undefined),
+  };
   return { destination: JSON.stringify(made), secret: present === undefined ? secret : null };
 }
 
@@ -91,16 +147,21 @@ export function rotateSecret(
   graceMs: number,
   nowMs: number,
 ): { destination: string; secret: string } {
-  const { url, body, secret: old } = readDestination(destination);
+  const { secret: old, previous: _ended, ...rest } = readDestination(destination);
   const secret = newSecret();
   const previous = graceMs > 0 && { previous: { secret: old, untilMs: nowMs + graceMs } };
-  return { destination: JSON.stringify({ url, body, secret, ...previous } satisfies Destination), secret };
+  return { destination: JSON.stringify({ ...rest, secret, ...previous } satisfies Destination), secret };
 }
 
-/** What lists may show: the address without login, query and the parts of the path that may be secret. */
-export function describeDestination(destination: string): { to: string; body: BodyForm } {
-  const { url, body } = readDestination(destination);
-  return { to: masked(new URL(url)), body };
+/** What lists may show: the address without login, query and the parts of the path that may be secret, and the headers' names. */
+export function describeDestination(destination: string): ShownDestination {
+  const { url, body, headers, maxRate } = readDestination(destination);
+  return {
+    to: masked(new URL(url)),
+    body,
+    ...(headers && { headers: maskedHeaders(headers) }),
+    ...(maxRate !== undefined && { maxRate }),
+  };
 }
 
 /** The whole address, which must not be shown. */

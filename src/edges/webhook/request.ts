@@ -78,6 +78,7 @@ export function requestOf(push: Push, forms: MessageForms, nowMs: number): Webho
     // Some firewalls refuse a request without these two.
     "User-Agent": "jangada",
     Accept: "*/*",
+    ...destination.headers,
     ...basicLogin(url),
     ...(isRecord ? { "Content-Type": "application/json" } : payloadHeaders(push, forms)),
     "Content-Length": String(body.length),

@@ -7,7 +7,7 @@ import { type LagTable, NO_LAG } from "../../../overview/lags.js";
 import { CONSUMER_STATES } from "../../../overview/report.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
 import { describeBridge } from "../../bridge/destination.js";
-import { type BodyForm, describeDestination } from "../../webhook/destination.js";
+import { describeDestination, type ShownDestination } from "../../webhook/destination.js";
 import { mayName } from "../access/readable-topics.js";
 import type { HttpContext } from "../context.js";
 import { timestamp } from "../message/envelope.js";
@@ -32,6 +32,11 @@ export const consumerSchema = z
         `The address, with all that may be secret masked; \`${HIDDEN}\` for a client that is no administrator; null if workers pull.`,
       ),
     body: z.enum(["record", "payload"]),
+    headers: z
+      .record(z.string(), z.string())
+      .optional()
+      .describe(`A webhook's own headers, for administrators; each value is \`${HIDDEN}\`.`),
+    maxRate: z.number().nullish().describe("The most messages a second, if that is set; for administrators."),
     as: z.string().nullable(),
     workers: z.array(z.string()).optional().describe("The users and groups that may pull, if it names them."),
     order: z.enum(["none", "topic"]),
@@ -107,12 +112,13 @@ export function consumerJson(
     dead: counts.dead,
     lastError: lastError && { message: maySeeError ? lastError.message : HIDDEN, at: lastError.atMs },
     createdAt: consumer.createdAtMs,
-    ...(isBridge(settings.destination) && { ...linkOf(consumer), ...(rights.isAdmin && pushed) }),
+    ...(isBridge(settings.destination) && linkOf(consumer)),
+    ...(rights.isAdmin && pushed),
   };
 }
 
 /** What administrators see of a destination. */
-function pushOf(destination: string): { to: string; body: BodyForm } | null {
+function pushOf(destination: string): Pick<ShownDestination, "to" | "body"> | null {
   if (isBridge(destination)) return { ...describeBridge(readBridge(destination)), body: "payload" };
   return destination === "" ? null : describeDestination(destination);
 }

@@ -8,6 +8,7 @@ import { type ConsumerSettings, SEEK_LATEST } from "../../../commands/command.js
 import { isBridge, readBridge, writeBridge } from "../../../consumers/bridge/bridge-settings.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
+import { FAIR_SHARES_SINCE } from "../../../state-machine/behaviour.js";
 import { problemOfFilter, rightsOfUser } from "../../../state-machine/consumers/consumer-view.js";
 import { isBrokerAddress } from "../../bridge/address.js";
 import { BRIDGE_FIELDS, makeBridge } from "../../bridge/destination.js";
@@ -18,6 +19,8 @@ import { bridgeFields } from "./bridge-fields.js";
 
 const SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
 const ATTEMPTS_MAX = 1_000_000;
+const RATE_MIN = 0.001;
+const RATE_MAX = 1_000_000;
 
 const PULLED = { order: "none", maxOpen: 1_000 } as const;
 const PUSHED = { order: "topic", maxOpen: 16 } as const;
@@ -54,6 +57,17 @@ const filters = z
   .optional()
   .describe("Only a bridge may have none; its filters are what goes out.");
 
+/** Webhooks and bridges both have these. */
+const pushFields = {
+  maxRate: z
+    .number(`must be a number of messages a second, from ${RATE_MIN} to ${RATE_MAX}`)
+    .min(RATE_MIN)
+    .max(RATE_MAX)
+    .nullable()
+    .optional()
+    .describe("The most messages a second that a webhook or a bridge sends."),
+};
+
 const optionalFields = {
   to: z
     .string()
@@ -66,6 +80,18 @@ const optionalFields = {
     .enum(["record", "payload"])
     .optional()
     .describe("What a push carries: the JSON record (the default), or the bare payload."),
+  headers: z
+    .record(
+      z.string(),
+      z.string(),
+      'must be names with their values, such as {"Authorization": "Bearer abc"}',
+    )
+    .nullable()
+    .optional()
+    .describe(
+      "All headers that a webhook adds to its requests. A value is shown as `***`, which on input keeps the present one.",
+    ),
+  ...pushFields,
   as: z
     .string()
     .refine(isUserName, "must be the name of a user, not of a @group; leave it out to read everything")
@@ -159,7 +185,7 @@ export function replaced(name: string, before: ConsumerSettings | undefined, giv
   return patched(
     name,
     { ...DEFAULTS, ...defaultsOf(kept), destination: kept },
-    { ...Object.fromEntries(unset), ...given, to, body },
+    { ...Object.fromEntries(unset), headers: null, maxRate: null, ...given, to, body },
   );
 }
 
@@ -190,6 +216,8 @@ export function patched(name: string, before: ConsumerSettings, given: Given): S
 
 type Course = Pick<ConsumerSettings, "destination" | "filters"> & Pick<Settled, "secret">;
 
+const ONLY_WEBHOOKS = "headers: only a webhook has them, whose `to` begins with http:// or https://";
+
 function invalid(detail: string): JangadaError {
   return new JangadaError("invalid_request", detail);
 }
@@ -200,6 +228,7 @@ function asBridge(name: string, before: ConsumerSettings, given: Given): Course 
   if (given.body === "record") throw invalid("body: a bridge sends the messages as they are; leave it out");
   if (given.backoffSeconds?.length)
     throw invalid("backoffSeconds: a bridge chooses its own pauses; leave it out");
+  if (given.headers) throw invalid(ONLY_WEBHOOKS);
   const earlier = isBridge(before.destination) ? readBridge(before.destination) : null;
   const bridge = makeBridge(name, given, earlier);
   const mapped = mappedFilters(bridge.mappings, "out");
@@ -212,7 +241,7 @@ function asBridge(name: string, before: ConsumerSettings, given: Given): Course 
 
 function asOther(before: ConsumerSettings, given: Given): Course {
   const made = destinationOf(isBridge(before.destination) ? "" : before.destination, given);
-  const stray = BRIDGE_FIELDS.find((field) => given[field] !== undefined && given[field] !== null);
+  const stray = BRIDGE_FIELDS.find((field) => !Object.hasOwn(pushFields, field) && isSet(given[field]));
   if (stray !== undefined)
     throw invalid(
       `${stray}: only a bridge has it, whose \`to\` begins with mqtt://, mqtts://, ws:// or wss://`,
@@ -226,20 +255,37 @@ function asOther(before: ConsumerSettings, given: Given): Course {
   return { ...made, filters };
 }
 
-function destinationOf(before: string, { to, body }: Given): { destination: string; secret: string | null } {
+function isSet(value: unknown): boolean {
+  return value !== undefined && value !== null;
+}
+
+function destinationOf(before: string, given: Given): { destination: string; secret: string | null } {
+  const { to, body, headers, maxRate } = given;
   const isPushed = before !== "";
   const url = to === undefined && isPushed ? urlOf(before) : to;
   if (typeof url === "string")
     return makeDestination(
-      { url, body: body ?? (isPushed ? describeDestination(before).body : "record") },
+      { url, body: body ?? (isPushed ? describeDestination(before).body : "record"), headers, maxRate },
       before,
     );
+  if (headers) throw invalid(ONLY_WEBHOOKS);
+  if (isSet(maxRate)) throw invalid("maxRate: it needs `to`, since workers pull at their own pace");
   if (body === "payload")
     throw new JangadaError(
       "invalid_request",
       'body: "payload" needs `to`, since a pull always gives records',
     );
   return { destination: "", secret: null };
+}
+
+/** A member of an older release would push without these settings, and nobody would notice. */
+export function assertKnown(behaviour: number, given: Given): void {
+  const field = (["headers", "maxRate"] as const).find((name) => isSet(given[name]));
+  if (field !== undefined && behaviour < FAIR_SHARES_SINCE)
+    throw new JangadaError(
+      "upgrade_pending",
+      `${field}: not every member is known to run a release that has this setting; upgrade or start the others, or leave it out`,
+    );
 }
 
 /** A consumer whose user can read nothing of a filter would wait for those messages for ever. A bridge would drop all that it may not write. */
@@ -297,6 +343,7 @@ export function wordsOfChange(
     .map(({ protocol, host }) => `${protocol}//${host}`);
   return Object.entries(given).map(([field, value]) => {
     if (field === "to" && to !== undefined) return `to ${to}`;
+    if (field === "headers" && given.headers) return `headers ${JSON.stringify(Object.keys(given.headers))}`;
     if (UNLOGGED.has(field) && value !== null) return `${field} ***`;
     return `${field} ${JSON.stringify(field === "fallbacks" ? fallbacks : value)}`;
   });

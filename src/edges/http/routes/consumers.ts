@@ -12,6 +12,7 @@ import { consumerOfWorker, consumerParams, mayMonitor, notFound } from "../consu
 import { type ConsumerJson, consumerJson, consumerSchema } from "../consumers/consumer-json.js";
 import {
   addressesOf,
+  assertKnown,
   assertRights,
   millisecondsOf,
   patched,
@@ -169,6 +170,7 @@ export const consumerRoutes: readonly Route[] = [
     errors: ["invalid_filter", "invalid_cursor", "too_many_consumers", "upgrade_pending", ...CHANGE_ERRORS],
     async handle({ params: { name }, body, request, reply }, context) {
       const { audit, broker } = context;
+      assertKnown(broker.behaviour, body);
       const made = await change(context, request, name, (before) => {
         const { settings, secret } = replaced(name, before?.settings, body);
         audit.note(request, wordsOfChange(body, settings));
@@ -192,7 +194,7 @@ export const consumerRoutes: readonly Route[] = [
     path: "/consumers/:name",
     tag: "consumers",
     summary:
-      "Changes some settings of a consumer, pauses or resumes it, or moves its cursor; null removes `to`, `as`, `workers` or a field of a bridge",
+      "Changes some settings of a consumer, pauses or resumes it, or moves its cursor; null removes `to`, `as`, `workers`, `headers`, `maxRate` or a field of a bridge",
     requires: "admin",
     params: consumerParams,
     body: patchSchema,
@@ -201,6 +203,7 @@ export const consumerRoutes: readonly Route[] = [
     errors: ["invalid_filter", "invalid_cursor", "upgrade_pending", ...CHANGE_ERRORS],
     async handle({ params: { name }, body, request }, context) {
       const { audit, broker } = context;
+      assertKnown(broker.behaviour, body);
       const made = await change(context, request, name, (before) => {
         const { settings, secret } = patched(name, existing(before, name).settings, body);
         audit.note(request, wordsOfChange(body, settings));

@@ -1,0 +1,54 @@
+/** The flags for a webhook's headers. No message here repeats a line, which holds a secret. */
+import { readFile } from "node:fs/promises";
+import { yamlText } from "../../config/encoding.js";
+import { path, text } from "../../config/kinds.js";
+import { ConfigError } from "../../errors.js";
+import { type Given, repeatable } from "../base/command.js";
+
+export const headerSettings = {
+  header: repeatable(
+    text("'NAME: VALUE'"),
+    "webhook: send this header with every push; repeat the flag for several; the value is never shown again, and *** keeps the present one",
+  ),
+  "header-file": {
+    kind: path("FILE"),
+    help: "webhook: like --header, with one header a line, so that other accounts cannot see the values in the command line",
+  },
+};
+
+/** Throws `ConfigError`. The node checks the names and the values. */
+export async function headersOf(
+  given: Given<typeof headerSettings>,
+): Promise<Record<string, string> | undefined> {
+  const { header = [], "header-file": file } = given;
+  const headers = [
+    ...header.map((line) => split(line, "flag --header: it")),
+    ...(file === undefined ? [] : await headersIn(file)),
+  ];
+  if (new Set(headers.map(([name]) => name)).size < headers.length)
+    throw new ConfigError(
+      "flag --header: a name is there twice; give it once, with commas between its values",
+    );
+  return headers.length === 0 ? undefined : Object.fromEntries(headers);
+}
+
+function split(line: string, subject: string): [string, string] {
+  const colon = line.indexOf(":");
+  if (colon < 1) throw new ConfigError(`${subject} must be NAME: VALUE, as in 'Authorization: Bearer abc'`);
+  return [line.slice(0, colon).trim(), line.slice(colon + 1)];
+}
+
+/** The file may be a pipe, such as /dev/stdin. */
+async function headersIn(file: string): Promise<[string, string][]> {
+  const bytes = await readFile(file).catch(({ code }: NodeJS.ErrnoException) => {
+    throw new ConfigError(
+      `flag --header-file: the file cannot be read (${code}); name a file with one header a line`,
+    );
+  });
+  const headers = yamlText(bytes)
+    .split(/\r?\n/)
+    .flatMap((line, at) => (line.trim() === "" ? [] : [split(line, `flag --header-file: line ${at + 1}`)]));
+  if (headers.length === 0)
+    throw new ConfigError("flag --header-file: the file is empty; --unset header removes the headers");
+  return headers;
+}
