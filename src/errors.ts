@@ -36,6 +36,8 @@ export const ERROR_CODES = {
   consumer_not_found: "there is no consumer of that name; `jangada consumer ls` lists them",
   consumer_changed: "the consumer was changed by another request at the same time; send this one again",
   consumer_pushed: "the cluster pushes this consumer to its address; add another consumer to pull from",
+  job_not_found:
+    "the consumer has no unfinished job and no dead letter with that id; `jangada consumer failing` and `jangada consumer dead` list them",
   too_many_consumers: "the limit of consumers is reached; remove some with `jangada consumer rm`",
   retained_not_found: "the topic has no retained message",
   delayed_not_found:
