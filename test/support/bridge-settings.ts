@@ -1,5 +1,5 @@
 /** The settings of a bridge with nothing but an address. */
-import type { BridgeSettings } from "../../src/consumers/bridge/bridge-settings.js";
+import { type BridgeSettings, LATER_UNSET } from "../../src/consumers/bridge/bridge-settings.js";
 
 export function bridgeSettings(more: Partial<BridgeSettings> = {}): BridgeSettings {
   return {
@@ -20,6 +20,7 @@ export function bridgeSettings(more: Partial<BridgeSettings> = {}): BridgeSettin
     alpn: "",
     protocol: "auto",
     keepAliveSeconds: 30,
+    ...LATER_UNSET,
     ...more,
   };
 }

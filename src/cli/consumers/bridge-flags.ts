@@ -16,11 +16,18 @@ const DIRECTIONS = ["out", "in", "both"] as const;
 /** The words of a mapping. Double quotes hold a word with spaces, or an empty one. */
 function mappingOf(written: unknown): unknown {
   const found = [...String(written).matchAll(/"([^"]*)"|\S+/g)];
-  const [pattern, direction = "out", ...rest] = found.map(([word, quoted]) => quoted ?? word);
+  const [pattern, way = "out", ...rest] = found.map(([word, quoted]) => quoted ?? word);
+  const direction = way.replace(/:drop$/, "");
   // A line that was copied from mosquitto.conf has a QoS before the prefixes.
   const prefixes = rest.length % 2 === 1 && /^[012]$/.test(rest[0] ?? "") ? rest.slice(1) : rest;
   if (prefixes.length !== 0 && prefixes.length !== 2) return undefined;
-  return { pattern, direction, localPrefix: prefixes[0], prefix: prefixes[1] };
+  return {
+    pattern,
+    direction,
+    localPrefix: prefixes[0],
+    prefix: prefixes[1],
+    ...(direction !== way && { outage: "drop" }),
+  };
 }
 
 function mapping(): Kind<object> {
@@ -32,6 +39,7 @@ function mapping(): Kind<object> {
     direction: z.enum(DIRECTIONS, error),
     localPrefix: prefix,
     prefix,
+    outage: z.literal("drop").optional(),
   };
   return {
     placeholder: "MAPPING",
@@ -53,7 +61,7 @@ export const bridgeSettings = {
   ),
   map: repeatable(
     mapping(),
-    "bridge: a rule with its own direction and prefixes, written 'PATTERN out|in|both LOCAL REMOTE'; may be repeated",
+    "bridge: a rule with its own direction and prefixes, written 'PATTERN out|in|both LOCAL REMOTE'; with :drop after the direction, its messages do not wait during an outage; may be repeated",
   ),
   "client-id": {
     kind: printable("ID"),
@@ -83,6 +91,23 @@ export const bridgeSettings = {
     kind: seconds(65_535),
     help: "bridge: the time between pings on an idle connection (default: 30s)",
   },
+  "clean-session": {
+    kind: toggle(),
+    help: "bridge: drop the messages of an outage in both directions, instead of delivering them later",
+  },
+  "no-outgoing-retain": { kind: toggle(), help: "bridge: send all messages without the retain flag" },
+  notifications: {
+    kind: oneOf(["off", "local", "both"]),
+    help: "bridge: keep a retained 1 or 0 for the state of the link, here or on both sides (default: off)",
+  },
+  "notification-topic": {
+    kind: printable("TOPIC"),
+    help: "bridge: the topic of --notifications (default: $SYS/broker/connection/ID/state)",
+  },
+  "no-round-robin": {
+    kind: toggle(),
+    help: "bridge: return from a fallback to the first address as soon as that answers again",
+  },
 };
 
 /** The field of each flag. */
@@ -101,6 +126,11 @@ export const BRIDGE_FIELDS = {
   alpn: "alpn",
   protocol: "protocol",
   "keep-alive": "keepAliveSeconds",
+  "clean-session": "cleanSession",
+  "no-outgoing-retain": "outgoingRetain",
+  notifications: "notifications",
+  "notification-topic": "notificationTopic",
+  "no-round-robin": "roundRobin",
 } as const satisfies Record<keyof typeof bridgeSettings, string>;
 
 type Flags = Given<typeof bridgeSettings>;
@@ -108,7 +138,7 @@ type Flags = Given<typeof bridgeSettings>;
 /** Throws `ConfigError` for a file that cannot be used. */
 export async function bridgeBodyOf(given: Flags): Promise<Record<string, unknown>> {
   const fields = Object.entries(BRIDGE_FIELDS).map(([flag, field]) => [field, given[flag as keyof Flags]]);
-  const { "remote-password-file": passwordFile, "no-verify-hostname": skipsName } = given;
+  const { "remote-password-file": passwordFile } = given;
   const [ca, cert, ownKey] = [
     await fileOf(given, "remote-ca"),
     await fileOf(given, "remote-cert"),
@@ -122,8 +152,14 @@ export async function bridgeBodyOf(given: Flags): Promise<Record<string, unknown
     ca: ca && certificatesIn(ca).join(""),
     cert: cert && certificatesIn(cert).join(""),
     key: key && keyIn(key).export({ type: "pkcs8", format: "pem" }),
-    verifyHostname: skipsName === undefined ? undefined : !skipsName,
+    verifyHostname: negated(given["no-verify-hostname"]),
+    outgoingRetain: negated(given["no-outgoing-retain"]),
+    roundRobin: negated(given["no-round-robin"]),
   };
+}
+
+function negated(flag: boolean | undefined): boolean | undefined {
+  return flag === undefined ? undefined : !flag;
 }
 
 async function fileOf(given: Flags, flag: `remote-${"ca" | "cert" | "key"}`): Promise<TlsFile | undefined> {

@@ -6,12 +6,41 @@ export interface Mapping {
   readonly direction: "out" | "in" | "both";
   readonly localPrefix: string;
   readonly prefix: string;
+  /** Its messages cross only while the link is up, as with a QoS of 0 in mosquitto's line. */
+  readonly outage?: "drop";
 }
 
 export const PROTOCOLS = ["auto", "5.0", "3.1.1"] as const;
 
+export const NOTIFICATIONS = ["off", "local", "both"] as const;
+
+/** The settings that came with behaviour 7. */
+export interface LaterSettings {
+  /** Neither side keeps messages for the other while the link is down. */
+  readonly cleanSession: boolean;
+  readonly outgoingRetain: boolean;
+  /** Where the bridge publishes whether its link is up. */
+  readonly notifications: (typeof NOTIFICATIONS)[number];
+  /** "" for mosquitto's default. */
+  readonly notificationTopic: string;
+  /** If false, the bridge returns to its first address. */
+  readonly roundRobin: boolean;
+  /** Outgoing messages a second; 0 for no limit. */
+  readonly maxRate: number;
+}
+
+/** These values are not stored, so a bridge that uses none of the settings has the text that older releases know. */
+export const LATER_UNSET: LaterSettings = {
+  cleanSession: false,
+  outgoingRetain: true,
+  notifications: "off",
+  notificationTopic: "",
+  roundRobin: true,
+  maxRate: 0,
+};
+
 /** A text that is not set is "". */
-export interface BridgeSettings {
+export interface BridgeSettings extends LaterSettings {
   /** Without a login. */
   readonly url: string;
   /** More addresses of the same broker, which are tried in turn. */
@@ -43,13 +72,29 @@ export function isBridge(destination: string): boolean {
 }
 
 export function readBridge(destination: string): BridgeSettings {
-  return (JSON.parse(destination) as { bridge: BridgeSettings }).bridge;
+  return { ...LATER_UNSET, ...(JSON.parse(destination) as { bridge: BridgeSettings }).bridge };
+}
+
+/** The name of a setting that a member before behaviour 7 would ignore. */
+export function laterSettingOf(settings: BridgeSettings): string | undefined {
+  if (settings.mappings.some(({ outage }) => outage !== undefined)) return "outage";
+  return (Object.keys(LATER_UNSET) as (keyof LaterSettings)[]).find(
+    (name) => settings[name] !== LATER_UNSET[name],
+  );
+}
+
+/** The same on both sides. */
+export function notificationTopicOf({ notificationTopic, clientId }: BridgeSettings): string {
+  return notificationTopic || `$SYS/broker/connection/${clientId}/state`;
 }
 
 /** Equal settings give equal text, so that setting them again does not end the connection. */
 export function writeBridge(settings: BridgeSettings): string {
   const mappings = settings.mappings.map(inOrder);
-  return JSON.stringify({ bridge: inOrder({ ...settings, mappings }) });
+  const set = Object.entries(settings).filter(
+    ([name, value]) => LATER_UNSET[name as keyof LaterSettings] !== value,
+  );
+  return JSON.stringify({ bridge: inOrder({ ...Object.fromEntries(set), mappings }) });
 }
 
 function inOrder(fields: object): object {

@@ -23,6 +23,17 @@ export function remoteFiltersOf(topics: Topics): string[] {
   return [...new Set(mappingsIn(topics).map(({ prefix, pattern }) => prefix + pattern))];
 }
 
+const SHARE = /^\$share\/[^/]+\//;
+
+export function isShared(filter: string): boolean {
+  return SHARE.test(filter);
+}
+
+/** `$share/GROUP/` says how to subscribe, and is no part of the topics that then come (MQTT 5.0, 4.8.2). */
+export function withoutShare(text: string): string {
+  return text.replace(SHARE, "");
+}
+
 /** `a/#` matches `a` too, which is shorter than the prefix `a/`. It stands for the parent level of the other prefix. */
 function moved(topic: string, from: string, to: string): string {
   if (topic.startsWith(from)) return to + topic.slice(from.length);
@@ -39,14 +50,17 @@ export class TopicMap {
     this.#out = topics.mappings
       .filter(({ direction }) => direction !== "in")
       .map((mapping) => [mapping.localPrefix + mapping.pattern, mapping]);
-    this.#in = mappingsIn(topics).map((mapping) => [mapping.prefix + mapping.pattern, mapping]);
+    this.#in = mappingsIn(topics).map((mapping) => [
+      withoutShare(mapping.prefix + mapping.pattern),
+      { ...mapping, prefix: withoutShare(mapping.prefix) },
+    ]);
   }
 
   /** For a topic that the consumer's filters match. It is "" if the topic is nothing but the local prefix. */
   remoteOf(topic: string): string {
     const { localPrefix, prefix } =
       this.#out.find(([filter]) => filterMatches(filter, topic))?.[1] ?? this.#topics;
-    return moved(topic, localPrefix, prefix);
+    return moved(topic, localPrefix, withoutShare(prefix));
   }
 
   /** `null` for a topic that is not to come in. */

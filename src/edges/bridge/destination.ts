@@ -1,13 +1,25 @@
 /** Makes a bridge's settings from the fields of a request, and shows them. No error here repeats an address or a secret. */
 import { randomBytes } from "node:crypto";
-import type { BridgeSettings, Mapping } from "../../consumers/bridge/bridge-settings.js";
+import {
+  type BridgeSettings,
+  isBridge,
+  LATER_UNSET,
+  laterSettingOf,
+  type Mapping,
+  notificationTopicOf,
+  readBridge,
+} from "../../consumers/bridge/bridge-settings.js";
 import { remoteFiltersOf } from "../../consumers/bridge/mapping.js";
 import { JangadaError } from "../../errors.js";
+import { isTopicName } from "../../topic-names/topic-name.js";
 import { MASK } from "../webhook/destination.js";
 import { type BrokerAddress, isEncrypted, maskedAddress, parseBrokerAddress } from "./address.js";
 import { checkedAuthorities, checkedPair } from "./pem.js";
 
-type Fields = Omit<BridgeSettings, "url" | "formerIn">;
+type Fields = Omit<BridgeSettings, "url" | "formerIn" | "maxRate">;
+
+/** Webhooks have `maxRate` too, so it is none of the fields that only a bridge has. */
+const { maxRate: NO_RATE, ...LATER_FIELDS } = LATER_UNSET;
 
 /** The fields beside `to`, as they are when they are not set. */
 const UNSET: Fields = {
@@ -26,6 +38,7 @@ const UNSET: Fields = {
   alpn: "",
   protocol: "auto",
   keepAliveSeconds: 30,
+  ...LATER_FIELDS,
 };
 
 /** Every connection unsubscribes from each of them, so the oldest are forgotten. */
@@ -37,6 +50,7 @@ const TLS_FIELDS = ["ca", "cert", "key", "verifyHostname", "alpn"] as const;
 interface GivenMapping extends Pick<Mapping, "pattern" | "direction"> {
   readonly localPrefix?: string | undefined;
   readonly prefix?: string | undefined;
+  readonly outage?: "keep" | "drop" | undefined;
 }
 
 /** `null` removes a field, and a missing one stays. */
@@ -45,7 +59,7 @@ export type GivenBridge = {
     | (Name extends "mappings" ? readonly GivenMapping[] : Fields[Name])
     | null
     | undefined;
-} & { readonly to?: string | null | undefined };
+} & { readonly to?: string | null | undefined; readonly maxRate?: number | null | undefined };
 
 function refuse(field: string, detail: string): never {
   throw new JangadaError("invalid_request", `${field}: ${detail}`);
@@ -53,7 +67,7 @@ function refuse(field: string, detail: string): never {
 
 /** Throws `invalid_request`. The topics are checked by `checkTopics`. */
 export function makeBridge(name: string, given: GivenBridge, before: BridgeSettings | null): BridgeSettings {
-  const present = before ?? { ...UNSET, url: "" };
+  const present = before ?? { ...UNSET, url: "", maxRate: NO_RATE };
   const merged = Object.fromEntries(
     BRIDGE_FIELDS.map((field) => [
       field,
@@ -69,11 +83,12 @@ export function makeBridge(name: string, given: GivenBridge, before: BridgeSetti
   const fields: Fields = {
     ...merged,
     in: [...new Set(merged.in)],
-    mappings: merged.mappings.map(({ pattern, direction, localPrefix = "", prefix = "" }) => ({
+    mappings: merged.mappings.map(({ pattern, direction, localPrefix = "", prefix = "", outage }) => ({
       pattern,
       direction,
       localPrefix,
       prefix,
+      ...(outage === "drop" && { outage }),
     })),
     fallbacks: others.map(({ url }) => url),
     clientId: merged.clientId || `jangada-${name}-${randomBytes(4).toString("hex")}`,
@@ -81,12 +96,38 @@ export function makeBridge(name: string, given: GivenBridge, before: BridgeSetti
     password,
     key: unmasked("key", merged.key, present),
   };
-  return {
+  const bridge: BridgeSettings = {
     ...fields,
     ...checkedTls(first.url, fields, present),
     url: first.url,
     formerIn: formerFilters(before, fields),
+    maxRate: given.maxRate === undefined ? present.maxRate : (given.maxRate ?? NO_RATE),
   };
+  checkNotifications(bridge);
+  return bridge;
+}
+
+function checkNotifications(bridge: BridgeSettings): void {
+  const { notifications, notificationTopic } = bridge;
+  if (notifications === "off" && notificationTopic !== "")
+    refuse("notificationTopic", "the bridge sends no notifications; set `notifications` to local or both");
+  if (notifications === "off" || isTopicName(notificationTopicOf(bridge))) return;
+  refuse(
+    "notificationTopic",
+    notificationTopic === ""
+      ? "the client id cannot be one level of the default topic; name a topic, such as health/site-7"
+      : "it must be a topic without + and #, and not under $, such as health/site-7",
+  );
+}
+
+/** Throws `upgrade_pending`. For a cluster that still has members of an older release, any of which may come to run the bridge. */
+export function assertKnownToOlder(destination: string): void {
+  const setting = isBridge(destination) ? laterSettingOf(readBridge(destination)) : undefined;
+  if (setting !== undefined)
+    throw new JangadaError(
+      "upgrade_pending",
+      `${setting}: a node of an older release would ignore it; upgrade all nodes first, or leave it out`,
+    );
 }
 
 /** What the session at the other broker may still be subscribed to. Another client id has another session. */
@@ -176,5 +217,11 @@ export function describeBridge(bridge: BridgeSettings) {
     alpn: bridge.alpn || null,
     protocol,
     keepAliveSeconds,
+    cleanSession: bridge.cleanSession,
+    outgoingRetain: bridge.outgoingRetain,
+    notifications: bridge.notifications,
+    notificationTopic: bridge.notificationTopic || null,
+    roundRobin: bridge.roundRobin,
+    maxRate: bridge.maxRate || null,
   };
 }

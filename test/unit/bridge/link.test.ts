@@ -4,29 +4,15 @@ import { type AddressInfo, createServer, type Socket } from "node:net";
 import { generate } from "mqtt-packet";
 import { expect, it, vi } from "vitest";
 import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
-import type { BridgeSettings } from "../../../src/consumers/bridge/bridge-settings.js";
 import { createDialer } from "../../../src/edges/bridge/link.js";
 import { SocketBudget } from "../../../src/edges/socket-budget.js";
 import { systemDial } from "../../../src/edges/webhook/connect.js";
 import { createGuard } from "../../../src/edges/webhook/guard.js";
 import { limits } from "../../../src/limits/limits.js";
+import { bridgeSettings } from "../../support/bridge-settings.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
-const SETTINGS: BridgeSettings = {
-  ...{
-    url: "",
-    prefix: "",
-    localPrefix: "",
-    username: "",
-    password: "",
-    ca: "",
-    cert: "",
-    key: "",
-    alpn: "",
-  },
-  ...{ fallbacks: [], in: ["a"], mappings: [], formerIn: [] },
-  ...{ clientId: "bridge", verifyHostname: true, protocol: "3.1.1", keepAliveSeconds: 600 },
-};
+const SETTINGS = bridgeSettings({ in: ["a"], protocol: "3.1.1", keepAliveSeconds: 600 });
 
 it("waits for the SUBACK for as long as messages come", async ({ onTestFinished }) => {
   const broker = createServer();

@@ -1,6 +1,6 @@
 /** The fields of a bridge in requests and answers. What they must satisfy together is checked in edges/bridge/destination.ts. */
 import * as z from "zod";
-import { PROTOCOLS } from "../../../consumers/bridge/bridge-settings.js";
+import { NOTIFICATIONS, PROTOCOLS } from "../../../consumers/bridge/bridge-settings.js";
 import { limits } from "../../../limits/limits.js";
 import { isPrintable, utf8Bytes } from "../../../topic-names/topic-name.js";
 import { timestamp } from "../message/envelope.js";
@@ -33,6 +33,10 @@ const mapping = z
     direction: z.enum(["out", "in", "both"]),
     localPrefix: prefix.optional(),
     prefix: prefix.optional(),
+    outage: z
+      .enum(["keep", "drop"])
+      .optional()
+      .describe("With `drop`, its messages cross only while the link is up. The default is `keep`."),
   })
   .meta({ id: "BridgeMapping" });
 
@@ -69,6 +73,17 @@ const fields = {
     .min(1)
     .max(MQTT_MAX)
     .describe("30 unless it is set."),
+  cleanSession: z.boolean().describe("True drops the messages of an outage in both directions."),
+  outgoingRetain: z.boolean().describe("False sends all messages without the retain flag."),
+  notifications: z
+    .enum(NOTIFICATIONS)
+    .describe(
+      "Where the bridge keeps a retained 1 or 0 for its link: nowhere (the default), here, or on both sides.",
+    ),
+  notificationTopic: printable(limits.topicBytesMax).describe(
+    "`$SYS/broker/connection/CLIENTID/state` unless it is set.",
+  ),
+  roundRobin: z.boolean().describe("False returns from a fallback to `to` as soon as that answers again."),
 };
 
 type Nullish = { [Name in keyof typeof fields]: z.ZodOptional<z.ZodNullable<(typeof fields)[Name]>> };
