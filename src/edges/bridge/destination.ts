@@ -41,6 +41,8 @@ const UNSET: Fields = {
   ...LATER_FIELDS,
 };
 
+const LATER_SETTINGS_SINCE = 7;
+
 /** Every connection unsubscribes from each of them, so the oldest are forgotten. */
 const FORMER_MAX = 128;
 
@@ -120,8 +122,9 @@ function checkNotifications(bridge: BridgeSettings): void {
   );
 }
 
-/** Throws `upgrade_pending`. For a cluster that still has members of an older release, any of which may come to run the bridge. */
-export function assertKnownToOlder(destination: string): void {
+/** Throws `upgrade_pending`. A member of an older release may come to lead, and would then run the bridge. */
+export function assertKnownToAll(behaviour: number, destination: string): void {
+  if (behaviour >= LATER_SETTINGS_SINCE) return;
   const setting = isBridge(destination) ? laterSettingOf(readBridge(destination)) : undefined;
   if (setting !== undefined)
     throw new JangadaError(

@@ -6,6 +6,7 @@ import { isBridge } from "../../../consumers/bridge/bridge-settings.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
 import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
+import { assertKnownToAll } from "../../bridge/destination.js";
 import { rotateSecret } from "../../webhook/destination.js";
 import { awaitConsistency, consistency } from "../consistency.js";
 import { consumerOfWorker, consumerParams, mayMonitor, notFound } from "../consumers/consumer-access.js";
@@ -174,6 +175,7 @@ export const consumerRoutes: readonly Route[] = [
       const made = await change(context, request, name, (before) => {
         const { settings, secret } = replaced(name, before?.settings, body);
         audit.note(request, wordsOfChange(body, settings));
+        assertKnownToAll(broker.behaviour, settings.destination);
         assertRights(broker.access, settings);
         const isNew = before === undefined;
         return {
@@ -207,6 +209,7 @@ export const consumerRoutes: readonly Route[] = [
       const made = await change(context, request, name, (before) => {
         const { settings, secret } = patched(name, existing(before, name).settings, body);
         audit.note(request, wordsOfChange(body, settings));
+        assertKnownToAll(broker.behaviour, settings.destination);
         // A consumer whose user has lost a grant can still be paused or moved.
         if ([body.as, body.filters, body.in, body.mappings].some((field) => field !== undefined))
           assertRights(broker.access, settings);
