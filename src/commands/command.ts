@@ -56,7 +56,7 @@ export interface PublishCommand {
 export interface DelayCommand extends Omit<PublishCommand, "kind"> {
   readonly kind: "delay";
   readonly key: string;
-  /** It is due this long after it is applied, by the log's time, and not before `atMs`. Either may be 0. */
+  /** It is due this long after it is applied, by the log's time, and not before `atMs`. Either may be 0; see `DELAY_CORRECTION_MS_MAX` for both. */
   readonly delayMs: number;
   readonly atMs: number;
   /** Counted from when the messages are published, in place of their `expiresAtMs`; `null` for never. */
@@ -157,6 +157,11 @@ export interface OpenSessionCommand {
   readonly withoutTopic?: true;
   /** When CONNECT reached its node, by the log's time. It takes over no connection that came after it. Since behaviour 7. */
   readonly arrivedMs?: number;
+  /**
+   * With `arrivedMs`, from a node that knew no leader: the time of its last entry. The cluster may go on from an earlier time than that
+   * node's clock shows, so the CONNECT takes over no connection that another node has got since.
+   */
+  readonly seenMs?: number;
 }
 
 /**
@@ -531,3 +536,6 @@ export interface Envelope {
   readonly deadline?: Deadline;
   readonly commands: readonly Command[];
 }
+
+/** Beside a `delayMs`, an `atMs` is the node's correction by its wall clock. It adds this much at most, so that a wrong clock does no harm. */
+export const DELAY_CORRECTION_MS_MAX = 100;

@@ -160,6 +160,7 @@ function createBroker(
     },
     isPaused: () => lifecycle.isPaused,
     readiness: () => lifecycle.readiness(),
+    knowsLeader: () => lifecycle.knowsLeader,
     nowMs: () => clock.nowMs(),
     wallMs: () => wallClock.nowMs(),
     historyBytesMax: limits.historyBytesMax,

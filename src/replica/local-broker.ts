@@ -15,7 +15,12 @@ import type {
   SessionListener,
   TopicView,
 } from "../broker.js";
-import type { Command, DelayCommand } from "../commands/command.js";
+import {
+  type Command,
+  DELAY_CORRECTION_MS_MAX,
+  type DelayCommand,
+  type OpenSessionCommand,
+} from "../commands/command.js";
 import { JangadaError, PAUSED } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { StallWatch } from "../runtime/stall-watch.js";
@@ -68,6 +73,7 @@ export interface LocalBrokerOptions {
   /** See `DiskPressure.isPaused`. */
   readonly isPaused?: () => boolean;
   readonly readiness: () => Readiness;
+  readonly knowsLeader: () => boolean;
   readonly status: () => NodeStatus;
   readonly nowMs: () => number;
   /** This node's wall clock; `nowMs` is the log's time. */
@@ -86,9 +92,6 @@ const SINCE: Partial<Record<Command["kind"], number>> = {
   "announce-clients": PRESENCE_SINCE,
   "cancel-delay": DELAYS_SINCE,
 };
-
-/** The most that a node's wall clock adds to a delay, so that a wrong one does no harm. */
-const DELAY_CORRECTION_MS_MAX = 100;
 
 const STALLED =
   "this node has just stood still for so long that the request may be out of date, so it was not applied; send it again";
@@ -358,10 +361,18 @@ export class LocalBroker implements Broker, Management {
     return (this.#options.stalls?.unreadMs() ?? 0) > limits.submitPatienceMs;
   }
 
-  /** Adds what only this node knows. A client gets in even when there is no room to announce it. */
+  /** Adds what only this node knows. */
   #completed(command: Command): Command {
     if (command.kind === "delay") return this.#notEarly(command);
-    if (command.kind !== "open-session" || !this.announcesClients) return command;
+    if (command.kind !== "open-session") return command;
+    const { knowsLeader, replica } = this.#options;
+    const isDated = command.arrivedMs === undefined || knowsLeader();
+    return this.#withRoom(isDated ? command : { ...command, seenMs: replica.machine.timeMs });
+  }
+
+  /** A client gets in even when there is no room to announce it. */
+  #withRoom(command: OpenSessionCommand): Command {
+    if (!this.announcesClients) return command;
     const { replica, memory, topicsMax } = this.#options;
     const user = command.login?.user ?? "";
     const making: Command = {

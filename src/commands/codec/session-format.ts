@@ -2,7 +2,7 @@
  * The bytes of commands about sessions. The first byte has `KIND_SESSION` in its low three bits and one of the commands below above
  * them. Numbers are varints, texts and payloads led by their length, lists by their count; a flag says whether a field in brackets is there.
  *
- *     open         flags clientId expirySeconds [will] [login] [arrivedMs]   (access.ts)
+ *     open         flags clientId expirySeconds [will] [login] [arrivedMs] [seenMs]   (access.ts)
  *     will         flags topic [contentType] [expirySeconds] [properties] [delaySeconds] payload
  *     close        flags session epoch [expirySeconds] sentThrough
  *     displace     flags clientId
@@ -56,7 +56,8 @@ const OPEN_WILL = 0x02;
 const OPEN_LOGIN = 0x04;
 const OPEN_WITHOUT_TOPIC = 0x08;
 const OPEN_ARRIVAL = 0x10;
-const OPEN_BITS = 0x1f;
+const OPEN_SEEN = 0x20;
+const OPEN_BITS = 0x3f;
 
 /** Flags of a will are those of a message and this one. */
 const WILL_DELAY = 0x40;
@@ -141,13 +142,14 @@ function writeConnection(writer: ByteWriter, of: { readonly session: number; rea
 }
 
 function encodeOpen(writer: ByteWriter, command: OpenSessionCommand): void {
-  const { will, login, arrivedMs } = command;
+  const { will, login, arrivedMs, seenMs } = command;
   let flags = 0;
   if (command.cleanStart) flags |= OPEN_CLEAN_START;
   if (will !== null) flags |= OPEN_WILL;
   if (login !== undefined) flags |= OPEN_LOGIN;
   if (command.withoutTopic) flags |= OPEN_WITHOUT_TOPIC;
   if (arrivedMs !== undefined) flags |= OPEN_ARRIVAL;
+  if (seenMs !== undefined) flags |= OPEN_SEEN;
   lead(writer, SESSION_OPEN);
   writer.byte(flags);
   writer.text(command.clientId);
@@ -155,6 +157,7 @@ function encodeOpen(writer: ByteWriter, command: OpenSessionCommand): void {
   if (will !== null) encodeWill(writer, will);
   if (login !== undefined) writeLogin(writer, login);
   if (arrivedMs !== undefined) writer.varint(arrivedMs);
+  if (seenMs !== undefined) writer.varint(seenMs);
 }
 
 function encodeWill(writer: ByteWriter, will: Will): void {
@@ -333,6 +336,7 @@ function decodeOpen(reader: ByteReader): OpenSessionCommand {
   const login = (flags & OPEN_LOGIN) === 0 ? {} : { login: readLogin(reader) };
   const crowded = (flags & OPEN_WITHOUT_TOPIC) === 0 ? {} : ({ withoutTopic: true } as const);
   const arrival = (flags & OPEN_ARRIVAL) === 0 ? {} : { arrivedMs: reader.varint() };
+  const seen = (flags & OPEN_SEEN) === 0 ? {} : { seenMs: reader.varint() };
   return {
     kind: "open-session",
     clientId,
@@ -342,6 +346,7 @@ function decodeOpen(reader: ByteReader): OpenSessionCommand {
     ...login,
     ...crowded,
     ...arrival,
+    ...seen,
   };
 }
 

@@ -1,9 +1,15 @@
 /** Accepting and cancelling delayed publishes, and publishing them when they are due. */
 
 import { OPEN_LOGIN } from "../../access/model.js";
-import type { Actor, CancelDelayCommand, DelayCommand, PublishCommand } from "../../commands/command.js";
+import {
+  type Actor,
+  type CancelDelayCommand,
+  DELAY_CORRECTION_MS_MAX,
+  type DelayCommand,
+  type PublishCommand,
+} from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
-import { DELAYS_SINCE } from "../behaviour.js";
+import { DEADLINES_SINCE, DELAYS_SINCE } from "../behaviour.js";
 import { decodeBody, encodeBody } from "../delays/delay-records.js";
 import type { Waiting } from "../delays/delays.js";
 import { type CommandResult, DISPLACED, DONE, type EffectList } from "../effects.js";
@@ -41,8 +47,7 @@ function delay(state: State, command: ActedDelay): CommandResult {
     return { kind: "delayed", topic, key, dueMs: first.firstPosition, count: first.count, replayed: true };
   }
   const { timeMs } = state;
-  // A due time of 0 would mean never.
-  const dueMs = Math.max(1, timeMs + state.stretched(command.delayMs), command.atMs);
+  const dueMs = dueMsOf(state, command);
   // In whole days, because a node adds a little to the longest delay.
   if (Math.floor(Math.max(command.delayMs, command.atMs - timeMs) / DAY_MS) > limits.delayDaysMax)
     return TOO_FAR;
@@ -68,6 +73,14 @@ function delay(state: State, command: ActedDelay): CommandResult {
     );
   }
   return { kind: "delayed", topic, key, dueMs, count, replayed: false };
+}
+
+function dueMsOf(state: State, { delayMs, atMs }: DelayCommand): number {
+  const endsMs = state.timeMs + state.stretched(delayMs);
+  // The node's clock may be far ahead of a cluster that has restarted with an earlier time.
+  const isCorrection = delayMs > 0 && state.behaviour >= DEADLINES_SINCE;
+  // A due time of 0 would mean never.
+  return Math.max(1, endsMs, isCorrection ? Math.min(atMs, endsMs + DELAY_CORRECTION_MS_MAX + 1) : atMs);
 }
 
 /** The record of the command's Idempotency-Key, if that was seen before. */

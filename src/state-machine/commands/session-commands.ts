@@ -10,7 +10,7 @@ import type {
   SessionProgress,
 } from "../../commands/command.js";
 import { INFLIGHT_TABLE_SINCE, REVOCATIONS_SINCE } from "../behaviour.js";
-import { type CommandResult, DISPLACED, DONE, type EffectList, LATE } from "../effects.js";
+import { type CommandResult, DISPLACED, DONE, type EffectList, isSameOwner, LATE } from "../effects.js";
 import {
   CHANGED_PROGRESS,
   CHANGED_SESSION,
@@ -56,7 +56,8 @@ export function applyOpen(
   // It waited at its node while the cluster restarted with an earlier time, so its arrival cannot be compared with others.
   if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
   const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
-  if (knownSinceMs > arrivedMs + ARRIVAL_SLACK_MS) return OVERTAKEN;
+  const sureMs = isSameOwner(known?.owner ?? null, node.owner) ? arrivedMs : (command.seenMs ?? arrivedMs);
+  if (knownSinceMs > Math.min(arrivedMs, sureMs) + ARRIVAL_SLACK_MS) return OVERTAKEN;
   if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
   // A login never inherits the subscriptions and messages of another user.
   const cleanStart = command.cleanStart || (known !== undefined && isOfAnother(known, login));

@@ -30,6 +30,7 @@ export class DelayBook {
   /** The due time that each Idempotency-Key was first answered with. */
   readonly #answered = new Map<string, number>();
   #timeMs = 0;
+  #behaviour = 1;
 
   constructor(world: World, time: TimeBook, access: AccessBook, messagesMax: number) {
     this.#world = world;
@@ -40,8 +41,9 @@ export class DelayBook {
 
   /** What is still to happen by itself; `null` for nothing. */
   get lacks(): string | null {
-    const [key] = this.#waiting.keys();
-    return key === undefined ? null : `the delayed publish ${key}`;
+    const [first] = this.#waiting;
+    if (first === undefined) return null;
+    return `the delayed publish ${first[0]}, due ${first[1].dueMs - this.#timeMs} ms after the last entry`;
   }
 
   /** The access book must not have seen the envelope yet: what is due comes before its commands. */
@@ -58,6 +60,12 @@ export class DelayBook {
       () => `delayed: [${published}] appear where [${expected}] are due`,
     );
     for (const [at, command] of commands.entries()) this.#command(command, results[at]!);
+  }
+
+  /** From behaviour 7 on, no node's clock makes a delay more than about 100 ms longer. */
+  #dueMs(key: string, { delayMs, atMs }: DelayCommand): number {
+    const endsMs = this.#time.begins(`the delay of ${key}`, delayMs);
+    return Math.max(endsMs, delayMs > 0 && this.#behaviour >= 7 ? Math.min(atMs, endsMs + 101) : atMs);
   }
 
   #takeDue(): string[] {
@@ -80,6 +88,8 @@ export class DelayBook {
   }
 
   #command(command: Command, result: CommandResult): void {
+    if (command.kind === "adopt-behaviour" && result.kind === "done")
+      this.#behaviour = Math.max(this.#behaviour, command.behaviour);
     if (command.kind !== "delay" && command.kind !== "cancel-delay") return;
     const world = this.#world;
     const key = `${command.topic} ${command.key}`;
@@ -105,8 +115,7 @@ export class DelayBook {
       return;
     }
     const firstMs = this.#answered.get(command.idempotency?.key ?? "");
-    const dueMs =
-      firstMs ?? Math.max(this.#time.begins(`the delay of ${key}`, command.delayMs), command.atMs);
+    const dueMs = firstMs ?? this.#dueMs(key, command);
     world.check(result.dueMs === dueMs, () => `delayed: ${key} is due at ${result.dueMs}, not at ${dueMs}`);
     if (firstMs !== undefined) return;
     if (command.idempotency !== null) this.#answered.set(command.idempotency.key, dueMs);

@@ -52,8 +52,10 @@ export class Lulls {
       if (luck !== null) await this.#lull(`q${number}`, luck);
     }
     const { book, delays, presences } = history;
-    const isOver = (): boolean => (book.lacks ?? delays.lacks ?? presences.difference) === null;
-    await this.#until("sessions, wills, delays and graces run out", isOver, SLEEP_MS_MAX + RECOVERY_MS);
+    const lacks = (): string | null => book.lacks ?? delays.lacks ?? presences.difference;
+    const patienceMs = SLEEP_MS_MAX + RECOVERY_MS;
+    if (!(await world.runUntil(world.nowMs + patienceMs, () => lacks() === null)))
+      world.fail(`served: not within ${patienceMs} ms: ${lacks()}`);
   }
 
   async #lull(name: string, luck: Chance): Promise<void> {

@@ -69,3 +69,26 @@ it.each([
   step("a", close(1, 1));
   expect(driver.machine.nextDueMs()).toBe(driver.timeMs + lastsMs);
 });
+
+it("a CONNECT that waited at a node without a leader takes over no connection of another node from that time", () => {
+  const seenMs = driver.timeMs;
+  driver.timeMs += 5_000;
+  // The cluster has restarted with a time that is three seconds behind the clock of the node a.
+  const waited = open("c", { arrivedMs: driver.timeMs + 500, seenMs });
+  expect(step("b", open("c", { arrivedMs: driver.timeMs }))).toBe("opened");
+  expect(step("a", waited)).toBe("not_ready");
+  expect(step("b", waited)).toBe("opened");
+});
+
+it("a delay is not made longer by the clock of a node that is ahead of the log's time", () => {
+  const { timeMs } = driver;
+  const delay = {
+    ...publishOf("lamp", "off"),
+    kind: "delay",
+    key: "k",
+    clientId: "",
+    expirySeconds: null,
+  } as const;
+  expect(step("a", { ...delay, delayMs: 25_000, atMs: timeMs + 59_000 })).toBe("delayed");
+  expect(driver.machine.nextDueMs()).toBe(timeMs + 25_101);
+});
