@@ -297,7 +297,12 @@ export const IMPORT_TABLE: readonly Row[] = [
     ],
   },
   { files: "src/edges/webhook/", may: [...EDGE_VIEW, "src/config/", "node:"] },
-  { files: "src/edges/bridge/", may: [...EDGE_VIEW, "src/edges/webhook/", "node:", "npm:mqtt", "npm:ws"] },
+  {
+    files: "src/edges/bridge/",
+    may: [...EDGE_VIEW, "src/edges/webhook/", "src/mqtt-client/", "node:", "npm:mqtt-packet", "npm:ws"],
+  },
+  // The client of bridges and the import reads packets with the server's code.
+  { files: "src/mqtt-client/", may: ["src/edges/mqtt/packets/", "node:stream", "npm:mqtt-packet"] },
   // Ports, TLS and the PROXY protocol for both edges; addresses are read as the settings have them.
   { files: "src/edges/listen/", may: [...EDGE_VIEW, "src/config/", "node:"] },
   { files: "src/edges/mqtt/", may: [...EDGE_VIEW, "src/config/peer-address.ts", "node:"] },
@@ -404,6 +409,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "clients/format.ts",
       // Retries, following a stream and addresses are the client package's.
       "clients/js/src/",
+      "src/mqtt-client/",
       "node:",
       "npm:@peculiar/x509",
       "npm:js-yaml",

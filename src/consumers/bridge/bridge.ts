@@ -10,11 +10,20 @@ import { Answers } from "./answers.js";
 import { type BridgeSettings, isBridge, readBridge } from "./bridge-settings.js";
 import { Inbound } from "./inbound.js";
 import type { Dialer, Link, LinkEnd, LinkTerms } from "./link.js";
-import { TopicMap } from "./mapping.js";
+import { remoteFiltersOf, TopicMap } from "./mapping.js";
+import { Notifier } from "./notifier.js";
 import { Outbound, type OutboundParts } from "./outbound.js";
+import { Patience } from "./patience.js";
 
 /** A connection that has lasted so long was no failed try. */
 const STEADY_MS = 10_000;
+/** Between the tries of the first address, while a bridge without round robin is on a fallback. */
+const RETURN_MS = 5_000;
+/** The share of the observed rate that a bridge keeps to, and for how long: the cause may have been a passing one. */
+const RATE_SHARE = 0.8;
+const RATE_KEPT_MS = 600_000;
+const SESSION_GONE =
+  "the other broker no longer had the bridge's session, so what was published there meanwhile has not come in; raise its session expiry, or turn on its persistence";
 
 interface Connection {
   readonly link: Link;
@@ -22,6 +31,10 @@ interface Connection {
   terms?: LinkTerms;
   inbound?: Inbound;
   outbound?: Outbound;
+  /** The position of the newest message when it was made. */
+  head: number;
+  /** Ends the tries of the first address. */
+  cancelReturn?: Cancel;
   /** Of its subscriptions. */
   problem: string;
   /**
@@ -45,6 +58,12 @@ export class Bridge implements Running {
   readonly #dialer: Dialer;
   readonly #number: number;
   readonly #answers: Answers;
+  readonly #notifier: Notifier;
+  readonly #patience: Patience;
+  /** The rate at which the other broker was found to discard nothing. */
+  #found = { rate: 0, untilMs: 0 };
+  /** An earlier connection has subscribed with the present client id. */
+  #hadSession = false;
   #revision = 0;
   #destination = "";
   #settings: BridgeSettings | null = null;
@@ -64,13 +83,17 @@ export class Bridge implements Running {
     this.#dialer = dialer;
     this.#number = number;
     this.#answers = new Answers(parts, number, () => this.look());
+    this.#notifier = new Notifier(parts, number);
+    this.#patience = new Patience(parts.clock);
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#answers.stop();
     this.#endPause();
-    this.#disconnect(this.#parts.machine().consumers.byNumber(this.#number) === undefined);
+    const isDeleted = this.#parts.machine().consumers.byNumber(this.#number) === undefined;
+    this.#notifier.stop(isDeleted);
+    this.#disconnect(isDeleted);
   }
 
   /** Called after every change of the consumer. */
@@ -84,8 +107,12 @@ export class Bridge implements Running {
     if (this.#settings === null || settings.destination !== this.#destination) {
       this.#disconnect();
       this.#hasNewFilters = this.#settings !== null;
+      // After a change of leader, only the count shows that there was a session.
+      this.#hadSession = this.#settings === null && consumer.counts.received > 0;
+      this.#found = { rate: 0, untilMs: 0 };
       this.#destination = settings.destination;
       this.#settings = readBridge(settings.destination);
+      this.#notifier.tell(this.#settings, false);
     }
     if (isPaused || isUnauthorized) {
       this.#disconnect();
@@ -110,21 +137,32 @@ export class Bridge implements Running {
   #connect(settings: BridgeSettings): void {
     const urls = [settings.url, ...settings.fallbacks];
     const fail = (end: LinkEnd): void => this.#ended(connection, end, urls.length);
-    const link: Link = this.#dialer.open(settings, urls[this.#failures % urls.length] ?? settings.url, {
+    const address = this.#failures % urls.length;
+    const link: Link = this.#dialer.open(settings, urls[address] ?? settings.url, {
       connected: (terms) => {
         const consumer = this.#consumer();
         connection.terms = terms;
+        connection.head = this.#parts.broker.head;
         const replay = terms.replay === "none" && this.#hasNewFilters ? "mixed" : terms.replay;
         if (consumer !== undefined) connection.inbound = new Inbound({ ...both, replay }, consumer);
       },
       subscribed: (problem) => {
-        connection.problem = problem;
+        const isGone =
+          this.#hadSession && connection.terms?.isSessionNew === true && remoteFiltersOf(settings).length > 0;
+        if (isGone) this.#parts.logger.warn({ consumer: this.#consumer()?.name }, SESSION_GONE);
+        connection.problem = [isGone ? SESSION_GONE : "", problem].filter((text) => text !== "").join("; ");
+        this.#hadSession = true;
+        if (address > 0 && !settings.roundRobin) this.#returnLater(connection, settings);
         this.#hasNewFilters = false;
         connection.outbound = new Outbound({
           ...both,
           answers: this.#answers,
           sendMax: connection.terms?.sendMax ?? 1,
           suspect: this.#toProbe(),
+          patience: this.#patience,
+          rate: () => this.#rate(settings),
+          outage: { through: connection.head, dropsAll: settings.cleanSession },
+          note: (text) => void this.#report("note", text),
         });
         this.look();
       },
@@ -141,21 +179,54 @@ export class Bridge implements Running {
     const connection: Connection = {
       link,
       beganMs: this.#parts.clock.monotonicMs(),
+      head: 0,
       problem: "",
       isAnnounced: false,
     };
     this.#connection = connection;
   }
 
+  /** Only a CONNACK counts: a proxy in front of a broker that is down accepts connections too. */
+  #returnLater(connection: Connection, settings: BridgeSettings): void {
+    connection.cancelReturn = this.#parts.clock.after(RETURN_MS, () => {
+      const trial = this.#dialer.open(settings, settings.url, {
+        connected: () => {
+          this.#disconnect();
+          this.#endPause();
+          this.look();
+        },
+        subscribed: () => undefined,
+        received: () => undefined,
+        ended: () => this.#returnLater(connection, settings),
+      });
+      connection.cancelReturn = () => trial.close(false);
+    });
+  }
+
+  #rate({ maxRate }: BridgeSettings): number {
+    const { rate, untilMs } = this.#found;
+    if (rate === 0 || this.#parts.clock.monotonicMs() > untilMs) return maxRate;
+    return maxRate === 0 ? rate : Math.min(rate, maxRate);
+  }
+
+  /** Returns the words for the operator. */
+  #slowDown(peak: number): string {
+    const rate = Math.max(1, Math.floor(RATE_SHARE * peak));
+    this.#found = { rate, untilMs: this.#parts.clock.monotonicMs() + RATE_KEPT_MS };
+    return `; it seems to limit the rate, so the bridge sends ${rate} messages a second for a while; --max-rate sets a rate for good`;
+  }
+
   #disconnect(endsSession = false): void {
     const connection = this.#connection;
     this.#connection = null;
+    if (this.#settings !== null) this.#notifier.tell(this.#settings, false);
+    connection?.cancelReturn?.();
     connection?.inbound?.stop();
     connection?.outbound?.stop();
     connection?.link.close(endsSession);
   }
 
-  #ended(connection: Connection, { reason, mayBeRefusal }: LinkEnd, addresses: number): void {
+  #ended(connection: Connection, end: LinkEnd, addresses: number): void {
     const { clock, logger } = this.#parts;
     const consumer = this.#consumer();
     if (connection !== this.#connection || consumer === undefined) return;
@@ -163,6 +234,11 @@ export class Bridge implements Running {
     const { outbound, beganMs } = connection;
     const alone = outbound?.alone;
     const delivered = outbound?.delivered ?? 0;
+    const { mayBeRefusal, wasTooFast = false } = end;
+    const reason = end.reason + (wasTooFast && delivered > 0 ? this.#slowDown(outbound?.peak ?? 0) : "");
+    if (outbound === undefined) this.#patience.renew();
+    // One message that gets no answer was the cause, and not the rate.
+    if (mayBeRefusal && alone !== undefined && delivered === 0) this.#found = { rate: 0, untilMs: 0 };
     const isNewSuspect =
       mayBeRefusal && alone !== undefined && this.#blame(consumer, alone, delivered > 0, reason);
     const wasSteady = alone === undefined && clock.monotonicMs() - beganMs >= STEADY_MS;
@@ -186,15 +262,16 @@ export class Bridge implements Running {
 
   /**
    * In MQTT 3.1.1 a broker refuses a message by hanging up, and that message would hold up the bridge for ever. But a broker with a
-   * full disk hangs up on all messages. So one is a dead letter only if its last connection has delivered another. Returns whether
-   * the message has attempts left.
+   * full disk hangs up on all messages. So one is a dead letter only if its last connection has delivered another, or when
+   * nothing has been taken for very long. Returns whether the message has attempts left.
    */
   #blame(consumer: Consumer, lease: Lease, hasDelivered: boolean, reason: string): boolean {
     if (this.#suspect.job !== lease.number) this.#suspect = { job: lease.number, ends: 0, probes: 0 };
     this.#suspect.ends += 1;
     const { ends } = this.#suspect;
-    if (ends < attemptsOf(consumer)) return true;
-    if (hasDelivered)
+    const isOverdue = this.#patience.endsWith(consumer);
+    if (ends < attemptsOf(consumer) && !isOverdue) return true;
+    if (hasDelivered || isOverdue)
       this.#answers.add(ackOf(lease, "dead", `${ends} connections ended on this message: ${reason}`));
     return false;
   }
@@ -224,6 +301,8 @@ export class Bridge implements Running {
     if (problem !== "") void this.#report("note", problem);
     if (await linked) {
       connection.isAnnounced = true;
+      if (connection === this.#connection && this.#settings !== null)
+        this.#notifier.tell(this.#settings, true);
       logger.info(fields, "a bridge is connected");
     } else await beforeRetry(this.#parts);
     this.#isAnnouncing = false;

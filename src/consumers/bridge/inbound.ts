@@ -29,6 +29,8 @@ interface Waiting {
 /** A lack of room lasts. The connection stays for so long, so that messages still go out, and the next one tries again. */
 const NO_ROOM: ReadonlySet<ErrorCode> = new Set(["disk_full", "memory_full", "too_many_topics"]);
 const NO_ROOM_MS = 10_000;
+const UNASKED =
+  "no incoming filter of the bridge matches it; the session there may have a subscription of earlier settings";
 
 export class Inbound {
   readonly #parts: InboundParts;
@@ -83,19 +85,19 @@ export class Inbound {
     else this.#parts.link.resume();
   }
 
-  /** `null` for a message that is not wanted. */
+  /** `null` for a copy of a retained message that is here already. */
   #commandFor(consumer: Consumer, incoming: LinkMessage | UnfitMessage): Command | null {
     const { parts, topics } = this.#parts;
     const { number, revision } = consumer;
     const topic = topics.localOf(incoming.topic);
-    if (topic === null) return null;
-    const problem = "problem" in incoming ? incoming.problem : this.#problemOf(topic, incoming);
-    if ("problem" in incoming || problem !== "") {
+    const problem =
+      topic === null ? UNASKED : "problem" in incoming ? incoming.problem : this.#problemOf(topic, incoming);
+    if (topic === null || "problem" in incoming || problem !== "") {
       const reason = printable(refusalOf(incoming.topic, problem));
       return { kind: "report-push", consumer: number, revision, endpoint: "refused", reason };
     }
     const { payload, contentType, qos, properties, expirySeconds } = incoming;
-    const kept = this.#replay.judge(consumer, topic, payload, incoming.retain);
+    const kept = this.#replay.judge(consumer, topic, incoming);
     if (kept === "known") return null;
     const expiresAtMs = expirySeconds === 0 ? 0 : parts.clock.nowMs() + expirySeconds * 1_000;
     const message: OutgoingMessage = {

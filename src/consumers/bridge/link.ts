@@ -7,6 +7,8 @@ export interface LinkMessage extends Omit<OutgoingMessage, "expiresAtMs"> {
   readonly topic: string;
   /** What is left of its life; 0 for never. */
   readonly expirySeconds: number;
+  /** It came before any SUBACK, so the session had queued it: it is no copy of a retained message. */
+  readonly wasQueued?: boolean;
 }
 
 /** A message whose properties this cluster cannot hold. */
@@ -24,6 +26,8 @@ export interface LinkTerms {
    * come first. "mixed": they come among the messages that the session has queued.
    */
   readonly replay: "none" | "flagged" | "first" | "mixed";
+  /** The other broker has no session for the bridge, although it was asked to keep one. */
+  readonly isSessionNew?: boolean;
 }
 
 /** A reason is shown to operators and stored in dead letters, so it must hold no secret. */
@@ -31,6 +35,8 @@ export interface LinkEnd {
   readonly reason: string;
   /** A message that was sent may be the cause: the other broker has hung up, stayed silent, or named a quota. */
   readonly mayBeRefusal: boolean;
+  /** The other broker seems to limit the rate of messages. */
+  readonly wasTooFast?: boolean;
 }
 
 /** Nothing is called before `open` has returned, or after `ended` or `close`. */
@@ -45,8 +51,13 @@ export interface LinkListener {
 }
 
 export interface Link {
-  /** `done` gets "" when the other broker has the message, or the reason for a refusal. It is not called once the link has ended. */
-  send(message: LinkMessage, done: (refusal: string) => void): void;
+  /**
+   * `done` gets "" when the other broker has the message, or the reason for a refusal. That is certain if no outage can be its
+   * cause. It is not called once the link has ended.
+   */
+  send(message: LinkMessage, done: (refusal: string, isCertain?: boolean) => void): void;
+  /** Calls back when the other broker has read all that was sent so far. */
+  ping?(answered: () => void): void;
   /** Stops and resumes the reading. */
   pause(): void;
   resume(): void;

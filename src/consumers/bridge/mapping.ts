@@ -63,6 +63,18 @@ export class TopicMap {
     return moved(topic, localPrefix, withoutShare(prefix));
   }
 
+  /** For a local topic: whether its messages go out only while the link is up. */
+  dropsOutgoing(topic: string): boolean {
+    return this.#out.find(([filter]) => filterMatches(filter, topic))?.[1].outage === "drop";
+  }
+
+  /** The same for one of the remote filters. */
+  dropsIncoming(remoteFilter: string): boolean {
+    return this.#in.every(
+      ([filter, { outage }]) => filter !== withoutShare(remoteFilter) || outage === "drop",
+    );
+  }
+
   /** `null` for a topic that is not to come in. */
   localOf(topic: string): string | null {
     const mapping = this.#in.find(([filter]) => filterMatches(filter, topic))?.[1];

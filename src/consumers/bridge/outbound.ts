@@ -8,6 +8,10 @@ import { ackOf, type ConsumerParts } from "../parts.js";
 import type { Answers } from "./answers.js";
 import type { Link, LinkEnd, LinkMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
+import { Pace } from "./pace.js";
+import type { Patience } from "./patience.js";
+import { Refusals } from "./refusals.js";
+import { Scout } from "./scout.js";
 
 export interface OutboundParts {
   readonly parts: ConsumerParts;
@@ -16,6 +20,13 @@ export interface OutboundParts {
   readonly link: Link;
   readonly topics: TopicMap;
   readonly sendMax: number;
+  readonly patience: Patience;
+  /** Messages a second; 0 for no limit. */
+  readonly rate: () => number;
+  /** The position of the newest message when the connection began, and whether all topics drop their messages up to there. */
+  readonly outage: { readonly through: number; readonly dropsAll: boolean };
+  /** Shows a text as the last error. */
+  readonly note: (text: string) => void;
   /** A job before which another one is sent as a probe, and the number of earlier probes. */
   readonly suspect: { readonly job: number; readonly probes: number } | null;
   /** Ends the connection. */
@@ -24,9 +35,20 @@ export interface OutboundParts {
 
 interface Taken {
   readonly lease: Lease;
+  readonly lane: number;
   readonly bytes: number;
   message: StoredMessage | undefined;
+  /** Set once the link has answered. */
+  refusal: string | null;
+  isCertain: boolean;
 }
+
+/** A broker that has read a message and not acknowledged it after twice this time, or more on a slow line, has discarded it. */
+const DISCARD_MS = 1_000;
+/** Fewer messages a second than this are no limit of a rate. */
+const PEAK_MIN = 5;
+/** The drops and refusals of this time are shown as one. */
+const NOTE_MS = 1_000;
 
 export class Outbound {
   /** The messages that the other broker has taken. */
@@ -38,13 +60,31 @@ export class Outbound {
   /** Read, and sent up to `#next`. */
   #queue: Taken[] = [];
   #next = 0;
-  /** Waiting for their PUBACK, oldest first. */
+  /** Oldest first. An answer counts only after those before it: if an earlier message has to go again, so do the later ones. */
   readonly #sent = new Set<Taken>();
   /** Begins at 1 and grows with each PUBACK, so that a message on which the other broker hangs up is soon sent alone. */
   #window = 1;
   /** Shows whether the other broker takes any message. It is not finished, and goes again in its turn. */
   #probe: Taken | "wanted" | null;
+  readonly #pace: Pace;
+  readonly #refusals: Refusals;
+  readonly #scout: Scout;
+  #isScouting = false;
+  #deliveredAtScout = 0;
+  /** What the scout has found. */
+  #ahead: StoredMessage | "sent" | null = null;
+  #reading: readonly Taken[] = [];
+  /** The position of a message that went ahead as a scout and was taken. */
+  #scouted = 0;
+  #dropped = 0;
+  /** How long the first answer took; `null` until then. */
+  #answerMs: number | null = null;
+  #firstSentMs = 0;
   #cancelWatch: Cancel | null = null;
+  #cancelDoubt: Cancel | null = null;
+  #cancelPace: Cancel | null = null;
+  #cancelNote: Cancel | null = null;
+  #note = "";
   #isReading = false;
   #isSending = false;
   #isStopped = false;
@@ -52,6 +92,15 @@ export class Outbound {
   constructor(parts: OutboundParts) {
     this.#parts = parts;
     this.#probe = parts.suspect === null ? null : "wanted";
+    const { clock } = parts.parts;
+    this.#pace = new Pace(clock, parts.rate);
+    this.#refusals = new Refusals(clock, parts.patience, () => this.#beginRound());
+    this.#scout = new Scout(parts.parts, () => (this.#isStopped ? undefined : parts.consumer()));
+  }
+
+  /** The most messages that the other broker has taken in a second. */
+  get peak(): number {
+    return this.#pace.peak;
   }
 
   /** The job that waits for its PUBACK, if it is the only one. */
@@ -61,7 +110,9 @@ export class Outbound {
 
   stop(): void {
     this.#isStopped = true;
-    this.#cancelWatch?.();
+    this.#refusals.stop();
+    for (const cancel of [this.#cancelWatch, this.#cancelDoubt, this.#cancelPace, this.#cancelNote])
+      cancel?.();
   }
 
   /** Reads the open jobs that there is room for. */
@@ -75,11 +126,12 @@ export class Outbound {
       .sort((one, other) => one.number - other.number);
     const probe = this.#probe === "wanted" ? this.#probeAmong(idle) : undefined;
     const batch: Taken[] = [];
-    for (const job of probe === undefined ? idle : [probe]) {
-      if (this.#bytes >= limits.bridgeBytesMax) break;
+    for (const job of probe === undefined ? this.#refusals.sendable(idle) : [probe]) {
       this.#taken.add(job.number);
       this.#bytes += job.bytes;
-      batch.push({ lease: leaseOf(job), bytes: job.bytes, message: undefined });
+      const { lane, bytes } = job;
+      batch.push({ lease: leaseOf(job), lane, bytes, message: undefined, refusal: null, isCertain: false });
+      if (this.#bytes >= limits.bridgeBytesMax) break;
     }
     this.#probe = probe === undefined ? null : (batch[0] ?? null);
     if (batch.length > 0) void this.#read(batch);
@@ -101,8 +153,51 @@ export class Outbound {
     this.#parts.parts.clock.soon(() => this.look());
   }
 
+  #beginRound(): void {
+    const consumer = this.#parts.consumer();
+    if (consumer === undefined) return;
+    this.#refusals.keepOnly(consumer.open);
+    const isStuck = this.#taken.size === 0 && consumer.open.size >= consumer.settings.maxOpen;
+    if (isStuck && this.#refusals.lacksProof && !this.#isScouting && this.#ahead === null)
+      void this.#sendScout();
+    this.look();
+  }
+
+  async #sendScout(): Promise<void> {
+    this.#isScouting = true;
+    if (this.delivered > this.#deliveredAtScout) this.#scout.forget();
+    this.#deliveredAtScout = this.delivered;
+    const message = await this.#scout.next((it) => !this.#isStale(it)).catch(() => undefined);
+    this.#isScouting = false;
+    const isStuck = [...(this.#parts.consumer()?.open ?? [])].every(({ lane }) => this.#refusals.holds(lane));
+    if (message === undefined || this.#isStopped || !isStuck) return;
+    this.#ahead = message;
+    this.#sendQueued();
+  }
+
+  /** It has the line to itself, so that it stays within the Receive Maximum. */
+  #sendAhead(message: StoredMessage): void {
+    const { parts, consumer, fail } = this.#parts;
+    this.#ahead = "sent";
+    this.#cancelWatch?.();
+    this.#cancelWatch = parts.clock.after(consumer()?.settings.ackWaitMs ?? 0, () =>
+      fail({ reason: "the other broker did not acknowledge a message", mayBeRefusal: false }),
+    );
+    this.#parts.link.send(this.#crossing(message), (refusal) => {
+      this.#ahead = null;
+      this.#cancelWatch?.();
+      this.#cancelWatch = null;
+      if (refusal === "") {
+        this.#scouted = message.position;
+        this.#refusals.proven();
+      }
+      this.#sendQueued();
+    });
+  }
+
   async #read(batch: readonly Taken[]): Promise<void> {
     this.#isReading = true;
+    this.#reading = batch;
     try {
       const leases = batch.map(({ lease }) => lease);
       const messages = await readJobs(this.#parts.parts, leases);
@@ -113,7 +208,8 @@ export class Outbound {
       return;
     }
     this.#isReading = false;
-    this.#queue = this.#queue.slice(this.#next).concat(batch);
+    this.#queue = this.#queue.slice(this.#next).concat(this.#reading);
+    this.#reading = [];
     this.#next = 0;
     this.#sendQueued();
     this.look();
@@ -124,37 +220,119 @@ export class Outbound {
     // A link may refuse a message at once, and the next one would then be sent from deeper and deeper calls.
     if (this.#isSending || consumer === undefined) return;
     this.#isSending = true;
-    while (!this.#isStopped && this.#sent.size < this.#window) {
+    if (this.#ahead !== null && this.#ahead !== "sent" && this.#sent.size === 0) this.#sendAhead(this.#ahead);
+    while (
+      !this.#isStopped &&
+      this.#ahead === null &&
+      this.#cancelPace === null &&
+      this.#sent.size < this.#window
+    ) {
       const taken = this.#queue[this.#next];
       if (taken === undefined) break;
-      this.#next += 1;
       this.#send(consumer, taken);
     }
     this.#isSending = false;
     if (this.#cancelWatch === null) this.#watch(consumer.settings.ackWaitMs);
+    if (this.#cancelDoubt === null) this.#doubt();
   }
 
+  /** Sends or finishes the next job of the queue, unless the rate makes it wait. */
   #send(consumer: Consumer, taken: Taken): void {
-    const { parts, link, sendMax } = this.#parts;
-    const verdict = judge(parts, consumer, taken.lease, taken.message);
+    const { parts, link } = this.#parts;
+    const message = this.#toSend(consumer, taken);
+    const waitMs = message === null ? 0 : this.#pace.waitMs();
+    if (waitMs > 0) {
+      this.#cancelPace = parts.clock.after(waitMs, () => {
+        this.#cancelPace = null;
+        this.#sendQueued();
+      });
+      return;
+    }
+    this.#next += 1;
     taken.message = undefined;
+    if (message === null) return;
+    if (this.#answerMs === null) this.#firstSentMs = parts.clock.monotonicMs();
+    this.#sent.add(taken);
+    link.send(this.#crossing(message), (refusal, isCertain = false) => {
+      this.#answerMs ??= parts.clock.monotonicMs() - this.#firstSentMs;
+      taken.refusal = refusal;
+      taken.isCertain = isCertain;
+      for (const oldest of this.#sent) {
+        if (oldest.refusal === null) break;
+        this.#answered(oldest, oldest.refusal);
+      }
+      this.#sendQueued();
+    });
+  }
+
+  /** Finishes a job that is not to be sent, and then gives `null`. */
+  #toSend(consumer: Consumer, taken: Taken): StoredMessage | null {
+    const { lease, lane } = taken;
+    const verdict = judge(this.#parts.parts, consumer, lease, taken.message);
     if (verdict === null || typeof verdict === "string") {
       if (taken === this.#probe) this.#endProbe(taken);
       else this.#finish(taken, verdict);
+      return null;
+    }
+    const isStale = !lease.isRedriven && this.#isStale(verdict.message);
+    if (taken === this.#probe) {
+      if (!isStale) return verdict.message;
+      this.#endProbe(taken);
+    } else if (isStale) {
+      this.#dropped += 1;
+      this.#noteSoon(
+        `messages from before this connection were dropped, as the bridge's settings ask: ${this.#dropped}`,
+      );
+      this.#finish(taken, "skip");
+    } else if (lease.position === this.#scouted || this.#refusals.hasArrived({ number: lease.number, lane }))
+      this.#finish(taken, "done");
+    else return verdict.message;
+    return null;
+  }
+
+  /** A topic's present retained message, or the one that cleared it, is never stale. */
+  #isStale({ position, topic, retain, payload }: StoredMessage): boolean {
+    const { parts, topics, outage } = this.#parts;
+    if (position > outage.through || !(outage.dropsAll || topics.dropsOutgoing(topic.name))) return false;
+    if (!retain) return true;
+    const present = parts.machine().retained(topic.name, parts.clock.nowMs());
+    return present === undefined ? payload.length > 0 : present.position !== position;
+  }
+
+  #answered(taken: Taken, refusal: string): void {
+    const { sendMax, consumer: present } = this.#parts;
+    const job = { number: taken.lease.number, lane: taken.lane };
+    this.#sent.delete(taken);
+    if (refusal === "") {
+      this.delivered += 1;
+      this.#pace.taken();
+    }
+    if (taken === this.#probe) {
+      this.#endProbe(taken);
       return;
     }
-    this.#sent.add(taken);
-    link.send(this.#crossing(verdict.message), (refusal) => {
-      this.#sent.delete(taken);
-      if (refusal === "") this.delivered += 1;
-      if (taken === this.#probe) {
-        this.#endProbe(taken);
-        return;
-      }
-      this.#finish(taken, refusal === "" ? "done" : "dead", refusal);
-      if (this.#window < sendMax) this.#window += 1;
-      this.#sendQueued();
-    });
+    if (this.#window < sendMax) this.#window += 1;
+    const consumer = refusal === "" || taken.isCertain ? undefined : present();
+    if (refusal === "") this.#finish(taken, this.#refusals.accepted(job));
+    else if (consumer === undefined) this.#finish(taken, "dead", refusal);
+    else {
+      const wasHeld = this.#refusals.holds(job.lane);
+      const outcome = this.#refusals.refused(job, consumer);
+      this.#finish(taken, outcome, refusal);
+      if (!wasHeld && this.#refusals.holds(job.lane)) this.#putBack(job.lane);
+      if (outcome === null) this.#noteSoon(refusal);
+      // No commit follows that would make the bridge look.
+      if (outcome === null && this.#sent.size === 0) this.#parts.parts.clock.soon(() => this.look());
+    }
+  }
+
+  /** Forgets the unsent messages of a topic that is now held. They are read again in their turn. */
+  #putBack(lane: number): void {
+    const unsent = this.#queue.slice(this.#next);
+    for (const taken of [...unsent, ...this.#reading]) if (taken.lane === lane) this.#finish(taken, null);
+    this.#queue = unsent.filter((taken) => taken.lane !== lane);
+    this.#reading = this.#reading.filter((taken) => taken.lane !== lane);
+    this.#next = 0;
   }
 
   #crossing({ topic, payload, contentType, retain, properties, expiresAtMs }: StoredMessage): LinkMessage {
@@ -184,6 +362,34 @@ export class Outbound {
 
   #oldest(): Taken | undefined {
     return this.#sent.values().next().value;
+  }
+
+  #noteSoon(text: string): void {
+    this.#note = text;
+    this.#cancelNote ??= this.#parts.parts.clock.after(NOTE_MS, () => {
+      this.#cancelNote = null;
+      this.#parts.note(this.#note);
+    });
+  }
+
+  /** Some services discard what exceeds their rate, without an answer. A ping tells that from a slow or broken line. */
+  #doubt(): void {
+    const { parts, link, fail } = this.#parts;
+    const oldest = this.#oldest();
+    this.#cancelDoubt = null;
+    if (oldest === undefined || this.#isStopped || link.ping === undefined || this.peak < PEAK_MIN) return;
+    const waitMs = Math.max(DISCARD_MS, 4 * (this.#answerMs ?? 0));
+    const ifUnanswered = (next: () => void) => (): void => {
+      if (this.#isStopped) return;
+      if (this.#sent.has(oldest) && this.#sent.size > 1) next();
+      else this.#doubt();
+    };
+    const after = (next: () => void): void => {
+      this.#cancelDoubt = parts.clock.after(waitMs, ifUnanswered(next));
+    };
+    const reason = "the other broker has read messages and not acknowledged them";
+    const end = (): void => fail({ reason, mayBeRefusal: false, wasTooFast: true });
+    after(() => link.ping?.(ifUnanswered(() => after(end))));
   }
 
   /** Some brokers of MQTT 3.1.1 refuse a message by never answering it. */

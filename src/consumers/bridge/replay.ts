@@ -4,11 +4,18 @@
  */
 import { type Consumer, publisherOf } from "../../state-machine/consumers/consumer-view.js";
 import type { ConsumerParts } from "../parts.js";
-import type { LinkTerms } from "./link.js";
+import type { LinkMessage, LinkTerms } from "./link.js";
 
 /** The copies come in a row. They are over after so long without one, and at the latest after the second time. */
 const GAP_MS = 2_000;
 const REPLAY_MS_MAX = 60_000;
+/** A broker sends at least so many queued messages at once. If as many came before the SUBACK, more may be among the copies. */
+const QUEUED_AT_ONCE = 10;
+const QUEUED_KEPT_MAX = 1_024;
+
+function isEqual(one: Uint8Array | undefined, other: Uint8Array): boolean {
+  return one?.length === other.length && one.every((byte, at) => byte === other[at]);
+}
 
 export class Replay {
   readonly #parts: ConsumerParts;
@@ -20,6 +27,9 @@ export class Replay {
   #lastMs: number;
   /** The local topics whose first retained message has come. */
   readonly #seen = new Set<string>();
+  /** The newest retained payloads that the session had queued. They may not be committed yet when their copies come. */
+  readonly #queued = new Map<string, Uint8Array>();
+  #queuedCount = 0;
 
   constructor(parts: ConsumerParts, kind: LinkTerms["replay"], { open, backlog }: Consumer) {
     this.#parts = parts;
@@ -32,25 +42,31 @@ export class Replay {
   }
 
   /** Takes every message that comes in. A "known" one is dropped, and a "plain" one is stored without its retain flag. */
-  judge(
-    consumer: Consumer,
-    topic: string,
-    payload: Uint8Array,
-    retain: boolean,
-  ): "known" | "plain" | "retained" {
-    const mayBeCopy = this.#mayBeCopy(topic, retain);
-    if (!retain) return "plain";
-    if (!mayBeCopy || !consumer.reads(topic)) return "retained";
+  judge(consumer: Consumer, topic: string, message: LinkMessage): "known" | "plain" | "retained" {
+    const { payload, retain } = message;
     const { machine, clock } = this.#parts;
+    const wasQueued = message.wasQueued === true && this.#kind === "mixed";
+    if (wasQueued) {
+      this.#queuedCount += 1;
+      this.#lastMs = clock.monotonicMs();
+      if (retain && (this.#queued.size < QUEUED_KEPT_MAX || this.#queued.has(topic)))
+        this.#queued.set(topic, payload);
+    }
+    const mayBeCopy = !wasQueued && this.#mayBeCopy(topic, retain);
+    if (!retain) return "plain";
+    if (!mayBeCopy && !wasQueued) return "retained";
     const isCopy = this.#kind === "flagged";
+    const goesOut = consumer.reads(topic);
     const ours = machine().retained(topic, clock.nowMs());
     // Without a retained message, the topic's newest one may be the one that cleared it.
     const position = ours?.position ?? machine().topicByName(topic)?.newestPosition ?? 0;
     // The other side may be answering what this connection has sent.
-    if (position > this.#head && !isCopy) return "retained";
-    if (ours?.payload.length === payload.length && ours.payload.every((byte, at) => byte === payload[at]))
-      return "known";
-    if (position < this.#unsentFrom || ours?.publisher === publisherOf(consumer)) return "retained";
+    if (goesOut && position > this.#head && !isCopy && !this.#queued.has(topic)) return "retained";
+    const mayBeKnown = mayBeCopy && (goesOut || this.#queuedCount < QUEUED_AT_ONCE);
+    if (mayBeKnown && isEqual(this.#queued.get(topic) ?? ours?.payload, payload)) return "known";
+    if (!goesOut || position < this.#unsentFrom || ours?.publisher === publisherOf(consumer))
+      return "retained";
+    if (ours === undefined && position > this.#head && !isCopy) return "retained";
     return isCopy && ours !== undefined ? "known" : "plain";
   }
 
@@ -59,6 +75,7 @@ export class Replay {
     const nowMs = this.#parts.clock.monotonicMs();
     if (nowMs - this.#lastMs > GAP_MS || nowMs - this.#beganMs > REPLAY_MS_MAX) {
       if (this.#seen.size > 0) this.#seen.clear();
+      if (this.#queued.size > 0) this.#queued.clear();
       return false;
     }
     const isFirst = retain && !this.#seen.has(topic);

@@ -1,4 +1,4 @@
-/** Recognises a bridge's own messages when a broker of plain MQTT 3.1.1, which has no No Local, sends them back. */
+/** Recognises a bridge's own messages when a broker sends them back: plain MQTT 3.1.1 has no No Local, and some brokers of 5.0 ignore it. */
 import { createHash } from "node:crypto";
 import type { LinkMessage } from "../../consumers/bridge/link.js";
 import type { Clock } from "../../runtime/clock.js";
@@ -8,12 +8,29 @@ const KEPT_MS = 30_000;
 const KEPT_MAX = 65_536;
 
 export class Echoes {
+  /** What a broker of 5.0 does with No Local. */
+  noLocal: "unknown" | "kept" | "ignored" = "unknown";
   readonly #clock: Clock;
   /** By fingerprint, oldest first. */
   readonly #expected = new Map<string, { count: number; readonly untilMs: number }>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
+  }
+
+  get isEmpty(): boolean {
+    return this.#expected.size === 0;
+  }
+
+  came(): void {
+    this.noLocal = "ignored";
+  }
+
+  /** An echo has had the time to come. */
+  noneCame(): void {
+    if (this.noLocal !== "unknown") return;
+    this.noLocal = "kept";
+    this.#expected.clear();
   }
 
   static fingerprintOf({ topic, payload }: LinkMessage): string {

@@ -27,7 +27,7 @@ const CODES: ReadonlyMap<number, string> = new Map([
   [0x90, "it does not take the topic; check the bridge's prefix"],
   [0x95, "the message is too large for it; raise its limit"],
   [0x97, "it has no room now, or the message is above one of its limits"],
-  [0x96, "the rate of messages is too high for it; lower --max-open"],
+  [0x96, "the rate of messages is too high for it; set --max-rate"],
   [0x98, "its operator has ended the connection"],
   [0x99, "the payload does not have the format that it declares"],
   [0x9c, "it asks for another server; give the bridge that address"],

@@ -82,7 +82,7 @@ it("a refusal is a dead letter with its reason, and a redrive sends it again", a
   const other = await PlayedBroker.start({
     answer: ({ topic }) => (topic === "site/refusal/no" && !isAllowed ? 0x87 : 0),
   });
-  await connectBridge(api, "refusal", { to: other.url, prefix: "site/" });
+  await connectBridge(api, "refusal", { to: other.url, prefix: "site/", maxAttempts: 2 });
   await api.publish("refusal/no", "secret");
   await api.publish("refusal/yes", "plain");
   await api.shows("refusal", { ...CONNECTED, done: 1, dead: 1, lag: 0 });
@@ -95,6 +95,7 @@ it("a refusal is a dead letter with its reason, and a redrive sends it again", a
   expect(other.got("publish").map(({ topic }) => topic)).toEqual([
     "site/refusal/no",
     "site/refusal/yes",
+    "site/refusal/no",
     "site/refusal/no",
   ]);
 });

@@ -86,18 +86,23 @@ export class OtherBroker {
     if (link === this.#link) this.#link = null;
   }
 
-  take(link: SimLink, fact: Fact, isProbe: boolean, puback: (refusal: string) => void): void {
+  take(
+    link: SimLink,
+    fact: Fact,
+    isProbe: boolean,
+    puback: (refusal: string, isCertain?: boolean) => void,
+  ): void {
     if (link !== this.#link) return;
     const { world, history, ledger } = this.parts;
     const { number, open } = history.machine.consumers.byName(BRIDGE)!;
-    // The bridge cannot tell a hang-up from an outage while it has no other message that is taken.
+    // The bridge cannot tell a refusal from an outage while it has no other message that is taken.
     const isTold = world.isCalm && [...open].every(({ position }) => isRefused(ledger.at(position)!));
     if (!isRefused(fact)) {
       this.book.arrived(fact, history.consumers.isUnfinished(number, fact.position), isProbe);
       puback("");
     } else if (this.#protocol === "5.0" || isTold) {
       world.counts["refusals by PUBACK"] += 1;
-      puback("not authorized");
+      puback("not authorized", isTold);
     } else {
       world.counts["hang-ups on a message"] += 1;
       this.#drop("it has hung up", true);

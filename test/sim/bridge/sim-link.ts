@@ -33,7 +33,7 @@ export class SimLink implements Link {
     this.#toBroker(() => broker.connect(this));
   }
 
-  send(message: LinkMessage, done: (refusal: string) => void): void {
+  send(message: LinkMessage, done: (refusal: string, isCertain?: boolean) => void): void {
     if (!this.#life.scope.alive) return;
     const { world, ledger, history } = this.#broker.parts;
     const id = identityOf(message);
@@ -56,13 +56,13 @@ export class SimLink implements Link {
     this.#hasSent = true;
     this.#unanswered.set(fact, heard);
     this.#tell(`sends ${fact.position}`);
-    const puback = (refusal: string): void => {
+    const puback = (refusal: string, isCertain?: boolean): void => {
       this.#unanswered.delete(fact);
       heard.add(refusal === "" ? "done" : "dead");
-      done(refusal);
+      done(refusal, isCertain);
     };
     this.#toBroker(() =>
-      this.#broker.take(this, fact, isProbe, (refusal) => this.#toNode(() => puback(refusal))),
+      this.#broker.take(this, fact, isProbe, (...answer) => this.#toNode(() => puback(...answer))),
     );
   }
 

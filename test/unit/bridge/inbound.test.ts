@@ -18,7 +18,7 @@ it("acknowledges after the commit and in order, also what it does not store", as
   expect(node.messages).toMatchObject([
     { topic: { name: "jobs/a" }, expiresAtMs: node.clock.nowMs() + 7_000 },
   ]);
-  expect(node.consumer.counts).toMatchObject({ received: 1, refused: 0 });
+  expect(node.consumer.counts).toMatchObject({ received: 1, refused: 1 });
 });
 
 it.each([

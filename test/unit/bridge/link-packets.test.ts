@@ -4,7 +4,7 @@ import { expect, it } from "vitest";
 import { NO_PROPERTIES } from "../../../src/commands/command.js";
 import { buildMessageProperties, EMPTY_PROPERTIES } from "../../../src/commands/message-properties.js";
 import type { LinkMessage } from "../../../src/consumers/bridge/link.js";
-import { publishOf } from "../../../src/edges/bridge/link-packets.js";
+import { publishOf } from "../../../src/mqtt-client/publish.js";
 
 const PLAIN: LinkMessage = {
   topic: "site/café",

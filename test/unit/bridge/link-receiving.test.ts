@@ -1,11 +1,11 @@
 /** What a bridge makes of the packets that it receives. */
 import fc from "fast-check";
-import { generate, type IPublishPacket, parser } from "mqtt-packet";
+import { generate, type IPublishPacket } from "mqtt-packet";
 import { expect, it } from "vitest";
 import { buildMessageProperties, readMessageProperties } from "../../../src/commands/message-properties.js";
 import type { LinkMessage } from "../../../src/consumers/bridge/link.js";
-import { messageOf, pubackOf, publishOf } from "../../../src/edges/bridge/link-packets.js";
 import { limits } from "../../../src/limits/limits.js";
+import { type Publish, pubackOf, publishIn, publishOf } from "../../../src/mqtt-client/publish.js";
 
 const V5 = { protocolVersion: 5 };
 const PACKET = {
@@ -18,22 +18,16 @@ const PACKET = {
   messageId: 1,
 } as const;
 
-function parsed(bytes: Buffer): IPublishPacket {
-  const packets: unknown[] = [];
-  parser(V5)
-    .on("packet", (packet) => packets.push(packet))
-    .parse(bytes);
-  return packets[0] as IPublishPacket;
+function parsed(bytes: Buffer): Publish {
+  const start = bytes.findIndex((byte, at) => at > 0 && byte < 128) + 1;
+  return publishIn(5, bytes[0]!, bytes, start, bytes.length);
 }
 
-/** The package keeps the order of user properties only within a name. */
 function comparable({ properties, payload, ...rest }: LinkMessage) {
   const all = readMessageProperties(properties);
-  const userProperties = all.userProperties.toSorted(([one], [other]) => one.localeCompare(other));
   return {
     ...rest,
     ...all,
-    userProperties,
     payload: Buffer.from(payload).toString("hex"),
     correlationData: all.correlationData && [...all.correlationData],
   };
@@ -52,7 +46,7 @@ const anyMessage: fc.Arbitrary<LinkMessage> = fc.record({
       responseTopic: fc.constantFrom("", "reply/é"),
       correlationData: fc.option(fc.uint8Array({ maxLength: 150 })),
       userProperties: fc.array(
-        fc.tuple(fc.constantFrom("", "a", "7", "__proto__", "length"), fc.constantFrom("x", "é")),
+        fc.tuple(fc.constantFrom("", "a", "7", "__proto__", "length"), fc.constantFrom("x", "é", "")),
         { maxLength: 5 },
       ),
     })
@@ -63,13 +57,13 @@ it("a message crosses whole", () => {
   fc.assert(
     fc.property(anyMessage, (message) => {
       const bytes = publishOf(message, 1, message.retain, true);
-      expect(comparable(messageOf(parsed(bytes)) as LinkMessage)).toEqual(comparable(message));
+      expect(comparable(parsed(bytes))).toEqual({ ...comparable(message), packetId: 1, problem: "" });
     }),
   );
 });
 
 it("a message at the end of its life does not become one that never expires", () => {
-  expect(messageOf({ ...PACKET, properties: { messageExpiryInterval: 0 } })).toMatchObject({
+  expect(parsed(generate({ ...PACKET, properties: { messageExpiryInterval: 0 } }, V5))).toMatchObject({
     expirySeconds: 1,
   });
 });
@@ -81,9 +75,10 @@ it.each([
   ["a wildcard in the response topic", { responseTopic: "a/#" }],
   ["a NUL in a user property", { userProperties: { a: "\0" } }],
 ])("a message with %s is unfit", (_, properties) => {
-  expect(messageOf({ ...PACKET, properties } as IPublishPacket)).toEqual({
+  expect(parsed(generate({ ...PACKET, properties } as IPublishPacket, V5))).toMatchObject({
     topic: "a",
-    problem: expect.any(String),
+    packetId: 1,
+    problem: expect.stringMatching(/./),
   });
 });
 

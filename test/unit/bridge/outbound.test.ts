@@ -35,15 +35,6 @@ it("sends again on the next connection what had no PUBACK", async () => {
   expect([await node.puback(), await node.puback(), node.consumer.counts.done]).toEqual(["b", "c", 3]);
 });
 
-it("makes a dead letter of a refused message at once, and goes on", async () => {
-  const node = await linked();
-  await node.run(...locals("ab"));
-  await node.puback("not authorized");
-  expect(node.messages.at(-1)?.topic.name).toBe("$dead/c");
-  expect(node.consumer).toMatchObject({ counts: { dead: 1 }, lastError: { message: "not authorized" } });
-  expect(await node.puback()).toBe("b");
-});
-
 /** Plays so many connections of a broker that hangs up on these messages, and says what each one carried. */
 async function hangingUp(
   node: BridgeNode,

@@ -32,7 +32,7 @@ export class PlayedLink implements Link {
   readonly url: string;
   readonly listener: LinkListener;
   /** Without a PUBACK. */
-  readonly sent: (LinkMessage & { done(refusal: string): void })[] = [];
+  readonly sent: (LinkMessage & { done(refusal: string, isCertain?: boolean): void })[] = [];
   readonly acknowledged: string[] = [];
   state: "open" | "paused" | "closed" | "closed for good" = "open";
 

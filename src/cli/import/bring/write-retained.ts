@@ -40,7 +40,7 @@ async function presentOf(base: URL, messages: readonly Message[]): Promise<Reado
     });
     for (const { topic, payload, payloadBase64 = "" } of page.messages) {
       const bytes = payload === undefined ? Buffer.from(payloadBase64, "base64") : Buffer.from(payload);
-      present.set(topic, wanted.get(topic)?.equals(bytes) === true);
+      present.set(topic, wanted.has(topic) && bytes.equals(wanted.get(topic) as Uint8Array));
     }
     cursor = page.next ?? undefined;
   } while (cursor !== undefined);
@@ -66,8 +66,10 @@ export async function writeRetained(
   messages: readonly Message[],
 ): Promise<ReadonlyMap<string, string>> {
   const refused = new Map<string, string>();
-  for (const { topic } of messages)
-    if (!isTopicName(topic)) refused.set(topic, "a topic's name has at most 1,024 bytes and 128 levels here");
+  for (const { topic, problem } of messages)
+    if (problem !== "") refused.set(topic, problem);
+    else if (!isTopicName(topic))
+      refused.set(topic, "a topic's name has at most 1,024 bytes and 128 levels here");
   const valid = messages.filter(({ topic }) => !refused.has(topic));
   await publishAll(base, valid, refused);
   let unsure = valid.filter(({ qos }) => qos === 0);

@@ -1,0 +1,42 @@
+/** The CONNECT of a bridge, in each version that it speaks. Pure. */
+import type { IConnectPacket } from "mqtt-packet";
+import { type BridgeSettings, notificationTopicOf } from "../../consumers/bridge/bridge-settings.js";
+import { limits } from "../../limits/limits.js";
+
+/** "bridge" is 3.1.1 with mosquitto's flag in the version byte, which asks for No Local and Retain As Published. */
+export type Dialect = "5.0" | "bridge" | "3.1.1";
+
+/** In the order in which they are tried. */
+export const DIALECTS: Readonly<Record<BridgeSettings["protocol"], readonly Dialect[]>> = {
+  auto: ["5.0", "bridge", "3.1.1"],
+  "5.0": ["5.0"],
+  "3.1.1": ["bridge", "3.1.1"],
+};
+
+const NEVER_EXPIRES = 0xffff_ffff;
+
+export function connectOf(settings: BridgeSettings, dialect: Dialect): IConnectPacket {
+  const { clientId, username, password, keepAliveSeconds, cleanSession, outgoingRetain } = settings;
+  const properties = {
+    sessionExpiryInterval: cleanSession ? 0 : NEVER_EXPIRES,
+    receiveMaximum: limits.bridgeReceiveMax,
+  };
+  const will = {
+    topic: notificationTopicOf(settings),
+    payload: Buffer.from("0"),
+    qos: 1,
+    retain: outgoingRetain,
+  } as const;
+  return {
+    cmd: "connect",
+    ...(dialect === "5.0" ? { protocolVersion: 5, properties } : { protocolVersion: 4 }),
+    ...(dialect === "bridge" && { bridgeMode: true }),
+    // MQTT 3.1.1 has no password without a user name.
+    ...(username + password !== "" && { username }),
+    ...(password !== "" && { password: Buffer.from(password) }),
+    ...(settings.notifications === "both" && { will }),
+    clientId,
+    clean: cleanSession,
+    keepalive: keepAliveSeconds,
+  };
+}

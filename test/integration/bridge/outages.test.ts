@@ -1,0 +1,224 @@
+/** What both sides of a bridge have after an outage, and with brokers that have habits of their own. */
+import { connect, createServer } from "node:net";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { until } from "../../support/until.js";
+import { Api } from "../consumers/api.js";
+import { eventually } from "../tls/support.js";
+import { listening, PlayedBroker, startMosquitto } from "./brokers.js";
+import { CONNECTED, connectBridge, sideAt } from "./support.js";
+
+let node: TestNode;
+let api: Api;
+beforeAll(async () => {
+  node = await startTestNode();
+  api = new Api(node.url);
+});
+afterAll(() => node.close());
+
+const here = (filter: string) => sideAt(`mqtt://127.0.0.1:${node.mqttPort}`, filter);
+
+/** A line to a broker, which the test can cut. */
+async function lineTo(url: string) {
+  const { hostname, port } = new URL(url);
+  const cuts: (() => void)[] = [];
+  let isUp = true;
+  const server = createServer((near) => {
+    if (!isUp) return void near.destroy();
+    const far = connect(Number(port), hostname).on("error", () => undefined);
+    near
+      .on("close", () => far.destroy())
+      .pipe(far)
+      .pipe(near);
+    cuts.push(() => near.destroy());
+  });
+  return {
+    url: `mqtt://${await listening(server)}`,
+    cut(): void {
+      isUp = false;
+      for (const cut of cuts.splice(0)) cut();
+    },
+    mend(): void {
+      isUp = true;
+    },
+  };
+}
+
+async function outage(
+  name: string,
+  line: Awaited<ReturnType<typeof lineTo>>,
+  during: () => Promise<unknown>,
+) {
+  line.cut();
+  await api.shows(name, { state: "down" });
+  await during();
+  line.mend();
+  await api.do(`PATCH /consumers/${name}`, { paused: false });
+  await api.shows(name, CONNECTED);
+}
+
+it("a retained value that changed there at QoS 0 comes in, and the others do not come again", async (context) => {
+  const url = `mqtt://${await startMosquitto(context)}`;
+  const [line, far, near] = [await lineTo(url), await sideAt(url, "door/#"), await here("door/#")];
+  await connectBridge(api, "door", { to: line.url, filters: [], in: ["door/#"], protocol: "5.0" });
+  for (const state of ["door/a closed", "door/b closed"]) await far.say(state, { retain: true });
+  await near.hears("door/a closed", "door/b closed");
+  await outage("door", line, async () => {
+    await far.say("door/a open", { qos: 0, retain: true });
+    await far.say("door/c queued", { retain: true });
+  });
+  await far.say("door/end .");
+  await near.hears("door/a closed", "door/b closed", "door/c queued", "door/a open", "door/end .");
+});
+
+it("a shared subscription brings its messages under their own names", async (context) => {
+  const to = `mqtt://${await startMosquitto(context)}`;
+  const [far, near] = [await sideAt(to, "none"), await here("jobs/#")];
+  const mappings = [{ pattern: "jobs/#", direction: "in", prefix: "$share/g/" }];
+  await connectBridge(api, "share", { to, filters: [], mappings });
+  await far.say("jobs/a 1");
+  await near.hears("jobs/a 1");
+});
+
+it("topics under $aws/ cross with a local prefix", async () => {
+  const other = await PlayedBroker.start();
+  const mappings = [{ pattern: "#", direction: "both", localPrefix: "aws/", prefix: "$aws/" }];
+  await connectBridge(api, "shadow", { to: other.url, filters: [], mappings });
+  const near = await here("aws/#");
+  await near.say("aws/get ?");
+  other.publish(1, "$aws/get/accepted", "!");
+  await near.hears("aws/get ?", "aws/get/accepted !");
+  await eventually(() => expect(other.got("publish")).toMatchObject([{ topic: "$aws/get" }]));
+});
+
+it.for([
+  ["clean", { cleanSession: true }],
+  ["drop", { mappings: [{ pattern: "drop/#", direction: "both", outage: "drop" }], filters: [], in: [] }],
+] as const)(
+  "%s: the commands of an outage are dropped, and its last retained value crosses",
+  async ([name, settings], context) => {
+    const url = `mqtt://${await startMosquitto(context)}`;
+    const [line, far, near] = [
+      await lineTo(url),
+      await sideAt(url, `${name}/out/#`),
+      await here(`${name}/in/#`),
+    ];
+    await connectBridge(api, name, { to: line.url, in: [`${name}/in/#`], ...settings });
+    await outage(name, line, async () => {
+      await far.say(`${name}/in/a stale`);
+      await near.say(`${name}/out/a stale`);
+      for (const value of [1, 2]) await near.say(`${name}/out/state ${value}`, { retain: true });
+    });
+    await far.say(`${name}/in/a fresh`);
+    await near.say(`${name}/out/a fresh`);
+    await far.hears(`${name}/out/state 2`, `${name}/out/a fresh`);
+    await near.hears(`${name}/in/a fresh`);
+    await api.shows(name, { lag: 0, lastError: { message: expect.stringMatching(/dropped.*: 2$/) } });
+  },
+);
+
+it("without the retain flag, each message reaches a broker that hangs up on it", async () => {
+  const other = await PlayedBroker.start({ answer: ({ retain }) => (retain ? "hang up" : 0) });
+  await connectBridge(api, "plain", { to: other.url, protocol: "3.1.1", outgoingRetain: false });
+  await (await here("none")).say("plain/a 1", { retain: true });
+  await api.shows("plain", { done: 1, dead: 0 });
+  expect([other.payloads, other.got("connect").length]).toEqual([["1"], 1]);
+});
+
+it.for([
+  ["health/site", { notificationTopic: "health/site" }],
+  ["$SYS/broker/connection/site-7/state", {}],
+] as const)("%s has 1 and 0 on both sides", async ([topic, settings], context) => {
+  const url = `mqtt://${await startMosquitto(context)}`;
+  const [line, far, near] = [await lineTo(url), await sideAt(url, topic), await here(topic)];
+  const name = `notify${topic.length}`;
+  const both = (state: number) =>
+    eventually(() =>
+      expect([far.heard.at(-1), near.heard.at(-1)]).toEqual(Array(2).fill(`${topic} ${state}`)),
+    );
+  await connectBridge(api, name, { to: line.url, clientId: "site-7", notifications: "both", ...settings });
+  await both(1);
+  await outage(name, line, () => both(0));
+  await both(1);
+  await api.do(`DELETE /consumers/${name}`);
+  await both(0);
+  expect([...far.packets, ...near.packets].every(({ retain }) => retain)).toBe(true);
+});
+
+it("without round robin it returns to the first address", async () => {
+  const [first, spare] = [await PlayedBroker.start(), await PlayedBroker.start()];
+  const line = await lineTo(first.url);
+  line.cut();
+  await connectBridge(api, "home", { to: line.url, fallbacks: [spare.url], roundRobin: false });
+  line.mend();
+  await eventually(() => expect(spare.openConnections).toBe(0));
+  await api.publish("home/a", "1");
+  await api.shows("home", { done: 1 });
+  expect([first.payloads, spare.payloads]).toEqual([["1"], []]);
+});
+
+it("finds the rate of a broker that discards above 100 a second", async () => {
+  const taken: number[] = [];
+  let second = { beganMs: 0, count: 0 };
+  const other = await PlayedBroker.start({
+    answer: ({ payload }) => {
+      if (performance.now() - second.beganMs >= 1_000) second = { beganMs: performance.now(), count: 0 };
+      if (++second.count > 100) return "wait";
+      taken.push(Number(payload));
+      return 0;
+    },
+  });
+  await connectBridge(api, "throttled", { to: other.url, ackWaitSeconds: 600 });
+  await api.publishMany("throttled/a", 250);
+  await api.shows("throttled", {
+    done: 250,
+    dead: 0,
+    lastError: { message: expect.stringMatching(/--max-rate/) },
+  });
+  expect(taken.slice(-100)).toEqual(Array.from({ length: 100 }, (_, n) => 150 + n));
+  expect(new Set(taken).size).toBe(250);
+});
+
+it("keeps to maxRate", async () => {
+  const other = await PlayedBroker.start();
+  await connectBridge(api, "paced", { to: other.url, maxRate: 50 });
+  const beganMs = performance.now();
+  await api.publishMany("paced/a", 51);
+  await until(() => other.payloads.length === 51);
+  expect(performance.now() - beganMs).toBeGreaterThan(980);
+});
+
+it("says that the other broker has lost the session", async () => {
+  const other = await PlayedBroker.start();
+  await connectBridge(api, "gone", { to: other.url, in: ["gone/#"] });
+  expect((await api.show("gone")).lastError).toBeNull();
+  other.hangUp();
+  await api.shows("gone", {
+    ...CONNECTED,
+    lastError: { message: expect.stringMatching(/no longer had.*session/) },
+  });
+});
+
+it("stores a message once although the other broker ignores No Local", async () => {
+  const other: PlayedBroker = await PlayedBroker.start({
+    answer: ({ topic, payload, messageId = 0, retain }) => {
+      other.publish(messageId, topic, payload, { retain });
+      return 0;
+    },
+  });
+  await connectBridge(api, "echo", { to: other.url, in: ["echo/#"] });
+  const near = await here("echo/#");
+  await near.say("echo/a 1");
+  await near.say("echo/a 2", { retain: true });
+  await api.shows("echo", { done: 2 });
+  other.publish(99, "echo/a", "theirs");
+  await near.hears("echo/a 1", "echo/a 2", "echo/a theirs");
+});
+
+it("keeps an empty user property whose name comes again", async () => {
+  const other = await PlayedBroker.start();
+  await connectBridge(api, "pairs", { to: other.url, in: ["pairs/#"] });
+  other.publish(1, "pairs/a", "", { properties: { userProperties: { e: ["", "2"] } } });
+  await api.shows("pairs", { received: 1 });
+  expect(await api.text("/topic/messages?topic=pairs/a")).toContain('[["e",""],["e","2"]]');
+});

@@ -1,0 +1,92 @@
+/** A message is blamed for its own refusals, and only for those. */
+import { expect, it } from "vitest";
+import { publish } from "../state-machine/fleet-commands.js";
+import { type BridgeNode, linked, local, text } from "./played-bridge.js";
+
+const DAY_MS = 86_400_000;
+const on = (topic: string, body: string) => publish(`jobs/${topic}`, { payload: Buffer.from(body) });
+
+/** Answers for so many quarters of a second, and gives what was taken. */
+async function play(
+  node: BridgeNode,
+  quarters: number,
+  refuses: (body: string) => boolean,
+): Promise<string[]> {
+  const taken: string[] = [];
+  for (let n = 0; n < quarters; n += 1) {
+    while (node.link.sent.length > 0) {
+      for (const message of node.link.sent.splice(0)) {
+        if (!refuses(text(message))) taken.push(text(message));
+        message.done(refuses(text(message)) ? "not authorized" : "");
+      }
+      await node.settle();
+    }
+    await node.settle(250);
+  }
+  return taken;
+}
+
+it("gives a message up that is refused while another topic is taken", async () => {
+  const node = await linked();
+  await node.run(on("no", "bad"), on("yes", "good"));
+  expect(await play(node, 10, (body) => body === "bad")).toEqual(["good"]);
+  expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 1, done: 1 } });
+  expect(node.messages.at(-1)?.topic.name).toBe("$dead/c");
+});
+
+it("tells by a later message of the same topic, and sends that once", async () => {
+  const node = await linked();
+  await node.run(local("bad"), local("1"), local("2"));
+  expect(await play(node, 20, (body) => body === "bad")).toEqual(["1", "2"]);
+  expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 1, done: 2 } });
+});
+
+it("keeps a backlog in order while everything is refused", async () => {
+  const node = await linked();
+  await node.run(local("before"));
+  await play(node, 1, () => false);
+  await node.run(local("1"), local("2"), on("other", "x"), local("3"));
+  await play(node, 400, () => true);
+  expect(node.consumer).toMatchObject({ counts: { dead: 0 }, lastError: { message: "not authorized" } });
+  expect((await play(node, 130, () => false)).filter((body) => body !== "x")).toEqual(["1", "2", "3"]);
+  expect(node.consumer.counts).toMatchObject({ dead: 0, done: 5 });
+});
+
+it.each([1, 20])("a refused topic that fills all %i places does not hold up another", async (maxOpen) => {
+  const node = await linked({ maxOpen });
+  await node.run(...Array.from({ length: 200 }, () => on("no", "bad")), on("yes", "1"), on("yes", "2"));
+  expect(await play(node, 40, (body) => body === "bad")).toEqual(["1", "2"]);
+  expect(node.consumer).toMatchObject({ size: 0, counts: { dead: 200, done: 2 } });
+});
+
+it("gives one message up after three days in which nothing was taken", async () => {
+  const node = await linked({ ackWaitMs: 5 * DAY_MS });
+  await node.run(local("1"), local("2"));
+  await play(node, 4, () => true);
+  await node.settle(3 * DAY_MS - 60_000);
+  await play(node, 4, () => true);
+  expect(node.consumer.counts.dead).toBe(0);
+  await node.settle(60_000);
+  await play(node, 200, () => true);
+  expect(node.consumer.counts.dead).toBe(1);
+});
+
+it("lets time decide about hang-ups with maxOpen 1", async () => {
+  const node = await linked({ maxOpen: 1 });
+  await node.run(local("bad"), local("good"));
+  for (let day = 0; day <= 3; day += 1) {
+    expect(node.consumer.counts.dead).toBe(0);
+    await node.hangUp(true);
+    await node.settle(DAY_MS);
+    await node.accept();
+  }
+  expect([node.consumer.counts.dead, await node.puback()]).toEqual([1, "good"]);
+});
+
+it("gives a message up at once if no outage can be the cause", async () => {
+  const node = await linked();
+  await node.run(local("large"));
+  node.link.sent.shift()?.done("too large", true);
+  await node.settle();
+  expect(node.consumer.counts.dead).toBe(1);
+});
