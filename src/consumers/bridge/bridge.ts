@@ -14,6 +14,7 @@ import { remoteFiltersOf, TopicMap } from "./mapping.js";
 import { Notifier } from "./notifier.js";
 import { Outbound, type OutboundParts } from "./outbound.js";
 import { Patience } from "./patience.js";
+import { Resend } from "./resend.js";
 
 /** A connection that has lasted so long was no failed try. */
 const STEADY_MS = 10_000;
@@ -22,6 +23,10 @@ const RETURN_MS = 5_000;
 /** The share of the observed rate that a bridge keeps to, and for how long: the cause may have been a passing one. */
 const RATE_SHARE = 0.8;
 const RATE_KEPT_MS = 600_000;
+/** A retained message on which the other broker hangs up must not end every connection. */
+const RESEND_TRIES = 3;
+/** The other broker's own retained messages come first, since they may be newer. */
+const RESEND_AFTER_MS = 500;
 const SESSION_GONE =
   "the other broker no longer had the bridge's session, so what was published there meanwhile has not come in; raise its session expiry, or turn on its persistence";
 
@@ -35,6 +40,8 @@ interface Connection {
   head: number;
   /** Ends the tries of the first address. */
   cancelReturn?: Cancel;
+  /** Set until the retained messages begin to go again. */
+  cancelResend?: Cancel | undefined;
   /** Of its subscriptions. */
   problem: string;
   /**
@@ -64,6 +71,8 @@ export class Bridge implements Running {
   #found = { rate: 0, untilMs: 0 };
   /** An earlier connection has subscribed with the present client id. */
   #hadSession = false;
+  /** The connections that have tried to send the retained messages again; `null` while that is not needed. */
+  #resendTries: number | null = null;
   #revision = 0;
   #destination = "";
   #settings: BridgeSettings | null = null;
@@ -151,6 +160,8 @@ export class Bridge implements Running {
           this.#hadSession && connection.terms?.isSessionNew === true && remoteFiltersOf(settings).length > 0;
         if (isGone) this.#parts.logger.warn({ consumer: this.#consumer()?.name }, SESSION_GONE);
         connection.problem = [isGone ? SESSION_GONE : "", problem].filter((text) => text !== "").join("; ");
+        const hasSent = this.#hadSession || (this.#consumer()?.counts.done ?? 0) > 0;
+        if (settings.cleanSession || (hasSent && connection.terms?.isSessionNew)) this.#resendTries ??= 0;
         this.#hadSession = true;
         if (address > 0 && !settings.roundRobin) this.#returnLater(connection, settings);
         this.#hasNewFilters = false;
@@ -203,6 +214,18 @@ export class Bridge implements Running {
     });
   }
 
+  #resendSoon(connection: Connection, settings: BridgeSettings): void {
+    const consumer = this.#consumer();
+    if (consumer === undefined || this.#resendTries === null || this.#resendTries >= RESEND_TRIES) return;
+    this.#resendTries += 1;
+    const resend = new Resend(this.#parts, consumer);
+    const waitMs = remoteFiltersOf(settings).length > 0 ? RESEND_AFTER_MS : 0;
+    connection.cancelResend = this.#parts.clock.after(waitMs, () => {
+      connection.cancelResend = undefined;
+      connection.outbound?.resend(resend);
+    });
+  }
+
   #rate({ maxRate }: BridgeSettings): number {
     const { rate, untilMs } = this.#found;
     if (rate === 0 || this.#parts.clock.monotonicMs() > untilMs) return maxRate;
@@ -220,6 +243,9 @@ export class Bridge implements Running {
     const connection = this.#connection;
     this.#connection = null;
     if (this.#settings !== null) this.#notifier.tell(this.#settings, false);
+    if (connection?.isAnnounced && connection.cancelResend === undefined && !connection.outbound?.isResending)
+      this.#resendTries = null;
+    connection?.cancelResend?.();
     connection?.cancelReturn?.();
     connection?.inbound?.stop();
     connection?.outbound?.stop();
@@ -300,9 +326,11 @@ export class Bridge implements Running {
     const linked = this.#report("linked", terms.protocol);
     if (problem !== "") void this.#report("note", problem);
     if (await linked) {
-      connection.isAnnounced = true;
-      if (connection === this.#connection && this.#settings !== null)
+      if (connection === this.#connection && this.#settings !== null) {
         this.#notifier.tell(this.#settings, true);
+        if (!connection.isAnnounced) this.#resendSoon(connection, this.#settings);
+      }
+      connection.isAnnounced = true;
       logger.info(fields, "a bridge is connected");
     } else await beforeRetry(this.#parts);
     this.#isAnnouncing = false;

@@ -11,6 +11,7 @@ import type { TopicMap } from "./mapping.js";
 import { Pace } from "./pace.js";
 import type { Patience } from "./patience.js";
 import { Refusals } from "./refusals.js";
+import type { Resend } from "./resend.js";
 import { Scout } from "./scout.js";
 
 export interface OutboundParts {
@@ -38,6 +39,11 @@ interface Taken {
   readonly lane: number;
   readonly bytes: number;
   message: StoredMessage | undefined;
+}
+
+interface Sent {
+  /** `null` for a message that goes outside its turn, and finishes no job. */
+  readonly taken: Taken | null;
   /** Set once the link has answered. */
   refusal: string | null;
   isCertain: boolean;
@@ -61,7 +67,7 @@ export class Outbound {
   #queue: Taken[] = [];
   #next = 0;
   /** Oldest first. An answer counts only after those before it: if an earlier message has to go again, so do the later ones. */
-  readonly #sent = new Set<Taken>();
+  readonly #sent = new Set<Sent>();
   /** Begins at 1 and grows with each PUBACK, so that a message on which the other broker hangs up is soon sent alone. */
   #window = 1;
   /** Shows whether the other broker takes any message. It is not finished, and goes again in its turn. */
@@ -72,10 +78,9 @@ export class Outbound {
   #isScouting = false;
   #deliveredAtScout = 0;
   /** What the scout has found. */
-  #ahead: StoredMessage | "sent" | null = null;
+  #ahead: StoredMessage | null = null;
+  #resend: Resend | null = null;
   #reading: readonly Taken[] = [];
-  /** The position of a message that went ahead as a scout and was taken. */
-  #scouted = 0;
   #dropped = 0;
   /** How long the first answer took; `null` until then. */
   #answerMs: number | null = null;
@@ -105,7 +110,18 @@ export class Outbound {
 
   /** The job that waits for its PUBACK, if it is the only one. */
   get alone(): Lease | undefined {
-    return this.#sent.size === 1 && this.#probe === null ? this.#oldest()?.lease : undefined;
+    return this.#sent.size === 1 && this.#probe === null ? this.#oldest()?.taken?.lease : undefined;
+  }
+
+  /** Whether retained messages were being sent again. */
+  get isResending(): boolean {
+    return this.#resend !== null;
+  }
+
+  /** They go when no job waits. */
+  resend(resend: Resend): void {
+    this.#resend = resend;
+    this.#sendQueued();
   }
 
   stop(): void {
@@ -130,7 +146,7 @@ export class Outbound {
       this.#taken.add(job.number);
       this.#bytes += job.bytes;
       const { lane, bytes } = job;
-      batch.push({ lease: leaseOf(job), lane, bytes, message: undefined, refusal: null, isCertain: false });
+      batch.push({ lease: leaseOf(job), lane, bytes, message: undefined });
       if (this.#bytes >= limits.bridgeBytesMax) break;
     }
     this.#probe = probe === undefined ? null : (batch[0] ?? null);
@@ -157,7 +173,8 @@ export class Outbound {
     const consumer = this.#parts.consumer();
     if (consumer === undefined) return;
     this.#refusals.keepOnly(consumer.open);
-    const isStuck = this.#taken.size === 0 && consumer.open.size >= consumer.settings.maxOpen;
+    const isStuck =
+      this.#taken.size + this.#sent.size === 0 && consumer.open.size >= consumer.settings.maxOpen;
     if (isStuck && this.#refusals.lacksProof && !this.#isScouting && this.#ahead === null)
       void this.#sendScout();
     this.look();
@@ -173,26 +190,6 @@ export class Outbound {
     if (message === undefined || this.#isStopped || !isStuck) return;
     this.#ahead = message;
     this.#sendQueued();
-  }
-
-  /** It has the line to itself, so that it stays within the Receive Maximum. */
-  #sendAhead(message: StoredMessage): void {
-    const { parts, consumer, fail } = this.#parts;
-    this.#ahead = "sent";
-    this.#cancelWatch?.();
-    this.#cancelWatch = parts.clock.after(consumer()?.settings.ackWaitMs ?? 0, () =>
-      fail({ reason: "the other broker did not acknowledge a message", mayBeRefusal: false }),
-    );
-    this.#parts.link.send(this.#crossing(message), (refusal) => {
-      this.#ahead = null;
-      this.#cancelWatch?.();
-      this.#cancelWatch = null;
-      if (refusal === "") {
-        this.#scouted = message.position;
-        this.#refusals.proven();
-      }
-      this.#sendQueued();
-    });
   }
 
   async #read(batch: readonly Taken[]): Promise<void> {
@@ -220,16 +217,10 @@ export class Outbound {
     // A link may refuse a message at once, and the next one would then be sent from deeper and deeper calls.
     if (this.#isSending || consumer === undefined) return;
     this.#isSending = true;
-    if (this.#ahead !== null && this.#ahead !== "sent" && this.#sent.size === 0) this.#sendAhead(this.#ahead);
-    while (
-      !this.#isStopped &&
-      this.#ahead === null &&
-      this.#cancelPace === null &&
-      this.#sent.size < this.#window
-    ) {
+    while (!this.#isStopped && this.#cancelPace === null && this.#sent.size < this.#window) {
       const taken = this.#queue[this.#next];
-      if (taken === undefined) break;
-      this.#send(consumer, taken);
+      if (taken !== undefined) this.#sendJob(consumer, taken);
+      else if (!this.#sendExtra(consumer)) break;
     }
     this.#isSending = false;
     if (this.#cancelWatch === null) this.#watch(consumer.settings.ackWaitMs);
@@ -237,26 +228,46 @@ export class Outbound {
   }
 
   /** Sends or finishes the next job of the queue, unless the rate makes it wait. */
-  #send(consumer: Consumer, taken: Taken): void {
-    const { parts, link } = this.#parts;
+  #sendJob(consumer: Consumer, taken: Taken): void {
     const message = this.#toSend(consumer, taken);
-    const waitMs = message === null ? 0 : this.#pace.waitMs();
-    if (waitMs > 0) {
-      this.#cancelPace = parts.clock.after(waitMs, () => {
+    if (message !== null && this.#mustWait()) return;
+    this.#next += 1;
+    taken.message = undefined;
+    // What the scout has found may be this job, or older.
+    this.#ahead = null;
+    if (message !== null) this.#send(message, taken);
+  }
+
+  /** Sends what the scout has found, or a retained message again. Returns whether it did. */
+  #sendExtra(consumer: Consumer): boolean {
+    const message = this.#ahead ?? this.#resend?.peek(consumer);
+    if (message === undefined && this.#sent.size === 0) this.#resend = null;
+    if (message === undefined || this.#mustWait()) return false;
+    if (this.#ahead === null) this.#resend?.shift();
+    this.#ahead = null;
+    this.#send(message, null);
+    return true;
+  }
+
+  #mustWait(): boolean {
+    const waitMs = this.#pace.waitMs();
+    if (waitMs > 0)
+      this.#cancelPace = this.#parts.parts.clock.after(waitMs, () => {
         this.#cancelPace = null;
         this.#sendQueued();
       });
-      return;
-    }
-    this.#next += 1;
-    taken.message = undefined;
-    if (message === null) return;
+    return waitMs > 0;
+  }
+
+  #send(message: StoredMessage, taken: Taken | null): void {
+    const { parts, link } = this.#parts;
+    const sent: Sent = { taken, refusal: null, isCertain: false };
     if (this.#answerMs === null) this.#firstSentMs = parts.clock.monotonicMs();
-    this.#sent.add(taken);
+    this.#sent.add(sent);
     link.send(this.#crossing(message), (refusal, isCertain = false) => {
       this.#answerMs ??= parts.clock.monotonicMs() - this.#firstSentMs;
-      taken.refusal = refusal;
-      taken.isCertain = isCertain;
+      sent.refusal = refusal;
+      sent.isCertain = isCertain;
       for (const oldest of this.#sent) {
         if (oldest.refusal === null) break;
         this.#answered(oldest, oldest.refusal);
@@ -284,8 +295,7 @@ export class Outbound {
         `messages from before this connection were dropped, as the bridge's settings ask: ${this.#dropped}`,
       );
       this.#finish(taken, "skip");
-    } else if (lease.position === this.#scouted || this.#refusals.hasArrived({ number: lease.number, lane }))
-      this.#finish(taken, "done");
+    } else if (this.#refusals.hasArrived({ number: lease.number, lane })) this.#finish(taken, "done");
     else return verdict.message;
     return null;
   }
@@ -299,20 +309,26 @@ export class Outbound {
     return present === undefined ? payload.length > 0 : present.position !== position;
   }
 
-  #answered(taken: Taken, refusal: string): void {
+  #answered(sent: Sent, refusal: string): void {
     const { sendMax, consumer: present } = this.#parts;
-    const job = { number: taken.lease.number, lane: taken.lane };
-    this.#sent.delete(taken);
+    const { taken } = sent;
+    this.#sent.delete(sent);
     if (refusal === "") {
       this.delivered += 1;
       this.#pace.taken();
     }
-    if (taken === this.#probe) {
+    if (taken !== null && taken === this.#probe) {
       this.#endProbe(taken);
       return;
     }
     if (this.#window < sendMax) this.#window += 1;
-    const consumer = refusal === "" || taken.isCertain ? undefined : present();
+    if (taken === null) {
+      if (refusal === "") this.#refusals.proven();
+      else this.#noteSoon(refusal);
+      return;
+    }
+    const job = { number: taken.lease.number, lane: taken.lane };
+    const consumer = refusal === "" || sent.isCertain ? undefined : present();
     if (refusal === "") this.#finish(taken, this.#refusals.accepted(job));
     else if (consumer === undefined) this.#finish(taken, "dead", refusal);
     else {
@@ -360,7 +376,7 @@ export class Outbound {
     if (outcome !== null) this.#parts.answers.add(ackOf(lease, outcome, reason));
   }
 
-  #oldest(): Taken | undefined {
+  #oldest(): Sent | undefined {
     return this.#sent.values().next().value;
   }
 

@@ -222,3 +222,20 @@ it("keeps an empty user property whose name comes again", async () => {
   await api.shows("pairs", { received: 1 });
   expect(await api.text("/topic/messages?topic=pairs/a")).toContain('[["e",""],["e","2"]]');
 });
+
+it("sends the retained messages again to a broker that has lost the session, and only to such a one", async () => {
+  const other: PlayedBroker = await PlayedBroker.start({
+    connack: () => ({ sessionPresent: other.got("connect").length === 2 }),
+  });
+  await connectBridge(api, "lost", { to: other.url });
+  const near = await here("none");
+  await near.say("lost/state on", { retain: true });
+  await api.shows("lost", { done: 1 });
+  other.hangUp();
+  await until(() => other.got("connect").length === 2);
+  await near.say("lost/event ping");
+  await api.shows("lost", { done: 2 });
+  other.hangUp();
+  await eventually(() => expect(other.payloads).toEqual(["on", "ping", "on"]));
+  expect(other.got("publish").at(-1)?.retain).toBe(true);
+});
