@@ -34,10 +34,11 @@ export const ERROR_CODES = {
   session_displaced: "another connection has taken over the session; use that one",
   too_many_sessions: "the limit of stored sessions is reached; let some expire or DELETE /sessions/:id",
   consumer_not_found: "there is no consumer of that name; `jangada consumer ls` lists them",
+  consumer_exists: "a consumer of that name exists; change it, or choose another name",
   consumer_changed: "the consumer was changed by another request at the same time; send this one again",
   consumer_pushed: "the cluster pushes this consumer to its address; add another consumer to pull from",
   job_not_found:
-    "the consumer has no unfinished job and no dead letter with that id; `jangada consumer failing` and `jangada consumer dead` list them",
+    "the consumer has no failing job and no dead letter with that id; `jangada consumer failing` and `jangada consumer dead` list them",
   too_many_consumers: "the limit of consumers is reached; remove some with `jangada consumer rm`",
   retained_not_found: "the topic has no retained message",
   delayed_not_found:

@@ -47,6 +47,7 @@ export const STATUS_BY_CODE = {
   too_many_sessions: 507,
   consumer_not_found: 404,
   job_not_found: 404,
+  consumer_exists: 409,
   consumer_changed: 409,
   consumer_pushed: 409,
   too_many_consumers: 507,

@@ -7,6 +7,7 @@ import { type Account, Administrator, basic } from "../../../load/lib/accounts.j
 import type { Pulled } from "../../../load/lib/consumer-api.js";
 import { type Server, startServer } from "../../../load/lib/server.js";
 import { removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
+import { isSigned, receiver } from "../../support/endpoints.js";
 import {
   brokenRules,
   DESK,
@@ -120,6 +121,35 @@ it("redrives a dead letter, which then reaches a worker, and shows only the lett
   await page.getByRole("dialog").getByRole("button", { name: "Discard" }).click();
   await shows(main(), "There are none");
   expect(said).toEqual([]);
+});
+
+it("adds a webhook, shows its secret once, and replaces no consumer", async () => {
+  const { url, calls } = await receiver();
+  await ask("PUT", "/consumers/taken", { filters: ["taken"] });
+  await visit();
+  await button("Add a webhook").click();
+  const dialog = page.getByRole("dialog");
+  const fields = {
+    Name: "taken",
+    Address: url,
+    Topics: "shop/#\nstock",
+    Headers: "X-Key: sesame",
+    Messages: "50",
+  };
+  for (const [label, text] of Object.entries(fields)) await dialog.getByLabel(label).fill(text);
+  await page.keyboard.press("Enter");
+  await shows(dialog.getByRole("alert"), "a consumer of that name exists");
+  await judge();
+  await dialog.getByLabel("Name").fill("shop");
+  await page.keyboard.press("Enter");
+  const secret = (await dialog.locator("code.whole").textContent()) ?? "";
+  await button("Done").click();
+  await client.publish("stock", "7");
+  await expect.poll(() => calls.length, PATIENCE).toBe(1);
+  expect([calls[0]?.headers["x-key"], isSigned(calls[0], secret)]).toEqual(["sesame", true]);
+  await page.getByRole("link", { name: "shop", exact: true }).click();
+  for (const text of ["HeadersX-Key", "50 a second"]) await shows(page.locator(".settings"), text);
+  for (const hidden of [secret, "sesame"]) expect(await page.content()).not.toContain(hidden);
 });
 
 it("pauses a consumer, whose messages wait until it is resumed", async () => {

@@ -1,7 +1,11 @@
 /** `jangada consumer`, `delayed` and a delayed `pub`, at a real node. */
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { afterAll, beforeAll, expect, it } from "vitest";
 import { freePort } from "../../../load/lib/support.js";
+import { receiver } from "../../support/endpoints.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { until } from "../../support/until.js";
 import { jangada, run } from "./in-process.js";
 import { node, problem } from "./support.js";
 
@@ -55,6 +59,22 @@ it("a secret is printed once, alone on standard output", async () => {
   expect(next).toMatch(/^whsec_\S+\n$/);
   expect(next).not.toBe(secret);
   expect(await json("consumer set crm --unset to")).toMatchObject({ to: null });
+});
+
+it("headers come from flags and from a file, and a bad line is not repeated", async () => {
+  const { url, calls } = await receiver();
+  const file = join(broker.dataDir, "headers.txt");
+  writeFileSync(file, "Authorization: Bearer a:b\r\n\r\n");
+  await say(`consumer add hook hook --to ${url} --header X-A:1 --header-file ${file} --max-rate 2.5`);
+  await say("pub hook x");
+  await until(() => calls.length === 1);
+  expect(calls[0]?.headers).toMatchObject({ "x-a": "1", authorization: "Bearer a:b" });
+  expect(await out("consumer show hook")).toMatch(/^headers.Authorization: \*\*\*$.*^maxRate: 2.5$/ms);
+  writeFileSync(file, "X-A: 1\nsesame\n");
+  for (const flags of ["--header sesame", `--header-file ${file}`, "--header-file sesame"])
+    await expect(say(`consumer set hook ${flags}`)).rejects.toThrow(/^flag --header(?!.*sesame)/);
+  await say("consumer set hook --unset header --unset max-rate");
+  expect(await out("consumer show hook")).not.toMatch(/headers|maxRate/);
 });
 
 it("the same delayed pub again renews the delay, unless it has an idempotency key", async () => {

@@ -32,6 +32,10 @@ export interface Consumer extends Partial<BridgeSettings> {
   /** `null` if workers pull. */
   readonly to: string | null;
   readonly body: "record" | "payload";
+  /** Only administrators get these two. The values of the headers are hidden. */
+  readonly headers?: Readonly<Record<string, string>>;
+  readonly maxRate?: number | null;
+  readonly giveUpSeconds?: number;
   readonly as: string | null;
   readonly order: "none" | "topic";
   readonly maxOpen: number;
@@ -60,6 +64,10 @@ export interface Consumer extends Partial<BridgeSettings> {
   };
   readonly received?: number;
   readonly refused?: number;
+}
+
+export interface NewWebhook extends Pick<Consumer, "filters" | "headers" | "maxRate"> {
+  readonly to: string;
 }
 
 export interface Delayed {
@@ -94,17 +102,17 @@ async function page<Row, List extends string>(
   return { rows: answer[list], next: answer.next };
 }
 
-const pathOf = (name: string): string => `consumers/${encodeURIComponent(name)}`;
+function pathOf(name: string): string {
+  // A browser would resolve these names as steps of the path, and ask another route.
+  if (/^\.{0,2}$/.test(name)) throw new Error("a consumer's name begins with a letter or a digit");
+  return `consumers/${encodeURIComponent(name)}`;
+}
 
 export const deadTopicOf = (name: string): string => `$dead/${name}`;
 
 export const work = {
   consumers: (cursor: string): Promise<Page<Consumer>> => page("consumers", { cursor }),
-  consumer: async (name: string): Promise<Consumer> => {
-    // A browser would resolve these names as steps of the path, and ask another route.
-    if (/^\.\.?$/.test(name)) throw new Error("a consumer's name begins with a letter or a digit");
-    return read(pathOf(name));
-  },
+  consumer: async (name: string): Promise<Consumer> => read(pathOf(name)),
   setPaused: (name: string, paused: boolean): Promise<unknown> => ask("PATCH", pathOf(name), { paused }),
   redrive: (name: string): Promise<unknown> => ask("POST", `${pathOf(name)}/redrive`),
   /** The newest first. */
@@ -112,6 +120,10 @@ export const work = {
     const letters: TopicMessage[] = [];
     for await (const letter of jangada.history(deadTopicOf(name), { last })) letters.unshift(letter);
     return letters;
+  },
+  addWebhook: async (name: string, webhook: NewWebhook): Promise<{ name: string; secret: string }> => {
+    const made = await ask("PUT", `${pathOf(name)}?replace=false`, webhook);
+    return made.json();
   },
   delayed: (topic: string, cursor: string): Promise<Page<Delayed>> => page("delayed", { topic, cursor }),
   cancel: ({ topic, key }: Delayed): Promise<unknown> =>

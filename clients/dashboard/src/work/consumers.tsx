@@ -6,6 +6,7 @@ import { type Column, columnsFor, Grid } from "../grid.js";
 import { Name } from "../name.js";
 import { mayManage } from "../rights.js";
 import { hashOf } from "../route.js";
+import { AddWebhook } from "./add-webhook.js";
 import { type Consumer, HIDDEN, work } from "./api.js";
 import { LookUp } from "./look-up.js";
 import { ago, FirstCommands, kindOf, PauseButton, State, usePaged } from "./parts.js";
@@ -64,6 +65,7 @@ export function Consumers({ identity }: { readonly identity: Identity }): VNode 
       <div class="bar">
         <h2 id="consumers">Consumers, webhooks and bridges</h2>
         {(!isFirst || answer?.next) && <OpenByName />}
+        {mayAct && <AddWebhook onAdded={refresh} />}
       </div>
       {failure !== null && <p class="failure">{failure}</p>}
       {answer === null ? null : isFirst && answer.rows.length === 0 ? (

@@ -164,15 +164,26 @@ export const consumerRoutes: readonly Route[] = [
       "Makes a consumer, or replaces the settings of one, which keeps its place, its pause and its secret",
     requires: "admin",
     params: consumerParams,
+    query: {
+      replace: z.boolean().default(true).describe("With false, a consumer that exists is left as it is."),
+    },
     body: putSchema,
     bodyBytesMax: limits.consumerBodyBytesMax,
     answer: { status: 201, description: "It is new.", body: consumerSchema },
     otherAnswers: [{ status: 200, description: "It was there.", body: consumerSchema }],
-    errors: ["invalid_filter", "invalid_cursor", "too_many_consumers", "upgrade_pending", ...CHANGE_ERRORS],
-    async handle({ params: { name }, body, request, reply }, context) {
+    errors: [
+      "invalid_filter",
+      "invalid_cursor",
+      "consumer_exists",
+      "too_many_consumers",
+      "upgrade_pending",
+      ...CHANGE_ERRORS,
+    ],
+    async handle({ params: { name }, query, body, request, reply }, context) {
       const { audit, broker } = context;
       assertKnown(broker.behaviour, body);
       const made = await change(context, request, name, (before) => {
+        if (before !== undefined && !query.replace) throw new JangadaError("consumer_exists");
         const { settings, secret } = replaced(name, before?.settings, body);
         audit.note(request, wordsOfChange(body, settings));
         assertKnownToAll(broker.behaviour, settings.destination);
