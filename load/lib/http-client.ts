@@ -82,6 +82,7 @@ export interface HistoryRecord {
   readonly offset: number;
   readonly timestamp: number | string;
   readonly payload?: string;
+  readonly userProperties?: readonly (readonly [name: string, value: string])[];
 }
 
 interface Page {

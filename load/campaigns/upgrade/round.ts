@@ -14,6 +14,7 @@ import { countInLogs, WORKER_FLAGS } from "../harness/edges.js";
 import { stopCleanly } from "../harness/node-ends.js";
 import { ConsumersAndDelays } from "./consumers.js";
 import { admitMortal, Crowd } from "./crowd.js";
+import { OpenJobs } from "./open-jobs.js";
 import { Presence } from "./presence.js";
 
 const WORKS = "works";
@@ -168,8 +169,9 @@ class Round {
     this.#crowd = crowd;
   }
 
-  async run(): Promise<void> {
+  async run(openJobs: OpenJobs): Promise<void> {
     const { order, random } = this.#options;
+    await openJobs.begin(this.#cluster, (detail) => this.#crowd.report(detail));
     await this.#crowd.begin();
     this.#crowd.startLoad();
     await this.#crowd.waitForProgress(BETWEEN);
@@ -203,6 +205,7 @@ class Round {
     else this.#options.log(`  all nodes are replaced, and the group works by behaviour ${behaviour}`);
     await consumers.use();
     await presence.use();
+    await openJobs.release();
     for (const node of this.#cluster.nodes) await this.#restart(node, false);
     // Whether it works or refuses: it may harm nothing.
     await this.#goBack(await this.#cluster.follower());
@@ -211,6 +214,7 @@ class Round {
     await this.#crowd.check();
     this.#options.log(`  ${await consumers.check()}`);
     this.#options.log(`  ${await presence.check()}`);
+    this.#options.log(`  ${await openJobs.check()}`);
   }
 
   /** Each older edge holds the upgrade back, also while its member restarts. The last one is killed, and so never says that it leaves. */
@@ -310,12 +314,14 @@ export async function runRound(options: RoundOptions): Promise<RoundReport> {
   const cluster = await Cluster.start({ size: NODES, terrain, edges: hasEdges(options.order) ? EDGES : 0 });
   const campaign = new Campaign(options.log);
   const crowd = new Crowd(cluster, campaign);
+  const openJobs = new OpenJobs();
   await campaign.step(async () => {
-    await new Round(options, terrain, cluster, crowd).run();
+    await new Round(options, terrain, cluster, crowd).run(openJobs);
     const { encrypted, plain } = terrain.wiretap.links;
     options.log(`  links between the nodes: ${encrypted} encrypted, ${plain} plain`);
     if (plain > 0 || encrypted === 0) crowd.report("the upgraded nodes do not encrypt every link");
   });
+  await openJobs.close();
   await crowd.close();
   await cluster.close();
   terrain.wiretap.close();

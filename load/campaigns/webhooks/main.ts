@@ -1,148 +1,37 @@
 /**
- * `npm run campaign webhooks -- [--messages 20000] [--seconds 60]`: three nodes push to a receiver that is down for so many seconds
- * while messages keep coming. The pushing node is killed before the outage, in it, and while the backlog drains. The receiver must
- * get every message, signed and in order for each topic, and nothing may be dead.
+ * `npm run campaign webhooks -- [--only outage,neighbours] [--messages 20000] [--seconds 60] [--backlog N] [--backoff SECONDS]`: three
+ * nodes push to a receiver that is down for `--seconds`, and the pushing node is killed. `--messages` is the size of `outage`.
+ * In `neighbours`, one topic has a backlog, by default of 50 times `--messages`, and `--backoff` shortens the wait for dead letters.
  */
 import { Cluster } from "../../lib/cluster.js";
-import type { Answer } from "../../lib/http-client.js";
 import { Options } from "../../lib/options.js";
-import {
-  delay,
-  freePort,
-  inParallel,
-  runMain,
-  setDeadline,
-  temporaryDirectory,
-  waitUntil,
-} from "../../lib/support.js";
+import { runMain, setDeadline, temporaryDirectory } from "../../lib/support.js";
 import { LoopbackTerrain } from "../../lib/terrain.js";
-import { Receiver } from "./receiver.js";
-
-const TOPICS = 50;
-const LANES = 32;
-const RETRY_MS = 100;
-const DOWN_MS = 3_000;
-/** Longer than the longest pause of a consumer that is down. */
-const PATIENCE_MS = 360_000;
-const CONSUMER = "/consumers/crm";
-
-interface Shown {
-  readonly state: string;
-  readonly node: string | null;
-  readonly lag: number;
-  readonly done: number;
-  readonly dead: number;
-  readonly lost: number;
-  readonly lastError: { readonly message: string } | null;
-}
-
-function tell(event: string): void {
-  console.log(`${String(Math.round(performance.now() / 1_000)).padStart(4)} s  ${event}`);
-}
-
-/** Repeats a request, at one node after the other, while they are dead or have no leader. */
-async function ask({ nodes }: Cluster, path: string, init: RequestInit = {}, first = 0): Promise<Answer> {
-  for (let at = first; ; at += 1) {
-    const { host, port } = nodes[at % nodes.length]?.http ?? {};
-    const answer = await fetch(`http://${host}:${port}${path}`, init)
-      .then(async (response) => ({ status: response.status, body: await response.text() }))
-      .catch(() => null);
-    if (answer !== null && answer.status !== 503 && answer.status !== 504) return answer;
-    await delay(RETRY_MS);
-  }
-}
-
-async function askJson<Body>(...asked: Parameters<typeof ask>): Promise<Body> {
-  const { status, body } = await ask(...asked);
-  if (status >= 300) throw new Error(`${asked[1]}: ${status} ${body}`);
-  return JSON.parse(body) as Body;
-}
-
-function publish(cluster: Cluster, from: number, to: number): Promise<void> {
-  return inParallel(to - from, LANES, async (at) => {
-    const body = String(from + at);
-    const init = { method: "POST", body, headers: { "idempotency-key": body } };
-    await askJson(cluster, `/topic/messages?topic=orders/${at % TOPICS}`, init, at);
-  });
-}
-
-/** Returns the consumer as it was just before. */
-async function killPusher(cluster: Cluster, when: string): Promise<Shown> {
-  const shown = await askJson<Shown>(cluster, CONSUMER);
-  const node = shown.node === null ? await cluster.leader() : cluster.node(Number(shown.node));
-  await node.kill();
-  tell(`killed node ${node.id}, which pushed, ${when}: ${shown.state}, lag ${shown.lag}`);
-  await delay(DOWN_MS);
-  await node.start();
-  return shown;
-}
-
-async function isWhole(cluster: Cluster, receiver: Receiver, count: number): Promise<boolean> {
-  const { ids, repeats, faults } = receiver;
-  const distinct = new Set(ids.values()).size;
-  const found = Object.entries(faults).map(([what, times]) => `${times} ${what}`);
-  console.log(
-    `receiver: ${ids.size} of ${count} with ${distinct} ids, ${repeats} repeats; ${found.join(", ")}`,
-  );
-  await waitUntil(async () => (await askJson<Shown>(cluster, CONSUMER)).lag === 0, 30_000, RETRY_MS);
-  const { state, lag, done, dead, lost } = await askJson<Shown>(cluster, CONSUMER);
-  const letters = await ask(cluster, "/topic/messages?topic=$dead/crm");
-  if (letters.status !== 200 && letters.status !== 404) throw new Error(`$dead/crm: ${letters.body}`);
-  const stored = (JSON.parse(letters.body) as { messages?: unknown[] }).messages?.length ?? 0;
-  console.log(
-    `consumer: ${state}, ${done} done, lag ${lag}, ${dead} dead, ${lost} lost; ${stored} in $dead/crm`,
-  );
-  const zeros = [lag, dead, lost, stored, ...Object.values(faults)];
-  return state === "active" && [distinct, done].every((n) => n === count) && zeros.every((n) => n === 0);
-}
+import { neighbours } from "./neighbours.js";
+import { outage } from "./outage.js";
+import { PATIENCE_MS } from "./stage.js";
 
 async function main(): Promise<number> {
-  const given = new Options(["messages", "seconds"]);
+  const given = new Options(["only", "messages", "seconds", "backlog", "backoff"]);
   const count = given.number("messages", 20_000, 2_000);
   const outageMs = 1_000 * given.number("seconds", 60, 2);
-  setDeadline(3 * PATIENCE_MS + outageMs, "webhooks");
-  console.log(`${count} messages in ${TOPICS} topics; the receiver is down for ${outageMs / 1_000} s`);
-  const terrain = new LoopbackTerrain(temporaryDirectory("webhooks"));
-  const cluster = await Cluster.start({ size: 3, terrain });
-  const port = await freePort();
-  const { secret } = await askJson<{ secret: string }>(cluster, CONSUMER, {
-    method: "PUT",
-    headers: { "content-type": "application/json" },
-    // With one attempt, any that an outage or a kill spent would make a dead letter.
-    body: JSON.stringify({ filters: ["orders/#"], to: `http://127.0.0.1:${port}/hook`, maxAttempts: 1 }),
-  });
-  const receiver = new Receiver(port, secret);
-  const received = (share: number): Promise<boolean> =>
-    waitUntil(() => receiver.ids.size >= share * count, PATIENCE_MS, 1);
-  await receiver.start();
-
-  const half = Math.floor(count / 2);
-  const firstHalf = publish(cluster, 0, half);
-  // The new leader takes over while the killed node is still down, so the outage does not wait for its restart.
-  const firstKill = received(0.05).then(() => killPusher(cluster, "before the outage"));
-  await received(0.25);
-  receiver.stop();
-  tell(`the receiver is down, after ${receiver.ids.size} messages`);
-  const secondKill = Promise.all([firstKill, delay(outageMs / 2)]).then(() =>
-    killPusher(cluster, "in the outage"),
-  );
-  const [during] = await Promise.all([
-    secondKill,
-    firstHalf.then(() => publish(cluster, half, count)),
-    delay(outageMs),
-  ]);
-  await receiver.start();
-  tell(`the receiver is back; the last error was: ${during.lastError?.message}`);
-  await received(0.5);
-  const draining = await killPusher(cluster, "while the backlog drains");
-  await received(1);
-  tell(`the receiver has ${receiver.ids.size} messages`);
-
-  const isTried = during.state === "down" && draining.lag > 0;
-  if (!isTried) console.log("a kill came too early or too late: raise --messages and --seconds");
-  const isGood = (await isWhole(cluster, receiver, count)) && isTried;
-  await cluster.close();
-  console.log(isGood ? "PASS" : "FAIL");
+  const backlog = given.number("backlog", 50 * count, 10_000);
+  const backoffSeconds = given.number("backoff", 0, 0);
+  const scenarios = {
+    outage: (cluster: Cluster) => outage(cluster, count, outageMs),
+    neighbours: (cluster: Cluster) => neighbours(cluster, { backlog, outageMs, backoffSeconds }),
+  };
+  const names = given.words("only", ["outage", "neighbours"] as const);
+  setDeadline(names.length * 3 * (PATIENCE_MS + outageMs), "webhooks");
+  let isGood = true;
+  for (const name of names) {
+    const terrain = new LoopbackTerrain(temporaryDirectory("webhooks"));
+    const cluster = await Cluster.start({ size: 3, terrain });
+    const hasPassed = await scenarios[name](cluster);
+    await cluster.close();
+    console.log(`${name}: ${hasPassed ? "PASS" : "FAIL"}`);
+    isGood &&= hasPassed;
+  }
   return isGood ? 0 : 1;
 }
 

@@ -11,6 +11,8 @@ export class Receiver {
   repeats = 0;
   /** Each of these breaks a promise. */
   readonly faults = { unsigned: 0, "out of order": 0, "with a changed id": 0, "with a spent attempt": 0 };
+  /** Decides each signed push. Only those that get a 2xx count as received. */
+  statusFor: (record: HistoryRecord) => number = () => 204;
   /** The offset that came last, by topic. */
   readonly #offsets = new Map<string, number>();
   readonly #webhook: Webhook;
@@ -44,6 +46,8 @@ export class Receiver {
       this.faults.unsigned += 1;
       return 401;
     }
+    const status = this.statusFor(record);
+    if (status >= 300) return status;
     const { topic, offset, payload = "" } = record;
     const id = String(headers["webhook-id"]);
     const last = this.#offsets.get(topic) ?? -1;
@@ -54,6 +58,6 @@ export class Receiver {
     if (this.ids.has(payload)) this.repeats += 1;
     this.#offsets.set(topic, offset);
     this.ids.set(payload, id);
-    return 204;
+    return status;
   }
 }

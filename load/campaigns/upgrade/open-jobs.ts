@@ -1,0 +1,196 @@
+/**
+ * A queue, a webhook and a bridge that the older build has stored, each with unfinished jobs. They stay unfinished through the
+ * upgrade, and must then go on without any change of their settings.
+ */
+import { ask, askJson, publishBatch, recordsOf, withJson } from "../../lib/ask-cluster.js";
+import { Cluster } from "../../lib/cluster.js";
+import type { Acknowledged, ConsumerView, Pulled, PulledJob } from "../../lib/consumer-api.js";
+import { freePort, temporaryDirectory, waitUntil } from "../../lib/support.js";
+import { LoopbackTerrain } from "../../lib/terrain.js";
+import { Receiver } from "../webhooks/receiver.js";
+
+type Report = (detail: string) => void;
+
+/** A consumer's part in the three steps of `OpenJobs`. */
+interface Subject {
+  release?(): Promise<void>;
+  check(): Promise<string>;
+  close?(): Promise<void> | void;
+}
+
+const TOPICS = 100;
+/** Together more than the older build takes into a consumer's table. */
+const EACH = 60;
+const REST_SECONDS = 45;
+const PATIENCE_MS = 180_000;
+const POLL_MS = 200;
+
+const viewOf = (cluster: Cluster, name: string): Promise<ConsumerView> =>
+  askJson(cluster, `/consumers/${name}`);
+const numbered = (name: string, count: number): string[] =>
+  Array.from({ length: count }, (_, nth) => `${name} ${nth}`);
+
+async function publishBacklog(cluster: Cluster, root: string): Promise<void> {
+  for (let nth = 0; nth < TOPICS; nth += 1)
+    await publishBatch(cluster, `${root}/${nth}`, numbered(`${nth}`, EACH));
+}
+
+/** Rejects if the consumer does not come to show these fields. */
+async function reach(cluster: Cluster, name: string, wanted: Partial<ConsumerView>): Promise<void> {
+  let view: ConsumerView | undefined;
+  const isReached = async (): Promise<boolean> => {
+    view = await viewOf(cluster, name);
+    return JSON.stringify({ ...view, ...wanted }) === JSON.stringify(view);
+  };
+  if (!(await waitUntil(isReached, PATIENCE_MS, POLL_MS)))
+    throw new Error(`${name} should show ${JSON.stringify(wanted)}, but shows ${JSON.stringify(view)}`);
+}
+
+/** One job is leased, one rests and one is dead. A second job of its topic waits behind each, and a backlog behind all. */
+async function queue(cluster: Cluster, report: Report): Promise<Subject> {
+  const path = "/consumers/chores";
+  const pull = async (max: number): Promise<readonly PulledJob[]> =>
+    (await askJson<Pulled>(cluster, `${path}/pull?max=${max}&wait=2`, { method: "POST" })).messages;
+  const answer = async (body: object): Promise<void> => {
+    const { stale } = await askJson<Acknowledged>(cluster, `${path}/ack`, withJson("POST", body));
+    if (stale.length > 0) report(`${stale.length} receipts of the queue were stale`);
+  };
+  await askJson(
+    cluster,
+    path,
+    withJson("PUT", { filters: ["chores/#"], order: "topic", ackWaitSeconds: 3_600 }),
+  );
+  for (const name of ["leased", "resting", "dead"])
+    await publishBatch(cluster, `chores/${name}`, numbered(name, 2));
+  const [leased, resting, dead] = (await pull(3)).map(({ receipt }) => receipt);
+  const dueMs = performance.now() + REST_SECONDS * 1_000;
+  await answer({ retry: [{ receipt: resting, afterSeconds: REST_SECONDS }], dead: [dead] });
+  await publishBacklog(cluster, "chores");
+  await reach(cluster, "chores", { open: 1, dead: 1 });
+  const total = TOPICS * EACH + 6;
+  const check = async (): Promise<string> => {
+    await reach(cluster, "chores", { open: 1, dead: 1, done: 0 });
+    await answer({ done: [leased] });
+    const next = new Map([
+      ["chores/leased", 1],
+      ["chores/dead", 1],
+    ]);
+    let left = total - 2;
+    const work = async (): Promise<boolean> => {
+      const jobs = await pull(1_000);
+      for (const { topic, offset, attempt, payload } of jobs) {
+        const hasRested = payload === "resting 0";
+        const isEarly = hasRested && performance.now() < dueMs - 1_000;
+        if (offset !== (next.get(topic) ?? 0) || attempt !== (hasRested ? 2 : 1) || isEarly)
+          report(`the job "${payload}" came out of turn, as attempt ${attempt}`);
+        next.set(topic, offset + 1);
+      }
+      if (jobs.length > 0) await answer({ done: jobs.map(({ receipt }) => receipt) });
+      left -= jobs.length;
+      return left <= 0;
+    };
+    await waitUntil(work, PATIENCE_MS, 1);
+    await askJson(cluster, `${path}/redrive`, { method: "POST" });
+    const redriven = await pull(1_000);
+    if (String(redriven.map(({ payload }) => payload)) !== "dead 0")
+      report(`the redrive brought ${JSON.stringify(redriven)}`);
+    await answer({ done: redriven.map(({ receipt }) => receipt) });
+    await reach(cluster, "chores", { lag: 0, dead: 0, lost: 0, done: total });
+    return `a queue finished ${total} jobs`;
+  };
+  return { check };
+}
+
+/** It has delivered one message and has one dead letter. Then its endpoint is gone. */
+async function webhook(cluster: Cluster, report: Report): Promise<Subject> {
+  const port = await freePort();
+  const settings = { filters: ["hooks/#"], to: `http://127.0.0.1:${port}/hook`, maxAttempts: 1 };
+  const { secret } = await askJson<{ secret: string }>(
+    cluster,
+    "/consumers/hooks",
+    withJson("PUT", settings),
+  );
+  const receiver = new Receiver(port, secret);
+  receiver.statusFor = ({ payload }) => (payload === "refused" ? 500 : 204);
+  await receiver.start();
+  for (const name of ["taken", "refused"]) await publishBatch(cluster, `hooks/${name}`, [name]);
+  await reach(cluster, "hooks", { done: 1, dead: 1 }).finally(() => receiver.stop());
+  await publishBacklog(cluster, "hooks");
+  await reach(cluster, "hooks", { state: "down" });
+  const check = async (): Promise<string> => {
+    await reach(cluster, "hooks", { lag: 0, dead: 1, lost: 0 });
+    // Its own `maxAttempts` still counts a 500 at once, with no other message to tell by.
+    await publishBatch(cluster, "hooks/refused", ["refused"]);
+    await reach(cluster, "hooks", { lag: 0, dead: 2 });
+    if (receiver.ids.size !== TOPICS * EACH + 1 || Object.values(receiver.faults).some(Boolean))
+      report(`the webhook delivered ${receiver.ids.size} messages, with ${JSON.stringify(receiver.faults)}`);
+    return `a webhook delivered ${receiver.ids.size}`;
+  };
+  return { release: () => receiver.start(), check, close: () => receiver.stop() };
+}
+
+/** It has carried one message each way. Then the other broker is gone. */
+async function bridge(cluster: Cluster, report: Report): Promise<Subject> {
+  const far = await Cluster.start({ size: 1, terrain: new LoopbackTerrain(temporaryDirectory("far")) });
+  const broker = far.node(1);
+  const settings = {
+    filters: ["up/#"],
+    in: ["down/#"],
+    to: `mqtt://${broker.mqtt.host}:${broker.mqtt.port}`,
+  };
+  const arrive = async (at: Cluster, topic: string, payloads: readonly string[]): Promise<void> => {
+    // A message may come twice.
+    const stored = async (): Promise<string[]> => [
+      ...new Set((await recordsOf(at, topic)).map(({ payload }) => payload ?? "")),
+    ];
+    await waitUntil(async () => (await stored()).length >= payloads.length, PATIENCE_MS, POLL_MS);
+    const got = await stored();
+    if (String(got) !== String(payloads))
+      report(`the bridge brought ${got.length} of ${payloads.length} messages to ${topic}, or not in order`);
+  };
+  await askJson(cluster, "/consumers/uplink", withJson("PUT", settings));
+  await publishBatch(cluster, "up/a", ["first"]);
+  await reach(cluster, "uplink", { done: 1 });
+  await publishBatch(far, "down/a", ["first"]);
+  await arrive(cluster, "down/a", ["first"]);
+  await broker.kill();
+  const backlog = numbered("up", TOPICS * EACH);
+  await publishBatch(cluster, "up/a", backlog);
+  const release = async (): Promise<void> => {
+    await broker.start();
+    await publishBatch(far, "down/a", ["second"]);
+  };
+  const check = async (): Promise<string> => {
+    await reach(cluster, "uplink", { lag: 0, dead: 0, lost: 0 });
+    await arrive(far, "up/a", ["first", ...backlog]);
+    await arrive(cluster, "down/a", ["first", "second"]);
+    return `a bridge carried ${backlog.length + 1} out and 2 in`;
+  };
+  return { release, check, close: () => far.close() };
+}
+
+export class OpenJobs {
+  readonly #subjects: Subject[] = [];
+
+  /** While all nodes run the older build. Does nothing if that has no consumers. */
+  async begin(cluster: Cluster, report: Report): Promise<void> {
+    if ((await ask(cluster, "/consumers")).status === 404) return;
+    for (const make of [webhook, bridge, queue]) this.#subjects.push(await make(cluster, report));
+  }
+
+  /** When all nodes are replaced, the endpoint and the other broker return. */
+  async release(): Promise<void> {
+    for (const subject of this.#subjects) await subject.release?.();
+  }
+
+  /** Resolves with a line for the log. */
+  async check(): Promise<string> {
+    const lines: string[] = [];
+    for (const subject of this.#subjects) lines.push(await subject.check());
+    return `of the older build's open jobs, ${lines.join(", ") || "there were none"}`;
+  }
+
+  async close(): Promise<void> {
+    for (const subject of this.#subjects) await subject.close?.();
+  }
+}
