@@ -13,7 +13,11 @@ const USER_LIMITS: ReadonlySet<string> = new Set(["rate_limited", "quota_exceede
  * The JSON of the first successful answer; `undefined` without a body. No attempt starts after `timeoutMs`.
  * Throws the signal's reason on abort, else `JangadaError`, whose `mayBeDone` covers all attempts.
  */
-export function ask(nodes: Nodes, request: Request, timeoutMs = TIMEOUT_MS): Promise<unknown> {
+export function ask(
+  nodes: Nodes,
+  request: Request & { readonly pauseMsMax?: number },
+  timeoutMs = TIMEOUT_MS,
+): Promise<unknown> {
   const endsAt = performance.now() + timeoutMs;
   let node = nodes.current;
   const askCurrent = (): Promise<unknown> => {
@@ -23,7 +27,8 @@ export function ask(nodes: Nodes, request: Request, timeoutMs = TIMEOUT_MS): Pro
   const waitMs = (failure: JangadaError, attempt: number): number | undefined => {
     // One node's Retry-After does not delay trying the others, unless it is about the user's limits.
     const isHeeded = attempt % nodes.count === 0 || USER_LIMITS.has(failure.code);
-    const ms = (isHeeded ? (failure.retryAfterMs ?? 0) : 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
+    const wantedMs = (isHeeded ? (failure.retryAfterMs ?? 0) : 0) + fullJitterMs(attempt, FIRST_WAIT_MS_MAX);
+    const ms = Math.min(wantedMs, request.pauseMsMax ?? wantedMs);
     if (!isRetryable(failure) || performance.now() + ms >= endsAt) return undefined;
     nodes.leave(node);
     return ms;

@@ -1,6 +1,7 @@
 /** `Jangada.consume`: a consumer's jobs from any of the client's nodes. */
 import { ask, askAt } from "./ask.js";
 import type { Credentials } from "./credentials.js";
+import { Crew } from "./crew.js";
 import { isRetryable, JangadaError } from "./errors.js";
 import { ANSWER_MS_MAX } from "./exchange.js";
 import type { ConnectionState } from "./follow.js";
@@ -30,8 +31,8 @@ const AFTER_SECONDS_MAX = 7 * 24 * 3_600;
 
 /**
  * A message that is leased to this worker. Each answer resolves once it is committed: with true, or with false if the
- * receipt was stale, so that the job may run again. Only the first answer is sent. An answer throws `JangadaError` if no
- * node takes it within a minute.
+ * receipt was stale, so that the job may run again. Only the first answer is sent. While the cluster is away it is repeated.
+ * It throws `JangadaError` if a node refuses it, or if none takes it within a minute of the loop's end.
  */
 export class Job extends TopicMessage {
   /** From 1. */
@@ -73,6 +74,16 @@ function textOf(reason: unknown): string | undefined {
   return reason === undefined ? undefined : String(reason);
 }
 
+/** Each client's loops, by consumer. */
+const CREWS = new WeakMap<Nodes, Map<string, Crew>>();
+
+function crewOf(nodes: Nodes, name: string): Crew {
+  const crews = CREWS.get(nodes) ?? new Map<string, Crew>();
+  const crew = crews.get(name) ?? new Crew();
+  CREWS.set(nodes, crews.set(name, crew));
+  return crew;
+}
+
 export async function* consume(
   nodes: Nodes,
   credentials: Credentials,
@@ -82,6 +93,7 @@ export async function* consume(
   const path = consumerPath(name);
   let node = nodes.current;
   const source: JobSource = {
+    crew: crewOf(nodes, name),
     pull(wait) {
       node = nodes.current;
       const answerMsMax = wait * 1_000 + ANSWER_MS_MAX;

@@ -1,6 +1,7 @@
 /** The jobs that a worker holds: extends their leases until they are answered, and sends the answers in batches. */
-import { JangadaError } from "./errors.js";
+import { isRetryable, JangadaError } from "./errors.js";
 import type { MessageRecord } from "./message.js";
+import { pause } from "./retry.js";
 import { shaped } from "./shape.js";
 
 type Outcome = "done" | "retry" | "dead" | "release";
@@ -24,6 +25,8 @@ export interface Extension {
   readonly signal: AbortSignal;
   /** A silent node must be left while there is still time to ask another. */
   readonly answerMsMax: number;
+  /** A lease runs on once the cluster is back, so the pauses between tries must stay shorter than it. */
+  readonly pauseMsMax: number;
 }
 
 /** One attempt at one message. */
@@ -31,6 +34,8 @@ export interface Lease {
   readonly record: MessageRecord;
   readonly receipt: string;
   readonly attempt: number;
+  /** Its lease has run out before, so it may be the job that crashes workers. */
+  readonly isAlone: boolean;
   /** Aborted when an extension finds the receipt stale. */
   readonly lost: AbortController;
   /** The result of its first answer. */
@@ -53,9 +58,11 @@ const EXTENSIONS_PER_LEASE = 3;
 /** Also a long lease is extended this often, so that the worker soon learns of a seek or a removal. */
 const EXTEND_MS_MAX = 10_000;
 const ANSWER_MS_MIN = 1_000;
+const ANSWER_AGAIN_MS = 1_000;
 
 export class Leases {
   readonly #send: SendAcks;
+  readonly #isOver: () => boolean;
   readonly #held = new Set<Lease>();
   /** Ends the extension under way when nothing is held any more. */
   #holding = new AbortController();
@@ -67,17 +74,24 @@ export class Leases {
   #filling: Batch | undefined;
   #sent: Promise<unknown> = Promise.resolve();
 
-  constructor(send: SendAcks) {
+  /** Answers are repeated through an outage of any length, until `isOver` says that the worker wants to stop. */
+  constructor(send: SendAcks, isOver: () => boolean) {
+    this.#isOver = isOver;
     this.#send = send;
   }
 
-  /** Takes the leases of one pull. Those of the pull before must have been answered or dropped. */
-  hold(leases: readonly Lease[], ackWaitSeconds: number): void {
+  /**
+   * Takes the leases of one pull. Those of the pull before must have been answered or dropped. Resolves when none is held
+   * any more, and their answers have arrived or failed.
+   */
+  async hold(leases: readonly Lease[], ackWaitSeconds: number): Promise<void> {
     for (const lease of leases) this.#held.add(lease);
     this.#holding = new AbortController();
     this.#everyMs = Math.min(EXTEND_MS_MAX, (ackWaitSeconds * 1_000) / EXTENSIONS_PER_LEASE);
     this.#extendAtMs = performance.now() + this.#everyMs;
     this.#plan();
+    await new Promise((resolve) => this.#holding.signal.addEventListener("abort", resolve));
+    await this.#sent;
   }
 
   has(lease: Lease): boolean {
@@ -108,7 +122,7 @@ export class Leases {
   }
 
   /** Gives back what is still held, and resolves when all answers have arrived or failed. */
-  async end(): Promise<void> {
+  async giveBack(): Promise<void> {
     for (const lease of this.#held) void this.answer(lease, GIVE_BACK);
     await this.#sent;
   }
@@ -118,7 +132,7 @@ export class Leases {
       const acks: Acks = {};
       const stale = this.#sent.then(async () => {
         if (this.#filling?.acks === acks) this.#filling = undefined;
-        return staleIn(await this.#send(acks));
+        return staleIn(await this.#sendAnswers(acks));
       });
       this.#sent = stale.catch(() => undefined);
       this.#filling = { acks, stale, size: 0 };
@@ -130,6 +144,18 @@ export class Leases {
     batch.acks[outcome] = entries;
     batch.size += 1;
     return batch.stale;
+  }
+
+  /** Time without a leader does not count against a lease, so an answer is worth sending however late it is. */
+  async #sendAnswers(acks: Acks): Promise<unknown> {
+    for (;;) {
+      try {
+        return await this.#send(acks);
+      } catch (failure) {
+        if (!(failure instanceof JangadaError && isRetryable(failure)) || this.#isOver()) throw failure;
+        await pause(ANSWER_AGAIN_MS, undefined);
+      }
+    }
   }
 
   #plan(): void {
@@ -150,7 +176,11 @@ export class Leases {
     const leases = [...this.#held];
     if (leases.length === 0) return;
     this.#extendAtMs = performance.now() + this.#everyMs;
-    const extension = { signal: this.#holding.signal, answerMsMax: Math.max(ANSWER_MS_MIN, this.#everyMs) };
+    const extension = {
+      signal: this.#holding.signal,
+      answerMsMax: Math.max(ANSWER_MS_MIN, this.#everyMs),
+      pauseMsMax: this.#everyMs / 2,
+    };
     const extend = leases.map(({ receipt }) => receipt);
     const stale = await this.#send({ extend }, extension)
       .then(staleIn)

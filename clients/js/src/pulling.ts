@@ -1,6 +1,7 @@
 /** A worker's loop: pulls a consumer's jobs across lost connections, and holds their leases while it has them. */
+import { Crew, type Turn } from "./crew.js";
 import { JangadaError } from "./errors.js";
-import { type Answer, type Lease, Leases, type SendAcks } from "./leases.js";
+import { type Answer, GIVE_BACK, type Lease, Leases, type SendAcks } from "./leases.js";
 import { checkedRecord } from "./message.js";
 import { pause } from "./retry.js";
 import { shaped } from "./shape.js";
@@ -10,7 +11,11 @@ export interface JobSource {
   /** One request, which the node may hold for `waitSeconds`. Resolves with the answer's JSON. */
   pull(waitSeconds: number): Promise<unknown>;
   readonly ack: SendAcks;
+  /** Shared by the loops of one worker. */
+  readonly crew?: Crew;
   onOpen(): void;
+  /** A pull has found no job. */
+  onEmpty?(): void;
   /** Returns the wait before the next pull in milliseconds, or throws to give up. `attempt` counts failures in a row. */
   onLost(attempt: number, failure: JangadaError): number;
 }
@@ -20,6 +25,8 @@ export interface HeldJob extends Pick<Lease, "record" | "attempt"> {
   readonly lost: AbortSignal;
   /** Resolves with false for a stale receipt. */
   answer(answer: Answer): Promise<boolean>;
+  /** The job keeps its lease, but nothing works on it, so no other loop needs to wait for it. */
+  setAside(): void;
 }
 
 /** Below the 30 s after which many proxies end a silent request. */
@@ -40,25 +47,35 @@ export function consumerPath(name: string, rest = ""): string {
  * answered or the next one is asked for.
  */
 export async function* pulling(source: JobSource, signal?: AbortSignal): AsyncGenerator<HeldJob, void, void> {
-  const leases = new Leases(source.ack);
+  const { crew = new Crew() } = source;
+  let hasLeft = false;
+  const isOver = (): boolean => hasLeft || signal?.aborted === true;
+  const leases = new Leases(source.ack, isOver);
   let inHand: Lease | undefined;
   try {
-    for await (const { pulled, ackWaitSeconds } of pulls(source, signal)) {
-      leases.hold(pulled, ackWaitSeconds);
+    for await (const { pulled, ackWaitSeconds } of pulls(source, crew, signal)) {
+      const turn = await admit({ pulled, ackWaitSeconds }, leases, crew, signal);
       for (const lease of pulled) {
         await leases.extendIfDue();
-        if (signal?.aborted === true) return;
+        if (isOver()) return;
         if (!leases.has(lease)) continue;
         inHand = lease;
         const { record, attempt, lost } = lease;
-        yield { record, attempt, lost: lost.signal, answer: (answer) => leases.answer(lease, answer) };
+        yield {
+          record,
+          attempt,
+          lost: lost.signal,
+          answer: (answer) => leases.answer(lease, answer),
+          setAside: turn.end,
+        };
         inHand = undefined;
         leases.drop(lease);
       }
     }
   } finally {
+    hasLeft = true;
     if (inHand !== undefined) void leases.answer(inHand, LEFT);
-    await leases.end();
+    await leases.giveBack();
   }
 }
 
@@ -67,7 +84,30 @@ interface Pull {
   readonly ackWaitSeconds: number;
 }
 
-async function* pulls(source: JobSource, signal: AbortSignal | undefined): AsyncGenerator<Pull, void, void> {
+/** Holds the leases of a pull, gives back those that may not run now, and waits until the others may. */
+async function admit(
+  { pulled, ackWaitSeconds }: Pull,
+  leases: Leases,
+  crew: Crew,
+  signal?: AbortSignal,
+): Promise<Turn> {
+  const alone = pulled.find(({ isAlone }) => isAlone);
+  const turn = crew.begin(alone !== undefined);
+  void leases.hold(pulled, ackWaitSeconds).then(turn.end);
+  if (turn.isUnwelcome) await leases.giveBack();
+  else if (alone !== undefined) {
+    const others = pulled.filter((lease) => lease !== alone);
+    await Promise.allSettled(others.map((lease) => leases.answer(lease, GIVE_BACK)));
+    await turn.ready(signal);
+  }
+  return turn;
+}
+
+async function* pulls(
+  source: JobSource,
+  crew: Crew,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<Pull, void, void> {
   const isOver = (): boolean => signal?.aborted === true;
   let isOpen = false;
   let failures = 0;
@@ -77,7 +117,7 @@ async function* pulls(source: JobSource, signal: AbortSignal | undefined): Async
     let pull: Pull;
     try {
       // The first pull at a node does not wait, so that the caller learns at once that the node serves it.
-      pull = pullIn(await source.pull(wasOpen ? WAIT_SECONDS : 0));
+      pull = pullIn(await crew.pull(() => source.pull(wasOpen ? WAIT_SECONDS : 0), signal));
     } catch (failure) {
       if (isOver()) return;
       if (!(failure instanceof JangadaError)) throw failure;
@@ -89,8 +129,12 @@ async function* pulls(source: JobSource, signal: AbortSignal | undefined): Async
     isOpen = true;
     failures = 0;
     if (!wasOpen) source.onOpen();
-    if (pull.pulled.length > 0) yield pull;
-    else if (wasOpen) await pause(Math.max(0, startMs + EMPTY_PULL_MS_MIN - performance.now()), signal);
+    if (pull.pulled.length > 0) {
+      yield pull;
+      continue;
+    }
+    source.onEmpty?.();
+    if (wasOpen) await pause(Math.max(0, startMs + EMPTY_PULL_MS_MIN - performance.now()), signal);
   }
 }
 
@@ -101,11 +145,19 @@ function pullIn(answer: unknown): Pull {
     { messages: "object", ackWaitSeconds: "number" },
   );
   const pulled = messages.map((message): Lease => {
-    const { receipt, attempt, ...record } = shaped<Pick<Lease, "receipt" | "attempt">>(message, {
+    const { receipt, attempt, alone, ...record } = shaped<
+      Pick<Lease, "receipt" | "attempt"> & { alone?: unknown }
+    >(message, {
       receipt: "string",
       attempt: "number",
     });
-    return { record: checkedRecord(record), receipt, attempt, lost: new AbortController() };
+    return {
+      record: checkedRecord(record),
+      receipt,
+      attempt,
+      isAlone: alone === true,
+      lost: new AbortController(),
+    };
   });
   return { pulled, ackWaitSeconds };
 }

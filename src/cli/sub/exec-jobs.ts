@@ -1,27 +1,41 @@
 /** `jangada sub --consumer --exec`: a worker that runs a command for each job, and answers by its exit status. */
 import { setMaxListeners } from "node:events";
+import { Crew } from "../../../clients/js/src/crew.js";
 import { GIVE_BACK } from "../../../clients/js/src/leases.js";
 import type { HeldJob } from "../../../clients/js/src/pulling.js";
 import { ClientFailure } from "../base/failure.js";
 import { note } from "../base/output.js";
 import type { Ending, JobCommand } from "./job-command.js";
 import { answer, jobsOf, nameOf, type Work } from "./jobs.js";
+import { NotStarted, whyNotStarted } from "./not-started.js";
 
-/** A shell's statuses for a command that it cannot start (POSIX, Shell Command Language, 2.8.2). */
-const NOT_STARTED: ReadonlyMap<number, string> = new Map([
-  [126, "it is not executable (exit status 126); try chmod +x"],
-  [127, "it, or a program that it calls, was not found (exit status 127)"],
-]);
 /** A shell reports a command that a signal has ended with a status above this. */
 const SIGNALLED = 128;
 /** npm passes on the Ctrl-C that the terminal has already sent to this process, so one key makes two signals. */
 const SAME_SIGNAL_MS = 500;
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
+/** After a pull has found nothing, another loop's pull may still bring a job. */
+const OTHER_PULLS_MS = 1_000;
+
+/** A job whose command could not be started. Its loop stands still, and so keeps the lease. */
+interface Kept {
+  readonly job: HeldJob;
+  readonly ending: Ending;
+  readonly jobs: AsyncGenerator<HeldJob>;
+}
+
+function reasonOf(ending: Ending): string {
+  if ("error" in ending) return ending.error.message;
+  return "signal" in ending ? `ended by ${ending.signal}` : `exit status ${ending.status}`;
+}
 
 export class Worker {
   readonly #work: Work;
   readonly #command: JobCommand;
   readonly #stopping = new AbortController();
+  readonly #crew = new Crew();
+  readonly #notStarted = new NotStarted<Kept>();
+  #verdict: NodeJS.Timeout | undefined;
   #left: number;
   #signals = 0;
   #signalledMs = Number.NEGATIVE_INFINITY;
@@ -41,6 +55,9 @@ export class Worker {
     for (const signal of SIGNALS) process.on(signal, this.#onSignal);
     const loops = Array.from({ length: concurrency }, () => this.#loop().catch(this.#fail));
     await Promise.all(loops);
+    clearTimeout(this.#verdict);
+    this.#command.close();
+    await this.#giveBackKept();
     for (const signal of SIGNALS) process.off(signal, this.#onSignal);
     if (this.#failure !== undefined) throw this.#failure;
     return this.#isLastAnswerTaken ? 0 : 1;
@@ -48,11 +65,52 @@ export class Worker {
 
   /** Pulls one job at a time, so that a job never waits here while another worker is idle. */
   async #loop(): Promise<void> {
-    if (!this.#takeTurn()) return;
-    for await (const job of jobsOf(this.#work, () => 1, this.#stopping.signal)) {
-      this.#isLastAnswerTaken = await this.#answer(job, await this.#command.run(job.record, job.attempt));
-      if (!this.#takeTurn()) return;
+    let jobs = this.#jobs();
+    while (this.#takeTurn()) {
+      const next = await jobs.next();
+      if (next.done === true) return;
+      const job = next.value;
+      clearTimeout(this.#verdict);
+      const ending = await this.#command.run(job, this.#stopping.signal);
+      const isStarted = whyNotStarted(ending) === undefined;
+      if (isStarted || this.#notStarted.blames(job.record.id)) {
+        const blamed = isStarted && this.#signals === 0 ? this.#notStarted.hasRun() : [];
+        const answered = this.#answer(job, ending);
+        await Promise.all(
+          blamed.map((kept) => this.#answer(kept.job, kept.ending).then(() => kept.jobs.return(null))),
+        );
+        this.#isLastAnswerTaken = await answered;
+        continue;
+      }
+      job.setAside();
+      this.#notStarted.keep({ job, ending, jobs });
+      if (this.#notStarted.isCommandWrong) this.#stopping.abort();
+      jobs = this.#jobs();
     }
+    await jobs.return(null);
+  }
+
+  #jobs(): AsyncGenerator<HeldJob> {
+    return jobsOf(this.#work, () => 1, this.#stopping.signal, { crew: this.#crew, onEmpty: this.#onEmpty });
+  }
+
+  /** With no job left that could show that the command works, the worker stops. */
+  readonly #onEmpty = (): void => {
+    if (!this.#notStarted.isInDoubt) return;
+    clearTimeout(this.#verdict);
+    this.#verdict = setTimeout(() => {
+      if (this.#notStarted.isInDoubt && this.#command.running === 0) this.#stopping.abort();
+    }, OTHER_PULLS_MS);
+  };
+
+  async #giveBackKept(): Promise<void> {
+    const kept = this.#notStarted.take();
+    const [first] = kept;
+    if (first === undefined) return;
+    const which = kept.length === 1 ? `The job (${nameOf(first.job)}) was` : `${kept.length} jobs were`;
+    const text = `the command of --exec cannot be started: ${whyNotStarted(first.ending)}. ${which} given back`;
+    this.#fail(new ClientFailure("exec_failed", text));
+    await Promise.all(kept.map(({ job, jobs }) => answer(job, GIVE_BACK).then(() => jobs.return(null))));
   }
 
   /** Counted before the pull, so that the loops together take no more than `--count`. */
@@ -61,18 +119,16 @@ export class Worker {
     return this.#left >= 0;
   }
 
-  #answer(job: HeldJob, ending: Ending): Promise<boolean> {
+  async #answer(job: HeldJob, ending: Ending): Promise<boolean> {
     const status = "status" in ending ? ending.status : Number.POSITIVE_INFINITY;
     if (status === 0) return answer(job, { outcome: "done" });
-    const cause = "error" in ending ? ending.error.message : NOT_STARTED.get(status);
-    if (cause !== undefined) {
-      const text = `the command of --exec cannot be started: ${cause}. The message was given back`;
-      this.#fail(new ClientFailure("exec_failed", text));
-      return answer(job, GIVE_BACK);
+    if (job.lost.aborted) {
+      note(`${nameOf(job)}: its lease was lost, so its command was ended`);
+      return true;
     }
     // A service manager signals the commands together with the worker. That is no fault of the job.
     if (this.#signals > 1 || (this.#signals > 0 && status > SIGNALLED)) return answer(job, GIVE_BACK);
-    const reason = "signal" in ending ? `ended by ${ending.signal}` : `exit status ${status}`;
+    const reason = reasonOf(ending);
     note(`${nameOf(job)}: ${reason}`);
     return answer(job, { outcome: "retry", reason });
   }

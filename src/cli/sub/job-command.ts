@@ -1,16 +1,28 @@
 /** Runs the command of `--exec` for one job. Nothing of a message ever becomes part of the command's text. */
-import { type ChildProcess, type SpawnOptions, spawn, spawnSync } from "node:child_process";
-import { type MessageRecord, TopicMessage } from "../../../clients/js/src/message.js";
+import { type SpawnOptions, spawn, spawnSync } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
+import { TopicMessage } from "../../../clients/js/src/message.js";
+import type { HeldJob } from "../../../clients/js/src/pulling.js";
 import { ConfigError } from "../../errors.js";
-import { oneLine } from "../base/output.js";
+import { note, oneLine } from "../base/output.js";
+import { Guard, hasProcesses, IS_WINDOWS, SHELL, signalSession } from "./job-processes.js";
 
-const IS_WINDOWS = process.platform === "win32";
-const SHELL = "/bin/sh";
+const SIGNALS = "TERM INT HUP";
 /**
- * Node gives a child a socket, which a program cannot open as /dev/stdin, so `cat` makes a real pipe of it. The trap makes
- * this shell outlive a signal, and wait for the command.
+ * Node gives a child a socket, which a program cannot open as /dev/stdin, so `cat` makes a real pipe of it. A service manager
+ * signals every process, so this shell and `cat` ignore that: the command gets all of its input, and is waited for.
  */
-const WRAPPER = `trap : TERM; command -p cat | ${SHELL} -c "$1"`;
+const WRAPPER = `trap '' ${SIGNALS}; command -p cat | { trap - ${SIGNALS}; exec ${SHELL} -c "$1"; }`;
+/** In a pipeline or a substitution, a signal can end a program unnoticed, and the next one then works on half its input. */
+const HIDES_A_STATUS = /\$\(|`|(?<!\|)\|(?!\|)/;
+/** How long a command may take to end once its lease is lost. */
+const LOST_GRACE_MS = 5_000;
+const POLL_MS = 100;
+
+/** A signal would end the command's shell at once. With a trap, it waits for the running program, and goes on if that succeeds. */
+function patient(command: string): string {
+  return `trap '${HIDES_A_STATUS.test(command) ? "" : "[ $? = 0 ] || "}exit 143' ${SIGNALS}; ${command}`;
+}
 
 /** How a command ended. */
 export type Ending = { readonly status: number } | { readonly signal: string } | { readonly error: Error };
@@ -41,7 +53,9 @@ export function environmentOf(base: URL, consumer: string, passesLogin: boolean)
 export class JobCommand {
   readonly #command: string;
   readonly #environment: NodeJS.ProcessEnv;
-  readonly #running = new Set<ChildProcess>();
+  /** The sessions of the running commands. */
+  readonly #running = new Set<number>();
+  readonly #guard = new Guard(({ message }) => note(`commands may outlive a killed worker: ${message}`));
 
   constructor(command: string, environment: NodeJS.ProcessEnv) {
     this.#command = command;
@@ -52,8 +66,29 @@ export class JobCommand {
     return this.#running.size;
   }
 
-  /** Never rejects. */
-  run(record: MessageRecord, attempt: number): Promise<Ending> {
+  /** Ends the command if the job's lease is lost. `stopping` says that it may have been signalled. Never rejects. */
+  async run(job: HeldJob, stopping: AbortSignal): Promise<Ending> {
+    const { session, ended } = this.#start(job);
+    if (session === undefined) return await ended;
+    this.#guard.watch(this.#running.add(session));
+    let killer: NodeJS.Timeout | undefined;
+    const onLost = (): void => {
+      signalSession(session, "SIGTERM");
+      killer = setTimeout(() => signalSession(session, "SIGKILL"), LOST_GRACE_MS);
+    };
+    job.lost.addEventListener("abort", onLost);
+    const ending = await ended;
+    // A signal may have ended a script, but not the program that it started. The job must not come again beside that.
+    const isCutShort = (stopping.aborted || job.lost.aborted) && !("status" in ending && ending.status === 0);
+    while (isCutShort && hasProcesses(session)) await sleep(POLL_MS);
+    job.lost.removeEventListener("abort", onLost);
+    clearTimeout(killer);
+    this.#running.delete(session);
+    this.#guard.watch(this.#running);
+    return ending;
+  }
+
+  #start({ record, attempt }: HeldJob): { session: number | undefined; ended: Promise<Ending> } {
     const env = {
       ...this.#environment,
       JANGADA_TOPIC: record.topic,
@@ -62,32 +97,32 @@ export class JobCommand {
       JANGADA_CONTENT_TYPE: record.contentType ?? "",
     };
     const options: SpawnOptions = { env, stdio: ["pipe", "inherit", "inherit"] };
-    return new Promise<Ending>((resolve) => {
-      // In a process group of its own, the command does not get the terminal's Ctrl-C, and can finish.
+    let session: number | undefined;
+    const ended = new Promise<Ending>((resolve) => {
+      // In a session of its own, the command does not get the terminal's Ctrl-C, and can finish.
       const child = IS_WINDOWS
         ? spawn(this.#command, { ...options, shell: true })
-        : spawn(SHELL, ["-c", WRAPPER, "jangada", this.#command], { ...options, detached: true });
+        : spawn(SHELL, ["-c", WRAPPER, "jangada", patient(this.#command)], { ...options, detached: true });
       const end = (ending: Ending): void => {
-        this.#running.delete(child);
         child.stdin?.destroy();
         resolve(ending);
       };
-      this.#running.add(child);
+      session = child.pid;
       child.on("error", (error) => end({ error }));
       child.on("exit", (status, signal) => end(status === null ? { signal: String(signal) } : { status }));
       // A command need not read its input.
       child.stdin?.on("error", () => undefined).end(new TopicMessage(record).bytes());
     }).catch((error: Error) => ({ error }));
+    return { session, ended };
   }
 
   /** Signals the running commands and the processes that they have started. */
   kill(signal: NodeJS.Signals): void {
-    for (const { pid } of this.#running) {
-      try {
-        if (pid !== undefined) process.kill(IS_WINDOWS ? pid : -pid, signal);
-      } catch {
-        // It has ended meanwhile.
-      }
-    }
+    for (const session of this.#running) signalSession(session, signal);
+  }
+
+  /** Call it when no command runs any more. */
+  close(): void {
+    this.#guard.close();
   }
 }

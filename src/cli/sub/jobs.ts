@@ -8,7 +8,7 @@ import { withJson } from "../consumers/api.js";
 import { address, jsonOf, requestOnce, SILENCE_MS_MAX } from "../remote/http.js";
 import { isWorthRetrying, retryWaitMs } from "../remote/http-failure.js";
 
-/** How long an answer is tried again: through the restart of a node, but briefly once the user has asked to stop. */
+/** How long one round of tries for an answer takes. Once the user has asked to stop, it is brief, and the last. */
 const ANSWER_MS_MAX = 60_000;
 const STOPPING_ANSWER_MS_MAX = 3_000;
 
@@ -24,10 +24,12 @@ export function jobsOf(
   { base, consumer }: Work,
   max: () => number,
   signal: AbortSignal,
+  shared: Pick<JobSource, "crew" | "onEmpty"> = {},
 ): AsyncGenerator<HeldJob> {
   const path = consumerPath(consumer);
   let hasAnswered = false;
   const source: JobSource = {
+    ...shared,
     async pull(wait) {
       const url = address(base, `${path}/pull`, { max: max(), wait });
       return jsonOf(await requestOnce(url, { method: "POST", signal }, wait * 1_000 + SILENCE_MS_MAX));
@@ -39,7 +41,7 @@ export function jobsOf(
         const isInTime =
           performance.now() - startMs < (signal.aborted ? STOPPING_ANSWER_MS_MAX : ANSWER_MS_MAX);
         return isInTime && isWorthRetrying(failure, true)
-          ? retryWaitMs(attempt, failure.retryAfterMs)
+          ? Math.min(retryWaitMs(attempt, failure.retryAfterMs), extension?.pauseMsMax ?? ANSWER_MS_MAX)
           : undefined;
       };
       const send = (): Promise<string> =>

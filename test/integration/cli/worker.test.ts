@@ -1,4 +1,5 @@
 /** `jangada sub --consumer`, with and without `--exec`, as a process at a real node. */
+import { execFileSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,7 +8,7 @@ import { Jangada } from "../../../clients/js/src/index.js";
 import { environmentOf } from "../../../src/cli/sub/job-command.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { addConsumer, askConsumer } from "../clients/consumer-admin.js";
-import { emptyFolder } from "./pseudo-terminal.js";
+import { emptyFolder, needs } from "./pseudo-terminal.js";
 import { outcomeOf, saying, start } from "./support.js";
 
 let broker: TestNode;
@@ -120,5 +121,100 @@ describe("--exec", () => {
     await expect.poll(() => !child.kill("SIGINT")).toBe(true);
     expect((await outcome).stdout.toString()).toBe("");
     expect(await stateOf("stuck")).toMatchObject({ done: 0, open: 0, lag: 1 });
+  });
+});
+
+/** The processes below `pid`, and itself. */
+function familyOf(pid: number): number[] {
+  const rows = execFileSync("ps", ["-A", "-o", "pid=,ppid="], { encoding: "utf8" }).trim().split("\n");
+  const pairs = rows.map((row) => row.trim().split(/\s+/).map(Number));
+  const family = [pid];
+  for (const parent of family) for (const [id = 0, of] of pairs) if (of === parent) family.push(id);
+  return family;
+}
+
+describe("--exec, when every process gets SIGTERM", () => {
+  const JOB = `process.on("SIGTERM", () => setTimeout(async () => {
+    console.log((await require("node:stream/consumers").buffer(process.stdin)).length);
+    process.exit();
+  }, 300));
+  setInterval(() => {}, 1000);
+  console.error("begun");`;
+  const PROGRAM = '"$NODE" -e "$JOB"';
+
+  it.each([
+    ["with-exec", `exec ${PROGRAM}`, { done: 1, lag: 0 }],
+    ["without-exec", PROGRAM, { done: 1, lag: 0 }],
+    ["in-a-list", `cd / && ${PROGRAM} && true`, { done: 1, lag: 0 }],
+    // The script dies of the signal, so nobody learns how its program has ended.
+    ["in-a-script", `sh -c '${PROGRAM}; true'`, { done: 0, lag: 1 }],
+  ])("a job that catches it gets its whole payload, and is waited for: %s", async (name, command, state) => {
+    await queue(name, ["x".repeat(300_000)], { maxAttempts: 1 });
+    const read = join(emptyFolder(), "read");
+    const child = worker(name, ["--exec", `${command.replace(PROGRAM, '$& > "$READ"')}`], {
+      NODE: process.execPath,
+      JOB,
+      READ: read,
+    });
+    await saying(child.stderr, "begun");
+    const exited = once(child, "exit");
+    for (const pid of familyOf(Number(child.pid))) process.kill(pid, "SIGTERM");
+    expect(await exited).toEqual([0, null]);
+    expect(readFileSync(read, "utf8")).toBe("300000\n");
+    expect(await stateOf(name)).toMatchObject({ ...state, open: 0, dead: 0 });
+  });
+
+  it.each([
+    ["list", "sh -c 'echo begun >&2; exec sleep 600'; true"],
+    ["substitution", `echo "$(sh -c 'echo begun >&2; exec sleep 600')"`],
+  ])("a job that dies of it is given back, though its %s would succeed", async (name, command) => {
+    await queue(name, ["1"], { maxAttempts: 1 });
+    const child = worker(name, ["--exec", command]);
+    await saying(child.stderr, "begun");
+    for (const pid of familyOf(Number(child.pid))) process.kill(pid, "SIGTERM");
+    expect((await outcomeOf(child)).code).toBe(0);
+    expect(await stateOf(name)).toMatchObject({ done: 0, dead: 0, open: 0, lag: 1 });
+  });
+});
+
+describe("--exec ends its command", () => {
+  const STUBBORN = `sh -c 'trap "" TERM; echo begun; sleep 20; echo finished'`;
+
+  it.for([
+    ["killed", STUBBORN],
+    ["killed-timeout", `timeout 60 ${STUBBORN}`],
+  ] as const)("when the worker is %s", async ([name, command], context) => {
+    if (command.startsWith("timeout")) needs(context, "timeout");
+    await queue(name, ["1"]);
+    const child = worker(name, ["--exec", command]);
+    await saying(child.stdout, "begun");
+    child.kill("SIGKILL");
+    // The output closes only when all processes of the command have ended.
+    expect((await outcomeOf(child)).stdout.toString()).toBe("");
+  });
+
+  it("when the lease is lost, also if it ignores SIGTERM", async () => {
+    await queue("lost", ["1"], { ackWaitSeconds: 1 });
+    const child = worker("lost", ["--count", "1", "--exec", STUBBORN]);
+    await saying(child.stdout, "begun");
+    await askConsumer(broker.url, "lost", "PATCH", { seek: "latest" });
+    const { stdout, stderr } = await outcomeOf(child);
+    expect([stdout.toString(), stderr]).toEqual(["", expect.stringContaining("its lease was lost")]);
+  });
+});
+
+describe("--exec with exit status 127", () => {
+  it("blames a rare job, also the first, and does the others", async () => {
+    await queue("rare", ["127", "0", "0", "127", "0"], { maxAttempts: 2 });
+    worker("rare", ["--exec", 'exit "$(cat)"']);
+    const lastError = { message: "exit status 127" };
+    await expect.poll(() => stateOf("rare")).toMatchObject({ done: 3, dead: 2, lag: 0, lastError });
+  });
+
+  it("stops when the command goes missing, before the queue is dead", async () => {
+    await queue("removed", ["0", ...Array.from({ length: 150 }, () => "127")], { maxAttempts: 1 });
+    const { code, stderr } = await outcomeOf(worker("removed", ["--exec", 'exit "$(cat)"']));
+    expect([code, stderr]).toEqual([1, expect.stringContaining("100 jobs were given back")]);
+    expect(await stateOf("removed")).toMatchObject({ done: 1, dead: 3, open: 0, lag: 147 });
   });
 });

@@ -1,9 +1,9 @@
 /** `consume` and delayed publishes, at a real node and at played ones. */
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from "vitest";
 import { type ConnectionState, Jangada, type Job } from "../../../clients/js/src/index.js";
-import { type JobSource, pulling } from "../../../clients/js/src/pulling.js";
 import { TcpProxy } from "../../support/tcp-proxy.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { standIn } from "../cli/support.js";
 import { addConsumer, askConsumer } from "./consumer-admin.js";
 import { answer, hangUp, playNode } from "./played-node.js";
 
@@ -16,7 +16,6 @@ beforeAll(async () => {
 afterAll(() => node.close());
 afterEach(() => {
   vi.restoreAllMocks();
-  vi.useRealTimers();
 });
 
 async function queue(name: string, payloads: readonly string[], settings: object = {}): Promise<void> {
@@ -118,52 +117,55 @@ describe("the loop", () => {
   });
 });
 
-describe("leases", () => {
-  /** Each pull gives `count` jobs with leases of 3 s. */
-  function played(count: number, stale: readonly string[] = []) {
-    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
-    const record = { topic: "t", offset: 0, timestamp: 1, payload: "", attempt: 1 };
-    const messages = Array.from({ length: count }, (_, nth) => ({
-      ...record,
-      id: `${nth}`,
-      receipt: `r${nth}`,
-    }));
-    const ack = vi.fn<JobSource["ack"]>(async () => ({ stale }));
-    const pull = async () => ({ messages, ackWaitSeconds: 3 });
-    const jobs = pulling({ pull, ack, onOpen: () => undefined, onLost: () => 0 });
-    return { jobs, ack, sent: () => ack.mock.calls.map(([acks]) => acks) };
-  }
-
-  it("of the present job and of those ahead are extended, also after a failure, and no timer outlives the loop", async () => {
-    const { jobs, ack, sent } = played(2);
-    const { value: job } = await jobs.next();
-    ack.mockRejectedValueOnce(new Error("no node"));
-    await vi.advanceTimersByTimeAsync(2_000);
-    await job?.answer({ outcome: "done" });
-    await vi.advanceTimersByTimeAsync(1_000);
-    const both = { extend: ["r0", "r1"] };
-    expect(sent()).toEqual([both, both, { done: ["r0"] }, { extend: ["r1"] }]);
-    await jobs.return();
-    expect(vi.getTimerCount()).toBe(0);
-  });
-
-  it("that were lost while their jobs waited are passed over, though the work has kept timers from firing", async () => {
-    const { jobs } = played(3, ["r1"]);
-    await jobs.next();
-    vi.spyOn(performance, "now").mockReturnValue(performance.now() + 5_000);
-    expect((await jobs.next()).value?.record.id).toBe("2");
-    await jobs.return();
-  });
-
-  it("are answered in batches of a bounded size", async () => {
-    const { jobs, ack, sent } = played(600);
-    const first = Promise.resolve().then(
-      () => new Promise((resolve) => setTimeout(resolve, 1, { stale: [] })),
-    );
-    ack.mockReturnValueOnce(first);
-    for (let nth = 0; nth < 600; nth += 1) void (await jobs.next()).value?.answer({ outcome: "done" });
-    await Promise.all([jobs.return(), vi.advanceTimersByTimeAsync(1)]);
-    expect(sent().map(({ done }) => done?.length)).toEqual([1, 250, 250, 99]);
+describe("a job that comes alone", () => {
+  it("begins when the other loops' answers have arrived, and nothing runs or is pulled beside it", async () => {
+    const events: string[] = [];
+    const pulls: ((id: string) => void)[] = [];
+    const front = await standIn(({ url, body }, response) => {
+      if (url.includes("/ack")) {
+        events.push(String(body));
+        response.end('{"stale":[]}');
+        return;
+      }
+      pulls.push((id) => {
+        const job = { id, receipt: id, topic: "t", offset: 0, timestamp: 1, payload: "", attempt: 1 };
+        response.end(
+          JSON.stringify({ messages: [{ ...job, alone: id === "suspect" }], ackWaitSeconds: 600 }),
+        );
+      });
+    });
+    onTestFinished(front.close);
+    const worker = new Jangada(front.url);
+    const ended = new AbortController();
+    onTestFinished(() => ended.abort());
+    const loop = async (): Promise<Job> => {
+      const job = await nextOf(worker.consume("a", { signal: ended.signal }));
+      events.push(`began ${job.id}`);
+      return job;
+    };
+    const serve = async (nth: number, id: string): Promise<void> => {
+      await expect.poll(() => pulls.length).toBeGreaterThan(nth);
+      pulls[nth]?.(id);
+    };
+    const [running] = await Promise.all([loop(), serve(0, "running")]);
+    const suspect = loop();
+    await expect.poll(() => pulls.length).toBe(2);
+    const late = loop();
+    await expect.poll(() => pulls.length).toBe(3);
+    await serve(1, "suspect");
+    // A round trip, so that the suspect arrives first.
+    await fetch(`${node.url}/consumers`);
+    await serve(2, "late");
+    await expect.poll(() => events.length).toBeGreaterThan(1);
+    await running.done();
+    const alone = await suspect;
+    expect(pulls).toHaveLength(3);
+    await alone.done();
+    await Promise.all([serve(3, "late"), late.then((job) => job.done())]);
+    expect(events).toEqual([
+      ...["began running", '{"release":["late"]}', '{"done":["running"]}'],
+      ...["began suspect", '{"done":["suspect"]}', "began late", '{"done":["late"]}'],
+    ]);
   });
 });
 

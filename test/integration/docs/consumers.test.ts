@@ -1,12 +1,12 @@
 /** The commands of docs/background-work.md in one shell, in their order, and its Python worker, beside a real node. */
-import { spawn } from "node:child_process";
+import { type ChildProcessWithoutNullStreams, spawn } from "node:child_process";
 import { expect, it, onTestFinished } from "vitest";
 import { Jangada } from "../../../clients/js/src/index.js";
 import { findProgram } from "../../../load/lib/paths.js";
 import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 import { needs } from "../cli/pseudo-terminal.js";
-import { saying } from "../cli/support.js";
+import { outcomeOf, saying, standIn } from "../cli/support.js";
 import { addConsumer, askConsumer } from "../clients/consumer-admin.js";
 import { commandsIn } from "./doc-commands.js";
 import { Shell } from "./shell.js";
@@ -29,18 +29,63 @@ it("the commands do what the page says", { timeout: 120_000 }, async (context) =
   expect(waiting).toMatch(/^lamp\/off\t.*\nlamp\/off\thall\t.*\n$/);
 });
 
-it("the Python worker has ten lines, and does its jobs", async (context) => {
+const WORK = "print(topic, payload.decode(), flush=True)";
+
+/** The page's worker, whose work goes on with `more` after it has printed its job. */
+function pythonWorker(url: string, more: string): ChildProcessWithoutNullStreams {
+  const program = /```python\n(.*?)\n```/s.exec(PAGE)?.[1] ?? "";
+  const changed = program.replace(DOCUMENTED_URL, url).replace(WORK, `${WORK}; ${more}`);
+  const worker = spawn("python3", ["-c", changed], { env: { PATH: process.env["PATH"] } });
+  onTestFinished(() => void worker.kill("SIGKILL"));
+  return worker;
+}
+
+it("the Python worker does its jobs, and has one that fails retried", async (context) => {
   needs(context, "python3");
   const { url, close } = await startTestNode();
   onTestFinished(close);
-  const program = /```python\n(.*?)\n```/s.exec(PAGE)?.[1] ?? "";
-  expect(program.split("\n").length).toBeLessThanOrEqual(10);
-  await addConsumer(url, "jobs");
-  const worker = spawn("python3", ["-c", program.replace(DOCUMENTED_URL, url)], {
-    env: { PATH: process.env["PATH"] },
-  });
-  onTestFinished(() => void worker.kill("SIGKILL"));
+  await addConsumer(url, "jobs", { maxAttempts: 2 });
+  const worker = pythonWorker(url, "1 / len(payload)");
   await new Jangada(url).publishBatch("jobs/mail", ["one", "two"]);
   await saying(worker.stdout, "jobs/mail one\njobs/mail two\n");
-  await expect.poll(() => askConsumer(url, "jobs"), { timeout: 10_000 }).toMatchObject({ done: 2, lag: 0 });
+  await new Jangada(url).publish("jobs/mail", "");
+  const lastError = { message: expect.stringContaining("ZeroDivisionError") };
+  await expect
+    .poll(() => askConsumer(url, "jobs"))
+    .toMatchObject({ done: 2, retried: 1, dead: 1, lastError });
 });
+
+it("the Python worker keeps a long job, and finishes it through an outage and SIGTERM", async (context) => {
+  needs(context, "python3");
+  const { url, close } = await startTestNode();
+  onTestFinished(close);
+  const link = await cutLink(url);
+  await addConsumer(url, "jobs", { ackWaitSeconds: 2 });
+  const worker = pythonWorker(link.url, "input()");
+  await new Jangada(url).publish("jobs/mail", "long");
+  await saying(worker.stdout, "jobs/mail long\n");
+  await expect.poll(() => link.passed.filter((body) => body.includes("extend")).length).toBeGreaterThan(3);
+  expect(await askConsumer(url, "jobs")).toMatchObject({ open: 1, retried: 0 });
+  link.isCut = true;
+  worker.kill("SIGTERM");
+  worker.stdin.write("\n");
+  await expect.poll(() => link.refused.some((body) => body.includes("done"))).toBe(true);
+  link.isCut = false;
+  expect((await outcomeOf(worker)).code).toBe(0);
+  expect(await askConsumer(url, "jobs")).toMatchObject({ done: 1, lag: 0 });
+});
+
+/** Stands before a node, and hangs up on each request while it is cut. It notes the requests' bodies. */
+async function cutLink(url: string) {
+  const link = { url: "", isCut: false, passed: [] as string[], refused: [] as string[] };
+  const front = await standIn(async ({ url: path, body }, response) => {
+    (link.isCut ? link.refused : link.passed).push(String(body));
+    if (link.isCut) return void response.destroy();
+    const headers = { "content-type": "application/json" };
+    const answer = await fetch(url + path, { method: "POST", headers, body: String(body) });
+    response.writeHead(answer.status).end(await answer.text());
+  });
+  onTestFinished(front.close);
+  link.url = front.url;
+  return link;
+}

@@ -1,0 +1,75 @@
+/** The leases of a worker's loop on a fake clock. No node runs here, since its timers would be faked too. */
+import { afterEach, describe, expect, it, vi } from "vitest";
+import { JangadaError } from "../../../clients/js/src/errors.js";
+import { type JobSource, pulling } from "../../../clients/js/src/pulling.js";
+
+afterEach(() => {
+  vi.restoreAllMocks();
+  vi.useRealTimers();
+});
+
+describe("leases", () => {
+  /** Each pull gives `count` jobs with leases of 3 s. */
+  function played(count: number, stale: readonly string[] = []) {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+    const record = { topic: "t", offset: 0, timestamp: 1, payload: "", attempt: 1 };
+    const messages = Array.from({ length: count }, (_, nth) => ({
+      ...record,
+      id: `${nth}`,
+      receipt: `r${nth}`,
+    }));
+    const ack = vi.fn<JobSource["ack"]>(async () => ({ stale }));
+    const pull = async () => ({ messages, ackWaitSeconds: 3 });
+    const jobs = pulling({ pull, ack, onOpen: () => undefined, onLost: () => 0 });
+    return { jobs, ack, sent: () => ack.mock.calls.map(([acks]) => acks) };
+  }
+
+  it("of the present job and of those ahead are extended, also after a failure, and no timer outlives the loop", async () => {
+    const { jobs, ack, sent } = played(2);
+    const { value: job } = await jobs.next();
+    ack.mockRejectedValueOnce(new Error("no node"));
+    await vi.advanceTimersByTimeAsync(2_000);
+    await job?.answer({ outcome: "done" });
+    await vi.advanceTimersByTimeAsync(1_000);
+    const both = { extend: ["r0", "r1"] };
+    expect(sent()).toEqual([both, both, { done: ["r0"] }, { extend: ["r1"] }]);
+    await jobs.return();
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it("that were lost while their jobs waited are passed over, though the work has kept timers from firing", async () => {
+    const { jobs } = played(3, ["r1"]);
+    await jobs.next();
+    vi.spyOn(performance, "now").mockReturnValue(performance.now() + 5_000);
+    expect((await jobs.next()).value?.record.id).toBe("2");
+    await jobs.return();
+  });
+
+  it("outlast an outage of any length, and so do their answers, until the loop ends", async () => {
+    const { jobs, ack } = played(2);
+    const away = new JangadaError("no_leader", "no leader", { status: 503 });
+    const { value: job } = await jobs.next();
+    ack.mockRejectedValue(away);
+    await vi.advanceTimersByTimeAsync(600_000);
+    const answered = job?.answer({ outcome: "done" });
+    await vi.advanceTimersByTimeAsync(600_000);
+    ack.mockResolvedValue({ stale: [] });
+    await vi.advanceTimersByTimeAsync(1_000);
+    expect([job?.lost.aborted, await answered]).toEqual([false, true]);
+    ack.mockRejectedValue(away);
+    const last = (await jobs.next()).value?.answer({ outcome: "done" });
+    await Promise.all([jobs.return(), vi.advanceTimersByTimeAsync(1_000)]);
+    await expect(last).rejects.toBe(away);
+  });
+
+  it("are answered in batches of a bounded size", async () => {
+    const { jobs, ack, sent } = played(600);
+    const first = Promise.resolve().then(
+      () => new Promise((resolve) => setTimeout(resolve, 1, { stale: [] })),
+    );
+    ack.mockReturnValueOnce(first);
+    for (let nth = 0; nth < 600; nth += 1) void (await jobs.next()).value?.answer({ outcome: "done" });
+    await Promise.all([jobs.return(), vi.advanceTimersByTimeAsync(1)]);
+    expect(sent().map(({ done }) => done?.length)).toEqual([1, 250, 250, 99]);
+  });
+});
