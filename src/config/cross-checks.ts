@@ -69,7 +69,7 @@ function checkTls(checker: Checker): void {
   const { tlsCert, mqttAdvertise, mqttPort, mqttsPort } = checker.config;
   for (const key of ["tlsKey", "tlsClientCa", "mqttsPort", "httpsPort"] as const) {
     // A file that lists every default asks for no TLS.
-    const isAsked = checker.config[key] !== SETTINGS[key].defaultValue && checker.config[key] !== 0;
+    const isAsked = ![SETTINGS[key].defaultValue, 0, "off"].includes(checker.config[key]);
     checker.refuse(tlsCert === null && isAsked, key, "needs --tls-cert; `jangada certs init` makes one");
   }
   checker.refuse(

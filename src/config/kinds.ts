@@ -55,14 +55,18 @@ export function count(least: number, most: number, placeholder = "N"): Kind<numb
   return ranged(placeholder, `a whole number from ${least} to ${most}`, [least, most], read, String);
 }
 
-/** A whole number from 0 to `most`, or the word `auto`. */
-export function countOrAuto(most: number): Kind<number | "auto"> {
+/** A whole number from 0 to `most`, or the word. */
+export function countOr<Word extends string>(
+  word: Word,
+  most: number,
+  placeholder = "N",
+): Kind<number | Word> {
   const number = count(0, most);
-  const expected = `${number.expected}, or auto`;
+  const expected = `${number.expected}, or ${word}`;
   const read = (raw: unknown): unknown =>
-    typeof raw === "string" && /^\s*auto\s*$/i.test(raw) ? "auto" : number.schema.safeParse(raw).data;
-  const schema = z.preprocess(read, z.union([z.literal("auto"), z.int()], must(expected)));
-  return { placeholder: "N|auto", expected, schema, format: String };
+    typeof raw === "string" && raw.trim().toLowerCase() === word ? word : number.schema.safeParse(raw).data;
+  const schema = z.preprocess(read, z.union([z.literal(word), z.int()], must(expected)));
+  return { placeholder: `${placeholder}|${word}`, expected, schema, format: String };
 }
 
 /** A size of at least `least` bytes and at most `most`. */

@@ -39,7 +39,7 @@ export interface ServeConfig {
   readonly tlsKey: string | null;
   readonly tlsClientCa: string | null;
   readonly allowPlainMqtt: boolean;
-  readonly mqttsPort: number;
+  readonly mqttsPort: number | "off";
   readonly httpsPort: number;
   /** Addresses and networks whose connections may begin with a PROXY header. */
   readonly proxyProtocolFrom: readonly string[];

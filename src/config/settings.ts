@@ -6,7 +6,7 @@ import { limits } from "../limits/limits.js";
 import {
   bytes,
   count,
-  countOrAuto,
+  countOr,
   duration,
   founders,
   hostNames,
@@ -142,9 +142,9 @@ const transport = {
   },
   mqttsPort: {
     name: "mqtts-port",
-    kind: count(0, PORT_MAX, "PORT"),
+    kind: countOr("off", PORT_MAX, "PORT"),
     defaultValue: 8883,
-    help: "the port for MQTT over TLS, which opens with --tls-cert; 0 picks a free port",
+    help: "the port for MQTT over TLS, which opens with --tls-cert; 0 picks a free port, and off opens none",
   },
   httpsPort: {
     name: "https-port",
@@ -188,7 +188,7 @@ const cluster = {
   },
   workers: {
     name: "workers",
-    kind: countOrAuto(WORKERS_MAX),
+    kind: countOr("auto", WORKERS_MAX),
     defaultValue: 0,
     help: "serve the clients in this many child processes, to use more cores; auto takes one for each core but one, and none below 3 cores",
   },

@@ -44,7 +44,11 @@ export interface RunningNode {
   readonly mqtt: string;
   readonly http: string;
   /** `null` without a certificate. */
-  readonly tls: { readonly mqtts: string; readonly https: string; readonly names: readonly string[] } | null;
+  readonly tls: {
+    readonly mqtts: string | null;
+    readonly https: string;
+    readonly names: readonly string[];
+  } | null;
   /** Where it listens for its peers; `null` when it does not. */
   readonly peer: string | null;
   /** Resolves when the node must stop: its disk failed, or an invariant was violated. */
@@ -264,7 +268,8 @@ export class Front {
       nodeId,
       version: version(),
       mqttPort: portOf(this.addresses.mqtt),
-      ...(tls && { mqttsPort: portOf(tls.mqtts), httpsPort: portOf(tls.https) }),
+      ...(tls?.mqtts && { mqttsPort: portOf(tls.mqtts) }),
+      ...(tls && { httpsPort: portOf(tls.https) }),
       mqttAdvertise,
       durability,
       sysIntervalMs,
@@ -315,7 +320,7 @@ function createGate(
 }
 
 function tlsFacts(tls: TlsService | null, mqtts: string | null, https: string | null): RunningNode["tls"] {
-  return tls && mqtts && https ? { mqtts, https, names: tls.certificate.pair().names } : null;
+  return tls && https ? { mqtts, https, names: tls.certificate.pair().names } : null;
 }
 
 /** Logs when the system allows fewer sockets than configured; as a warning only if the operator set the number. */

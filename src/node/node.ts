@@ -208,7 +208,9 @@ async function firstBehaviour({ ports, serving: { broker } }: Core): Promise<voi
 }
 
 /** Where clients elsewhere may be sent; "" without --mqtt-advertise if the node listens everywhere, or its certificate lacks the address. */
-function reachable({ mqttAdvertise, host }: ServeConfig, listening: string, tls: TlsService | null): string {
+function reachable(config: ServeConfig, listening: string, tls: TlsService | null): string {
+  const { mqttAdvertise, host, mqttsPort } = config;
+  if (tls !== null && mqttsPort === "off") return "";
   const mark = tls === null ? "" : TLS_MARK;
   if (mqttAdvertise !== null) return mark + mqttAdvertise;
   if (tls !== null && !isCertified(tls.certificate.pair(), host)) return "";

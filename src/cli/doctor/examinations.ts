@@ -68,7 +68,12 @@ const ports: Examination = async (config) => {
   const hasTls = config.tlsCert !== null;
   const plain = plainHost(config.host, hasTls);
   const secure = [
-    { what: "MQTT over TLS", host: config.host, port: config.mqttsPort, flag: "--mqtts-port" },
+    {
+      what: "MQTT over TLS",
+      host: config.host,
+      port: config.mqttsPort === "off" ? 0 : config.mqttsPort,
+      flag: "--mqtts-port",
+    },
     { what: "HTTPS", host: config.host, port: config.httpsPort, flag: "--https-port" },
   ];
   const wanted = [

@@ -55,7 +55,8 @@ export async function* examineFiles(
     yield mayBePrivate ? warning(chainFinding(seen).text) : chainFinding(seen);
     yield* datesFindings(seen);
     for (const port of [config.mqttsPort, config.httpsPort])
-      if (running !== undefined && port !== 0) yield await portFinding({ host: running, port }, pair);
+      if (running !== undefined && port !== 0 && port !== "off")
+        yield await portFinding({ host: running, port }, pair);
     if (tlsClientCa !== null)
       yield* clientCaFindings(authoritiesOf(await readTlsFile("--tls-client-ca", tlsClientCa)));
   } catch (error) {

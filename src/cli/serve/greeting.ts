@@ -58,7 +58,7 @@ export function greeting(
       ? []
       : [
           `  HTTPS      https://${localAddress(tls.https)}/`,
-          `  MQTTS      mqtts://${localAddress(tls.mqtts)}`,
+          ...(tls.mqtts === null ? [] : [`  MQTTS      mqtts://${localAddress(tls.mqtts)}`]),
           `  TLS names  ${tls.names.join(", ")}`,
         ]),
     ...networkLines(mqtt),

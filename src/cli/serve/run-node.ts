@@ -64,7 +64,7 @@ export async function runNode(config: ServeConfig, warnings: readonly string[] =
   }
   const { nodeId, mqtt, http, tls, peer } = node;
   if (process.stdout.isTTY) process.stdout.write(greeting(node, config));
-  else loud.info({ nodeId, mqtt, http, mqtts: tls?.mqtts, https: tls?.https, peer }, "ready");
+  else loud.info({ nodeId, mqtt, http, mqtts: tls?.mqtts ?? undefined, https: tls?.https, peer }, "ready");
 
   const end = await Promise.race([stopping, node.failed, death.catch(asError)]);
   if (typeof end !== "string") return fatal(loud, end, "the node has to stop");

@@ -23,7 +23,7 @@ export interface TransportOptions {
   /** With `allowsPlain` the plain port listens on the same address, and not only on loopback. */
   readonly tls?: {
     readonly service: TlsService;
-    readonly port: number;
+    readonly port: number | "off";
     readonly allowsPlain?: boolean;
   } | null;
   readonly proxyProtocolFrom?: readonly string[];
@@ -97,7 +97,7 @@ export class Ports {
     const { host, tls = null } = this.#options;
     try {
       const plain = await this.#listen(plainHost(host, tls !== null && !tls.allowsPlain), port, null);
-      if (tls !== null) this.#secure = await this.#listen(host, tls.port, tls.service);
+      if (tls !== null && tls.port !== "off") this.#secure = await this.#listen(host, tls.port, tls.service);
       return plain;
     } catch (error) {
       void this.close();

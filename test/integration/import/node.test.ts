@@ -51,7 +51,7 @@ keyfile @/certs/server.key\nrequire_certificate true\nuse_identity_as_username t
   ) as [string, string, string];
   const secure = {
     protocol: "mqtts",
-    port: Number(node.node.tls?.mqtts.split(":")[1]),
+    port: Number(node.node.tls?.mqtts?.split(":")[1]),
     ca,
     protocolVersion: 5,
   } as const;
