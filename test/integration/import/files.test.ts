@@ -184,11 +184,12 @@ connection keys\naddress c.example\ntopic #\nbridge_identity i\nbridge_psk 00`,
   expect(first).toEqual({
     to: "mqtt://a.example:1883",
     fallbacks: ["mqtt://[::1]:1884"],
+    roundRobin: false,
     mappings: [
-      { pattern: "a/#", direction: "out" },
+      { pattern: "a/#", direction: "out", outage: "drop" },
       { pattern: "b c/#", direction: "both", localPrefix: "here/", prefix: "there/" },
       { pattern: "", direction: "in", localPrefix: "local", prefix: "remote" },
-      { pattern: "d", direction: "in", prefix: "r/" },
+      { pattern: "d", direction: "in", prefix: "r/", outage: "drop" },
     ],
     clientId: `${hostname()}.my/cloud`,
     username: "u",
@@ -207,7 +208,70 @@ connection keys\naddress c.example\ntopic #\nbridge_identity i\nbridge_psk 00`,
     /CERTIFICATE.*,.*CERTIFICATE.*,.*PRIVATE KEY/s,
   );
   expect([third?.["to"], third?.["ca"]]).toEqual(["mqtts://b.example:8883", undefined]);
-  expect(said).toMatch(/topic \$aws\/# in 1\n +cannot be carried over: .*remote prefix/);
+  expect(said).toMatch(/topic \$aws\/# in 1\n +cannot be carried over: .*topic # in 1 aws\/ \$aws\/\n/);
+  expect(said).toMatch(/my\/cloud\n(.*\n)? +cannot be carried over: the bridge's state .*notification_topic/);
+});
+
+describe("a bridge's lines", () => {
+  const [out, into, both] = ["out", "in", "both"].map((direction) => ({ pattern: "a/#", direction }));
+  const drop = { outage: "drop" };
+  const usual = { to: "mqtt://h:1883", clientId: "id", protocol: "3.1.1", keepAliveSeconds: 60 };
+  const bridgeOf = (lines: string) => planned(`connection c\naddress h\nremote_clientid id\n${lines}`);
+
+  it.each([
+    ["topic a/# both 1", { mappings: [both] }],
+    ["topic a/# both 0", { mappings: [{ ...both, ...drop }] }],
+    ["topic a/# both 0\nqueue_qos0_messages true", { mappings: [out, { ...into, ...drop }] }],
+    ["topic a/# both 1\ncleansession true", { mappings: [both], cleanSession: true }],
+    ["topic a/# both 1\nlocal_cleansession true", { mappings: [{ ...out, ...drop }, into] }],
+    [
+      "topic a/# both 1\ncleansession true\nlocal_cleansession false",
+      { mappings: [out, { ...into, ...drop }] },
+    ],
+    ["topic a/# out 1\nbridge_outgoing_retain false", { mappings: [out], outgoingRetain: false }],
+    [
+      "topic a/# out 1\nnotifications false\nnotification_topic up",
+      { mappings: [out], notifications: undefined },
+    ],
+    ["topic a/# out 1\nnotification_topic $up", { mappings: [out], notifications: undefined }],
+    [
+      "topic a/# out 1\nnotifications_local_only true\nnotification_topic up",
+      { mappings: [out], notifications: "local", notificationTopic: "up" },
+    ],
+    ["topic a/# out 1\naddress h i", { mappings: [out], fallbacks: ["mqtt://i:1883"], roundRobin: false }],
+    ["topic a/# out 1\naddress h i\nround_robin true", { mappings: [out], fallbacks: ["mqtt://i:1883"] }],
+    ['topic a/# in 1 "" $share/g/', { mappings: [{ ...into, prefix: "$share/g/" }] }],
+    ["topic $share/g/a/# in 1", { mappings: [{ ...into, prefix: "$share/g/" }] }],
+  ])("%j", (lines, fields) => {
+    expect(bridgeOf(lines).plan.bridges[0]?.body).toEqual({ ...usual, notifications: "both", ...fields });
+  });
+
+  it.each([
+    ["topic $aws/things/p/shadow/# both 1", "aws/things/p/shadow/#", "$aws/things/p/shadow/#"],
+    ["topic $aws/rules/r out", "aws/rules/r", "$aws/rules/r"],
+    ['topic $SYS/# in 0 "" r/', "SYS/#", "r/$SYS/#"],
+    ["topic # out 1 $aws/ $aws/", "aws/#", "$aws/#"],
+    ["topic $one in 1", "one", "$one"],
+  ])("gives a line that can stand for %j", (line, local, remote) => {
+    const [, offered = ""] = /write the line as: (.*)/.exec(bridgeOf(line).said) ?? [];
+    const { pattern, localPrefix, prefix } = bridgeOf(offered).plan.bridges[0]?.body.mappings[0] ?? {};
+    expect([`${localPrefix}${pattern}`, `${prefix}${pattern}`]).toEqual([local, remote]);
+  });
+});
+
+it.each([
+  ["log_dest topic", "cannot be carried over"],
+  ["log_dest file /var/log/mosquitto.log", "works differently"],
+  ["connection_messages false", "works differently"],
+  ["max_queued_messages 10", "works differently"],
+  ["memory_limit 1000000", "works differently"],
+  ["allow_duplicate_messages true", "works differently"],
+  ["try_private false", "works differently"],
+  ["restart_timeout 600", "works differently"],
+  ["bridge_session_expiry_interval 60", "works differently"],
+  ["bridge_tls_version tlsv1.3", "more open than mosquitto"],
+])("does not pass over %j, which changes what happens", (line, verdict) => {
+  expect(planned(`connection c\naddress h\ntopic #\n${line}`).said).toContain(`${line}\n    ${verdict}: `);
 });
 
 describe("the command", () => {

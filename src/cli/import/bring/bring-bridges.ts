@@ -7,7 +7,8 @@ import { isDeepStrictEqual } from "node:util";
 import * as z from "zod";
 import { ANSWERS, call } from "../../access/api.js";
 import { ClientFailure } from "../../base/failure.js";
-import type { Mapping, PlannedBridge } from "../plan/bridges.js";
+import type { Mapping } from "../plan/bridge-topics.js";
+import type { PlannedBridge } from "../plan/bridges.js";
 import type { Run } from "./run.js";
 
 const CONSUMER = z.looseObject({
@@ -26,6 +27,15 @@ export type Consumer = z.output<typeof CONSUMER>;
 const LINK_WAIT = { looks: 50, everyMs: 100 } as const;
 /** A node shows these as `***`. */
 const SECRETS = ["password", "key"];
+/** What a node shows for fields that the lines leave out, so that taking a line away counts as a difference. */
+const UNSET = {
+  fallbacks: [],
+  cleanSession: false,
+  outgoingRetain: true,
+  notifications: "off",
+  notificationTopic: null,
+  roundRobin: true,
+} as const;
 
 export function findConsumer({ base }: Run, name: string): Promise<Consumer | undefined> {
   return call(base, `GET consumers/${name}`, CONSUMER).catch((failure: unknown) => {
@@ -48,10 +58,18 @@ function differingFields({ body }: PlannedBridge, present: Consumer): readonly s
     if (SECRETS.includes(field)) return Boolean(value);
     if (field !== "mappings" || !Array.isArray(value))
       return typeof value === "string" ? value.trim() : value;
-    return value.map((one: Mapping) => [one.pattern, one.direction, one.localPrefix || "", one.prefix || ""]);
+    return value.map((one: Mapping) => [
+      one.pattern,
+      one.direction,
+      one.localPrefix || "",
+      one.prefix || "",
+      one.outage === "drop",
+    ]);
   };
-  return Object.keys(body).filter(
-    (field) => !isDeepStrictEqual(plain(field, body[field]), plain(field, present[field])),
+  const unset = Object.entries(UNSET).filter(([field]) => field in present);
+  const wanted: Readonly<Record<string, unknown>> = { ...Object.fromEntries(unset), ...body };
+  return Object.keys(wanted).filter(
+    (field) => !isDeepStrictEqual(plain(field, wanted[field]), plain(field, present[field])),
   );
 }
 

@@ -47,9 +47,10 @@ export function scopeOf(option: string): Scope | undefined {
 
 /** Those of the switches that the import reads. A wrong value must not pass for `false`. */
 export const SWITCHES: ReadonlySet<string> = new Set(
-  listed(`allow_anonymous allow_zero_length_clientid bridge_insecure bridge_outgoing_retain bridge_require_ocsp
-    bridge_tls_use_os_certs cleansession listener_allow_anonymous notifications per_listener_settings persistence
-    require_certificate retain_available round_robin upgrade_outgoing_qos use_identity_as_username
+  listed(`allow_anonymous allow_duplicate_messages allow_zero_length_clientid bridge_insecure bridge_outgoing_retain
+    bridge_require_ocsp bridge_tls_use_os_certs cleansession connection_messages listener_allow_anonymous
+    local_cleansession notifications notifications_local_only per_listener_settings persistence queue_qos0_messages
+    require_certificate retain_available round_robin try_private upgrade_outgoing_qos use_identity_as_username
     use_subject_as_username use_username_as_clientid`),
 );
 

@@ -1,16 +1,10 @@
 /** The `connection` blocks as the bodies of `PUT /consumers/NAME`. */
 import { hostname } from "node:os";
-import { isConsumerName, isTopicFilter } from "../../../topic-names/topic-name.js";
+import { isConsumerName, isTopicName } from "../../../topic-names/topic-name.js";
 import type { Line, Section } from "../conf/line.js";
 import type { Conf } from "../conf/read-conf.js";
+import { type Mapping, planTopics } from "./bridge-topics.js";
 import { authoritiesOfLine, pairOfLines } from "./tls-files.js";
-
-export interface Mapping {
-  readonly pattern: string;
-  readonly direction: "out" | "in" | "both";
-  readonly localPrefix?: string;
-  readonly prefix?: string;
-}
 
 export interface PlannedBridge {
   readonly name: string;
@@ -58,16 +52,19 @@ function bodyOf(conf: Conf, section: Section, connection: Line): PlannedBridge["
     return "a bridge has no TLS with pre-shared keys; give it bridge_cafile and a password or a certificate";
   const address = section.get("address", "addresses");
   if (address === undefined) return "the bridge has no address line; add one";
-  const mappings = section.all("topic").flatMap((line) => mappingOf(line) ?? []);
-  if (mappings.length === 0)
+  const topics = planTopics(conf, section);
+  if (topics === undefined)
     return "the bridge has no topic line that can be carried over; add or correct one";
   const tls = tlsOf(conf, section);
   const [to, ...fallbacks] = addressesOf(address, tls === undefined ? "mqtt" : "mqtts");
+  const login = loginOf(section, connection);
   return {
     to,
-    ...(fallbacks.length > 0 && { fallbacks }),
-    mappings,
-    ...loginOf(section, connection),
+    ...fallbacksOf(section, fallbacks),
+    ...topics,
+    ...login,
+    ...retainOf(section),
+    ...notificationsOf(section, connection, login.clientId),
     ...protocolOf(section),
     ...tls,
   };
@@ -89,44 +86,55 @@ function addressesOf(line: Line, scheme: string): readonly string[] {
   return urls;
 }
 
-/** `topic PATTERN [DIRECTION [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]`. Since 2.1 a pattern with spaces stands in quotes. */
-function mappingOf(line: Line): Mapping | undefined {
-  const [, quoted, bare = "", tail = ""] = /^(?:"([^"]*)"|(\S+))\s*(.*)$/s.exec(line.value) ?? [];
-  const pattern = quoted ?? bare;
-  const words = tail.replace(/(^|\s)#.*/s, "").split(/\s+/);
-  const [written, qos = "0", localPrefix = "", prefix = ""] = words.map((word) =>
-    word === '""' ? "" : word,
-  );
-  const direction = (["out", "in", "both"] as const).find((one) => one === (written || "out").toLowerCase());
-  const [local, remote] = [localPrefix + pattern, prefix + pattern];
-  if (direction === undefined || !/^[012]$/.test(qos))
-    line.say("failed", "write it as: topic PATTERN out|in|both 0|1|2 LOCAL-PREFIX REMOTE-PREFIX");
-  else if (/[+#]/.test(localPrefix + prefix) || !isTopicFilter(local) || !isTopicFilter(remote))
-    line.say(
-      "failed",
-      "each prefix with the pattern must be a topic filter, and a prefix has no + or #; correct it",
-    );
-  else if (local.startsWith("$"))
-    line.say(
-      "dropped",
-      direction === "out"
-        ? "topics under $ are not stored here, so a bridge cannot send them; read the node's figures from /metrics, and give other topics a local prefix without $"
-        : "topics under $ cannot be stored here; put the part with $ in the remote prefix, as in: topic things/# in 1 aws/ $aws/",
-    );
-  else {
-    const arrow = { out: "goes out as", in: "comes in from", both: "goes both ways as" }[direction];
-    line.say("carried", `${local} ${arrow} ${remote}, at QoS 1`);
-    if (qos === "2")
-      line.say(
-        "differs",
-        "a bridge uses QoS 1, so a message may arrive twice after a broken link; let its readers bear that",
-      );
-    return { pattern, direction, ...(localPrefix && { localPrefix }), ...(prefix && { prefix }) };
+function fallbacksOf(section: Section, fallbacks: readonly string[]): Fields {
+  const line = section.get("round_robin");
+  if (fallbacks.length === 0) {
+    line?.say("unneeded", "the bridge has one address");
+    return {};
   }
-  return undefined;
+  line?.say(
+    "carried",
+    `the bridge ${line.isTrue ? "stays with the address that works" : "returns to its first address"}`,
+  );
+  return { fallbacks, ...(!line?.isTrue && { roundRobin: false }) };
 }
 
-function loginOf(section: Section, connection: Line): Fields {
+function retainOf(section: Section): Fields {
+  const line = section.get("bridge_outgoing_retain");
+  line?.say("carried", `messages go out ${line.isTrue ? "with" : "without"} their retain flag`);
+  return line?.isTrue === false ? { outgoingRetain: false } : {};
+}
+
+/** mosquitto sends them unless it is told not to. */
+function notificationsOf(section: Section, connection: Line, clientId: string): Fields {
+  const [wanted, localOnly, named] = ["notifications", "notifications_local_only", "notification_topic"].map(
+    (option) => section.get(option),
+  );
+  if (wanted?.isTrue === false) {
+    wanted.say("carried", "the bridge does not publish its state");
+    for (const line of [localOnly, named]) line?.say("unneeded", `${wanted.place} turns notifications off`);
+    return {};
+  }
+  const topic = named?.value ?? `$SYS/broker/connection/${clientId}/state`;
+  const lines = [wanted, localOnly, named].flatMap((line) => line ?? []);
+  if (!isTopicName(topic)) {
+    for (const line of lines.length > 0 ? lines : [connection])
+      line.say(
+        "dropped",
+        `the bridge's state cannot be published on ${topic} here; give notification_topic a topic without $, + and #`,
+      );
+    return {};
+  }
+  const isLocal = localOnly?.isTrue === true;
+  for (const line of lines)
+    line.say(
+      "carried",
+      `the state of the link, as 1 or 0 on ${topic}, ${isLocal ? "here" : "on both sides"}`,
+    );
+  return { notifications: isLocal ? "local" : "both", ...(named && { notificationTopic: topic }) };
+}
+
+function loginOf(section: Section, connection: Line): Fields & { readonly clientId: string } {
   const id = section.get("remote_clientid", "clientid");
   const user = section.get("remote_username", "username");
   const password = section.get("remote_password", "password");

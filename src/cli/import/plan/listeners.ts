@@ -107,7 +107,7 @@ function listenerOf(conf: Conf, section: Section, draft: Draft): Listener | unde
 /** A listener that would lose its protection is not opened at all. */
 function obstacleOf(section: Section, port: number, protocol: string): string | undefined {
   const has = (option: string): boolean => section.all(option).length > 0;
-  if (port === 0) return "a node has no Unix socket; let these clients connect to 127.0.0.1";
+  if (port === 0) return "a node has no Unix socket; let these clients connect over TCP";
   if (!/^(mqtt|websockets)$/.test(protocol))
     return "a node speaks MQTT over TCP and over WebSocket; set protocol to mqtt or websockets";
   if (has("psk_hint") && !has("certfile"))
@@ -209,7 +209,7 @@ function fillPorts(taken: readonly Listener[], draft: Draft): void {
   fill("mqtt-port", 0);
   fill("http-port", SETTINGS.httpPort.defaultValue);
   if (first?.isTls) {
-    fill("mqtts-port", 0);
+    if (!draft.settings.has("mqtts-port")) draft.set("mqtts-port", "off");
     fill("https-port", SETTINGS.httpsPort.defaultValue);
   }
   if (first === undefined)
@@ -217,6 +217,12 @@ function fillPorts(taken: readonly Listener[], draft: Draft): void {
       undefined,
       "dropped",
       "no listener is left, so the node serves this machine alone; set host and mqtt-port in the settings file",
+    );
+  if (first !== undefined && !first.isTls && !isLoopback(first.host) && draft.settings.get("mqtt-port") === 0)
+    draft.say(
+      undefined,
+      "opener",
+      `a node without a certificate also serves MQTT over TCP on ${first.host}, on a free port; set mqtt-port to a port that a firewall closes`,
     );
   const web = first?.isTls ? "https-port" : "http-port";
   if (first !== undefined && !isLoopback(first.host))

@@ -122,7 +122,7 @@ function sayOfAnonymous(guard: Guard, all: Pick<Logins, "isOpen" | "isAnonymous"
     draft.say(
       line,
       "dropped",
-      `all ports have the same rules and another listener asks for a login, so clients of port ${listener.port} need one too; give them one with jangada user add, or open topics on every port with jangada grant @anonymous`,
+      `all ports have the same rules and another listener asks for a login, so clients of port ${listener.port} need one too; give them one with jangada user add, or open topics on every port, also to the network, with jangada grant @anonymous`,
     );
   else if (line !== undefined || passwords.length > 0 || guard.hasUnknownRules)
     line?.say("carried", "clients must log in");

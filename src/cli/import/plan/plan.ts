@@ -9,6 +9,7 @@ import { type PlannedBridge, planBridges } from "./bridges.js";
 import { Draft, type SettingValue } from "./draft.js";
 import { planLimits } from "./limits.js";
 import { type Listener, planListeners } from "./listeners.js";
+import { planLocalClients } from "./local-clients.js";
 import { type Logins, planLogins } from "./logins.js";
 import { sayOfOther } from "./other-options.js";
 import { checkRules } from "./rules.js";
@@ -29,6 +30,7 @@ export function planOf(conf: Conf, dataDir: string): Plan {
   draft.set("data-dir", dataDir);
   const listeners = planListeners(conf, draft);
   const logins = planLogins(conf, listeners, draft);
+  planLocalClients(conf, listeners, logins, draft);
   planLimits(conf, listeners, draft);
   const bridges = planBridges(conf);
   const rules = checkRules(logins);

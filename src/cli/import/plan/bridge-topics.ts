@@ -1,0 +1,150 @@
+/** A bridge's `topic` lines as its mappings, with the lines that decide what becomes of the messages of an outage. */
+import { isTopicFilter } from "../../../topic-names/topic-name.js";
+import type { Line, Section } from "../conf/line.js";
+import type { Conf } from "../conf/read-conf.js";
+
+type Way = "out" | "in";
+
+export interface Mapping {
+  readonly pattern: string;
+  readonly direction: Way | "both";
+  readonly localPrefix?: string;
+  readonly prefix?: string;
+  readonly outage?: "drop";
+}
+
+interface Topics {
+  readonly mappings: readonly Mapping[];
+  readonly cleanSession?: true;
+}
+
+/** A `topic` line in its parts. */
+interface Written {
+  readonly pattern: string;
+  readonly direction: Mapping["direction"];
+  readonly qos: string;
+  readonly localPrefix: string;
+  readonly prefix: string;
+}
+
+/** Whether the messages of an outage are dropped on each way. */
+type Drops = Readonly<Record<Way, boolean>>;
+
+const SHARE = /^\$share\/[^/]+\//;
+
+/** `undefined` if no line can be carried over. */
+export function planTopics(conf: Conf, section: Section): Topics | undefined {
+  const lines = section.all("topic").flatMap((line) => {
+    const written = readLine(line);
+    return written === undefined ? [] : [{ line, written }];
+  });
+  if (lines.length === 0) return undefined;
+  const clean = cleanWaysOf(section);
+  const isClean = clean.in && clean.out;
+  const queuesQos0 = conf.broker.all("queue_qos0_messages").at(-1)?.isTrue === true;
+  const mappings = lines.flatMap(({ line, written }) => {
+    const isQos0 = written.qos === "0";
+    const drops = { in: clean.in || isQos0, out: clean.out || (isQos0 && !queuesQos0) };
+    sayOfLine(line, written, drops);
+    return mappingsOf(written, isClean ? { in: false, out: false } : drops);
+  });
+  return { mappings, ...(isClean && { cleanSession: true }) };
+}
+
+/** The session at the other broker holds what comes in, and the local one what goes out. */
+function cleanWaysOf(section: Section): Drops {
+  const [remote, local] = [section.get("cleansession"), section.get("local_cleansession")];
+  const drops = { in: remote?.isTrue === true, out: (local ?? remote)?.isTrue === true };
+  const fate = (isDropped: boolean): string => (isDropped ? "are dropped" : "wait for the link");
+  local?.say("carried", `during an outage, outgoing messages ${fate(drops.out)}`);
+  remote?.say("carried", `during an outage, ${local ? "incoming " : ""}messages ${fate(drops.in)}`);
+  if (drops.in && !drops.out)
+    remote?.say(
+      "differs",
+      "to keep its outgoing messages the bridge asks for a kept session, and subscribes at QoS 0; if the other side refuses such sessions or queues QoS 0, remove local_cleansession",
+    );
+  return drops;
+}
+
+function mappingsOf({ pattern, direction, localPrefix, prefix }: Written, drops: Drops): Mapping[] {
+  const ways = direction === "both" && drops.in !== drops.out ? (["out", "in"] as const) : [direction];
+  return ways.map((way) => ({
+    pattern,
+    direction: way,
+    ...(localPrefix && { localPrefix }),
+    ...(prefix && { prefix }),
+    ...(drops[way === "in" ? "in" : "out"] && { outage: "drop" as const }),
+  }));
+}
+
+function sayOfLine(
+  line: Line,
+  { pattern, direction, qos, localPrefix, prefix }: Written,
+  drops: Drops,
+): void {
+  const arrow = { out: "goes out as", in: "comes in from", both: "goes both ways as" }[direction];
+  const ways = direction === "both" ? (["out", "in"] as const) : [direction];
+  const [dropped, ...more] = ways.filter((way) => drops[way]);
+  const which =
+    ways.length > 1 && more.length === 0 ? { out: "outgoing ", in: "incoming " }[dropped ?? "out"] : "";
+  const outage = dropped
+    ? `${which}messages of an outage are dropped`
+    : "messages of an outage cross after it";
+  line.say("carried", `${localPrefix}${pattern} ${arrow} ${prefix}${pattern}, and ${outage}`);
+  if (qos === "2")
+    line.say(
+      "differs",
+      "a bridge uses QoS 1, so a message may arrive twice after a broken link; let its readers bear that",
+    );
+}
+
+/** `topic PATTERN [DIRECTION [QOS [LOCAL-PREFIX [REMOTE-PREFIX]]]]`. Since 2.1 a pattern with spaces stands in quotes. */
+function readLine(line: Line): Written | undefined {
+  const [, quoted, bare = "", tail = ""] = /^(?:"([^"]*)"|(\S+))\s*(.*)$/s.exec(line.value) ?? [];
+  const pattern = quoted ?? bare;
+  const words = tail.replace(/(^|\s)#.*/s, "").split(/\s+/);
+  const [way, qos = "0", localPrefix = "", prefix = ""] = words.map((word) => (word === '""' ? "" : word));
+  const direction = (["out", "in", "both"] as const).find((one) => one === (way || "out").toLowerCase());
+  const [local, remote] = [localPrefix + pattern, prefix + pattern];
+  if (direction === undefined || !/^[012]$/.test(qos || "0"))
+    line.say("failed", "write it as: topic PATTERN out|in|both 0|1|2 LOCAL-PREFIX REMOTE-PREFIX");
+  else if (/[+#]/.test(localPrefix + prefix) || !isTopicFilter(local) || !isTopicFilter(remote))
+    line.say(
+      "failed",
+      "each prefix with the pattern must be a topic filter, and a prefix has no + or #; correct it",
+    );
+  else {
+    const written = withShareAsPrefix({ pattern, direction, qos: qos || "0", localPrefix, prefix });
+    if (!(written.localPrefix + written.pattern).startsWith("$")) return written;
+    line.say("dropped", wayAroundDollar(written));
+  }
+  return undefined;
+}
+
+/** The messages of a shared subscription arrive without `$share/GROUP/`, so it is no part of their local names. */
+function withShareAsPrefix(written: Written): Written {
+  const { pattern, direction, localPrefix, prefix } = written;
+  const [share] = SHARE.exec(pattern) ?? [];
+  if (share === undefined || direction !== "in" || localPrefix + prefix !== "") return written;
+  return { ...written, pattern: pattern.slice(share.length), prefix: share };
+}
+
+/** The import does not rename the topics by itself: a grant on `#` covers the new names, and did not cover those under `$`. */
+function wayAroundDollar({ pattern, direction, qos, localPrefix, prefix }: Written): string {
+  const local = localPrefix + pattern;
+  if (direction === "out" && local.startsWith("$SYS/"))
+    return "a node does not store its topics under $SYS, so a bridge cannot send them; read the node's figures from /metrics";
+  if (SHARE.test(local))
+    return "a bridge takes no share of the local messages; leave out $share/GROUP/ to send all of them";
+  const head = localPrefix === "" ? (/^[^/]*\/?/.exec(pattern)?.[0] ?? "") : "";
+  const renamed = (localPrefix + head).replace(/^\$+/, "") || "bridged";
+  const rest = pattern.slice(head.length);
+  const parts = [
+    rest === "" || /\s/.test(rest) ? `"${rest}"` : rest,
+    direction,
+    qos,
+    renamed,
+    prefix + head || '""',
+  ];
+  return `topics under $ cannot be stored here; let the local clients use ${renamed}${rest}, grant it to them, and write the line as: topic ${parts.join(" ")}`;
+}

@@ -1,0 +1,66 @@
+/**
+ * Names a way for the clients on mosquitto's own machine that a node cannot serve as they are: those of a Unix socket, and those
+ * that needed no login while the others did.
+ */
+import { isLoopback } from "../../../config/hosts.js";
+import type { Line, Section } from "../conf/line.js";
+import type { Conf } from "../conf/read-conf.js";
+import type { Draft } from "./draft.js";
+import type { Listener } from "./listeners.js";
+import type { Logins } from "./logins.js";
+
+const SPARE_PORT = 1884;
+
+export function planLocalClients(conf: Conf, taken: readonly Listener[], logins: Logins, draft: Draft): void {
+  for (const section of conf.listeners) {
+    const [line] = section.all("listener");
+    const place = line?.words[1] ?? "";
+    const isSocket = line?.integer === 0;
+    if (line === undefined || place === "" || !(isSocket || isLoopback(place))) continue;
+    const needsLogin = !logins.isAnonymous && allowsAnonymous(conf, section);
+    if (!needsLogin && !isSocket) continue;
+    const { address, before } = doorOf(conf, line, taken, draft);
+    // The general remedy, another port or a TCP proxy, would not let these clients in.
+    line.verdicts.length = 0;
+    line.say(
+      "dropped",
+      needsLogin
+        ? `a node has ${isSocket ? "no Unix socket, and " : ""}the same rules for all clients, so these would need a login; to serve them as they are, ${before}run jangada user add local and jangada grant local read,write '#', and keep a mosquitto with this listener alone and the lines "connection node", "address ${address}", "topic # both 1", "notifications false", "remote_username local" and "remote_password PASSWORD"`
+        : `a node has no Unix socket; let these clients connect over TCP, or ${before}keep the socket with: socat UNIX-LISTEN:${place},fork,unlink-early TCP:${address}`,
+    );
+  }
+}
+
+function allowsAnonymous(conf: Conf, section: Section): boolean {
+  const own = conf.isPerListener ? section : conf.broker;
+  const line = section.all("listener_allow_anonymous").at(-1) ?? own.all("allow_anonymous").at(-1);
+  return line?.isTrue === true;
+}
+
+/** The node's plain MQTT address for a program that takes over the listener, and the step that frees the listener's port. */
+function doorOf(
+  conf: Conf,
+  line: Line,
+  taken: readonly Listener[],
+  { settings }: Draft,
+): { readonly address: string; readonly before: string } {
+  const used = [...settings.values(), ...conf.lines.map(({ integer }) => integer)];
+  let spare = SPARE_PORT;
+  while (used.includes(spare)) spare += 1;
+  const host = String(settings.get("host"));
+  const isOnLoopback =
+    host === "0.0.0.0" ||
+    host === "::" ||
+    (settings.has("tls-cert") && !settings.has("allow-plain-mqtt") && !isLoopback(host));
+  const held = taken.find((listener) => listener.line === line)?.setting;
+  const hasPort = held !== "mqtt-port" && settings.get("mqtt-port") !== 0;
+  const port = hasPort ? settings.get("mqtt-port") : spare;
+  const changes = [
+    ...(hasPort ? [] : [`mqtt-port: ${spare}`]),
+    ...(held === undefined || held === "mqtt-port" ? [] : [`another ${held}`]),
+  ];
+  return {
+    address: `${isOnLoopback ? "127.0.0.1" : host}:${port}`,
+    before: changes.length === 0 ? "" : `set ${changes.join(" and ")} in the settings file, `,
+  };
+}
