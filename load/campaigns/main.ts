@@ -24,6 +24,10 @@ await launch("campaign", {
     "pushes to a receiver that is down for a minute, while the pushing node is killed",
   ),
   bridge: here("bridge", "a bridge to mosquitto and to another cluster, while its link and its ends fail"),
+  "bridge-comparison": here(
+    "bridge-comparison",
+    "mosquitto's bridge and ours under the same lines and events; needs mosquitto",
+  ),
   jobs: here("jobs", "workers that pull from a consumer while they and the leader are killed"),
   crowd: here("crowd", "thousands of clients that arrive and return at once"),
   memory: here("memory", "nodes whose memory fills"),

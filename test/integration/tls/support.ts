@@ -48,7 +48,15 @@ export async function startTlsNode(overrides: Partial<ServeConfig> = {}): Promis
     remove();
     throw error;
   });
-  return { node, https: "", ...node.tls, mqtts: node.tls?.mqtts ?? "", lines, folder, close: () => node.stop().finally(remove) };
+  return {
+    node,
+    https: "",
+    ...node.tls,
+    mqtts: node.tls?.mqtts ?? "",
+    lines,
+    folder,
+    close: () => node.stop().finally(remove),
+  };
 }
 
 /** On a new connection, unless an agent is given. */

@@ -1,0 +1,81 @@
+/** The processes of a run: a mosquitto, or a node that gets the same bridge lines through `jangada import mosquitto`. */
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
+import { userInfo } from "node:os";
+import { join } from "node:path";
+import { Child } from "../../lib/children.js";
+import { findProgram } from "../../lib/paths.js";
+import { startServer } from "../../lib/server.js";
+import { accepts, freePort, waitUntil } from "../../lib/support.js";
+
+export const PATIENCE_MS = 60_000;
+
+export interface Broker {
+  readonly port: number;
+  /** With `isEmpty` it has forgotten all that it stored. */
+  start(isEmpty: boolean): Promise<void>;
+  stop(): Promise<void>;
+}
+
+interface Home {
+  readonly port: number;
+  readonly conf: string;
+  readonly data: string;
+}
+
+async function homeOf(directory: string, bridge: readonly string[]): Promise<Home> {
+  const [port, conf, data] = [await freePort(), join(directory, "mosquitto.conf"), join(directory, "data")];
+  const lines = [
+    `listener ${port} 127.0.0.1`,
+    "allow_anonymous true",
+    // Started by root, mosquitto would become a user who cannot write the directory.
+    `user ${userInfo().username}`,
+    "persistence true",
+    `persistence_location ${data}/`,
+    "set_tcp_nodelay true",
+    `log_dest file ${join(directory, "mosquitto.log")}`,
+    ...bridge,
+  ];
+  mkdirSync(directory, { recursive: true });
+  writeFileSync(conf, `${lines.join("\n")}\n`);
+  return { port, conf, data };
+}
+
+function empty(data: string): void {
+  rmSync(data, { recursive: true, force: true });
+  mkdirSync(data);
+}
+
+export async function mosquittoIn(directory: string, bridge: readonly string[]): Promise<Broker> {
+  const program = findProgram("mosquitto");
+  if (program === null) throw new Error("mosquitto is not installed; install it");
+  const { port, conf, data } = await homeOf(directory, bridge);
+  let child: Child | undefined;
+  return {
+    port,
+    async start(isEmpty) {
+      if (isEmpty) empty(data);
+      const started = await Child.start(program, ["-c", conf]);
+      child = started;
+      await waitUntil(() => started.ended || accepts(port), PATIENCE_MS);
+      if (!(await accepts(port))) throw new Error(`mosquitto did not start\n${started.tail}`);
+    },
+    stop: async () => void (await child?.stop("SIGTERM", PATIENCE_MS)),
+  };
+}
+
+export async function nodeIn(directory: string, bridge: readonly string[], program: string): Promise<Broker> {
+  const { port, conf, data } = await homeOf(directory, bridge);
+  let child: Child | undefined;
+  return {
+    port,
+    async start(isEmpty) {
+      if (isEmpty) empty(data);
+      ({ child } = await startServer({ dataDir: data, mqttPort: port, program }));
+      if (!isEmpty) return;
+      const args = [program, "import", "mosquitto", conf, "--data-dir", data];
+      const importer = await Child.start(process.execPath, args, { cwd: directory });
+      if ((await importer.exited) !== 0) throw new Error(`the import failed\n${importer.tail}`);
+    },
+    stop: async () => void (await child?.stop("SIGTERM", PATIENCE_MS)),
+  };
+}

@@ -1,0 +1,70 @@
+/** One run: the same lines and the same script for mosquitto's bridge and for ours. */
+import { join } from "node:path";
+import { LinkProxy } from "../../lib/link-proxy.js";
+import { Campaign, type Log } from "../harness/campaign.js";
+import { type Broker, mosquittoIn, nodeIn } from "./brokers.js";
+import { Judge } from "./judge.js";
+import { bridgeLines, LINE_SETS, type Protocol, type SetName } from "./lines.js";
+import { Pair } from "./pair.js";
+import { type Fault, scriptOf, wordsOf } from "./script.js";
+
+export interface Plan {
+  readonly set: SetName;
+  readonly protocol: Protocol;
+  readonly seed: number;
+  readonly rounds: number;
+  readonly faults: readonly Fault[];
+  /** The built file of the node and of the import. */
+  readonly program: string;
+}
+
+async function pairOf(
+  { set, protocol }: Plan,
+  directory: string,
+  nearIn: (directory: string, bridge: readonly string[]) => Promise<Broker>,
+): Promise<Pair> {
+  const far = await mosquittoIn(join(directory, "far"), []);
+  const link = await LinkProxy.start({ host: "127.0.0.1", port: far.port }, 0);
+  const near = await nearIn(
+    join(directory, "near"),
+    bridgeLines(LINE_SETS[set], protocol, link.address.port),
+  );
+  return new Pair({ near, far }, link, LINE_SETS[set]);
+}
+
+/** Waits for both, so that neither starts a process after the run has been closed. */
+async function inBoth<Result>(pairs: readonly [Pair, Pair], act: (pair: Pair) => Promise<Result>) {
+  const named = (name: string, pair: Pair): Promise<Result> =>
+    act(pair).catch((error: Error) => Promise.reject(new Error(`with ${name}: ${error.message}`)));
+  const acts = [named("mosquitto", pairs[0]), named("Jangada", pairs[1])] as const;
+  await Promise.allSettled(acts);
+  const [mosquitto, jangada] = await Promise.all(acts);
+  return { mosquitto, jangada };
+}
+
+/** It ends with the first step that has a violation, because the two bridges then go on from different states. */
+export async function compare(plan: Plan, directory: string, log: Log): Promise<Campaign> {
+  const campaign = new Campaign(log);
+  const pairs = [
+    await pairOf(plan, join(directory, "mosquitto"), mosquittoIn),
+    await pairOf(plan, join(directory, "jangada"), (home, bridge) => nodeIn(home, bridge, plan.program)),
+  ] as const;
+  const judge = new Judge(LINE_SETS[plan.set], plan.protocol);
+  const better = new Map<string, number>();
+  await campaign.step(async () => void (await inBoth(pairs, (pair) => pair.begin())));
+  for (const step of scriptOf(plan.seed, plan.rounds, plan.faults))
+    await campaign.step(async () => {
+      const found = judge.compare(step, await inBoth(pairs, (pair) => pair.run(step)));
+      campaign.rounds += 1;
+      for (const { better: reason, detail } of found) {
+        if (reason === null) campaign.report("diverged", detail);
+        else better.set(reason, (better.get(reason) ?? 0) + 1);
+      }
+      const events = [...step.before.map(wordsOf), step.fault ?? "link up", ...step.publishes.map(wordsOf)];
+      if (campaign.violations.length > 0) log(`  in step ${campaign.rounds}: ${events.join("; ")}`);
+    });
+  await inBoth(pairs, (pair) => pair.close());
+  const counts = [...better].map(([reason, count]) => `${reason} ${count}`).join(", ");
+  log(`  ${campaign.rounds} steps; Jangada was better in: ${counts || "none"}`);
+  return campaign;
+}

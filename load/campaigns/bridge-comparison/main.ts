@@ -1,0 +1,35 @@
+/**
+ * `npm run campaign bridge-comparison -- [--only kept,clean,...] [--protocols 3.1.1,5.0] [--faults cut,...] [--rounds 2] [--seed N]
+ * [--old DIR]`: mosquitto's bridge and ours get the same lines and the same events, each with a far mosquitto of its own. What the
+ * subscribers get and what is retained must be the same at both ends, except where `judge.ts` lists ours as better.
+ */
+import { Options } from "../../lib/options.js";
+import { builtFile } from "../../lib/paths.js";
+import { runMain, setDeadline } from "../../lib/support.js";
+import { inDirectory } from "../harness/campaign.js";
+import { compare } from "./comparison.js";
+import { LINE_SETS, PROTOCOLS, type Protocol, type SetName } from "./lines.js";
+import { FAULTS } from "./script.js";
+
+const ROUND_MS_MAX = 600_000;
+
+runMain(async () => {
+  const given = new Options(["only", "protocols", "faults", "rounds", "seed", "old"]);
+  const [seed, rounds, faults] = [given.seed(), given.number("rounds", 2), given.words("faults", FAULTS)];
+  const program = given.oldProgram() ?? builtFile("jangada.js");
+  let violations = 0;
+  for (const set of given.words("only", Object.keys(LINE_SETS) as SetName[])) {
+    for (const protocol of given.words("protocols", Object.keys(PROTOCOLS) as Protocol[])) {
+      console.log(`${set}, MQTT ${protocol}, seed ${seed}`);
+      const deadline = setDeadline(rounds * ROUND_MS_MAX, "bridge-comparison");
+      const plan = { set, protocol, seed, rounds, faults, program };
+      const campaign = await inDirectory("bridge-comparison", (directory) =>
+        compare(plan, directory, console.log),
+      );
+      violations += campaign.violations.length;
+      clearTimeout(deadline);
+    }
+  }
+  console.log(violations === 0 ? "PASS" : `FAIL: ${violations} violations`);
+  return violations === 0 ? 0 : 1;
+});

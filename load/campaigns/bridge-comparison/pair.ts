@@ -1,0 +1,148 @@
+/** A broker with a bridge and its own far mosquitto. It goes through the steps of a script, and notes what each end sees. */
+import mqtt, { type MqttClient } from "mqtt";
+import type { LinkProxy } from "../../lib/link-proxy.js";
+import { waitUntil } from "../../lib/support.js";
+import { type Broker, PATIENCE_MS } from "./brokers.js";
+import type { Heard, Seen } from "./judge.js";
+import { ENDS, type End, fenceOf, type LineSet } from "./lines.js";
+import type { Publish, Step } from "./script.js";
+
+const FILTERS = ["#", "$SYS/broker/connection/#"];
+const FENCE_MS = 250;
+const LOOK_MS = 2;
+const OTHER = { near: "far", far: "near" } as const;
+
+async function connect({ port }: Broker): Promise<MqttClient> {
+  const client = await mqtt.connectAsync({ host: "127.0.0.1", port, protocolVersion: 5, reconnectPeriod: 0 });
+  return client.on("error", () => undefined);
+}
+
+async function waitFor(what: string, condition: () => boolean): Promise<void> {
+  if (!(await waitUntil(condition, PATIENCE_MS, LOOK_MS))) throw new Error(`waited in vain for ${what}`);
+}
+
+export class Pair {
+  readonly #brokers: Readonly<Record<End, Broker>>;
+  readonly #link: LinkProxy;
+  readonly #prefixes: Readonly<Record<End, string>>;
+  /** Each publishes at its end, and hears all that arrives there. */
+  readonly #clients = new Map<End, MqttClient>();
+  #heard: Record<End, Heard[]> = { near: [], far: [] };
+  /** The highest fence of each end that has arrived at the other one. */
+  readonly #crossed = { near: 0, far: 0 };
+  #fence = 0;
+
+  constructor(brokers: Readonly<Record<End, Broker>>, link: LinkProxy, { prefixes }: LineSet) {
+    this.#brokers = brokers;
+    this.#link = link;
+    this.#prefixes = prefixes ?? { near: "", far: "" };
+  }
+
+  async begin(): Promise<void> {
+    this.#link.set("closed");
+    for (const end of ENDS) await this.#start(end, true);
+    this.#link.set("open");
+    await this.#settle();
+  }
+
+  async close(): Promise<void> {
+    for (const client of this.#clients.values()) client.end(true);
+    this.#link.close();
+    await Promise.all(ENDS.map((end) => this.#brokers[end].stop()));
+  }
+
+  async run({ fault, before, publishes }: Step): Promise<Record<End, Seen>> {
+    this.#heard = { near: [], far: [] };
+    if (fault === "cut" || before.length > 0) await this.#cut();
+    for (const publish of before) await this.#publish(publish);
+    if (fault !== null && fault !== "cut") {
+      const end = fault.endsWith("near") ? "near" : "far";
+      await this.#clients.get(end)?.endAsync();
+      await this.#brokers[end].stop();
+      await this.#cut();
+      await this.#start(end, fault.startsWith("wipe"));
+    }
+    for (const publish of publishes) await this.#publish(publish);
+    this.#link.set("open");
+    await this.#settle();
+    const seen = async (end: End): Promise<Seen> => ({
+      retained: await this.#retained(end),
+      heard: this.#heard[end],
+    });
+    return { near: await seen("near"), far: await seen("far") };
+  }
+
+  /** A message to itself takes each broker through its event loop, where it finds the connection closed. */
+  async #cut(): Promise<void> {
+    this.#link.set("closed");
+    for (const client of this.#clients.values())
+      if (client.connected) await client.publishAsync("fence/own", "", { qos: 1 });
+  }
+
+  async #start(end: End, isEmpty: boolean): Promise<void> {
+    await this.#brokers[end].start(isEmpty);
+    const client = await connect(this.#brokers[end]);
+    this.#clients.set(end, client);
+    client.on("message", (topic, bytes, { retain, qos }) => {
+      const payload = String(bytes);
+      if (topic === fenceOf(OTHER[end]))
+        this.#crossed[OTHER[end]] = Math.max(this.#crossed[OTHER[end]], Number(payload));
+      if (!topic.startsWith("fence/"))
+        this.#heard[end].push({ topic: this.#plain(end, topic), payload, retain, qos });
+    });
+    await client.subscribeAsync(FILTERS, { qos: 1, rap: true, rh: 2 });
+  }
+
+  /** A topic that lacks its prefix gets a name that no publish has. */
+  #plain(end: End, topic: string): string {
+    const prefix = this.#prefixes[end];
+    return topic.startsWith(prefix) ? topic.slice(prefix.length) : `unprefixed ${topic}`;
+  }
+
+  /** QoS 0 has no acknowledgement, so it waits until the message comes back from its own broker. */
+  async #publish({ end, topic, serial, qos, kind }: Publish): Promise<void> {
+    const payload = kind === "deletion" ? "" : String(serial);
+    const from = this.#heard[end].length;
+    const options = { qos, retain: kind !== "plain" };
+    await this.#clients.get(end)?.publishAsync(this.#prefixes[end] + topic, payload, options);
+    await waitFor(`message ${serial} at its own broker`, () =>
+      this.#heard[end].slice(from).some((one) => one.topic === topic && one.payload === payload),
+    );
+  }
+
+  /**
+   * The first fences there and back show that the bridge is connected and subscribed. The next ones come behind the backlog and the
+   * retained messages, and the last ones behind the acknowledgements of those.
+   */
+  async #settle(): Promise<void> {
+    for (const end of [...ENDS, ...ENDS, ...ENDS]) {
+      const first = this.#fence + 1;
+      const hasCrossed = async (): Promise<boolean> => {
+        this.#fence += 1;
+        await this.#clients.get(end)?.publishAsync(fenceOf(end), String(this.#fence), { qos: 1 });
+        return await waitUntil(() => this.#crossed[end] >= first, FENCE_MS, LOOK_MS);
+      };
+      if (!(await waitUntil(hasCrossed, PATIENCE_MS, 0)))
+        throw new Error(`no message from the ${end} end crosses the bridge`);
+    }
+  }
+
+  /** What a new subscriber gets before its own message. */
+  async #retained(end: End): Promise<Record<string, string>> {
+    const client = await connect(this.#brokers[end]);
+    const values: Record<string, string> = {};
+    let isWhole = false;
+    client.on("message", (topic, payload, { retain }) => {
+      if (retain) values[this.#plain(end, topic)] = String(payload);
+      isWhole ||= topic === "fence/reader";
+    });
+    try {
+      await client.subscribeAsync(FILTERS, { qos: 1 });
+      await client.publishAsync("fence/reader", "", { qos: 1 });
+      await waitFor(`the retained messages of the ${end} end`, () => isWhole);
+    } finally {
+      await client.endAsync(true);
+    }
+    return values;
+  }
+}
