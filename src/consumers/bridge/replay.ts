@@ -17,6 +17,10 @@ function isEqual(one: Uint8Array | undefined, other: Uint8Array): boolean {
   return one?.length === other.length && one.every((byte, at) => byte === other[at]);
 }
 
+function hasGoneOut({ open, backlog }: Consumer, position: number): boolean {
+  return position <= (backlog?.after ?? position) && ![...open].some((job) => job.position === position);
+}
+
 export class Replay {
   readonly #parts: ConsumerParts;
   readonly #kind: LinkTerms["replay"];
@@ -30,6 +34,8 @@ export class Replay {
   /** The newest retained payloads that the session had queued. They may not be committed yet when their copies come. */
   readonly #queued = new Map<string, Uint8Array>();
   #queuedCount = 0;
+  /** A message has come that is neither a copy nor from the session's queue, so the row of copies is behind it. */
+  #isLive = false;
 
   constructor(parts: ConsumerParts, kind: LinkTerms["replay"], { open, backlog }: Consumer) {
     this.#parts = parts;
@@ -53,7 +59,10 @@ export class Replay {
         this.#queued.set(topic, payload);
     }
     const mayBeCopy = !wasQueued && this.#mayBeCopy(topic, retain);
-    if (!retain) return "plain";
+    if (!retain) {
+      this.#isLive ||= !wasQueued && this.#queuedCount < QUEUED_AT_ONCE && this.#kind !== "flagged";
+      return "plain";
+    }
     if (!mayBeCopy && !wasQueued) return "retained";
     const isCopy = this.#kind === "flagged";
     const goesOut = consumer.reads(topic);
@@ -66,6 +75,7 @@ export class Replay {
     if (mayBeKnown && isEqual(this.#queued.get(topic) ?? ours?.payload, payload)) return "known";
     if (!goesOut || position < this.#unsentFrom || ours?.publisher === publisherOf(consumer))
       return "retained";
+    if (this.#isLive && hasGoneOut(consumer, position)) return "retained";
     if (ours === undefined && position > this.#head && !isCopy) return "retained";
     return isCopy && ours !== undefined ? "known" : "plain";
   }

@@ -124,6 +124,15 @@ describe("a retained message on a connection that subscribes anew", () => {
     expect(retainedAt(node)).toBe("theirs");
   });
 
+  it("is new behind a live message, once the other side has taken ours", async () => {
+    const node = await withUnsent("mixed");
+    await node.puback();
+    node.link.bring("live");
+    node.link.bring("theirs", RETAIN);
+    await node.run();
+    expect(retainedAt(node)).toBe("theirs");
+  });
+
   it("is new after some quiet seconds, though it repeats the value", async () => {
     const node = await withUnsent("first");
     await node.settle(5_000);
