@@ -137,7 +137,7 @@ export class Judge {
         reasons.push(
           publish?.kind === "retained" && publish.serial < age && !this.#waited(publish) ? "outdated" : null,
         );
-      else if (ours.retain !== retain) reasons.push(null);
+      else if (ours.retain !== retain) reasons.push(retain && Number(payload) < age ? "outdated" : null);
     }
     for (const payload of payloads.jangada.filter((one) => !payloads.mosquitto.includes(one))) {
       const publish = this.#published.get(payload);

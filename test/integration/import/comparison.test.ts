@@ -9,9 +9,12 @@ it.for([
   ["prefixes", "5.0"],
   ["clean", "3.1.1"],
   ["notification-topic", "3.1.1"],
-] as const)("leaves both ends as mosquitto's bridge does: %s over MQTT %s", async ([set, protocol], { skip }) => {
-  mosquittoOr(skip);
-  const plan = { set, protocol, seed: 1, rounds: 1, faults: ["cut"], program: PROGRAM } as const;
-  const { violations, rounds } = await compare(plan, emptyFolder(), () => undefined);
-  expect([violations, rounds]).toEqual([[], 5]);
-});
+] as const)(
+  "leaves both ends as mosquitto's bridge does: %s over MQTT %s",
+  async ([set, protocol], { skip }) => {
+    mosquittoOr(skip);
+    const plan = { set, protocol, seed: 1, rounds: 1, faults: ["cut"], program: PROGRAM } as const;
+    const { violations, rounds } = await compare(plan, emptyFolder(), () => undefined);
+    expect([violations, rounds]).toEqual([[], 5]);
+  },
+);

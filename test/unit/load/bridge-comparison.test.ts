@@ -36,7 +36,10 @@ it.each<[string, SetName, "cut" | null, string, string, (string | null)[]]>([
   ["mosquitto's old value", "kept", "cut", "124/1", "124/4", ["outdated"]],
 ])("judges %s", (_, set, fault, theirs, ours, verdicts) => {
   const step = { fault, before: [], publishes: PUBLISHES };
-  const found = new Judge(LINE_SETS[set], "3.1.1").compare(step, { mosquitto: seen(theirs), jangada: seen(ours) });
+  const found = new Judge(LINE_SETS[set], "3.1.1").compare(step, {
+    mosquitto: seen(theirs),
+    jangada: seen(ours),
+  });
   expect(found.map(({ better }) => better)).toEqual(verdicts);
 });
 
