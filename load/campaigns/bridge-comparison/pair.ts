@@ -1,7 +1,7 @@
 /** A broker with a bridge and its own far mosquitto. It goes through the steps of a script, and notes what each end sees. */
 import mqtt, { type MqttClient } from "mqtt";
 import type { LinkProxy } from "../../lib/link-proxy.js";
-import { waitUntil } from "../../lib/support.js";
+import { delay, waitUntil } from "../../lib/support.js";
 import { type Broker, PATIENCE_MS } from "./brokers.js";
 import type { Heard, Seen } from "./judge.js";
 import { ENDS, type End, fenceOf, type LineSet } from "./lines.js";
@@ -10,6 +10,8 @@ import type { Publish, Step } from "./script.js";
 const FILTERS = ["#", "$SYS/broker/connection/#"];
 const FENCE_MS = 250;
 const LOOK_MS = 2;
+/** Our bridge restores retained messages half a second after it has connected, and nothing shows that it has none to restore. */
+const RESTORE_MS = 1_000;
 const OTHER = { near: "far", far: "near" } as const;
 
 async function connect({ port }: Broker): Promise<MqttClient> {
@@ -41,8 +43,7 @@ export class Pair {
   async begin(): Promise<void> {
     this.#link.set("closed");
     for (const end of ENDS) await this.#start(end, true);
-    this.#link.set("open");
-    await this.#settle();
+    await this.#heal();
   }
 
   async close(): Promise<void> {
@@ -63,8 +64,7 @@ export class Pair {
       await this.#start(end, fault.startsWith("wipe"));
     }
     for (const publish of publishes) await this.#publish(publish);
-    this.#link.set("open");
-    await this.#settle();
+    await (fault === null ? this.#settle() : this.#heal());
     const seen = async (end: End): Promise<Seen> => ({
       retained: await this.#retained(end),
       heard: this.#heard[end],
@@ -77,6 +77,13 @@ export class Pair {
     this.#link.set("closed");
     for (const client of this.#clients.values())
       if (client.connected) await client.publishAsync("fence/own", "", { qos: 1 });
+  }
+
+  async #heal(): Promise<void> {
+    this.#link.set("open");
+    await this.#settle();
+    await delay(RESTORE_MS);
+    await this.#settle();
   }
 
   async #start(end: End, isEmpty: boolean): Promise<void> {
