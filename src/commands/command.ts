@@ -345,6 +345,10 @@ export interface ConsumerSettings {
   readonly maxAttempts: number;
   /** The pause after the first failed attempt, after the second, and so on. */
   readonly backoffMs: readonly number[];
+  /** An operator gave `maxAttempts` or `backoffMs`, so an endpoint's 500 always spends an attempt. Since behaviour 7. */
+  readonly hasOwnRetries?: true;
+  /** When the endpoint has taken nothing for so long, a message that it keeps refusing is given up. Since behaviour 7. */
+  readonly giveUpMs?: number;
   /** Where it is pushed, with its secrets, as JSON that the state machine does not read; "" if workers pull it. */
   readonly destination: string;
 }
@@ -382,17 +386,18 @@ export interface PullCommand extends OfConsumer {
 
 /**
  * Workers say the first four. A node gives back a job that it did not deliver ("release"), and drops one that is not to be
- * delivered ("skip") or whose message retention has removed ("lost"). The order is part of the format.
+ * delivered ("skip") or whose message retention has removed ("lost"). With "failed" the machine decides whether the message or the endpoint is
+ * to blame; since behaviour 7. The order is part of the format.
  */
-export const ACK_OUTCOMES = ["done", "retry", "extend", "dead", "release", "skip", "lost"] as const;
+export const ACK_OUTCOMES = ["done", "retry", "extend", "dead", "release", "skip", "lost", "failed"] as const;
 
 export interface Acknowledgement {
   readonly job: number;
   readonly lease: number;
   readonly outcome: (typeof ACK_OUTCOMES)[number];
-  /** For "retry"; `null` for the consumer's back-off. */
+  /** For "retry"; `null` for the consumer's back-off. For "failed", the least rest that the endpoint has asked for. */
   readonly afterMs: number | null;
-  /** For "retry" and "dead"; may be "". */
+  /** For "retry", "dead" and "failed"; may be "". */
   readonly reason: string;
 }
 
@@ -422,6 +427,41 @@ export interface FillCommand extends OfConsumer {
   /** The highest position above `after` at which the leader's retention has removed a matching message; 0 for none. */
   readonly trimmedThrough: number;
   readonly jobs: readonly JobSource[];
+  /** The leader has passed over the topics with bookmarks, as of this `Consumer.nextNumber`. Since behaviour 7. */
+  readonly asOf?: number;
+}
+
+/** `jobs` are all the messages of a bookmark's topic from its position up to `through`. */
+export interface LaneFill {
+  /** Its number. */
+  readonly bookmark: number;
+  readonly through: number;
+  readonly jobs: readonly JobSource[];
+}
+
+/** The leader adds the next messages of topics whose lanes have run low. Since behaviour 7. */
+export interface FillLanesCommand extends OfConsumer {
+  readonly kind: "fill-lanes";
+  readonly revision: number;
+  /** Retention has removed some of their messages. */
+  readonly hasLoss: boolean;
+  readonly lanes: readonly LaneFill[];
+}
+
+/** A dead letter. No other letter of its topic lies above `after` and below it; the closer `after` is to the one before, the less the state has to keep. */
+export interface LetterSource extends JobSource {
+  readonly after: number;
+}
+
+/**
+ * An operator redrives or discards one job. It fails with `job_not_found` if the job is finished or the letter no longer dead. An
+ * unfinished job that is redriven is tried now, and a dead letter becomes a job again. Since behaviour 7.
+ */
+export interface SteerJobCommand extends OfConsumer {
+  readonly kind: "steer-job";
+  readonly action: "redrive" | "discard";
+  /** The number of an unfinished job, one dead letter, or all of them. */
+  readonly target: number | LetterSource | "letters";
 }
 
 /** The leader supplies the dead letter of a job that has failed, since the machine holds no bodies. */
@@ -461,6 +501,8 @@ export type ConsumerCommand =
   | PullCommand
   | AckCommand
   | FillCommand
+  | FillLanesCommand
+  | SteerJobCommand
   | BuryCommand
   | ReceiveCommand
   | (OfConsumer & { readonly kind: "claim-push" })

@@ -26,6 +26,8 @@ export function needsRoom(command: Command): boolean {
     case "pull":
     case "ack":
     case "fill":
+    case "fill-lanes":
+    case "steer-job":
     case "claim-push":
     case "report-push":
     case "genesis":

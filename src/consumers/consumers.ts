@@ -15,6 +15,8 @@ export interface Delivery {
   readonly receipt: string;
   /** From 1. */
   readonly attempt: number;
+  /** Its last lease ran out, so it may be what crashes workers. */
+  readonly isAlone?: true;
 }
 
 export interface PullRequest {

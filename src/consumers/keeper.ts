@@ -1,23 +1,19 @@
 /** The leader's upkeep of consumers, which needs the store: it fills their tables from the backlog, and writes their dead letters. */
 import { RateLimitedLog } from "../../common/rate-limited-log.js";
-import type { Command, JobSource } from "../commands/command.js";
+import type { Command } from "../commands/command.js";
 import { JangadaError } from "../errors.js";
 import { limits } from "../limits/limits.js";
-import {
-  type Consumer,
-  deadTopicOf,
-  type Job,
-  publisherOf,
-} from "../state-machine/consumers/consumer-view.js";
-import { bodyBytes, type StoredMessage } from "../state-machine/effects.js";
-import { FilterSet } from "../topics/filter-set.js";
-import { letterOf, originalOf } from "./dead-letter.js";
-import { hasExpired, originalAt, readJobs, readPage } from "./job-reader.js";
+import type { Consumer, Job } from "../state-machine/consumers/consumer-view.js";
+import { letterOf } from "./dead-letter.js";
+import { readFill, readLanes } from "./fills.js";
+import { originalAt, readJobs } from "./job-reader.js";
 import { type ConsumerParts, RETRY_MS, submit } from "./parts.js";
 
 /** Consumers that are served at once, which bounds the memory of their reads. */
 const AT_ONCE_MAX = 8;
 const LETTERS_MAX = 256;
+const CROWDED =
+  "its waiting jobs take half of the free memory, so its other messages wait too: discard or finish some, or give the nodes more memory";
 
 export class Keeper {
   readonly #parts: ConsumerParts;
@@ -42,7 +38,8 @@ export class Keeper {
 
   #inNeed(number: number): Consumer | undefined {
     const consumer = this.#parts.leads() ? this.#parts.machine().consumers.byNumber(number) : undefined;
-    return consumer !== undefined && (consumer.wanted > 0 || consumer.dying.size > 0) ? consumer : undefined;
+    if (consumer === undefined) return undefined;
+    return consumer.wanted + consumer.hungry.size + consumer.dying.size > 0 ? consumer : undefined;
   }
 
   #next(): void {
@@ -78,45 +75,26 @@ export class Keeper {
     this.#next();
   }
 
+  /** One after the other, because a fill counts only for the table that it was read for. */
   async #fill(consumer: Consumer): Promise<void> {
     const parts = this.#parts;
-    const { number, revision, wanted, redrive, settings } = consumer;
-    const range = redrive ?? consumer.backlog;
-    if (wanted === 0 || range === null) return;
-    const isRedrive = redrive !== null;
-    const names = isRedrive ? [deadTopicOf(consumer.name)] : settings.filters;
-    const filters = new FilterSet(names.map((filter) => ({ filter, qos: 0 })));
-    const { messages, next } = await readPage(parts, {
-      ...range,
-      topics: parts.selection(filters),
-      messagesMax: Math.min(wanted, limits.catchUpPageMessagesMax),
-      bytesMax: limits.fillBytesMax,
-    });
-    // It would read none of them, and the backlog is to wait for a grant.
-    if (consumer.isUnauthorized) return;
-    const jobs = messages.flatMap((message) => this.#jobOf(consumer, message, isRedrive) ?? []);
-    const { after } = range;
-    const trimmedThrough = parts.broker.trimmedThrough(filters, after, next);
-    const through = Math.min(next, range.through);
-    await this.#submit({
-      kind: "fill",
-      consumer: number,
-      revision,
-      isRedrive,
-      after,
-      through,
-      trimmedThrough,
-      jobs,
-    });
+    const lanes = consumer.hungry.size > 0 ? await readLanes(parts, consumer) : null;
+    if (lanes !== null) await this.#submit(lanes);
+    for (const isRedrive of [true, false]) {
+      if (consumer.wanted === 0) return;
+      if (!this.#mayGrow(consumer)) {
+        // The lanes that are in the table go on at their pace.
+        if (lanes !== null) return;
+        throw new JangadaError("memory_full", CROWDED);
+      }
+      const fill = await readFill(parts, consumer, isRedrive);
+      if (fill !== null) await this.#submit(fill);
+    }
   }
 
-  #jobOf(consumer: Consumer, message: StoredMessage, isRedrive: boolean): JobSource | null {
-    const { position, topic } = message;
-    const { name } = isRedrive ? originalOf(message).message.topic : topic;
-    if (hasExpired(this.#parts, message) || !consumer.reads(name)) return null;
-    if (message.publisher === publisherOf(consumer)) return null;
-    const lane = isRedrive ? (this.#parts.machine().topicByName(name) ?? topic).id : topic.id;
-    return { position, topicId: topic.id, lane, bytes: bodyBytes(message) };
+  /** Beyond its window a consumer gets half of the memory that the rest leaves, so that the largest stops first. */
+  #mayGrow({ isPastWindow, memoryBytes }: Consumer): boolean {
+    return !isPastWindow || memoryBytes < this.#parts.spareBytes();
   }
 
   async #bury({ number, dying }: Consumer): Promise<void> {

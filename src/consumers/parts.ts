@@ -23,6 +23,8 @@ export interface ConsumerParts {
   readonly selection: (filters: FilterSet) => TopicSelection;
   /** False while the store lacks messages that the group has: a missing one is then not lost. */
   readonly hasMessages: () => boolean;
+  /** The memory that the fullest member has left for lasting state. */
+  readonly spareBytes: () => number;
   /** This process. */
   readonly self: () => SessionOwner;
   readonly leads: () => boolean;

@@ -218,7 +218,8 @@ export class Pulls implements Consumers {
       if (typeof verdict === "string") acks.push(ackOf(lease, verdict));
       else if (verdict !== null) {
         const receipt = formatReceipt(streamTag, consumer.number, lease);
-        deliveries.push({ message: verdict.message, id: verdict.id, receipt, attempt: lease.attempt });
+        const alone = consumer.job(lease.number)?.isAlone === true && { isAlone: true as const };
+        deliveries.push({ ...verdict, receipt, attempt: lease.attempt, ...alone });
       }
     }
     this.#answer(consumer.number, acks);
@@ -267,6 +268,6 @@ export class Pulls implements Consumers {
   }
 }
 
-function isFilling({ wanted, isPaused, open, settings }: Consumer): boolean {
-  return wanted > 0 && !isPaused && open.size < settings.maxOpen;
+function isFilling({ wanted, hungry, isPaused, open, settings }: Consumer): boolean {
+  return wanted + hungry.size > 0 && !isPaused && open.size < settings.maxOpen;
 }

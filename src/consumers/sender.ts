@@ -2,7 +2,7 @@
 import type { Cancel } from "../runtime/clock.js";
 import type { Delivery } from "./consumers.js";
 
-export interface Push extends Omit<Delivery, "receipt"> {
+export interface Push extends Omit<Delivery, "receipt" | "isAlone"> {
   /** The consumer's name. */
   readonly consumer: string;
   /** As in `ConsumerSettings`. */
@@ -16,18 +16,22 @@ export interface Push extends Omit<Delivery, "receipt"> {
 /** A reason is shown to operators and stored in dead letters, so it must hold no secret. */
 export type PushOutcome =
   | { readonly kind: "done" }
-  /** The endpoint is up and did not take this message. That spends an attempt. */
-  | { readonly kind: "failed"; readonly reason: string }
-  /** The endpoint takes nothing now. The consumer backs off, and no attempt is spent. */
+  /**
+   * The endpoint did not take this message, and the rule of blame decides whether that spends an attempt. For a consumer with its own
+   * retries, "failed" always does. "refused" is an answer that a proxy or a wrong secret gives to every message, or a closed connection.
+   */
+  | { readonly kind: "failed"; readonly reason: string; readonly retryAfterMs?: number | undefined }
+  | { readonly kind: "refused"; readonly reason: string; readonly retryAfterMs?: number | undefined }
+  /** The endpoint cannot be reached, or asks for fewer requests. The consumer backs off, and no message is to blame. */
   | { readonly kind: "down"; readonly reason: string; readonly retryAfterMs?: number | undefined }
-  /** The endpoint closed the connection without an answer. It counts as down, unless it takes other messages. */
-  | { readonly kind: "dropped"; readonly reason: string }
   /** The endpoint wants nothing more. The consumer is paused. */
   | { readonly kind: "gone"; readonly reason: string };
 
 export interface Sender {
   /** Calls `done` once and never before it has returned, unless it is cancelled. Does not throw. */
   send(push: Push, done: (outcome: PushOutcome) => void): Cancel;
+  /** The most pushes a second that the destination is to get; 0 for no limit. */
+  rateOf?(destination: string): number;
   /** Closes idle connections, after all pushes are cancelled. */
   close(): void;
 }

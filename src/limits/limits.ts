@@ -86,10 +86,20 @@ const consumerLimits = {
   /** The longest lease, and the longest pause between two attempts. */
   consumerWaitMsMax: 7 * 24 * HOUR_MS,
   consumerBackoffsMax: 64,
-  /** Jobs that are not open, in one consumer's table and in all. They are in memory on every node; the rest of a backlog is on disk only. */
+  /** Jobs that are ready, in one consumer's table and in all. They are in memory on every node; the rest of a backlog is on disk only. */
   consumerWindowMax: 10_000,
   jobsInStateMax: 200_000,
   consumerReadAheadBytes: 64 * MIB,
+  /** With topic order, the jobs of one topic in a table. Topics share half the window, within these bounds. */
+  laneJobsMin: 32,
+  laneJobsMax: 256,
+  /** Runs of dead letters that were redriven or discarded by id, behind an older letter that was not. */
+  settledRangesMax: 10_000,
+  /** The pause after a push to an endpoint that is down doubles from the first to the second. */
+  outageFirstMs: 1_000,
+  outageMsMax: 300_000,
+  /** When an endpoint has taken nothing for so long, a message that it keeps refusing is given up. A consumer may set another time. */
+  giveUpMs: 3 * 24 * HOUR_MS,
   /** Pulls that wait at one consumer, and for how long. */
   waitingPullsMax: 10_000,
   pullWaitMsMax: 300_000,
@@ -110,9 +120,6 @@ const consumerLimits = {
   /** The pushes that one node has under way, and their bodies. More wait their turn. */
   pushesMax: 1_024,
   pushBytesMax: 64 * MIB,
-  /** The pause after a push to an endpoint that is down doubles from the first to the second. `Retry-After` may ask for up to the third. */
-  outageFirstMs: 1_000,
-  outageMsMax: 300_000,
   /** The bodies that one bridge has read and that the other broker has not acknowledged. */
   bridgeBytesMax: 8 * MIB,
   /** The messages that the other broker may send before a bridge has acknowledged the first. */
@@ -122,6 +129,7 @@ const consumerLimits = {
   /** The pause between a bridge's connections doubles from the first to the second. */
   bridgePauseFirstMs: 250,
   bridgePauseMsMax: 30_000,
+  /** The longest pause that `Retry-After` can ask for. */
   retryAfterMsMax: 24 * HOUR_MS,
 };
 

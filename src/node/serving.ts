@@ -171,7 +171,7 @@ function createBroker(
 function createConsumers(
   { config, logger, lifecycle, sender, dialer }: ServingPorts,
   { replica, store, leads }: Upstream,
-  { brokers, sessions, clock }: Parts,
+  { brokers, sessions, clock, memory }: Parts,
   broker: LocalBroker,
 ): ConsumerService {
   return new ConsumerService(
@@ -182,6 +182,7 @@ function createConsumers(
       store,
       selection: (filters) => brokers.selection(filters),
       hasMessages: () => !lifecycle.isPaused && !replica.needsSnapshot,
+      spareBytes: () => memory.spareBytes(),
       self: () => sessions.owner,
       leads,
       clock,
@@ -189,6 +190,7 @@ function createConsumers(
     },
     {
       send: (push, done) => sender.send({ ...push, sentAtMs: clock.calendarMs() }, done),
+      rateOf: (destination) => sender.rateOf?.(destination) ?? 0,
       close: () => sender.close(),
     },
     bridgesBy(dialer),

@@ -1,7 +1,6 @@
 /** The lag of connections, sessions, shares and consumers, with its trend. It is counted on request only. */
 
 import { ALL_RIGHTS } from "../access/rights.js";
-import type { AccessRules } from "../access/rules.js";
 import type { Clock } from "../runtime/clock.js";
 import type { Metrics } from "../runtime/metrics.js";
 import { type Consumer, deadTopicOf, rightsOfUser } from "../state-machine/consumers/consumer-view.js";
@@ -133,8 +132,9 @@ export class Lags {
     const sums = new Map<string, { lag: number; lagExact: boolean }>();
     const terms: Term[] = [];
     await inTurns(consumers, (consumer) => {
-      const own = termsOf(machine().access, consumer);
-      if (consumer.size + own.length > 0) sums.set(consumer.name, { lag: consumer.size, lagExact: true });
+      const own = termsOf(machine(), consumer);
+      if (consumer.size + own.length > 0)
+        sums.set(consumer.name, { lag: consumer.size, lagExact: consumer.bookmarks.size <= BOOKMARKS_MAX });
       terms.push(...own);
     });
     await this.#countUnread(terms, ({ name, sign }, { messages, isExact }) => {
@@ -245,7 +245,11 @@ function cursorsOf(subscriptions: readonly Stretch[], cursor: number): Cursors {
   return cursors;
 }
 
-function termsOf(access: AccessRules, consumer: Consumer): readonly Term[] {
+/** The topics with bookmarks that are counted for one consumer. */
+const BOOKMARKS_MAX = 4_096;
+
+function termsOf(machine: ReturnType<LagSources["machine"]>, consumer: Consumer): readonly Term[] {
+  const { access } = machine;
   const { name, settings, backlog, redrive, isUnauthorized } = consumer;
   const dead = deadTopicOf(name);
   const terms: Term[] = [];
@@ -258,6 +262,16 @@ function termsOf(access: AccessRules, consumer: Consumer): readonly Term[] {
     add(1, filters, backlog.after);
     // A consumer is not given its own dead letters, unless they are redriven.
     if (filters.some((filter) => filterMatches(filter, dead))) add(-1, [dead], backlog.after);
+  }
+  if (consumer.bookmarks.size > 0) {
+    const starts = new Map<string, number>();
+    for (const { topicId, position } of consumer.bookmarks.values()) {
+      if (starts.size === BOOKMARKS_MAX) break;
+      const topic = machine.topicById(topicId);
+      if (topic !== undefined) starts.set(topic.name, position - 1);
+    }
+    terms.push({ name, sign: 1, cursors: starts });
+    if (backlog !== null) add(-1, [...starts.keys()], backlog.after);
   }
   if (redrive !== null) {
     add(1, [dead], redrive.after);

@@ -15,6 +15,7 @@ import type {
   SessionListener,
   TopicView,
 } from "../broker.js";
+import { isNewConsumerCommand } from "../commands/consumer-versions.js";
 import {
   type Command,
   DELAY_CORRECTION_MS_MAX,
@@ -28,9 +29,9 @@ import {
   ACCESS_SINCE,
   CONSUMERS_SINCE,
   DELAYS_SINCE,
-  FAIR_SHARES_SINCE,
   PRESENCE_SINCE,
   REVOCATIONS_SINCE,
+  SET_ASIDE_SINCE,
 } from "../state-machine/behaviour.js";
 import type { DelayedView } from "../state-machine/delays/delay-view.js";
 import type { StoredMessage, TopicRef } from "../state-machine/effects.js";
@@ -86,6 +87,7 @@ export interface LocalBrokerOptions {
 const SINCE: Partial<Record<Command["kind"], number>> = {
   "change-access": ACCESS_SINCE,
   "put-consumer": CONSUMERS_SINCE,
+  "steer-job": SET_ASIDE_SINCE,
   delay: DELAYS_SINCE,
   "hold-presence": PRESENCE_SINCE,
   "release-presence": PRESENCE_SINCE,
@@ -424,7 +426,7 @@ function userOf(machine: Machine, command: Command): string {
 }
 
 function behaviourFor(command: Command): number {
-  if (command.kind === "put-consumer" && command.settings.workers !== undefined) return FAIR_SHARES_SINCE;
+  if (command.kind === "put-consumer" && isNewConsumerCommand(command)) return SET_ASIDE_SINCE;
   return SINCE[command.kind] ?? 0;
 }
 

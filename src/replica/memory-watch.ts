@@ -110,6 +110,11 @@ export class MemoryWatch {
     );
   }
 
+  /** What the fullest member has left for things that stay. */
+  spareBytes(): number {
+    return Math.min(...this.uses().map((use) => ALLOWANCES.lasting * use.limitBytes - use.usedBytes));
+  }
+
   /** See `Broker.lackOfMemory`. */
   lackFor(user: string, filters = 0): string | null {
     if (!this.takesClients) return NO_MEMORY_FOR_CLIENTS;

@@ -45,7 +45,9 @@ export const COSTS = Object.freeze({
   consumer: 1_600,
   consumerFilter: 250,
   /** A message in a consumer's table, and a pull that waits. */
-  job: 190,
+  job: 220,
+  /** With topic order: a topic that has jobs, and again if it has a bookmark. Also a range of dead letters. */
+  lane: 100,
   presence: 380,
   holder: 180,
 });

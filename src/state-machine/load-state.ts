@@ -2,8 +2,9 @@
 import { ownedCopy } from "../commands/codec/owned-copy.js";
 import { canHold, type GivenMemory, type StateSize } from "../limits/limits.js";
 import { NEWEST_BEHAVIOUR, unknownBehaviour } from "./behaviour.js";
-import { decodeConsumer } from "./consumers/consumer-records.js";
+import { decodeConsumer, decodePage, JOB_PAGE_PREFIX, loadJobs } from "./consumers/consumer-records.js";
 import type { ConsumerState } from "./consumers/consumer-state.js";
+import type { JobState } from "./consumers/job-table.js";
 import { DELAY_PREFIX } from "./delays/delays.js";
 import {
   COSTS,
@@ -83,6 +84,8 @@ class Parts implements StateSize {
   readonly idempotency: Numbered<IdempotencyRecord>[] = [];
   readonly past: StateRecord[] = [];
   readonly consumers: ConsumerState[] = [];
+  /** By the number of their consumer. */
+  readonly jobs = new Map<number, JobState[]>();
   readonly sessions: SessionLoader;
   readonly shares: SharedLoader;
   count = 0;
@@ -119,6 +122,7 @@ class Parts implements StateSize {
     else if (key.startsWith(PRESENCE_PREFIX)) state.presences.load(record);
     else if (key.startsWith(LAST_WORDS_PREFIX)) state.lastWords.load(record);
     else if (key.startsWith("c/")) this.#takeConsumer(record);
+    else if (key.startsWith(JOB_PAGE_PREFIX)) this.#takeJobs(record);
     else if (key.startsWith("r/")) this.#takeRetained(numberOf("r", key), decodeRetained(value));
     else if (key.startsWith("i/")) this.#takeKey(numberOf("i", key), decodeIdempotency(value));
     else if (key.startsWith(ORIGIN_PREFIX)) {
@@ -138,6 +142,14 @@ class Parts implements StateSize {
     const consumer = decodeConsumer(record, (made) => this.#state.consumers.create(made));
     this.consumers.push(consumer);
     this.#waitingBytes += COSTS.consumer + COSTS.job * consumer.size;
+  }
+
+  #takeJobs(record: StateRecord): void {
+    const { consumer, jobs } = decodePage(record);
+    const known = this.jobs.get(consumer);
+    if (known === undefined) this.jobs.set(consumer, jobs);
+    else known.push(...jobs);
+    this.#waitingBytes += COSTS.job * jobs.length;
   }
 
   #takeKey(number: number, value: IdempotencyRecord): void {
@@ -183,7 +195,7 @@ function finish(state: State, parts: Parts, memory: GivenMemory | undefined): nu
   sessions.finish(meta);
   shares.finish();
   state.delays.loaded();
-  loadConsumers(state, parts.consumers);
+  loadConsumers(state, parts.consumers, parts.jobs);
   for (const { number } of state.presences.all())
     if (number >= state.nextSource) throw corrupt("a presence is newer than the state");
   return meta.appliedIndex;
@@ -203,15 +215,20 @@ function loadRetained(state: State, messages: RetainedMessage[], memory: GivenMe
   }
 }
 
-function loadConsumers(state: State, consumers: ConsumerState[]): void {
+function loadConsumers(state: State, consumers: ConsumerState[], jobs: Map<number, JobState[]>): void {
   for (const consumer of consumers.sort((a, b) => a.number - b.number)) {
     if (consumer.revision >= state.nextSource || consumer.newest > state.head)
       throw corrupt(`consumer ${consumer.number} is newer than the state`);
     if (state.consumers.byName(consumer.name) !== undefined)
       throw corrupt(`two consumers of one name, ${consumer.number} among them`);
+    if (consumer.table.changedPages !== null) {
+      loadJobs(consumer, jobs.get(consumer.number)?.sort((a, b) => a.number - b.number) ?? []);
+      jobs.delete(consumer.number);
+    }
     consumer.fitToRights(state.access);
     state.consumers.load(consumer);
   }
+  if (jobs.size > 0) throw corrupt("jobs without a consumer");
 }
 
 function loadIdempotency(state: State, records: Numbered<IdempotencyRecord>[]): void {

@@ -205,7 +205,7 @@ export class Machine {
    * applied index. Messages in the effects hold views of the envelope's payloads.
    */
   apply(envelope: Envelope, index: number): Applied {
-    this.skip(index);
+    this.#advance(index);
     const { origin, incarnation, sequence, deadline } = envelope;
     const state = this.#state;
     const followsLate = deadline?.follows === true && state.origins.lastOf(origin).isLate === true;
@@ -241,6 +241,11 @@ export class Machine {
 
   /** Takes note of a log entry without an envelope (a new leader's, a change of membership). */
   skip(index: number): void {
+    this.#advance(index);
+    this.#state.consumers.leaderChanged(this.#state.timeMs);
+  }
+
+  #advance(index: number): void {
     assertInvariant(index > this.#appliedIndex, `entry ${index} comes after entry ${this.#appliedIndex}`);
     this.#appliedIndex = index;
   }

@@ -105,7 +105,11 @@ export class State {
       this.holdings,
       this.topics,
     );
-    this.consumers = new Consumers(options.jobsMax ?? limits.jobsInStateMax, (ms) => this.stretched(ms));
+    this.consumers = new Consumers(
+      options.jobsMax ?? limits.jobsInStateMax,
+      (ms) => this.stretched(ms),
+      () => this.behaviour,
+    );
     this.shares = new SharedGroups(
       {
         outstandingMax: options.sharedOutstandingMax ?? limits.sharedOutstandingMax,

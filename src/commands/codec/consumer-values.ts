@@ -1,7 +1,7 @@
 /**
  * The bytes of the values that the commands about consumers and their records share.
  *
- *     settings   count filter... user flags maxOpen ackWaitMs maxAttempts count backoffMs... destination [count worker...]
+ *     settings   count filter... user flags maxOpen ackWaitMs maxAttempts count backoffMs... destination [count worker...] [giveUpMs]
  *     job        position topicId lane bytes
  */
 import type { ConsumerSettings, JobSource } from "../command.js";
@@ -11,12 +11,17 @@ import type { ByteWriter } from "./byte-writer.js";
 const ORDERED = 1;
 /** Since version 7. */
 const HAS_WORKERS = 2;
+const OWN_RETRIES = 4;
+const HAS_GIVE_UP = 8;
 
 export function writeSettings(writer: ByteWriter, settings: ConsumerSettings): void {
   writer.texts(settings.filters);
   writer.text(settings.user);
   writer.byte(
-    (settings.order === "topic" ? ORDERED : 0) | (settings.workers === undefined ? 0 : HAS_WORKERS),
+    (settings.order === "topic" ? ORDERED : 0) |
+      (settings.workers === undefined ? 0 : HAS_WORKERS) |
+      (settings.hasOwnRetries ? OWN_RETRIES : 0) |
+      (settings.giveUpMs === undefined ? 0 : HAS_GIVE_UP),
   );
   writer.varint(settings.maxOpen);
   writer.varint(settings.ackWaitMs);
@@ -25,13 +30,14 @@ export function writeSettings(writer: ByteWriter, settings: ConsumerSettings): v
   for (const ms of settings.backoffMs) writer.varint(ms);
   writer.text(settings.destination);
   if (settings.workers !== undefined) writer.texts(settings.workers);
+  if (settings.giveUpMs !== undefined) writer.varint(settings.giveUpMs);
 }
 
 export function readSettings(reader: ByteReader): ConsumerSettings {
   const filters = reader.texts();
   const user = reader.text();
   const flags = reader.byte();
-  if (flags > (ORDERED | HAS_WORKERS)) throw reader.malformed("unknown flag");
+  if (flags >= 2 * HAS_GIVE_UP) throw reader.malformed("unknown flag");
   return {
     filters,
     user,
@@ -42,6 +48,8 @@ export function readSettings(reader: ByteReader): ConsumerSettings {
     backoffMs: reader.list(() => reader.varint()),
     destination: reader.text(),
     ...((flags & HAS_WORKERS) !== 0 && { workers: reader.texts() }),
+    ...((flags & OWN_RETRIES) !== 0 && { hasOwnRetries: true as const }),
+    ...((flags & HAS_GIVE_UP) !== 0 && { giveUpMs: reader.varint() }),
   };
 }
 

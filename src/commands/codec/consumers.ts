@@ -6,7 +6,9 @@
  *     delete   consumer
  *     pull     consumer pull max waitMs
  *     ack      consumer count (job lease outcome [afterMs reason])...
- *     fill     consumer revision isRedrive after through trimmedThrough count job...
+ *     fill     consumer revision flags after through trimmedThrough count job... [asOf]
+ *     lanes    consumer revision hasLoss count (bookmark through count job...)...
+ *     steer    consumer action kindOfTarget [number | job after]
  *     bury     consumer job hasLetter [contentType properties payload]
  *     claim    consumer
  *     report   consumer revision endpoint reason
@@ -19,7 +21,10 @@ import {
   type ConsumerCommand,
   ENDPOINT_STATES,
   type FillCommand,
+  type FillLanesCommand,
+  type JobSource,
   type PutConsumerCommand,
+  type SteerJobCommand,
 } from "../command.js";
 import type { ByteReader } from "./byte-reader.js";
 import type { ByteWriter } from "./byte-writer.js";
@@ -37,8 +42,15 @@ const KINDS = [
   "claim-push",
   "report-push",
   "receive",
+  "fill-lanes",
+  "steer-job",
 ] as const;
 const PAUSES = [null, false, true] as const;
+const ACTIONS = ["redrive", "discard"] as const;
+const TARGETS = ["job", "letter", "letters"] as const;
+/** Flags of a fill. */
+const REDRIVE = 1;
+const HAS_AS_OF = 2;
 
 export function encodeConsumerCommand(writer: ByteWriter, command: ConsumerCommand): void {
   writer.byte(CONSUMER);
@@ -58,6 +70,12 @@ export function encodeConsumerCommand(writer: ByteWriter, command: ConsumerComma
       break;
     case "fill":
       writeFill(writer, command);
+      break;
+    case "fill-lanes":
+      writeLanes(writer, command);
+      break;
+    case "steer-job":
+      writeSteer(writer, command);
       break;
     case "bury":
       writeBury(writer, command);
@@ -86,6 +104,10 @@ export function decodeConsumerCommand(reader: ByteReader): ConsumerCommand {
       return { kind, consumer, acks: reader.list(readAck) };
     case "fill":
       return readFill(reader, consumer);
+    case "fill-lanes":
+      return readLanes(reader, consumer);
+    case "steer-job":
+      return { kind, consumer, action: reader.oneOf(ACTIONS), target: readTarget(reader) };
     case "bury":
       return { kind, consumer, job: reader.varint(), letter: readLetter(reader) };
     case "receive":
@@ -127,7 +149,7 @@ function readPut(reader: ByteReader): PutConsumerCommand {
 }
 
 function hasReason(outcome: Acknowledgement["outcome"]): boolean {
-  return outcome === "retry" || outcome === "dead";
+  return outcome === "retry" || outcome === "dead" || outcome === "failed";
 }
 
 function writeAck(writer: ByteWriter, { job, lease, outcome, afterMs, reason }: Acknowledgement): void {
@@ -149,25 +171,78 @@ function readAck(reader: ByteReader): Acknowledgement {
 
 function writeFill(writer: ByteWriter, command: FillCommand): void {
   writer.varint(command.revision);
-  writer.byte(Number(command.isRedrive));
+  writer.byte((command.isRedrive ? REDRIVE : 0) | (command.asOf === undefined ? 0 : HAS_AS_OF));
   writer.varint(command.after);
   writer.varint(command.through);
   writer.varint(command.trimmedThrough);
-  writer.varint(command.jobs.length);
-  for (const job of command.jobs) writeJobSource(writer, job);
+  writeJobs(writer, command.jobs);
+  if (command.asOf !== undefined) writer.varint(command.asOf);
+}
+
+function writeJobs(writer: ByteWriter, jobs: readonly JobSource[]): void {
+  writer.varint(jobs.length);
+  for (const job of jobs) writeJobSource(writer, job);
 }
 
 function readFill(reader: ByteReader, consumer: number): FillCommand {
+  const revision = reader.varint();
+  const flags = reader.byte();
+  if (flags >= 2 * HAS_AS_OF) throw reader.malformed("unknown flag");
   return {
     kind: "fill",
     consumer,
-    revision: reader.varint(),
-    isRedrive: readFlag(reader),
+    revision,
+    isRedrive: (flags & REDRIVE) !== 0,
     after: reader.varint(),
     through: reader.varint(),
     trimmedThrough: reader.varint(),
     jobs: reader.list(readJobSource),
+    ...((flags & HAS_AS_OF) !== 0 && { asOf: reader.varint() }),
   };
+}
+
+function writeLanes(writer: ByteWriter, { revision, hasLoss, lanes }: FillLanesCommand): void {
+  writer.varint(revision);
+  writer.byte(Number(hasLoss));
+  writer.varint(lanes.length);
+  for (const { bookmark, through, jobs } of lanes) {
+    writer.varint(bookmark);
+    writer.varint(through);
+    writeJobs(writer, jobs);
+  }
+}
+
+function readLanes(reader: ByteReader, consumer: number): FillLanesCommand {
+  return {
+    kind: "fill-lanes",
+    consumer,
+    revision: reader.varint(),
+    hasLoss: readFlag(reader),
+    lanes: reader.list(() => ({
+      bookmark: reader.varint(),
+      through: reader.varint(),
+      jobs: reader.list(readJobSource),
+    })),
+  };
+}
+
+function writeSteer(writer: ByteWriter, { action, target }: SteerJobCommand): void {
+  writer.byte(ACTIONS.indexOf(action));
+  if (target === "letters") writer.byte(TARGETS.indexOf(target));
+  else if (typeof target === "number") {
+    writer.byte(TARGETS.indexOf("job"));
+    writer.varint(target);
+  } else {
+    writer.byte(TARGETS.indexOf("letter"));
+    writeJobSource(writer, target);
+    writer.varint(target.after);
+  }
+}
+
+function readTarget(reader: ByteReader): SteerJobCommand["target"] {
+  const kind = reader.oneOf(TARGETS);
+  if (kind === "letters") return kind;
+  return kind === "job" ? reader.varint() : { ...readJobSource(reader), after: reader.varint() };
 }
 
 function writeBury(writer: ByteWriter, { job, letter }: BuryCommand): void {

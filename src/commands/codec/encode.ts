@@ -16,6 +16,7 @@ import type {
 } from "../command.js";
 import { writeActor, writeChanges } from "./access.js";
 import { ByteWriter } from "./byte-writer.js";
+import { isNewConsumerCommand } from "../consumer-versions.js";
 import { encodeConsumerCommand } from "./consumers.js";
 import * as format from "./format.js";
 import { encodeMessage } from "./message.js";
@@ -171,18 +172,18 @@ function encodeCommand(
       writer.text(command.key);
       return format.FORMAT_VERSION_ACTORS;
     case "put-consumer":
-      encodeConsumerCommand(writer, command);
-      return command.settings.workers === undefined ? format.FORMAT_VERSION_ACTORS : format.FORMAT_VERSION;
     case "delete-consumer":
     case "pull":
     case "ack":
     case "fill":
+    case "fill-lanes":
+    case "steer-job":
     case "bury":
     case "receive":
     case "claim-push":
     case "report-push":
       encodeConsumerCommand(writer, command);
-      return format.FORMAT_VERSION_ACTORS;
+      return isNewConsumerCommand(command) ? format.FORMAT_VERSION : format.FORMAT_VERSION_ACTORS;
     case "hold-presence":
     case "release-presence":
     case "announce-clients":

@@ -8,12 +8,11 @@ import { RefusedAddress } from "./addresses.js";
 import { masked } from "./destination.js";
 
 const CHECK_LOGIN = "; check the login in the address, and the secret that the receiver verifies with";
-/** These say nothing about the message. Each has its remedy, if there is one. */
-const DOWN: ReadonlyMap<number, string> = new Map([
+/** A proxy or a wrong setting gives these to every message. Each has its remedy, if there is one. */
+const REFUSALS: ReadonlyMap<number, string> = new Map([
   [401, CHECK_LOGIN],
   [403, CHECK_LOGIN],
   [404, "; check the path of the address"],
-  [429, ""],
   [502, ""],
   [503, ""],
   [504, ""],
@@ -50,10 +49,13 @@ export function outcomeOfAnswer(
   if (status >= 200 && status < 300) return { kind: "done" };
   const reason = `the endpoint answered ${status} ${STATUS_CODES[status] ?? ""}`.trimEnd();
   if (status === 410) return { kind: "gone", reason: `${reason}; resume the consumer to push again` };
-  const remedy = DOWN.get(status);
-  if (remedy !== undefined)
-    return { kind: "down", reason: reason + remedy, retryAfterMs: retryAfterMs(headers, nowMs) };
-  if (status < 300 || status >= 400 || headers.location === undefined) return { kind: "failed", reason };
+  const askedMs = retryAfterMs(headers, nowMs);
+  const asked = askedMs === undefined ? {} : { retryAfterMs: askedMs };
+  if (status === 429) return { kind: "down", reason, ...asked };
+  const remedy = REFUSALS.get(status);
+  if (remedy !== undefined) return { kind: "refused", reason: reason + remedy, ...asked };
+  if (status < 300 || status >= 400 || headers.location === undefined)
+    return { kind: "failed", reason, ...asked };
   return { kind: "failed", reason: reason + redirectRemedy(headers.location, url) };
 }
 
@@ -85,7 +87,7 @@ export function outcomeOfError(error: NodeJS.ErrnoException, { host }: URL): Pus
     return { kind: "failed", reason: "the endpoint's answer has too many bytes of headers" };
   const cause = CAUSES.find(([pattern]) => pattern.test(code ?? ""))?.[1] ?? message;
   return {
-    kind: DROPPED.test(code ?? "") ? "dropped" : "down",
+    kind: DROPPED.test(code ?? "") ? "refused" : "down",
     reason: `cannot push to ${host}: ${cause}${code === undefined ? "" : ` (${code})`}`,
   };
 }

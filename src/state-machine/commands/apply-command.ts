@@ -95,6 +95,8 @@ function apply(state: State, command: Command, envelope: Envelope, effects: Effe
     case "pull":
     case "ack":
     case "fill":
+    case "fill-lanes":
+    case "steer-job":
     case "bury":
     case "receive":
     case "claim-push":

@@ -3,6 +3,7 @@
 import { consumerOfDeadTopic } from "../../topic-names/topic-name.js";
 import type { ConsumerState } from "../consumers/consumer-state.js";
 import type { State } from "../state.js";
+import { discardLetters } from "./steer-job.js";
 
 const COPIED =
   "pushes are paused, because the data was restored from a copy: resume the consumer if it should call its address";
@@ -37,13 +38,17 @@ function dropWorkers(state: State, consumer: ConsumerState, removed: ReadonlySet
   consumer.revision = state.takeSource();
 }
 
-/** Deleting the topic of a consumer's dead letters discards them. */
-export function forgetDeadLetters({ consumers, head }: State, topic: string): void {
+/** Deleting the topic of a consumer's dead letters discards them. Returns false if the topic has to stay for redriven jobs. */
+export function forgetDeadLetters(state: State, topic: string): boolean {
+  const { consumers, head } = state;
   const consumer = consumers.byName(consumerOfDeadTopic(topic) ?? "");
-  if (consumer === undefined) return;
+  if (consumer === undefined) return true;
+  const { letters } = consumer;
   consumers.touch(consumer);
-  consumer.counts.dead = 0;
-  consumer.redriveCursor = head;
+  discardLetters(state, consumer);
+  letters.isDoomed = consumer.setsAside && consumer.needsLetters;
+  if (!letters.isDoomed) letters.advance(head);
+  return !letters.isDoomed;
 }
 
 /** A copy of the data must not call the addresses that the original calls. `changed` hears of each consumer. */
@@ -55,6 +60,7 @@ export function pausePushes({ consumers, timeMs }: State, changed: (consumer: Co
     if (!consumer.isPushed) continue;
     consumer.disown();
     consumer.downSinceMs = 0;
+    consumer.failingSinceMs = 0;
     if (!consumer.isPaused) consumer.note(COPIED, timeMs);
     consumer.isPaused = true;
   }

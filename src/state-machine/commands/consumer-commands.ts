@@ -1,9 +1,11 @@
 /** Applies the commands about consumers. */
+import { isNewConsumerCommand } from "../../commands/consumer-versions.js";
 import type {
   AckCommand,
   BuryCommand,
   ConsumerCommand,
   FillCommand,
+  FillLanesCommand,
   PublishCommand,
   PullCommand,
   PutConsumerCommand,
@@ -11,14 +13,16 @@ import type {
   ReportPushCommand,
 } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
-import { CONSUMERS_SINCE, FAIR_SHARES_SINCE } from "../behaviour.js";
+import { CONSUMERS_SINCE, SET_ASIDE_SINCE } from "../behaviour.js";
 import type { ConsumerState } from "../consumers/consumer-state.js";
 import { problemOfName, problemOfSettings, publisherOf, refusalOf } from "../consumers/consumer-view.js";
+import { acknowledge, finish } from "../consumers/job-outcomes.js";
 import { type CommandResult, DONE, type EffectList, isSameOwner, type SessionOwner } from "../effects.js";
 import { NO_RETENTION } from "../records/records.js";
 import type { State } from "../state.js";
 import { applyPublish } from "./publish.js";
-import { createTopic } from "./topic-commands.js";
+import { applySteerJob, redriveLetters } from "./steer-job.js";
+import { applyDelete, createTopic } from "./topic-commands.js";
 
 const NOT_FOUND: CommandResult = Object.freeze({ kind: "failed", code: "consumer_not_found" });
 const CHANGED: CommandResult = Object.freeze({ kind: "failed", code: "consumer_changed" });
@@ -33,11 +37,27 @@ export function applyConsumerCommand(
   origin: SessionOwner,
   effects: EffectList,
 ): CommandResult {
-  if (state.behaviour < CONSUMERS_SINCE) return { kind: "failed", code: "upgrade_pending" };
+  if (state.behaviour < (isNewConsumerCommand(command) ? SET_ASIDE_SINCE : CONSUMERS_SINCE))
+    return { kind: "failed", code: "upgrade_pending" };
   if (command.kind === "put-consumer") return applyPut(state, command);
   const consumer = state.consumers.byNumber(command.consumer);
   if (consumer === undefined) return NOT_FOUND;
   state.consumers.touch(consumer);
+  const result = applyTo(state, consumer, command, origin, effects);
+  if (consumer.letters.isDoomed && (!consumer.needsLetters || command.kind === "delete-consumer")) {
+    consumer.letters.isDoomed = false;
+    applyDelete(state, { kind: "delete-topic", topic: consumer.deadTopic }, effects);
+  }
+  return result;
+}
+
+function applyTo(
+  state: State,
+  consumer: ConsumerState,
+  command: Exclude<ConsumerCommand, PutConsumerCommand>,
+  origin: SessionOwner,
+  effects: EffectList,
+): CommandResult {
   switch (command.kind) {
     case "delete-consumer":
       state.consumers.delete(consumer);
@@ -48,6 +68,10 @@ export function applyConsumerCommand(
       return applyAck(state, consumer, command, origin);
     case "fill":
       return applyFill(state, consumer, command);
+    case "fill-lanes":
+      return applyFillLanes(state, consumer, command);
+    case "steer-job":
+      return applySteerJob(state, consumer, command);
     case "bury":
       return applyBury(state, consumer, command, effects);
     case "claim-push":
@@ -66,8 +90,6 @@ export function applyConsumerCommand(
 function applyPut(state: State, command: PutConsumerCommand): CommandResult {
   const { name, settings, revision, seek, isPaused, redrives } = command;
   const { consumers, head } = state;
-  if (settings.workers !== undefined && state.behaviour < FAIR_SHARES_SINCE)
-    return { kind: "failed", code: "upgrade_pending" };
   const detail = problemOfName(name) ?? problemOfSettings(settings);
   if (detail !== null) return { kind: "failed", code: "invalid_request", detail };
   let consumer = consumers.byName(name);
@@ -75,7 +97,7 @@ function applyPut(state: State, command: PutConsumerCommand): CommandResult {
   if (consumer === undefined) {
     if (consumers.size >= limits.consumersMax) return { kind: "failed", code: "too_many_consumers" };
     consumer = consumers.create({ number: state.takeSource(), name, createdAtMs: state.timeMs, settings });
-    consumer.redriveCursor = head;
+    consumer.letters.advance(head);
     consumer.seek(head, head);
     consumers.add(consumer);
   }
@@ -84,7 +106,7 @@ function applyPut(state: State, command: PutConsumerCommand): CommandResult {
     consumer.disown();
     consumer.pulls = [];
   }
-  if (settings.destination !== consumer.settings.destination) consumer.downSinceMs = 0;
+  if (settings.destination !== consumer.settings.destination) consumer.endFailing();
   if (settings.destination !== consumer.settings.destination || isPaused === true) consumer.link = null;
   // New filters may match later messages of the backlog.
   if (consumer.backlog !== null) consumer.newest = head;
@@ -93,10 +115,11 @@ function applyPut(state: State, command: PutConsumerCommand): CommandResult {
   consumer.revision = state.takeSource();
   if (seek !== null) consumer.seek(Math.min(seek, head), head);
   if (isPaused !== null) consumer.isPaused = isPaused;
-  if (redrives && consumer.counts.dead > 0) {
-    consumer.redriveThrough = head;
-    consumer.counts.dead = 0;
-  }
+  if (redrives) redriveLetters(state, consumer);
+  // An operator who has changed or resumed the consumer expects a try now, and the time before says nothing about what comes.
+  if (consumer.failingSinceMs !== 0) consumer.failingSinceMs = state.timeMs;
+  if (consumer.table.held.size > 0) consumer.probeAtMs = state.timeMs;
+  consumer.expect(consumer.probeAtMs);
   return DONE;
 }
 
@@ -138,7 +161,7 @@ function applyAck(
   const isFenced = consumer.isPushed && !isSameOwner(consumer.owner, origin);
   const stale: number[] = [];
   acks.forEach((ack, index) => {
-    if (isFenced || !consumer.acknowledge(ack, timeMs)) stale.push(index);
+    if (isFenced || !acknowledge(consumer, ack, timeMs)) stale.push(index);
   });
   return { kind: "acked", stale };
 }
@@ -152,9 +175,27 @@ function applyFill(
   const { revision, isRedrive, after, through } = command;
   const range = isRedrive ? consumer.redrive : consumer.backlog;
   if (revision !== consumer.revision || range?.after !== after || consumer.room === 0) return CHANGED;
-  if (through <= after || through > head) return CHANGED;
+  if (through <= after || through > head || (command.asOf ?? consumer.nextNumber) !== consumer.nextNumber)
+    return CHANGED;
   // A topic may have been deleted since the leader read it.
   consumer.fill({ ...command, jobs: command.jobs.filter(({ topicId }) => topics.byId(topicId)) }, timeMs);
+  return DONE;
+}
+
+/** Each fill replaces its bookmark, so a repeat adds no job twice. */
+function applyFillLanes(
+  { timeMs, topics }: State,
+  consumer: ConsumerState,
+  command: FillLanesCommand,
+): CommandResult {
+  if (command.revision !== consumer.revision || consumer.isUnauthorized) return CHANGED;
+  for (const lane of command.lanes) {
+    const bookmark = consumer.table.get(lane.bookmark);
+    if (bookmark?.state !== "bookmark" || lane.through < bookmark.position || lane.through > consumer.cursor)
+      continue;
+    consumer.fillLane(bookmark, lane, topics.byId(bookmark.topicId)?.newestPosition ?? 0);
+  }
+  if (command.hasLoss) consumer.noteLoss(timeMs);
   return DONE;
 }
 
@@ -168,7 +209,7 @@ function applyBury(
   const job = consumer.table.get(number);
   if (job?.state !== "dying") return DONE;
   if (letter === null) {
-    consumer.finish(job, "lost", state.timeMs);
+    finish(consumer, job, "lost", state.timeMs);
     return DONE;
   }
   const topic = consumer.deadTopic;
@@ -176,6 +217,7 @@ function applyBury(
     if (state.topics.size >= state.topicsMax) return { kind: "failed", code: "too_many_topics" };
     effects.topicCreated(createTopic(state, topic, NO_RETENTION).ref);
   }
+  const after = state.topics.byName(topic)?.newestPosition ?? 0;
   const result = applyPublish(
     state,
     {
@@ -191,6 +233,9 @@ function applyBury(
   );
   if (result.kind !== "published") return result;
   consumer.table.remove(job);
+  consumer.letters.isDoomed = false;
+  if (job.isAlone)
+    consumer.letters.expectLate(number, { lease: job.lease, after, through: result.firstPosition });
   consumer.counts.buried += 1;
   consumer.counts.dead += 1;
   return DONE;
@@ -250,6 +295,8 @@ function applyReport({ timeMs }: State, consumer: ConsumerState, command: Report
   const isLinked = endpoint === "linked" && reason !== "" && !consumer.isUnauthorized;
   consumer.link = isLinked ? { sinceMs: timeMs, protocol: reason } : null;
   if (endpoint === "gone") consumer.isPaused = true;
+  // No message is to blame for the time in which the endpoint could not be reached.
+  if (endpoint === "down") consumer.failingSinceMs = 0;
   consumer.downSinceMs = endpoint === "down" ? consumer.downSinceMs || timeMs : 0;
   return DONE;
 }

@@ -89,11 +89,11 @@ export function applyUpdate(state: State, command: UpdateTopicCommand): CommandR
 export function applyDelete(state: State, command: DeleteTopicCommand, effects: EffectList): CommandResult {
   const topic = state.topics.byName(command.topic);
   if (topic === undefined) return { kind: "failed", code: "topic_not_found" };
+  if (!forgetDeadLetters(state, topic.name)) return DONE;
   state.retained.delete(topic.id);
   state.idempotency.forgetTopic(topic.id);
   state.shares.forgetTopic(topic.id);
   state.consumers.forgetTopic(topic.ref);
-  forgetDeadLetters(state, topic.name);
   state.topics.delete(topic);
   effects.topicDeleted(topic.ref);
   return DONE;

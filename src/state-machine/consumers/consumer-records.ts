@@ -1,12 +1,15 @@
 /**
- * A consumer as one record, since behaviour 6. A node of "" stands for no owner.
+ * A consumer's records. In behaviour 6 it has one, with its jobs. From behaviour 7 on the jobs are in pages of their own, and that
+ * record has version 8. A node of "" stands for no owner.
  *
- *     c/<number>  name createdAtMs settings revision isPaused owner downSinceMs lostAtMs hasError [message atMs] cursor newest trimmedThrough
- *                 redriveCursor redriveThrough done retried lost buried dead nextNumber count job... count pull... [bridge]
- *     bridge      received refused protocol [sinceMs]
- *     job         number flags position topicId lane bytes lease attempt dueMs [reason]
- *     pull        owner pull max untilMs
- *     owner       node [incarnation]
+ *     c/<number>         name createdAtMs settings revision isPaused owner downSinceMs lostAtMs hasError [message atMs] cursor newest
+ *                        trimmedThrough redriveCursor redriveThrough done retried lost buried dead nextNumber (jobs | aside) count pull... [bridge]
+ *     j/<number>/<page>  jobs
+ *     jobs               count (number flags position topicId lane bytes lease attempt dueMs [reason] [blamedFrom])...
+ *     aside              failingSinceMs probeAtMs leaderlessSinceMs isDoomed count (after through)... count (job lease after through)...
+ *     bridge             received refused protocol [sinceMs]
+ *     pull               owner pull max untilMs
+ *     owner              node [incarnation]
  */
 import type { ByteReader } from "../../commands/codec/byte-reader.js";
 import type { ByteWriter } from "../../commands/codec/byte-writer.js";
@@ -18,25 +21,115 @@ import {
   writeSettings,
 } from "../../commands/codec/consumer-values.js";
 import type { SessionOwner } from "../effects.js";
+import type { RecordBatch } from "../records/record-batch.js";
 import {
+  corrupt,
   numberOf,
+  openRecord,
   openUsersRecord,
   RECORD_VERSION,
-  RECORD_VERSION_USERS,
+  RECORD_VERSION_PAGED,
+  recordKey,
   type StateRecord,
 } from "../records/records.js";
 import type { ConsumerState, WaitingPull } from "./consumer-state.js";
-import { type Consumer, JOB_STATES } from "./consumer-view.js";
-import type { JobState } from "./job-table.js";
+import { type Consumer, JOB_STATES, type Range } from "./consumer-view.js";
+import { JobState, type JobTable, PAGE_JOBS } from "./job-table.js";
 
-const PLACES = ["cursor", "newest", "trimmedThrough", "redriveCursor", "redriveThrough"] as const;
+const PLACES = ["cursor", "newest", "trimmedThrough"] as const;
 const COUNTS = ["done", "retried", "lost", "buried", "dead"] as const;
-/** The lower bits of a job's flags are its state. */
-const REDRIVEN = 4;
+const TIMES = ["failingSinceMs", "probeAtMs", "leaderlessSinceMs"] as const;
+/** The flags of a job. Its state is in the two lowest bits, and from the fifth state on in `LATER_STATE` too. */
+const STATE_BITS = 0x03;
+const REDRIVEN = 0x04;
+const LATER_STATE = 0x08;
+const ALONE = 0x10;
+const IN_BATCH = 0x20;
+const HAS_FAILED = 0x40;
 
-export function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
-  const { lastError, table, pulls } = consumer;
-  writer.byte(consumer.settings.workers === undefined ? RECORD_VERSION : RECORD_VERSION_USERS);
+export const JOB_PAGE_PREFIX = "j/";
+
+/** Returns false if the batch was full before all was written. */
+export function writeChangesOf(out: RecordBatch, consumer: ConsumerState, exists: boolean): boolean {
+  const { number, table } = consumer;
+  if (out.isDropped) {
+    table.changedPages = null;
+    return true;
+  }
+  if (consumer.setsAside) table.changedPages ??= pagesOf(table);
+  for (const page of table.changedPages ?? []) {
+    if (out.isFull) return false;
+    writePage(out, consumer, page);
+    table.changedPages?.delete(page);
+  }
+  if (out.isFull) return false;
+  if (exists) writeConsumer(out, consumer);
+  else out.remove(recordKey("c", number));
+  return true;
+}
+
+export function writeAllOf(out: RecordBatch, consumer: ConsumerState): void {
+  if (consumer.setsAside) for (const page of pagesOf(consumer.table)) writePage(out, consumer, page);
+  writeConsumer(out, consumer);
+}
+
+function pagesOf(table: JobTable): Set<number> {
+  const pages = new Set<number>();
+  for (const { number } of table.all()) pages.add(Math.floor(number / PAGE_JOBS));
+  return pages;
+}
+
+function pageKey(consumer: number, page: number): string {
+  return `${JOB_PAGE_PREFIX}${consumer}/${page}`;
+}
+
+function writePage(out: RecordBatch, { number, table }: ConsumerState, page: number): void {
+  const jobs: JobState[] = [];
+  for (let at = 0; at < PAGE_JOBS; at += 1) {
+    const job = table.get(page * PAGE_JOBS + at);
+    if (job !== undefined) jobs.push(job);
+  }
+  if (jobs.length === 0) {
+    out.remove(pageKey(number, page));
+    return;
+  }
+  out.writer.byte(RECORD_VERSION);
+  out.writer.varint(jobs.length);
+  for (const job of jobs) writeJob(out.writer, job, true);
+  out.put(pageKey(number, page));
+}
+
+/** Throws `FatalError` `store_corrupt` or `store_version`. */
+export function decodePage({ key, value }: StateRecord): { consumer: number; jobs: JobState[] } {
+  const [consumer = 0, page = 0] = key.slice(JOB_PAGE_PREFIX.length).split("/").map(Number);
+  const reader = openRecord(value);
+  const jobs = reader.list(readJob);
+  reader.end();
+  const isInPage = jobs.every(({ number }) => Math.floor(number / PAGE_JOBS) === page);
+  if (key !== pageKey(consumer, page) || !isInPage) throw corrupt(`unknown key ${JSON.stringify(key)}`);
+  return { consumer, jobs };
+}
+
+/** Throws `FatalError` `store_corrupt`. */
+export function loadJobs(consumer: ConsumerState, jobs: readonly JobState[]): void {
+  const { table } = consumer;
+  let last = 0;
+  for (const job of jobs) {
+    if (job.number <= last || job.number >= table.nextNumber) throw corrupt("jobs out of order");
+    last = job.number;
+    table.load(job);
+    if (job.state !== "held") consumer.expect(job.dueMs);
+  }
+}
+
+function writeConsumer(out: RecordBatch, consumer: ConsumerState): void {
+  encodeConsumer(out.writer, consumer);
+  out.put(recordKey("c", consumer.number));
+}
+
+function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): void {
+  const { lastError, table, pulls, letters, setsAside } = consumer;
+  writer.byte(setsAside ? RECORD_VERSION_PAGED : RECORD_VERSION);
   writer.text(consumer.name);
   writer.varint(consumer.createdAtMs);
   writeSettings(writer, consumer.settings);
@@ -51,10 +144,15 @@ export function encodeConsumer(writer: ByteWriter, consumer: ConsumerState): voi
     writer.varint(lastError.atMs);
   }
   for (const place of PLACES) writer.varint(consumer[place]);
+  writer.varint(letters.cursor);
+  writer.varint(letters.redrivenThrough);
   for (const name of COUNTS) writer.varint(consumer.counts[name]);
   writer.varint(table.nextNumber);
-  writer.varint(table.size);
-  for (const job of table.all()) writeJob(writer, job);
+  if (setsAside) writeAside(writer, consumer);
+  else {
+    writer.varint(table.size);
+    for (const job of table.all()) writeJob(writer, job, false);
+  }
   writer.varint(pulls.length);
   for (const { owner, pull, max, untilMs } of pulls) {
     writeOwner(writer, owner);
@@ -73,7 +171,8 @@ export function decodeConsumer(
   { key, value }: StateRecord,
   create: (made: Pick<Consumer, "number" | "name" | "createdAtMs" | "settings">) => ConsumerState,
 ): ConsumerState {
-  const reader = openUsersRecord(value);
+  const isPaged = (value[0] ?? 0) >= RECORD_VERSION_PAGED;
+  const reader = isPaged ? openRecord(value, RECORD_VERSION_PAGED) : openUsersRecord(value);
   const number = numberOf("c", key);
   const made = { number, name: reader.text(), createdAtMs: reader.varint(), settings: readSettings(reader) };
   const consumer = create(made);
@@ -84,16 +183,12 @@ export function decodeConsumer(
   consumer.lostAtMs = reader.varint();
   if (readFlag(reader)) consumer.note(reader.text(), reader.varint());
   for (const place of PLACES) consumer[place] = reader.varint();
+  consumer.letters.cursor = reader.varint();
+  consumer.letters.redrivenThrough = reader.varint();
   for (const name of COUNTS) consumer.counts[name] = reader.varint();
-  const { table } = consumer;
-  table.nextNumber = reader.varint();
-  let last = 0;
-  for (const job of reader.list(readJob)) {
-    if (job.number <= last || job.number >= table.nextNumber) throw reader.malformed("jobs out of order");
-    last = job.number;
-    table.load(job);
-    consumer.expect(job.dueMs);
-  }
+  consumer.table.nextNumber = reader.varint();
+  if (isPaged) readAside(reader, consumer);
+  else loadJobs(consumer, reader.list(readJob));
   consumer.pulls = reader.list(readPull);
   if (reader.remaining > 0) {
     consumer.counts.received = reader.varint();
@@ -105,26 +200,64 @@ export function decodeConsumer(
   return consumer;
 }
 
-function writeJob(writer: ByteWriter, job: JobState): void {
+function writeAside(writer: ByteWriter, consumer: ConsumerState): void {
+  const { isDoomed, settled, late } = consumer.letters;
+  for (const time of TIMES) writer.varint(consumer[time]);
+  writer.byte(Number(isDoomed));
+  writer.varint(settled.length);
+  for (const { after, through } of settled) for (const value of [after, through]) writer.varint(value);
+  writer.varint(late.size);
+  for (const [job, { lease, after, through }] of late)
+    for (const value of [job, lease, after, through]) writer.varint(value);
+}
+
+function readAside(reader: ByteReader, consumer: ConsumerState): void {
+  const { letters, table } = consumer;
+  const readRange = (): Range => ({ after: reader.varint(), through: reader.varint() });
+  for (const time of TIMES) consumer[time] = reader.varint();
+  letters.isDoomed = readFlag(reader);
+  for (const range of reader.list(readRange)) letters.settled.push(range);
+  reader.list(() => letters.late.set(reader.varint(), { lease: reader.varint(), ...readRange() }));
+  consumer.expect(consumer.probeAtMs);
+  consumer.expect(consumer.leaderlessSinceMs);
+  table.changedPages = new Set();
+}
+
+/** Outside a page, only a dying job keeps its reason. */
+function writeJob(writer: ByteWriter, job: JobState, isInPage: boolean): void {
+  const state = JOB_STATES.indexOf(job.state);
+  const hasFailed = isInPage && job.reason !== "";
+  let flags = (state & STATE_BITS) | (state > STATE_BITS ? LATER_STATE : 0);
+  if (job.isRedriven) flags |= REDRIVEN;
+  if (job.isAlone) flags |= ALONE;
+  if (job.isInBatch) flags |= IN_BATCH;
+  if (hasFailed) flags |= HAS_FAILED;
   writer.varint(job.number);
-  writer.byte(JOB_STATES.indexOf(job.state) | (job.isRedriven ? REDRIVEN : 0));
+  writer.byte(flags);
   writeJobSource(writer, job);
   writer.varint(job.lease);
   writer.varint(job.attempt);
   writer.varint(job.dueMs);
-  if (job.state === "dying") writer.text(job.reason);
+  if (hasFailed || job.state === "dying") writer.text(job.reason);
+  if (hasFailed) writer.varint(job.blamedFrom);
 }
 
 function readJob(reader: ByteReader): JobState {
   const number = reader.varint();
   const flags = reader.byte();
-  const state = JOB_STATES[flags & ~REDRIVEN];
-  if (state === undefined) throw reader.malformed("unknown flag");
-  const { position, topicId, lane, bytes } = readJobSource(reader);
-  const isRedriven = (flags & REDRIVEN) !== 0;
-  const [lease, attempt, dueMs] = [reader.varint(), reader.varint(), reader.varint()];
-  const reason = state === "dying" ? reader.text() : "";
-  return { number, position, topicId, lane, bytes, isRedriven, state, lease, attempt, reason, dueMs };
+  const has = (flag: number): boolean => (flags & flag) !== 0;
+  const state = JOB_STATES[(flags & STATE_BITS) + (has(LATER_STATE) ? STATE_BITS + 1 : 0)];
+  if (state === undefined || flags >= 2 * HAS_FAILED) throw reader.malformed("unknown flag");
+  const job = new JobState(number, readJobSource(reader), has(REDRIVEN));
+  job.state = state;
+  job.isAlone = has(ALONE);
+  job.isInBatch = has(IN_BATCH);
+  job.lease = reader.varint();
+  job.attempt = reader.varint();
+  job.dueMs = reader.varint();
+  if (has(HAS_FAILED) || state === "dying") job.reason = reader.sharedText();
+  if (has(HAS_FAILED)) job.blamedFrom = reader.varint();
+  return job;
 }
 
 function readPull(reader: ByteReader): WaitingPull {

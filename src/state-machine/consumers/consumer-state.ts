@@ -1,18 +1,23 @@
 /**
- * One consumer: a cursor, and a bounded table of the unfinished messages below it. While the consumer is caught up, a publish
- * enters the table at once. Otherwise the leader reads the backlog from its store and adds it by a command.
+ * One consumer: a cursor, and a table of the unfinished messages below it. While the consumer is caught up, a publish enters the
+ * table at once. Otherwise the leader reads the backlog from its store and adds it by a command.
+ *
+ * Only the jobs that can run fill the window. A job that has failed is set aside with a due time, and a topic whose lane is full
+ * gets a bookmark, from which the leader reads that topic when the lane runs low.
  */
 import { ALL_RIGHTS, type Rights } from "../../access/rights.js";
 import type { AccessRules } from "../../access/rules.js";
 import {
-  type Acknowledgement,
   type ConsumerSettings,
   type FillCommand,
+  type JobSource,
+  type LaneFill,
   SEEK_LATEST,
 } from "../../commands/command.js";
 import { limits } from "../../limits/limits.js";
 import { consumerOfDeadTopic, DEAD_PREFIX, filterMatches } from "../../topic-names/topic-name.js";
 import { bodyBytes, type Lease, leaseOf, type SessionOwner, type StoredMessage } from "../effects.js";
+import { COSTS } from "../footprint.js";
 import {
   type Consumer,
   type ConsumerCounts,
@@ -22,6 +27,7 @@ import {
   type Range,
   rightsOfUser,
 } from "./consumer-view.js";
+import { DeadLetters } from "./dead-letters.js";
 import { type JobState, JobTable } from "./job-table.js";
 
 /** A pull that found no job. It is replicated, so that the entry which brings a message also leases it. */
@@ -36,6 +42,8 @@ export interface WaitingPull {
 interface Others {
   /** The number of jobs that a table may hold besides the open ones. */
   readonly window: number;
+  /** The rules of behaviour 7 are in force. */
+  readonly setsAside: boolean;
   stretched(durationMs: number): number;
   byName(name: string): Pick<Consumer, "settings"> | undefined;
 }
@@ -43,8 +51,7 @@ interface Others {
 const UNKNOWN = SEEK_LATEST;
 const LOST =
   "retention removed messages before they were delivered: raise --session-backlog-bytes, or add workers";
-const EXPIRED = "no acknowledgement came within ackWaitSeconds";
-const DEFAULT_REASONS = { retry: "the worker asked for a retry", dead: "the worker gave it up" };
+const NO_JOBS: ReadonlySet<Job> = new Set();
 
 export class ConsumerState implements Consumer {
   readonly number: number;
@@ -52,6 +59,7 @@ export class ConsumerState implements Consumer {
   readonly deadTopic: string;
   readonly createdAtMs: number;
   readonly table = new JobTable();
+  readonly letters = new DeadLetters();
   revision = 0;
   settings: ConsumerSettings;
   isPaused = false;
@@ -69,17 +77,18 @@ export class ConsumerState implements Consumer {
     received: 0,
     refused: 0,
   };
-  /** Every matching message up to here is finished or in the table. */
   cursor = 0;
   /** No matching message lies above this. */
   newest = 0;
   /** Retention's removals up to here are known. After a seek into the past it is `UNKNOWN` until the first fill. */
   trimmedThrough = 0;
-  /** The same pair for the dead letters that were redriven. */
-  redriveCursor = 0;
-  redriveThrough = 0;
+  /** Since when pushes fail and none is taken, and when the next held job is tried; 0 for none. See job-outcomes.ts. */
+  failingSinceMs = 0;
+  probeAtMs = 0;
+  /** From a new leader's first entry until the next envelope: the time of the envelope before. */
+  leaderlessSinceMs = 0;
   pulls: WaitingPull[] = [];
-  /** No lease or rest ends before this; 0 when there is none. It may be too early, and is not stored. */
+  /** No lease, rest or pause ends before this; 0 when there is none. It may be too early, and is not stored. */
   dueMs = 0;
   isUnauthorized = false;
   #rights: Rights = ALL_RIGHTS;
@@ -104,12 +113,56 @@ export class ConsumerState implements Consumer {
   }
 
   get redrive(): Range | null {
-    const { redriveCursor: after, redriveThrough: through } = this;
-    return after < through ? { after, through } : null;
+    return this.letters.redrive;
+  }
+
+  /** Redriven jobs read their messages from the topic of dead letters. */
+  get needsLetters(): boolean {
+    return this.redrive !== null || this.table.redrivenCount > 0;
+  }
+
+  get setsAside(): boolean {
+    return this.#others.setsAside;
   }
 
   get size(): number {
-    return this.table.size;
+    return this.table.size - this.table.bookmarks.size;
+  }
+
+  get memoryBytes(): number {
+    const { table, pulls, letters } = this;
+    return (
+      table.memoryBytes + COSTS.job * pulls.length + COSTS.lane * (letters.settled.length + letters.late.size)
+    );
+  }
+
+  get nextNumber(): number {
+    return this.table.nextNumber;
+  }
+
+  get bookmarks(): ReadonlyMap<number, Job> {
+    return this.table.bookmarks;
+  }
+
+  get hungry(): ReadonlySet<Job> {
+    return this.isUnauthorized || (this.settings.order === "none" && this.#wanted === 0)
+      ? NO_JOBS
+      : this.table.hungry;
+  }
+
+  get laneMax(): number {
+    const { window } = this.#others;
+    const least = Math.min(limits.laneJobsMin, Math.ceil(window / 2));
+    const share = Math.floor(window / 2 / Math.max(1, this.table.laneCount));
+    return Math.max(2, least, Math.min(limits.laneJobsMax, share));
+  }
+
+  get isPastWindow(): boolean {
+    return this.table.size - this.table.open.size >= this.#others.window;
+  }
+
+  get lettersAfter(): number {
+    return this.letters.floor;
   }
 
   get open(): ReadonlySet<Job> {
@@ -120,22 +173,42 @@ export class ConsumerState implements Consumer {
     return this.table.dying;
   }
 
-  /** Nothing is wanted until half the window is free, so that fills are large. */
   get wanted(): number {
-    if (this.cursor >= this.newest && this.redriveCursor >= this.redriveThrough) return 0;
+    return this.cursor >= this.newest && this.redrive === null ? 0 : this.#wanted;
+  }
+
+  /** Nothing is wanted until half the window is free, so that fills are large. */
+  get #wanted(): number {
     const { room } = this;
     return 2 * room >= this.#others.window ? room : 0;
   }
 
   get room(): number {
-    const { size, open, bytes, next } = this.table;
+    const { table, setsAside } = this;
+    const bytes = setsAside ? table.readyBytes : table.bytes;
     // Large messages are not read far ahead, unless all that were read are held up.
-    if (this.isUnauthorized || (bytes > limits.consumerReadAheadBytes && next !== undefined)) return 0;
-    return Math.max(0, this.#others.window - (size - open.size));
+    if (this.isUnauthorized || (bytes > limits.consumerReadAheadBytes && table.ready.size > 0)) return 0;
+    return Math.max(0, this.#others.window - (setsAside ? table.ready.size : table.size - table.open.size));
   }
 
   job(number: number): Job | undefined {
     return this.table.get(number);
+  }
+
+  *failing(): Iterable<Job> {
+    for (const job of this.table.all()) if (job.reason !== "") yield job;
+  }
+
+  isDead(position: number): boolean {
+    return this.letters.isDead(position);
+  }
+
+  stretched(durationMs: number): number {
+    return this.#others.stretched(durationMs);
+  }
+
+  leaseEndMs(nowMs: number): number {
+    return nowMs + this.stretched(this.settings.ackWaitMs);
   }
 
   reads(topic: string): boolean {
@@ -175,9 +248,9 @@ export class ConsumerState implements Consumer {
     if (message.publisher === publisherOf(this)) return false;
     if (!this.isUnauthorized && !this.#mayRead(topic.name)) return false;
     if (this.cursor >= this.newest) {
-      const hasRoom = this.room > 0;
-      if (hasRoom)
-        this.table.add({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) }, false);
+      // Only the leader takes a table past its window, because it knows whether the members have the memory.
+      const hasRoom = (this.room > 0 && !this.isPastWindow) || this.table.bookmarks.has(topic.id);
+      if (hasRoom) this.#admit({ position, topicId: topic.id, lane: topic.id, bytes: bodyBytes(message) });
       this.cursor = hasRoom ? position : position - 1;
     }
     this.newest = position;
@@ -194,10 +267,13 @@ export class ConsumerState implements Consumer {
 
   /** Adds a page that the leader has read. What retention removed before a seek was never promised, and is no loss. */
   fill({ isRedrive, after, through, trimmedThrough, jobs }: FillCommand, nowMs: number): void {
-    for (const job of jobs) this.table.add(job, isRedrive);
+    for (const job of jobs) {
+      if (!isRedrive) this.#admit(job);
+      else if (!this.letters.isSettled(job.position)) this.table.add(job, true);
+    }
     if (trimmedThrough > Math.max(after, isRedrive ? 0 : this.trimmedThrough)) this.noteLoss(nowMs);
     if (isRedrive) {
-      this.redriveCursor = through;
+      this.letters.advance(through);
       return;
     }
     this.cursor = through;
@@ -205,84 +281,61 @@ export class ConsumerState implements Consumer {
     this.trimmedThrough = Math.max(known, trimmedThrough);
   }
 
+  /** Adds the next messages of a topic, and moves its bookmark behind them. `newest` is the position of the topic's last message. */
+  fillLane(bookmark: JobState, { through, jobs }: LaneFill, newest: number): void {
+    const { table } = this;
+    table.remove(bookmark);
+    // Fills that passed over the topic no longer fit the table, even if no job is added.
+    table.nextNumber += 1;
+    for (const job of jobs) table.add(job, false);
+    if (through < Math.min(newest, this.cursor)) this.#bookmark(bookmark.topicId, through + 1);
+  }
+
   /** Leases the oldest jobs that are ready. A push has no deadline here: its lease ends when another process claims the consumer. */
   lease(max: number, nowMs: number): Lease[] {
     const { table, settings, isPushed } = this;
-    const leases: Lease[] = [];
-    if (this.isPaused || this.isUnauthorized) return leases;
-    const dueMs = isPushed ? 0 : nowMs + this.#others.stretched(settings.ackWaitMs);
+    const jobs: JobState[] = [];
+    if (this.isPaused || this.isUnauthorized) return [];
+    const dueMs = isPushed ? 0 : this.leaseEndMs(nowMs);
     let bytes = 0;
-    while (leases.length < max && table.open.size < settings.maxOpen) {
-      const job = table.next;
+    while (jobs.length < max && table.open.size < settings.maxOpen) {
+      const job = this.#next();
       if (job === undefined) break;
       bytes += job.bytes;
-      if (!isPushed && leases.length > 0 && bytes > limits.pullBytesMax) break;
+      const [first] = jobs;
+      if (!isPushed && first !== undefined && (bytes > limits.pullBytesMax || first.isAlone || job.isAlone))
+        break;
       job.lease += 1;
       job.attempt += 1;
-      this.#move(job, "leased", dueMs);
-      leases.push(leaseOf(job));
+      this.move(job, "leased", dueMs);
+      jobs.push(job);
     }
-    return leases;
-  }
-
-  /** Returns false for a stale receipt. */
-  acknowledge({ job: number, lease, outcome, afterMs, reason }: Acknowledgement, nowMs: number): boolean {
-    const job = this.table.get(number);
-    if (job === undefined || job.lease !== lease || job.attempt === 0) return false;
-    // Work that was finished late still counts, unless the job has been leased again.
-    if (job.state !== "leased" && outcome !== "done") return false;
-    switch (outcome) {
-      case "extend":
-        this.#move(
-          job,
-          "leased",
-          job.dueMs === 0 ? 0 : nowMs + this.#others.stretched(this.settings.ackWaitMs),
-        );
-        break;
-      case "release":
-        this.#release(job);
-        break;
-      case "retry":
-      case "dead":
-        job.lease += 1;
-        this.#fail(job, reason || DEFAULT_REASONS[outcome], nowMs, {
-          isLast: outcome === "dead",
-          afterMs: afterMs ?? this.#backoffMs(job),
-        });
-        break;
-      default:
-        this.finish(job, outcome, nowMs);
-    }
-    return true;
-  }
-
-  finish(job: JobState, outcome: "done" | "skip" | "lost", nowMs: number): void {
-    this.table.remove(job);
-    if (outcome === "skip") return;
-    this.counts[outcome] += 1;
-    if (outcome === "lost") this.noteLoss(nowMs);
+    const isBatch = this.setsAside && !isPushed && jobs.length > 1;
+    for (const job of jobs) job.isInBatch = isBatch;
+    return jobs.map(leaseOf);
   }
 
   /** Takes back all open jobs. Their attempts do not count. */
   releaseAll(): void {
-    for (const job of [...this.table.open]) this.#release(job);
+    for (const job of [...this.table.open]) this.release(job);
   }
 
-  /** Ends the leases and rests that are due, and sets `dueMs` exactly. Returns whether there were any. */
-  expire(nowMs: number): boolean {
-    const timed = [...this.table.open, ...this.table.resting].filter(({ dueMs }) => dueMs !== 0);
-    let hasChanged = false;
-    this.dueMs = 0;
-    for (const job of timed) {
-      if (job.dueMs > nowMs) {
-        this.expect(job.dueMs);
-        continue;
-      }
-      hasChanged = true;
-      if (job.state === "resting") this.table.move(job, "waiting");
-      else this.#fail(job, EXPIRED, nowMs, { isLast: false, afterMs: 0 });
-    }
-    return hasChanged;
+  release(job: JobState): void {
+    job.lease += 1;
+    job.attempt -= 1;
+    this.table.move(job, "waiting");
+  }
+
+  move(job: JobState, state: Job["state"], dueMs = 0): void {
+    this.table.move(job, state, dueMs);
+    this.expect(dueMs);
+  }
+
+  /** The endpoint has taken a job, or none that failed is left. */
+  endFailing(): void {
+    this.failingSinceMs = 0;
+    this.probeAtMs = 0;
+    this.downSinceMs = 0;
   }
 
   /** Makes the consumer due no later than this; 0 does nothing. */
@@ -306,37 +359,24 @@ export class ConsumerState implements Consumer {
     return !filters?.some((filter) => filter.startsWith(DEAD_PREFIX)) && this.#rights.mayRead(topic);
   }
 
-  #release(job: JobState): void {
-    job.lease += 1;
-    job.attempt -= 1;
-    this.table.move(job, "waiting");
+  /** A held job is ready once the endpoint has taken another. */
+  #next(): JobState | undefined {
+    const ready = this.table.ready.first;
+    const held = this.table.held.first;
+    if (held === undefined || (this.isPushed && held.blamedFrom > this.counts.done)) return ready;
+    return ready !== undefined && ready.number < held.number ? ready : held;
   }
 
-  #fail(job: JobState, reason: string, nowMs: number, next: { isLast: boolean; afterMs: number }): void {
-    this.note(reason, nowMs);
-    if (next.isLast || job.attempt >= this.settings.maxAttempts) {
-      job.reason = reason;
-      this.table.move(job, "dying");
-      return;
-    }
-    this.counts.retried += 1;
-    if (next.afterMs === 0) this.table.move(job, "waiting");
-    else
-      this.#move(
-        job,
-        "resting",
-        nowMs + this.#others.stretched(Math.min(next.afterMs, limits.consumerWaitMsMax)),
-      );
+  /** Adds a message of the stream, unless its topic has a bookmark or gets one now. */
+  #admit(job: JobSource): void {
+    const { table } = this;
+    if (table.bookmarks.size > 0 && table.bookmarks.has(job.topicId)) return;
+    const laneSize = table.laneSize(job.lane);
+    if (laneSize > 0 && this.setsAside && laneSize >= this.laneMax) this.#bookmark(job.topicId, job.position);
+    else table.add(job, false);
   }
 
-  /** The last entry of the list stands for all later attempts. */
-  #backoffMs({ attempt }: Job): number {
-    const { backoffMs } = this.settings;
-    return backoffMs[attempt - 1] ?? backoffMs.at(-1) ?? 0;
-  }
-
-  #move(job: JobState, state: Job["state"], dueMs: number): void {
-    this.table.move(job, state, dueMs);
-    this.expect(dueMs);
+  #bookmark(topicId: number, position: number): void {
+    this.table.add({ position, topicId, lane: topicId, bytes: 0 }, false, "bookmark");
   }
 }

@@ -7,8 +7,12 @@ import { limits } from "../../limits/limits.js";
 import { CLIENTS_PREFIX, DEAD_PREFIX, isConsumerName, isTopicFilter } from "../../topic-names/topic-name.js";
 import type { SessionOwner } from "../effects.js";
 
-/** The order is part of the stored format. A "resting" job waits for its next attempt, a "dying" one for its dead letter to be written. */
-export const JOB_STATES = ["waiting", "leased", "resting", "dying"] as const;
+/**
+ * The order is part of the stored format. A "resting" job waits for its next attempt, a "dying" one for its dead letter to be written,
+ * and a "held" one for the endpoint to take another job. A "bookmark" is no job: it stands for its topic's messages from its position
+ * up to the consumer's cursor. The last two exist since behaviour 7.
+ */
+export const JOB_STATES = ["waiting", "leased", "resting", "dying", "held", "bookmark"] as const;
 
 /** A message in a consumer's table. Its body stays in the store. */
 export interface Job extends JobSource {
@@ -21,8 +25,12 @@ export interface Job extends JobSource {
   readonly lease: number;
   /** The attempts so far, with the present one. */
   readonly attempt: number;
-  /** Why a dying job has failed. */
+  /** Why it last failed; "" if it has not. */
   readonly reason: string;
+  /** When its lease or its rest ends, or since when it is held; otherwise 0. */
+  readonly dueMs: number;
+  /** Its last lease ran out, so it may be what crashes workers. It is leased without other jobs. */
+  readonly isAlone: boolean;
 }
 
 /** Positions above `after` and up to `through`. */
@@ -69,17 +77,36 @@ export interface Consumer {
   readonly lostAtMs: number;
   readonly counts: Readonly<ConsumerCounts>;
 
+  /** Every matching message up to here is finished, in the table, or behind a bookmark. */
+  readonly cursor: number;
   /** Where its messages lie that are not in the table yet; `null` when there are none. */
   readonly backlog: Range | null;
   /** The same for dead letters that were redriven. */
   readonly redrive: Range | null;
-  /** The number of jobs in the table, in any state. The lag is this and the messages of `backlog` and `redrive`. */
+  /** The number of jobs in the table, in any state. The lag is this and the messages of `backlog`, `redrive` and `bookmarks`. */
   readonly size: number;
   readonly open: ReadonlySet<Job>;
   readonly dying: ReadonlySet<Job>;
   job(number: number): Job | undefined;
   /** How many messages the leader should add to the table now. */
   readonly wanted: number;
+  /** By the id of their topic. */
+  readonly bookmarks: ReadonlyMap<number, Job>;
+  /** The bookmarks from which the leader should read now, and how many messages of each. */
+  readonly hungry: ReadonlySet<Job>;
+  readonly laneMax: number;
+  /** Changes whenever a job is added or a bookmark goes. */
+  readonly nextNumber: number;
+  /** Its jobs that are not open are more than its share. Further ones need memory to spare. */
+  readonly isPastWindow: boolean;
+  /** Of its jobs; see footprint.ts. */
+  readonly memoryBytes: number;
+  /** The unfinished jobs that have failed, by their numbers. It walks the whole table, and entries may be applied meanwhile. */
+  failing(): Iterable<Job>;
+  /** No dead letter up to this position counts any more. */
+  readonly lettersAfter: number;
+  /** Whether the letter at this position of its topic `$dead/NAME` has been neither redriven nor discarded. */
+  isDead(position: number): boolean;
 
   /** Whether a filter matches the topic, and the consumer's user may read it. */
   reads(topic: string): boolean;
@@ -88,6 +115,19 @@ export interface Consumer {
 
 export function deadTopicOf(consumer: string): string {
   return DEAD_PREFIX + consumer;
+}
+
+export const DEFAULT_RETRIES: Pick<ConsumerSettings, "maxAttempts" | "backoffMs"> = {
+  maxAttempts: 5,
+  backoffMs: [1_000, 5_000, 30_000, 120_000],
+};
+
+/** Whether an operator has chosen the retries. Settings from before behaviour 7 show that only by differing from the defaults. */
+export function hasOwnRetries({ hasOwnRetries: isGiven, maxAttempts, backoffMs }: ConsumerSettings): boolean {
+  const defaults = DEFAULT_RETRIES;
+  return (
+    isGiven === true || maxAttempts !== defaults.maxAttempts || backoffMs.join() !== defaults.backoffMs.join()
+  );
 }
 
 /** Above the number of any session. */
@@ -160,6 +200,7 @@ export function problemOfSettings(settings: ConsumerSettings): string | null {
     return `a consumer names at most ${limits.consumerWorkersMax} workers`;
   if (maxOpen < 1 || maxOpen > limits.consumerOpenMax) return `maxOpen is 1 to ${limits.consumerOpenMax}`;
   if (maxAttempts < 1 || ackWaitMs < 1) return "maxAttempts and ackWaitSeconds must be above 0";
+  if (settings.giveUpMs === 0) return "giveUpSeconds must be above 0";
   if (Math.max(ackWaitMs, ...backoffMs.slice(0, limits.consumerBackoffsMax)) > limits.consumerWaitMsMax)
     return `a time is at most ${limits.consumerWaitMsMax / 1000} seconds`;
   if (backoffMs.length > limits.consumerBackoffsMax)

@@ -5,15 +5,16 @@
 
 import { limits } from "../../limits/limits.js";
 import { TopicTrie } from "../../topic-names/topic-trie.js";
+import { SET_ASIDE_SINCE } from "../behaviour.js";
 import { DueTimes } from "../due-times.js";
 import type { EffectList, SessionOwner, StoredMessage, TopicRef } from "../effects.js";
-import { COSTS, consumerCost } from "../footprint.js";
+import { consumerCost } from "../footprint.js";
 import type { BacklogHold } from "../holdings.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import { recordKey } from "../records/records.js";
-import { encodeConsumer } from "./consumer-records.js";
+import { writeAllOf, writeChangesOf } from "./consumer-records.js";
 import { ConsumerState } from "./consumer-state.js";
 import type { Consumer, Job } from "./consumer-view.js";
+import { expire } from "./job-outcomes.js";
 
 /** The cache of consumers by topic is cleared at this size. */
 const CACHED_TOPICS_MAX = 16_384;
@@ -23,6 +24,7 @@ export class Consumers {
   /** See `State.stretched`. */
   readonly stretched: (durationMs: number) => number;
   readonly #jobsMax: number;
+  readonly #behaviour: () => number;
   readonly #byNumber = new Map<number, ConsumerState>();
   readonly #byName = new Map<string, ConsumerState>();
   readonly #byFilter = new TopicTrie<ConsumerState>();
@@ -31,15 +33,16 @@ export class Consumers {
   /** Changed in this envelope, each with its `dueMs` from before. */
   readonly #touched = new Map<ConsumerState, number>();
   readonly #deletedTopics = new Set<number>();
-  /** The numbers of those that changed since the last checkpoint. */
-  readonly #changed = new Set<number>();
+  /** Changed or deleted since the last checkpoint. */
+  readonly #changed = new Set<ConsumerState>();
   /** The memory of each consumer when it was last settled, and the sum. */
   readonly #costs = new Map<ConsumerState, number>();
   #memoryBytes = 0;
 
   /** `jobsMax` is shared equally between the consumers. */
-  constructor(jobsMax: number, stretched: (durationMs: number) => number) {
+  constructor(jobsMax: number, stretched: (durationMs: number) => number, behaviour: () => number) {
     this.stretched = stretched;
+    this.#behaviour = behaviour;
     this.#jobsMax = jobsMax;
   }
 
@@ -50,6 +53,10 @@ export class Consumers {
   /** The number of jobs that a table may hold besides the open ones. */
   get window(): number {
     return Math.min(limits.consumerWindowMax, Math.ceil(this.#jobsMax / this.size));
+  }
+
+  get setsAside(): boolean {
+    return this.#behaviour() >= SET_ASIDE_SINCE;
   }
 
   /** See footprint.ts. */
@@ -102,6 +109,7 @@ export class Consumers {
     this.#byNumber.delete(consumer.number);
     this.#byName.delete(consumer.name);
     this.#listen(consumer, false);
+    consumer.table.removeAll(() => true);
   }
 
   configure(consumer: ConsumerState, settings: Consumer["settings"]): void {
@@ -118,7 +126,7 @@ export class Consumers {
 
   /** Has a consumer stored that was changed while no node runs. */
   store(consumer: ConsumerState): void {
-    this.#changed.add(consumer.number);
+    this.#changed.add(consumer);
   }
 
   /** Gives a new message to the consumers whose filters match it. */
@@ -133,10 +141,27 @@ export class Consumers {
     this.#byTopic.delete(id);
   }
 
+  /** A new leader has written its first entry, and `lastMs` is the time of the envelope before. The next one renews the leases. */
+  leaderChanged(lastMs: number): void {
+    if (!this.setsAside) return;
+    for (const consumer of this.all()) {
+      const hasLeases = !consumer.isPushed && consumer.open.size > 0;
+      if (consumer.leaderlessSinceMs !== 0 || (!hasLeases && consumer.failingSinceMs === 0)) continue;
+      consumer.leaderlessSinceMs = lastMs;
+      consumer.expect(lastMs);
+      this.#due.changed(consumer);
+      this.#changed.add(consumer);
+    }
+  }
+
   expire(nowMs: number): void {
-    for (let consumer = this.#due.take(nowMs); consumer !== undefined; consumer = this.#due.take(nowMs)) {
+    if (this.#byNumber.size === 0) return;
+    // A consumer may stay due, when more rests end than one envelope takes.
+    const due = new Set<ConsumerState>();
+    for (let one = this.#due.take(nowMs); one !== undefined; one = this.#due.take(nowMs)) due.add(one);
+    for (const consumer of due) {
       // `dueMs` may be too early on one node and exact on another, so being due must not count as a change.
-      if (consumer.expire(nowMs)) this.touch(consumer);
+      if (expire(consumer, nowMs)) this.touch(consumer);
       this.#due.changed(consumer);
     }
   }
@@ -150,9 +175,9 @@ export class Consumers {
       const exists = this.#byNumber.has(number);
       if (exists && consumer.owner !== null) consumer.lease(Number.POSITIVE_INFINITY, nowMs);
       else if (exists) serve(consumer, nowMs, isUp, effects);
-      if (!exists || table.open.size + table.resting.size === 0) consumer.dueMs = 0;
+      if (!exists || table.open.size + table.resting.size + consumer.probeAtMs === 0) consumer.dueMs = 0;
       if (consumer.dueMs !== dueMsBefore) this.#due.changed(consumer);
-      this.#changed.add(number);
+      this.#changed.add(consumer);
       this.#count(consumer);
       effects.atEnd({ kind: "consumer-changed", consumer: number });
     }
@@ -164,7 +189,7 @@ export class Consumers {
   *holds(): Iterable<BacklogHold> {
     for (const consumer of this.all()) {
       let position = consumer.backlog === null ? Number.POSITIVE_INFINITY : consumer.cursor + 1;
-      let dead = consumer.redriveCursor + 1;
+      let dead = consumer.letters.cursor + 1;
       for (const job of consumer.table.all()) {
         if (job.isRedriven) dead = Math.min(dead, job.position);
         else position = Math.min(position, job.position);
@@ -179,26 +204,25 @@ export class Consumers {
   }
 
   writeChanges(out: RecordBatch): void {
-    for (const number of this.#changed) {
-      if (out.isFull) return;
-      const consumer = this.#byNumber.get(number);
-      if (consumer === undefined) out.remove(recordKey("c", number));
-      else write(out, consumer);
-      this.#changed.delete(number);
+    for (const consumer of this.#changed) {
+      if (!writeChangesOf(out, consumer, this.#byNumber.has(consumer.number))) return;
+      this.#changed.delete(consumer);
     }
   }
 
   writeAll(out: RecordBatch): void {
-    for (const consumer of this.all()) write(out, consumer);
+    for (const consumer of this.all()) writeAllOf(out, consumer);
   }
 
   /** Every table is searched, because a consumer may have jobs from filters that it no longer has. */
   #dropDeleted(): void {
     const isDeleted = ({ topicId }: Job): boolean => this.#deletedTopics.has(topicId);
     for (const consumer of this.all()) {
-      if (![...consumer.table.all()].some(isDeleted)) continue;
-      this.touch(consumer);
-      consumer.table.removeAll(isDeleted);
+      for (const job of consumer.table.all()) {
+        if (!isDeleted(job)) continue;
+        this.touch(consumer);
+        consumer.table.remove(job);
+      }
     }
     this.#deletedTopics.clear();
   }
@@ -207,7 +231,7 @@ export class Consumers {
     this.#memoryBytes -= this.#costs.get(consumer) ?? 0;
     this.#costs.delete(consumer);
     if (!this.#byNumber.has(consumer.number)) return;
-    const bytes = consumerCost(consumer) + COSTS.job * (consumer.size + consumer.pulls.length);
+    const bytes = consumerCost(consumer) + consumer.memoryBytes;
     this.#costs.set(consumer, bytes);
     this.#memoryBytes += bytes;
   }
@@ -249,9 +273,4 @@ function serve(
     }
     pulls.shift();
   }
-}
-
-function write(out: RecordBatch, consumer: ConsumerState): void {
-  encodeConsumer(out.writer, consumer);
-  out.put(recordKey("c", consumer.number));
 }

@@ -1,38 +1,103 @@
-/** The jobs of one consumer, indexed by what may happen to each next. All indexes follow from the jobs, so only those are stored. */
-import { lowerBound } from "../../../common/search.js";
+/**
+ * The jobs of one consumer, indexed by what may happen to each next. All indexes follow from the jobs, so only those are stored.
+ * No step but a rebuild takes longer with a million jobs that wait.
+ */
 import type { JobSource } from "../../commands/command.js";
+import { COSTS, textCost } from "../footprint.js";
 import type { Job } from "./consumer-view.js";
+import { JobHeap } from "./job-heap.js";
 
-export interface JobState extends Job {
-  state: Job["state"];
-  lease: number;
-  attempt: number;
-  reason: string;
-  /** When its lease or its rest ends; 0 for never. */
-  dueMs: number;
+/** Jobs are stored in pages of so many numbers, so that a checkpoint writes only those that have changed. */
+export const PAGE_JOBS = 64;
+
+export class JobState implements Job {
+  readonly number: number;
+  readonly position: number;
+  readonly topicId: number;
+  readonly lane: number;
+  readonly bytes: number;
+  readonly isRedriven: boolean;
+  state: Job["state"] = "waiting";
+  lease = 0;
+  attempt = 0;
+  reason = "";
+  dueMs = 0;
+  isAlone = false;
+  /** Its lease was given together with others. */
+  isInBatch = false;
+  /** 0 until a push of it fails. Then the count of jobs done at which the endpoint has taken another one since. */
+  blamedFrom = 0;
+  /** In its heap. */
+  place = 0;
+  /** The next job of its lane. */
+  behind: JobState | null = null;
+
+  constructor(number: number, { position, topicId, lane, bytes }: JobSource, isRedriven: boolean) {
+    this.number = number;
+    this.position = position;
+    this.topicId = topicId;
+    this.lane = lane;
+    this.bytes = bytes;
+    this.isRedriven = isRedriven;
+  }
 }
+
+/** The jobs of one topic, without its bookmark. Only the first may be leased. */
+interface Lane {
+  first: JobState;
+  last: JobState;
+  size: number;
+}
+
+/** A bookmark is followed up while its lane still has a job to work on. */
+const LANE_LOW = 1;
+
+const isOlder = (one: Job, other: Job): boolean => one.number < other.number;
+const isDueSooner = (one: Job, other: Job): boolean =>
+  one.dueMs === other.dueMs ? isOlder(one, other) : one.dueMs < other.dueMs;
+const isHeldLonger = (one: JobState, other: JobState): boolean =>
+  one.blamedFrom === other.blamedFrom ? isDueSooner(one, other) : one.blamedFrom < other.blamedFrom;
 
 export class JobTable {
   nextNumber = 1;
-  /** The bodies of the jobs, which bound how far the leader reads ahead. */
+  /** The bodies of all jobs and of the ready ones, which bound how far the leader reads ahead. */
   bytes = 0;
+  readyBytes = 0;
+  redrivenCount = 0;
+  /** The waiting jobs that may be leased. */
+  readonly ready = new JobHeap<JobState>(isOlder);
   readonly open = new Set<JobState>();
-  readonly resting = new Set<JobState>();
+  readonly resting = new JobHeap<JobState>(isDueSooner);
+  readonly held = new JobHeap<JobState>(isHeldLonger);
   readonly dying = new Set<JobState>();
+  /** By topic. */
+  readonly bookmarks = new Map<number, JobState>();
+  /** The bookmarks whose lanes have run low. */
+  readonly hungry = new Set<JobState>();
+  /** The pages that have changed since the last checkpoint; `null` while the jobs are stored in the consumer's own record. */
+  changedPages: Set<number> | null = null;
   readonly #jobs = new Map<number, JobState>();
-  /** The waiting jobs that may be leased, oldest first, from `#first` on. Removing the first of a long array would move all others. */
-  #ready: JobState[] = [];
-  #first = 0;
-  /** With topic order, the jobs of each topic. Only the first may be leased. */
-  #lanes: Map<number, JobState[]> | null = null;
+  /** By topic; `null` without topic order. */
+  #lanes: Map<number, Lane> | null = null;
+  #reasonBytes = 0;
 
+  /** With the bookmarks. */
   get size(): number {
     return this.#jobs.size;
   }
 
-  /** The job that is to be leased next. */
-  get next(): JobState | undefined {
-    return this.#ready[this.#first];
+  get laneCount(): number {
+    return this.#lanes?.size ?? 0;
+  }
+
+  /** See footprint.ts. */
+  get memoryBytes(): number {
+    return COSTS.job * this.size + COSTS.lane * (this.laneCount + this.bookmarks.size) + this.#reasonBytes;
+  }
+
+  /** 0 without topic order. */
+  laneSize(topicId: number): number {
+    return this.#lanes?.get(topicId)?.size ?? 0;
   }
 
   get(number: number): JobState | undefined {
@@ -44,59 +109,52 @@ export class JobTable {
     return this.#jobs.values();
   }
 
-  add({ position, topicId, lane, bytes }: JobSource, isRedriven: boolean): void {
-    const number = this.nextNumber;
+  add(source: JobSource, isRedriven: boolean, state: Job["state"] = "waiting"): void {
+    const job = new JobState(this.nextNumber, source, isRedriven);
+    job.state = state;
     this.nextNumber += 1;
-    this.load({
-      number,
-      position,
-      topicId,
-      lane,
-      bytes,
-      isRedriven,
-      state: "waiting",
-      lease: 0,
-      attempt: 0,
-      reason: "",
-      dueMs: 0,
-    });
+    this.load(job);
+    this.touch(job);
   }
 
   /** Jobs must come in the order of their numbers. */
   load(job: JobState): void {
     this.#jobs.set(job.number, job);
-    this.bytes += job.bytes;
-    const lane = this.#lanes?.get(job.lane);
-    if (lane === undefined) this.#lanes?.set(job.lane, [job]);
-    else lane.push(job);
+    this.#count(job, 1);
+    if (job.state !== "bookmark") this.#join(job);
     this.#enter(job);
   }
 
+  /** A change of a job's other fields is stored with this. */
   move(job: JobState, state: Job["state"], dueMs = 0): void {
     this.#leave(job);
     job.state = state;
     job.dueMs = dueMs;
     this.#enter(job);
+    this.touch(job);
+  }
+
+  setReason(job: JobState, reason: string): void {
+    this.#count(job, -1);
+    job.reason = reason;
+    this.#count(job, 1);
   }
 
   remove(job: JobState): void {
     this.#leave(job);
     this.#jobs.delete(job.number);
-    this.bytes -= job.bytes;
-    const lane = this.#lanes?.get(job.lane);
-    if (lane === undefined) return;
-    if (lane[0] !== job) {
-      lane.splice(lane.indexOf(job), 1);
-      return;
-    }
-    lane.shift();
-    const [following] = lane;
-    if (following === undefined) this.#lanes?.delete(job.lane);
-    else if (following.state === "waiting") this.#enter(following);
+    this.#count(job, -1);
+    if (job.state !== "bookmark") this.#part(job);
+    this.touch(job);
   }
 
   removeAll(test: (job: Job) => boolean): void {
-    this.#rebuild([...this.all()].filter((job) => !test(job)));
+    const kept: JobState[] = [];
+    for (const job of this.all()) {
+      if (test(job)) this.touch(job);
+      else kept.push(job);
+    }
+    this.#rebuild(kept);
   }
 
   setOrdered(isOrdered: boolean): void {
@@ -105,45 +163,98 @@ export class JobTable {
     this.#rebuild([...this.all()]);
   }
 
+  touch({ number }: Job): void {
+    this.changedPages?.add(Math.floor(number / PAGE_JOBS));
+  }
+
   #rebuild(jobs: readonly JobState[]): void {
-    for (const index of [this.#jobs, this.open, this.resting, this.dying, this.#lanes]) index?.clear();
-    this.#ready = [];
-    this.#first = 0;
+    const { ready, open, resting, held, dying, bookmarks, hungry } = this;
+    for (const index of [this.#jobs, ready, open, resting, held, dying, bookmarks, hungry, this.#lanes])
+      index?.clear();
     this.bytes = 0;
+    this.readyBytes = 0;
+    this.redrivenCount = 0;
+    this.#reasonBytes = 0;
     for (const job of jobs) this.load(job);
   }
 
+  #count({ bytes, isRedriven, reason }: Job, sign: 1 | -1): void {
+    this.bytes += sign * bytes;
+    if (isRedriven) this.redrivenCount += sign;
+    if (reason !== "") this.#reasonBytes += sign * textCost(reason);
+  }
+
+  #join(job: JobState): void {
+    job.behind = null;
+    const lane = this.#lanes?.get(job.lane);
+    if (lane === undefined) {
+      this.#lanes?.set(job.lane, { first: job, last: job, size: 1 });
+      return;
+    }
+    lane.last.behind = job;
+    lane.last = job;
+    lane.size += 1;
+    this.#lookAtBookmark(job.lane);
+  }
+
+  #part(job: JobState): void {
+    const lane = this.#lanes?.get(job.lane);
+    if (lane === undefined) return;
+    lane.size -= 1;
+    if (lane.first !== job) {
+      let before = lane.first;
+      while (before.behind !== job && before.behind !== null) before = before.behind;
+      before.behind = job.behind;
+      if (lane.last === job) lane.last = before;
+    } else if (job.behind === null) this.#lanes?.delete(job.lane);
+    else {
+      lane.first = job.behind;
+      if (!isUnderWay(lane.first)) this.#enter(lane.first);
+    }
+    job.behind = null;
+    this.#lookAtBookmark(job.lane);
+  }
+
+  #lookAtBookmark(topicId: number): void {
+    const bookmark = this.bookmarks.size === 0 ? undefined : this.bookmarks.get(topicId);
+    if (bookmark === undefined) return;
+    if (this.laneSize(topicId) <= LANE_LOW) this.hungry.add(bookmark);
+    else this.hungry.delete(bookmark);
+  }
+
   #enter(job: JobState): void {
-    if (job.state !== "waiting") this.#setOf(job).add(job);
-    else if (!this.#isFirstOfLane(job)) return;
-    else if ((this.#ready.at(-1)?.number ?? 0) < job.number) this.#ready.push(job);
-    else this.#ready.splice(this.#placeOf(job), 0, job);
+    if (job.state === "bookmark") {
+      this.bookmarks.set(job.topicId, job);
+      this.#lookAtBookmark(job.topicId);
+      return;
+    }
+    const index = this.#indexOf(job);
+    index?.add(job);
+    if (index === this.ready) this.readyBytes += job.bytes;
   }
 
   #leave(job: JobState): void {
-    if (job.state !== "waiting") this.#setOf(job).delete(job);
-    else if (this.next === job) this.#dropFirst();
-    else if (this.#isFirstOfLane(job)) this.#ready.splice(this.#placeOf(job), 1);
+    if (job.state === "bookmark") {
+      this.bookmarks.delete(job.topicId);
+      this.hungry.delete(job);
+      return;
+    }
+    const index = this.#indexOf(job);
+    index?.delete(job);
+    if (index === this.ready) this.readyBytes -= job.bytes;
   }
 
-  #dropFirst(): void {
-    this.#first += 1;
-    if (2 * this.#first < this.#ready.length) return;
-    this.#ready = this.#ready.slice(this.#first);
-    this.#first = 0;
+  /** `null` for a job that waits for an earlier one of its lane. */
+  #indexOf(job: JobState): Set<JobState> | JobHeap<JobState> | null {
+    if (job.state === "leased") return this.open;
+    if (job.state === "resting") return this.resting;
+    if (job.state === "dying") return this.dying;
+    if (this.#lanes !== null && this.#lanes.get(job.lane)?.first !== job) return null;
+    return job.state === "held" ? this.held : this.ready;
   }
+}
 
-  #isFirstOfLane(job: JobState): boolean {
-    return this.#lanes === null || this.#lanes.get(job.lane)?.[0] === job;
-  }
-
-  #placeOf({ number }: JobState): number {
-    const isPast = (at: number): boolean => at >= this.#first && (this.#ready[at]?.number ?? 0) >= number;
-    return lowerBound(this.#ready.length, isPast);
-  }
-
-  #setOf({ state }: JobState): Set<JobState> {
-    if (state === "leased") return this.open;
-    return state === "resting" ? this.resting : this.dying;
-  }
+/** A job can be under way behind another of its lane when topic order was turned on meanwhile. */
+function isUnderWay({ state }: Job): boolean {
+  return state !== "waiting" && state !== "held";
 }

@@ -46,8 +46,10 @@ export const RECORD_VERSION_LAG = 5;
 export const RECORD_VERSION_LATE = 3;
 /** Version of topics that were made by name, which counts since behaviour 2. */
 export const RECORD_VERSION_NAMED = 3;
-/** Version of a topic, a retained message or an idempotency key that has a user, and of a consumer that names its workers, since behaviour 7. */
+/** Version of a topic, a retained message or an idempotency key that has a user, since behaviour 7. */
 export const RECORD_VERSION_USERS = 7;
+/** Version of a consumer whose jobs are in pages, since behaviour 7. */
+export const RECORD_VERSION_PAGED = 8;
 
 export const META_KEY = "m";
 

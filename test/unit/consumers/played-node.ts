@@ -58,6 +58,7 @@ export class Node {
         store,
         machine: () => driver.machine,
         selection: (filters) => ({ accepts: (id) => filters.matches(driver.machine.topicById(id)!.name) }),
+        spareBytes: () => Number.POSITIVE_INFINITY,
         hasMessages: () => this.hasMessages,
         self: () => ({ node: "1", incarnation: 1 }),
         leads: () => this.leads,

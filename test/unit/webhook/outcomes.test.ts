@@ -135,8 +135,8 @@ describe("no connection is an outage", () => {
 describe("an endpoint that misbehaves loses its connection", () => {
   const UPGRADE = "HTTP/1.1 101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n";
   it.each<[string, (socket: Socket) => unknown, unknown]>([
-    ["closes", (socket) => socket.end(), saying("dropped", "closed without an answer")],
-    ["resets", (socket) => socket.resetAndDestroy(), saying("dropped", "closed without an answer")],
+    ["closes", (socket) => socket.end(), saying("refused", "closed without an answer")],
+    ["resets", (socket) => socket.resetAndDestroy(), saying("refused", "closed without an answer")],
     ["speaks no HTTP", (socket) => socket.write("220 mail\r\n"), saying("down", "not valid HTTP")],
     ["switches protocols", (socket) => socket.write(UPGRADE), saying("failed", "101")],
     [

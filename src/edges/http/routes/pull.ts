@@ -34,6 +34,10 @@ const pulledSchema = z
         ...envelopeSchema.shape,
         receipt: z.string().describe("Opaque; good at every node."),
         attempt: positive,
+        alone: z
+          .literal(true)
+          .optional()
+          .describe("Its last lease ran out, so it comes alone: it may be what crashes workers."),
       }),
     ),
     ackWaitSeconds: z.number().describe("The length of the leases."),
@@ -42,9 +46,15 @@ const pulledSchema = z
 
 function pulledJson(deliveries: readonly Delivery[], ackWaitMs: number): string | Buffer {
   const text = new AnswerText().add('{"messages":[');
-  for (const [at, { message, id, receipt, attempt }] of deliveries.entries()) {
+  for (const [at, { message, id, receipt, attempt, isAlone }] of deliveries.entries()) {
     if (at > 0) text.add(",");
-    text.add(envelopeJson(message, id, `,"receipt":"${receipt}","attempt":${attempt}`));
+    text.add(
+      envelopeJson(
+        message,
+        id,
+        `,"receipt":"${receipt}","attempt":${attempt}${isAlone ? ',"alone":true' : ""}`,
+      ),
+    );
   }
   return text.add(`],"ackWaitSeconds":${ackWaitMs / 1_000}}`).whole();
 }

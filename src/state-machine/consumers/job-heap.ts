@@ -1,0 +1,60 @@
+/** A binary heap from which any job can be removed. A job is in one heap at a time, and remembers its place there. */
+
+export class JobHeap<Item extends { place: number }> {
+  #items: Item[] = [];
+  readonly #isBefore: (one: Item, other: Item) => boolean;
+
+  /** The order must be total, so that it is the same on every node. */
+  constructor(isBefore: (one: Item, other: Item) => boolean) {
+    this.#isBefore = isBefore;
+  }
+
+  get size(): number {
+    return this.#items.length;
+  }
+
+  get first(): Item | undefined {
+    return this.#items[0];
+  }
+
+  add(item: Item): void {
+    this.#items.push(item);
+    this.#settle(item, this.#items.length - 1);
+  }
+
+  delete(item: Item): void {
+    const last = this.#items.pop();
+    if (last !== undefined && last !== item) this.#settle(last, item.place);
+  }
+
+  clear(): void {
+    this.#items = [];
+  }
+
+  #settle(item: Item, from: number): void {
+    const items = this.#items;
+    let at = from;
+    while (at > 0) {
+      const above = items[(at - 1) >> 1];
+      if (above === undefined || !this.#isBefore(item, above)) break;
+      at = this.#swap(above, at);
+    }
+    while (2 * at + 1 < items.length) {
+      const left = items[2 * at + 1];
+      const right = items[2 * at + 2];
+      const below = left !== undefined && right !== undefined && this.#isBefore(right, left) ? right : left;
+      if (below === undefined || !this.#isBefore(below, item)) break;
+      at = this.#swap(below, at);
+    }
+    items[at] = item;
+    item.place = at;
+  }
+
+  /** Moves the item into the free place, and returns the one that it leaves. */
+  #swap(item: Item, free: number): number {
+    const left = item.place;
+    this.#items[free] = item;
+    item.place = free;
+    return left;
+  }
+}

@@ -1,0 +1,184 @@
+/**
+ * What becomes of a consumer's jobs when they are answered, fail or run out of time.
+ *
+ * The rule of blame: a failed push spends an attempt only if the endpoint has taken another job since this one last failed. Otherwise
+ * the job is held until the endpoint takes one, so an outage makes a backlog. Meanwhile the held jobs take turns as probes, and if
+ * nothing is taken for `giveUpMs`, one of them is given up.
+ */
+import type { Acknowledgement } from "../../commands/command.js";
+import { limits } from "../../limits/limits.js";
+import type { ConsumerState } from "./consumer-state.js";
+import type { JobState } from "./job-table.js";
+
+const EXPIRED = "no acknowledgement came within ackWaitSeconds";
+const DEFAULT_REASONS = {
+  retry: "the worker asked for a retry",
+  dead: "the worker gave it up",
+  failed: "the endpoint did not take it",
+};
+/** Rests that end with one envelope. The leader's next tick ends more. */
+const RESTS_ENDED_MAX = 50_000;
+
+/** Returns false for a stale receipt. */
+export function acknowledge(consumer: ConsumerState, ack: Acknowledgement, nowMs: number): boolean {
+  const { lease, outcome, afterMs } = ack;
+  const job = consumer.table.get(ack.job);
+  if (job === undefined) return outcome === "done" && withdrawLetter(consumer, ack);
+  if (job.lease !== lease || job.attempt === 0) return false;
+  // Work that was finished late still counts, unless the job has been leased again.
+  if (job.state !== "leased" && outcome !== "done") return false;
+  switch (outcome) {
+    case "extend":
+      consumer.move(job, "leased", job.dueMs === 0 ? 0 : consumer.leaseEndMs(nowMs));
+      break;
+    case "release":
+      consumer.release(job);
+      break;
+    case "retry":
+    case "dead":
+    case "failed":
+      job.lease += 1;
+      job.isAlone = false;
+      noteFailure(consumer, job, ack.reason || DEFAULT_REASONS[outcome], nowMs);
+      if (outcome === "dead") consumer.move(job, "dying");
+      else if (outcome === "failed") blame(consumer, job, afterMs ?? 0, nowMs);
+      else spendAttempt(consumer, job, afterMs ?? backoffMs(consumer, job), nowMs);
+      break;
+    default:
+      finish(consumer, job, outcome, nowMs);
+  }
+  return true;
+}
+
+export function finish(
+  consumer: ConsumerState,
+  job: JobState,
+  outcome: "done" | "skip" | "lost",
+  nowMs: number,
+): void {
+  consumer.table.remove(job);
+  if (outcome === "skip") return;
+  consumer.counts[outcome] += 1;
+  if (outcome === "lost") consumer.noteLoss(nowMs);
+  else if (consumer.failingSinceMs !== 0) consumer.endFailing();
+}
+
+/** Ends the leases, rests and pauses that are due, and sets `dueMs` exactly. Returns whether anything changed. */
+export function expire(consumer: ConsumerState, nowMs: number): boolean {
+  const { table } = consumer;
+  let hasChanged = renewLeases(consumer, nowMs);
+  consumer.dueMs = 0;
+  for (let left = RESTS_ENDED_MAX; left > 0; left -= 1) {
+    const job = table.resting.first;
+    if (job === undefined || job.dueMs > nowMs) break;
+    table.move(job, "waiting");
+    hasChanged = true;
+  }
+  for (const job of [...table.open]) {
+    if (job.dueMs === 0 || job.dueMs > nowMs) consumer.expect(job.dueMs);
+    else {
+      endLease(consumer, job, nowMs);
+      hasChanged = true;
+    }
+  }
+  if (consumer.probeAtMs !== 0 && consumer.probeAtMs <= nowMs) {
+    probe(consumer, nowMs);
+    hasChanged = true;
+  }
+  consumer.expect(table.resting.first?.dueMs ?? 0);
+  consumer.expect(consumer.probeAtMs);
+  return hasChanged;
+}
+
+/** No worker could extend a lease while there was no leader, and no endpoint was tried. */
+function renewLeases(consumer: ConsumerState, nowMs: number): boolean {
+  if (consumer.leaderlessSinceMs === 0) return false;
+  if (consumer.failingSinceMs !== 0) consumer.failingSinceMs += nowMs - consumer.leaderlessSinceMs;
+  consumer.leaderlessSinceMs = 0;
+  for (const job of [...consumer.table.open])
+    if (job.dueMs !== 0) consumer.move(job, "leased", Math.max(job.dueMs, consumer.leaseEndMs(nowMs)));
+  return true;
+}
+
+/** Any job of a batch may have crashed the worker, so each comes alone from now on, and none is given up before that. */
+function endLease(consumer: ConsumerState, job: JobState, nowMs: number): void {
+  noteFailure(consumer, job, EXPIRED, nowMs);
+  job.isAlone = consumer.setsAside;
+  if (job.isInBatch) retry(consumer, job, 0, nowMs);
+  else spendAttempt(consumer, job, 0, nowMs);
+}
+
+function noteFailure(consumer: ConsumerState, job: JobState, reason: string, nowMs: number): void {
+  consumer.note(reason, nowMs);
+  consumer.table.setReason(job, reason);
+}
+
+function blame(consumer: ConsumerState, job: JobState, askedMs: number, nowMs: number): void {
+  const { counts, settings } = consumer;
+  const hasFailedBefore = job.blamedFrom !== 0;
+  const isBlamed = hasFailedBefore && job.blamedFrom <= counts.done;
+  job.blamedFrom = counts.done + 1;
+  if (isBlamed) {
+    spendAttempt(consumer, job, Math.max(askedMs, backoffMs(consumer, job)), nowMs);
+    return;
+  }
+  consumer.failingSinceMs ||= nowMs;
+  if (hasFailedBefore && nowMs - consumer.failingSinceMs >= (settings.giveUpMs ?? limits.giveUpMs)) {
+    consumer.failingSinceMs = nowMs;
+    consumer.move(job, "dying");
+    return;
+  }
+  job.attempt -= 1;
+  if (askedMs > 0) rest(consumer, job, askedMs, nowMs);
+  else consumer.table.move(job, "held", nowMs);
+  if (consumer.probeAtMs === 0) awaitProbe(consumer, nowMs);
+}
+
+/** Nothing was taken for a whole pause, so the endpoint counts as down. */
+function probe(consumer: ConsumerState, nowMs: number): void {
+  const { table } = consumer;
+  consumer.probeAtMs = 0;
+  consumer.downSinceMs ||= consumer.failingSinceMs;
+  if (table.held.first !== undefined) table.move(table.held.first, "waiting");
+  if (table.held.size > 0) awaitProbe(consumer, nowMs);
+}
+
+/** A pause is as long as the outage so far, so the pauses double. */
+function awaitProbe(consumer: ConsumerState, nowMs: number): void {
+  const sinceMs = consumer.failingSinceMs || consumer.downSinceMs || nowMs;
+  consumer.probeAtMs = nowMs + Math.min(Math.max(nowMs - sinceMs, limits.outageFirstMs), limits.outageMsMax);
+  consumer.expect(consumer.probeAtMs);
+}
+
+function spendAttempt(consumer: ConsumerState, job: JobState, restMs: number, nowMs: number): void {
+  if (job.attempt >= consumer.settings.maxAttempts) consumer.move(job, "dying");
+  else retry(consumer, job, restMs, nowMs);
+}
+
+function retry(consumer: ConsumerState, job: JobState, restMs: number, nowMs: number): void {
+  consumer.counts.retried += 1;
+  // The records of behaviour 6 have no room for it.
+  if (!consumer.setsAside) consumer.table.setReason(job, "");
+  if (restMs === 0) consumer.move(job, "waiting");
+  else rest(consumer, job, restMs, nowMs);
+}
+
+function rest(consumer: ConsumerState, job: JobState, restMs: number, nowMs: number): void {
+  consumer.move(job, "resting", nowMs + consumer.stretched(Math.min(restMs, limits.consumerWaitMsMax)));
+}
+
+/** The last entry of the list stands for all later attempts. */
+function backoffMs({ settings }: ConsumerState, { attempt }: JobState): number {
+  return settings.backoffMs[attempt - 1] ?? settings.backoffMs.at(-1) ?? 0;
+}
+
+/** A job that was done after its last lease ran out is no dead letter after all. */
+function withdrawLetter({ letters, counts }: ConsumerState, { job, lease }: Acknowledgement): boolean {
+  const letter = letters.late.get(job);
+  if (letter?.lease !== lease || !letters.isDead(letter.through)) return false;
+  letters.late.delete(job);
+  letters.settle(letter);
+  counts.dead -= 1;
+  counts.done += 1;
+  return true;
+}
