@@ -142,7 +142,7 @@ export class House {
     return gateway;
   }
 
-  /** A consumer with a dead letter and a backlog, a bridge, and a delayed message. */
+  /** A consumer with a dead letter, a failing job and a backlog, a bridge, and a delayed message. */
   async #addWork({ consumer, bridge, sensor, lamp }: Names): Promise<void> {
     const topic = `jobs/${consumer}`;
     await this.#ask("PUT", `/consumers/${consumer}`, { filters: [topic], maxAttempts: 3 });
@@ -158,6 +158,14 @@ export class House {
       }));
       await this.#ask("POST", `/consumers/${consumer}/ack`, { retry });
     }
+    await send("eva@example.org");
+    const { messages } = (await this.#ask("POST", `/consumers/${consumer}/pull?wait=10`, {})) as Pulled;
+    const retry = messages.map(({ receipt }) => ({
+      receipt,
+      afterSeconds: 3_600,
+      reason: "451 try again later",
+    }));
+    await this.#ask("POST", `/consumers/${consumer}/ack`, { retry });
     await send("ana@example.org");
     const to = `mqtt://${this.#cloud.mqtt.host}:${this.#cloud.mqtt.port}`;
     await this.#ask("PUT", `/consumers/${bridge}`, {

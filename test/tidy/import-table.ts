@@ -68,6 +68,7 @@ const EDGE_VIEW = [
   "src/consumers/bridge/link.ts",
   "src/consumers/bridge/mapping.ts",
   "src/consumers/consumers.ts",
+  "src/consumers/failed-jobs.ts",
   "src/consumers/sender.ts",
   "src/overview/",
   "src/presence/",

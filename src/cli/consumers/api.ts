@@ -11,7 +11,7 @@ export function withJson(method: string, body: object): RequestParts {
 export function explained(
   failure: unknown,
   base: URL,
-  feature: "consumers" | "delays" | "`delayed clear`" | "presence" | "tickets",
+  feature: "consumers" | "delays" | "`delayed clear`" | "presence" | "tickets" | "routes for single jobs",
 ): unknown {
   if (!(failure instanceof JangadaError)) return failure;
   if (failure.code === "not_found") {

@@ -1,7 +1,7 @@
 /** `jangada consumer`: manages the named cursors that workers pull from, or that the cluster pushes. */
 import { consumerPath } from "../../../clients/js/src/pulling.js";
 import type { Advice } from "../../config/flags.js";
-import { oneOf, text } from "../../config/kinds.js";
+import { oneOf, text, toggle } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
 import { textOf } from "../../runtime/http-request.js";
 import { jsonOption, report } from "../access/api.js";
@@ -23,6 +23,7 @@ import { logIn, nodeOptions } from "../remote/log-in.js";
 import { explained, withJson } from "./api.js";
 import { BRIDGE_FIELDS, isBrokerAddress } from "./bridge-flags.js";
 import { awaitLink, bridgeColumns, isBridge, noteLink, shownBridge } from "./bridge-state.js";
+import { discard, listJobs, redrive, showJob } from "./jobs.js";
 import { bodyOf, settings, time } from "./settings.js";
 
 /** What `--unset` takes, and the field of each. */
@@ -32,6 +33,9 @@ const REMOVABLE = {
   worker: "workers",
   header: "headers",
   "max-rate": "maxRate",
+  "max-attempts": "maxAttempts",
+  backoff: "backoffSeconds",
+  "give-up": "giveUpSeconds",
   filters: "filters",
   ...BRIDGE_FIELDS,
 } as const;
@@ -45,12 +49,13 @@ const options = {
   ...settings,
   unset: repeatable(
     { ...oneOf(Object.keys(REMOVABLE) as Removable[]), placeholder: "FLAG" },
-    "set: remove a setting, named like its flag: to (workers then pull), as, worker, header, max-rate, or a flag of a bridge; filters removes a bridge's outgoing filters",
+    "set: remove a setting, named like its flag: to (workers then pull), as, worker, header, max-rate, max-attempts, backoff, give-up, or a flag of a bridge; filters removes a bridge's outgoing filters",
   ),
   grace: {
     kind: time(),
     help: "rotate: how long pushes are also signed with the old secret; 0 stops that at once (default: 1d)",
   },
+  all: { kind: toggle(), help: "discard: all dead letters, instead of the jobs with the given ids" },
   json: jsonOption,
   ...nodeOptions,
 };
@@ -85,7 +90,11 @@ const verbs: Verbs<ConsumerOptions> = {
     ["pause", { takes: ["CONSUMER"], run: pausing(true) }],
     ["resume", { takes: ["CONSUMER"], run: pausing(false) }],
     ["seek", { takes: ["CONSUMER", "earliest|latest|ID"], run: seek }],
-    ["redrive", { takes: ["CONSUMER"], run: redrive }],
+    ["failing", { takes: ["CONSUMER"], run: listJobs("failing") }],
+    ["dead", { takes: ["CONSUMER"], run: listJobs("dead") }],
+    ["job", { takes: ["CONSUMER", "ID"], run: showJob }],
+    ["redrive", { takes: ["CONSUMER", "[ID...]"], run: redrive }],
+    ["discard", { takes: ["CONSUMER", "[ID...]"], run: discard }],
     ["rotate", { takes: ["CONSUMER"], run: rotate }],
     ["rm", { takes: ["CONSUMER"], run: remove }],
   ]),
@@ -94,6 +103,7 @@ const verbs: Verbs<ConsumerOptions> = {
     from: ["add"],
     unset: ["set"],
     grace: ["rotate"],
+    all: ["discard"],
   },
 };
 
@@ -112,7 +122,11 @@ Subcommands:
   consumer show CONSUMER                      show its settings and its progress
   consumer pause|resume CONSUMER              stop or continue delivery; messages wait meanwhile
   consumer seek CONSUMER earliest|latest|ID   move its position, to repeat or to skip messages
-  consumer redrive CONSUMER                   deliver its dead letters again
+  consumer failing CONSUMER                   list the jobs that have failed and will be tried again
+  consumer dead CONSUMER                      list its dead letters
+  consumer job CONSUMER ID                    show one of these, with its message
+  consumer redrive CONSUMER [ID...]           deliver these jobs again now, or all dead letters
+  consumer discard CONSUMER ID...|--all       give up these jobs, or all dead letters, for good
   consumer rotate CONSUMER [--grace TIME]     make a new secret for signing its pushes
   consumer rm CONSUMER                        remove it`;
 
@@ -226,13 +240,6 @@ async function seek(
 ): Promise<void> {
   const answer = await send(base, "PATCH", consumerPath(name), { seek: place });
   await report(given, answer, [`moved ${name} to ${place}`]);
-}
-
-async function redrive(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {
-  const answer = await send(base, "POST", consumerPath(name, "/redrive"), {});
-  const { redriven } = answer;
-  const letters = redriven === 1 ? "1 dead letter" : `${redriven} dead letters`;
-  await report(given, answer, [`offered ${letters} again`]);
 }
 
 async function rotate(base: URL, [name = ""]: readonly string[], given: ConsumerOptions): Promise<void> {

@@ -86,6 +86,10 @@ export const settings = {
     kind: times(),
     help: "the waits before each retry; the last one is used for all further retries (default: 1s,5s,30s,2m)",
   },
+  "give-up": {
+    kind: seconds(365 * 86_400),
+    help: "when a webhook or a bridge has delivered nothing for this long, one message that keeps failing becomes a dead letter (default: 3d)",
+  },
   ...bridgeSettings,
 };
 
@@ -106,5 +110,6 @@ export async function bodyOf(given: Given<typeof settings>): Promise<Readonly<Re
     ackWaitSeconds: given["ack-wait"],
     maxAttempts: given["max-attempts"],
     backoffSeconds: given.backoff,
+    giveUpSeconds: given["give-up"],
   };
 }

@@ -6,18 +6,19 @@ import { oneLine } from "../base/output.js";
 import { address, type Fields, fieldsOf, jsonOf, request } from "./http.js";
 
 /** Fields that are times, in milliseconds since 1970. */
-const TIMES: ReadonlySet<string> = new Set(["createdAt", "since", "endsAt", "at"]);
+const TIMES: ReadonlySet<string> = new Set(["createdAt", "since", "endsAt", "at", "diedAt", "nextAttemptAt"]);
 
-/** The rows of the list `name` at the path of that name, page after page. Throws `ClientFailure`. */
+/** The rows of the list `name` at `path`, page after page. Throws `ClientFailure`. */
 export async function* rowsOf(
   base: URL,
   name: string,
   query: Readonly<Record<string, string | undefined>> = {},
+  path = name,
 ): AsyncGenerator<Fields> {
   let cursor: string | undefined;
   do {
     const asked = { ...query, limit: limits.listLimitMax, cursor };
-    const page = fieldsOf(jsonOf(await request(address(base, name, asked))));
+    const page = fieldsOf(jsonOf(await request(address(base, path, asked))));
     const rows: unknown = page[name];
     if (!Array.isArray(rows)) throw new ClientFailure("bad_answer", `the answer has no ${name}`);
     for (const row of rows) yield fieldsOf(row);

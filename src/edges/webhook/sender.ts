@@ -3,6 +3,7 @@ import type { ClientRequest, IncomingMessage } from "node:http";
 import type { PushOutcome, Sender } from "../../consumers/sender.js";
 import { type Cancel, TIMER_MS_MAX } from "../../runtime/clock.js";
 import { Connecting, type ConnectParts } from "./connect.js";
+import { readDestination } from "./destination.js";
 import { outcomeOfAnswer, outcomeOfError } from "./outcome.js";
 import { Pool } from "./pool.js";
 import { type MessageForms, requestOf, type WebhookRequest } from "./request.js";
@@ -33,6 +34,7 @@ export function createWebhookSender(parts: SenderParts): Sender {
         return parts.clock.soon(() => done({ kind: "down", reason }));
       }
     },
+    rateOf: (destination) => readDestination(destination).maxRate ?? 0,
     close: () => pool.destroy(),
   };
 }

@@ -117,9 +117,33 @@ it("redrives a dead letter, which then reaches a worker, and shows only the lett
   await bury("mailer", "jobs/mail", { to: "ana" }, "no such user");
   await shows(letters, "no such user");
   expect(await letters.locator("li").count()).toBe(1);
-  await button("Discard").click();
-  await page.getByRole("dialog").getByRole("button", { name: "Discard" }).click();
+  await button("Discard all:").click();
+  await page.getByRole("dialog").getByRole("button", { name: "Discard all" }).click();
   await shows(main(), "There are none");
+  expect(said).toEqual([]);
+});
+
+it("tries a failing job now, and redrives or discards single dead letters", async () => {
+  for (const n of [1, 2, 3]) await bury("single", "single", { n }, `reason ${n}`);
+  await ask("PATCH", "/consumers/single", { maxAttempts: 2, backoffSeconds: [3_600] });
+  await client.publish("single", "late");
+  const { messages } = await ask<Pulled>("POST", "/consumers/single/pull?wait=10");
+  const retry = messages.map(({ receipt }) => ({ receipt, reason: "not yet" }));
+  await ask("POST", "/consumers/single/ack", { retry });
+  await visit("?consumer=single");
+  const job = (text: string): Locator => page.locator(".letters li", { hasText: text });
+  await shows(job("not yet"), "1 attempt, the next in");
+  await shows(job("reason 3"), '"n": 3');
+  await judge();
+  await job("not yet").getByRole("button", { name: "Try now" }).click();
+  expect(await pulled("single", 10)).toEqual(["late"]);
+  await job("reason 2").getByRole("button", { name: "Redrive" }).click();
+  expect(await pulled("single", 10)).toEqual(['{"n":2}']);
+  await job("reason 1").getByRole("button", { name: "Discard" }).click();
+  await page.getByRole("dialog").getByRole("button", { name: "Discard" }).click();
+  const dead = page.getByRole("region", { name: "Dead letters" }).locator("li p");
+  await expect.poll(() => dead.allTextContents(), PATIENCE).toEqual(["reason 3"]);
+  expect(await pulled("single", 0)).toEqual([]);
   expect(said).toEqual([]);
 });
 

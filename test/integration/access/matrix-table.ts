@@ -108,6 +108,13 @@ export const ROUTES: Readonly<Record<string, RouteRow>> = {
   "PATCH /consumers/{name}": ["manage", 200, "", { paused: false }],
   "DELETE /consumers/{name}": ["manage", 404],
   "POST /consumers/{name}/redrive": ["manage", 200],
+  "POST /consumers/{name}/discard": ["manage", 200],
+  "GET /consumers/{name}/failing": ["manage", 200],
+  // Of these clients only the administrator may read $dead/.
+  "GET /consumers/{name}/dead": ["manage", 200],
+  "GET /consumers/{name}/jobs/{id}": ["manage", 404],
+  "POST /consumers/{name}/jobs/{id}/redrive": ["manage", 404],
+  "POST /consumers/{name}/jobs/{id}/discard": ["manage", 404],
   "POST /consumers/{name}/rotate": ["manage", 400],
   "POST /topics": ["manage", 409, "", { name: "admin/kept/a" }],
   "PATCH /topics/{topic}": ["manage", 200, "", { retention: {} }],

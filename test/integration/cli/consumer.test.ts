@@ -6,6 +6,7 @@ import { freePort } from "../../../load/lib/support.js";
 import { receiver } from "../../support/endpoints.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { until } from "../../support/until.js";
+import { Api, receiptsOf } from "../consumers/api.js";
 import { jangada, run } from "./in-process.js";
 import { node, problem } from "./support.js";
 
@@ -75,6 +76,24 @@ it("headers come from flags and from a file, and a bad line is not repeated", as
     await expect(say(`consumer set hook ${flags}`)).rejects.toThrow(/^flag --header(?!.*sesame)/);
   await say("consumer set hook --unset header --unset max-rate");
   expect(await out("consumer show hook")).not.toMatch(/headers|maxRate/);
+});
+
+it("dead letters are listed, redriven and discarded by id, and all only with --all", async () => {
+  const api = new Api(broker.url);
+  await api.add("post");
+  const [a, b, c] = await api.publish("post/x", "a", "b", "c", "d");
+  const dead = receiptsOf(await api.pull("post")).map((receipt) => ({ receipt, reason: "full" }));
+  await api.ack("post", { dead });
+  await api.shows("post", { dead: 4 });
+  expect(await out("consumer dead post")).toMatch(new RegExp(`^${a}\tpost/x\tattempts 1\tdied \\S+\tfull\n`));
+  expect(await out(`consumer job post ${b}`)).toMatch(/^reason: full$.*^payload: b$/ms);
+  expect(await out(`consumer redrive post ${a}`)).toBe(`offered ${a} again\n`);
+  expect(await out(`consumer discard post ${b} ${c}`)).toBe(`discarded ${b}\ndiscarded ${c}\n`);
+  await expect(say(`consumer discard post ${b}`)).rejects.toMatchObject({ code: "job_not_found" });
+  await expect(say("consumer discard post")).rejects.toThrow("either ids, or --all");
+  await expect(say("consumer discard post ..")).rejects.toThrow("is no id");
+  expect(await out("consumer discard post --all")).toBe("discarded 1 dead letter\n");
+  expect(await out("consumer dead post")).toBe("");
 });
 
 it("the same delayed pub again renews the delay, unless it has an idempotency key", async () => {

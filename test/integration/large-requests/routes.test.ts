@@ -27,6 +27,8 @@ interface Filled extends Stage {
   readonly admin: Headers;
   /** A login without any grant. */
   readonly stranger: Headers;
+  /** The id of a large dead letter. */
+  readonly job: string;
 }
 
 /** As JSON in the heap it is twelve times as large. */
@@ -69,7 +71,23 @@ async function filled(stage: Stage): Promise<Filled> {
   ]);
   await send(NAME, [subscribe(times(sample(2_000, 40_000), (at) => long(at, 80)))]);
   await Promise.all(times(sample(50, 1_000), (at) => send(long(at, 250), [])));
-  return { ...stage, admin, stranger };
+  return { ...stage, admin, stranger, job: await failLargeJobs(stage, admin) };
+}
+
+/** Of the consumer's first jobs, half fail and half become dead letters. */
+async function failLargeJobs({ front }: Stage, headers: Headers): Promise<string> {
+  const post = async (act: string, json: object = {}) => {
+    const path = `/consumers/${NAME}/${act}`;
+    return JSON.parse((await ask(front, { method: "POST", path, headers, body: JSON.stringify(json) })).text);
+  };
+  let id = "";
+  for (let at = 0; at < 8; at += 1) {
+    const [job] = (await post("pull?max=1&wait=20")).messages;
+    const answer = { receipt: job.receipt, reason: "x".repeat(2_000) };
+    await post("ack", at % 2 === 0 ? { retry: [{ ...answer, afterSeconds: 86_400 }] } : { dead: [answer] });
+    id = job.id;
+  }
+  return id;
 }
 
 /** A refusal may say that the node is busy or full, and never that it has failed. */
@@ -178,7 +196,8 @@ it.each(sample<Role[]>(["member"], ["member", "edge", "worker"]))(
     expect(all.length).toBeGreaterThan(60);
     // Deletions come last, so that the other routes find the node full.
     const rank = ({ method }: Operation): number => Number(method !== "GET") + Number(method === "DELETE");
-    for (const operation of all.sort((one, other) => rank(one) - rank(other))) {
+    for (const listed of all.sort((one, other) => rank(one) - rank(other))) {
+      const operation = { ...listed, path: listed.path.replace("/jobs/{id}", `/jobs/${node.job}`) };
       // The same route, with its name spelled in the query.
       if (sample(operation.operationId.endsWith("InQuery"), false)) continue;
       await askForMost(node, operation);

@@ -1,6 +1,5 @@
 /** The routes of consumers and of delayed messages. Webhooks and bridges are consumers with an address. */
-import type { TopicMessage } from "@jangada/client";
-import { ask, jangada, read } from "../api.js";
+import { ask, read } from "../api.js";
 
 export interface Mapping {
   readonly pattern: string;
@@ -70,6 +69,20 @@ export interface NewWebhook extends Pick<Consumer, "filters" | "headers" | "maxR
   readonly to: string;
 }
 
+export interface FailedJob {
+  readonly id: string;
+  readonly letterId: string | null;
+  readonly topic: string;
+  readonly state: "waiting" | "open" | "held" | "dead";
+  readonly attempts: number;
+  readonly reason: string;
+  readonly nextAttemptAt: number | null;
+  readonly diedAt: number | null;
+  readonly bytes: number;
+  /** The start of the payload; `null` if it is not text. */
+  readonly preview: string | null;
+}
+
 export interface Delayed {
   readonly topic: string;
   readonly key: string;
@@ -90,6 +103,7 @@ export interface Page<Row> {
 export const HIDDEN = "***";
 
 const PAGE_ROWS = 50;
+const PAGE_JOBS = 20;
 
 async function page<Row, List extends string>(
   list: List,
@@ -115,12 +129,18 @@ export const work = {
   consumer: async (name: string): Promise<Consumer> => read(pathOf(name)),
   setPaused: (name: string, paused: boolean): Promise<unknown> => ask("PATCH", pathOf(name), { paused }),
   redrive: (name: string): Promise<unknown> => ask("POST", `${pathOf(name)}/redrive`),
-  /** The newest first. */
-  deadLetters: async (name: string, last: number): Promise<readonly TopicMessage[]> => {
-    const letters: TopicMessage[] = [];
-    for await (const letter of jangada.history(deadTopicOf(name), { last })) letters.unshift(letter);
-    return letters;
+  discard: (name: string): Promise<unknown> => ask("POST", `${pathOf(name)}/discard`),
+  /** The oldest first. */
+  failedJobs: async (name: string, list: "failing" | "dead", cursor: string): Promise<Page<FailedJob>> => {
+    const query = new URLSearchParams({ limit: String(PAGE_JOBS), cursor });
+    const { jobs, next } = await read<{ jobs: FailedJob[]; next: string | null }>(
+      `${pathOf(name)}/${list}?${query}`,
+    );
+    return { rows: jobs, next };
   },
+  /** The node finds a letter by its own id without a search. */
+  steer: (name: string, { id, letterId }: FailedJob, verb: "redrive" | "discard"): Promise<unknown> =>
+    ask("POST", `${pathOf(name)}/jobs/${encodeURIComponent(letterId ?? id)}/${verb}`),
   addWebhook: async (name: string, webhook: NewWebhook): Promise<{ name: string; secret: string }> => {
     const made = await ask("PUT", `${pathOf(name)}?replace=false`, webhook);
     return made.json();

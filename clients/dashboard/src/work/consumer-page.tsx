@@ -1,4 +1,4 @@
-/** The page of a consumer, a webhook or a bridge: how it is doing, its dead letters and its settings. */
+/** The page of a consumer, a webhook or a bridge: how it is doing, its failed jobs and its settings. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
@@ -9,7 +9,7 @@ import { mayManage } from "../rights.js";
 import { hashOf } from "../route.js";
 import { usePolled } from "../use-polled.js";
 import { type Consumer, work } from "./api.js";
-import { DeadLetters } from "./dead-letters.js";
+import { DeadLetters, FailingJobs } from "./failed-jobs.js";
 import { ago, errorText, kindOf, PauseButton, State, spanOf } from "./parts.js";
 import { Settings } from "./settings.js";
 
@@ -48,7 +48,10 @@ export function ConsumerPage({
       </section>
       {consumer !== null && (
         <div class="consumer-parts">
-          <DeadLetters consumer={consumer} identity={identity} onChanged={refresh} />
+          <div class="stack">
+            {mayAct && <FailingJobs consumer={consumer} onChanged={refresh} />}
+            <DeadLetters consumer={consumer} identity={identity} onChanged={refresh} />
+          </div>
           <Settings consumer={consumer} />
         </div>
       )}

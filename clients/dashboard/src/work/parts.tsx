@@ -62,10 +62,13 @@ interface Paged<Row> extends Polled<Page<Row>> {
 }
 
 /** Polls one page of a list. `load` has to stay the same from one rendering to the next. */
-export function usePaged<Row>(load: (cursor: string) => Promise<Page<Row>>): Paged<Row> {
+export function usePaged<Row>(load: (cursor: string) => Promise<Page<Row>>, everyMs?: number): Paged<Row> {
   const [cursors, setCursors] = useState<readonly string[]>([]);
   const cursor = cursors.at(-1) ?? "";
-  const polled = usePolled(useCallback(() => load(cursor), [load, cursor]));
+  const polled = usePolled(
+    useCallback(() => load(cursor), [load, cursor]),
+    everyMs,
+  );
   const next = polled.answer?.next ?? null;
   const turn = (page: number): void => {
     if (page < cursors.length) setCursors(cursors.slice(0, page));

@@ -2,10 +2,11 @@
 import * as z from "zod";
 import type { Login } from "../../../access/model.js";
 import { isBridge, readBridge } from "../../../consumers/bridge/bridge-settings.js";
+import { limits } from "../../../limits/limits.js";
 import { stateOf } from "../../../overview/consumers.js";
 import { type LagTable, NO_LAG } from "../../../overview/lags.js";
 import { CONSUMER_STATES } from "../../../overview/report.js";
-import type { Consumer } from "../../../state-machine/consumers/consumer-view.js";
+import { type Consumer, hasOwnRetries } from "../../../state-machine/consumers/consumer-view.js";
 import { describeBridge } from "../../bridge/destination.js";
 import { describeDestination, type ShownDestination } from "../../webhook/destination.js";
 import { mayName } from "../access/readable-topics.js";
@@ -13,6 +14,7 @@ import type { HttpContext } from "../context.js";
 import { timestamp } from "../message/envelope.js";
 import { bridgeFields, bridgeState } from "./bridge-fields.js";
 import { isWorker } from "./consumer-access.js";
+import { retryFields } from "./retries.js";
 
 /** Stands for a text that the client may not see. */
 const HIDDEN = "***";
@@ -44,6 +46,8 @@ export const consumerSchema = z
     ackWaitSeconds: z.number(),
     maxAttempts: count,
     backoffSeconds: z.array(z.number()),
+    ownRetries: retryFields.ownRetries,
+    giveUpSeconds: z.number().optional().describe("Only a webhook or a bridge has it."),
     paused: z.boolean(),
     state: z
       .enum(CONSUMER_STATES)
@@ -58,7 +62,7 @@ export const consumerSchema = z
     done: count,
     retried: count.describe("Failed attempts that were followed by another."),
     lost: count.describe("Messages that retention removed while they waited for an attempt."),
-    dead: count.describe("Dead letters that have not been redriven."),
+    dead: count.describe("Dead letters that were neither redriven nor discarded."),
     lastError: z
       .object({ message: z.string(), at: timestamp })
       .nullable()
@@ -99,6 +103,8 @@ export function consumerJson(
     ackWaitSeconds: settings.ackWaitMs / 1_000,
     maxAttempts: settings.maxAttempts,
     backoffSeconds: settings.backoffMs.map((ms) => ms / 1_000),
+    ...(pushed && !isBridge(settings.destination) && { ownRetries: hasOwnRetries(settings) }),
+    ...(pushed && { giveUpSeconds: (settings.giveUpMs ?? limits.giveUpMs) / 1_000 }),
     paused: consumer.isPaused,
     state: stateOf(consumer),
     node: consumer.owner?.node ?? null,

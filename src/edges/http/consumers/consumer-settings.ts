@@ -8,17 +8,22 @@ import { type ConsumerSettings, SEEK_LATEST } from "../../../commands/command.js
 import { isBridge, readBridge, writeBridge } from "../../../consumers/bridge/bridge-settings.js";
 import { JangadaError } from "../../../errors.js";
 import { limits } from "../../../limits/limits.js";
-import { FAIR_SHARES_SINCE } from "../../../state-machine/behaviour.js";
-import { problemOfFilter, rightsOfUser } from "../../../state-machine/consumers/consumer-view.js";
+import { SET_ASIDE_SINCE } from "../../../state-machine/behaviour.js";
+import {
+  DEFAULT_RETRIES,
+  problemOfFilter,
+  rightsOfUser,
+} from "../../../state-machine/consumers/consumer-view.js";
 import { isBrokerAddress } from "../../bridge/address.js";
 import { BRIDGE_FIELDS, makeBridge } from "../../bridge/destination.js";
 import { checkTopics, incomingFilters, mappedFilters } from "../../bridge/topic-checks.js";
 import { describeDestination, makeDestination, urlOf } from "../../webhook/destination.js";
 import { readCursor } from "../stream/cursor.js";
 import { bridgeFields } from "./bridge-fields.js";
+import { GIVE_UP_SECONDS, isEcho, millisecondsOf, retriesOf, retryFields, seconds, upTo } from "./retries.js";
 
-const SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
-const ATTEMPTS_MAX = 1_000_000;
+export { millisecondsOf, seconds };
+
 const RATE_MIN = 0.001;
 const RATE_MAX = 1_000_000;
 
@@ -31,22 +36,9 @@ const DEFAULTS: ConsumerSettings = {
   filters: [],
   user: "",
   ackWaitMs: 30_000,
-  maxAttempts: 5,
-  backoffMs: [1_000, 5_000, 30_000, 120_000],
+  ...DEFAULT_RETRIES,
   destination: "",
 };
-
-export function seconds(min = 0, max = SECONDS_MAX): z.ZodNumber {
-  return z.number(`must be a number of seconds from ${min} to ${max}`).min(min).max(max);
-}
-
-export function millisecondsOf(count: number): number {
-  return Math.round(count * 1_000);
-}
-
-function upTo(max: number): z.ZodInt {
-  return z.int(`must be a whole number from 1 to ${max}`).min(1).max(max);
-}
 
 const place = z.string('must be "earliest", "latest" or an event id');
 
@@ -127,17 +119,7 @@ const optionalFields = {
   ackWaitSeconds: seconds(0.001)
     .optional()
     .describe("The length of a lease, and the time that an endpoint has to answer; 30 unless it is set."),
-  maxAttempts: upTo(ATTEMPTS_MAX)
-    .optional()
-    .describe("After so many failed attempts a message goes to `$dead/NAME`; 5 unless it is set."),
-  backoffSeconds: z
-    .array(
-      seconds(),
-      `must be a list of up to ${limits.consumerBackoffsMax} numbers of seconds, such as [1, 5, 30]`,
-    )
-    .max(limits.consumerBackoffsMax)
-    .optional()
-    .describe("The pause after each failed attempt; the last one repeats. [1, 5, 30, 120] unless it is set."),
+  ...retryFields,
   ...bridgeFields,
 };
 
@@ -185,7 +167,15 @@ export function replaced(name: string, before: ConsumerSettings | undefined, giv
   return patched(
     name,
     { ...DEFAULTS, ...defaultsOf(kept), destination: kept },
-    { ...Object.fromEntries(unset), headers: null, maxRate: null, ...given, to, body },
+    {
+      ...Object.fromEntries(unset),
+      headers: null,
+      maxRate: null,
+      ...(isEcho(before, given) && { ownRetries: false }),
+      ...given,
+      to,
+      body,
+    },
   );
 }
 
@@ -194,8 +184,8 @@ export function patched(name: string, before: ConsumerSettings, given: Given): S
   const isBridged = given.to === undefined ? isBridge(before.destination) : isBrokerAddress(given.to ?? "");
   const { destination, secret, filters } = isBridged ? asBridge(name, before, given) : asOther(before, given);
   const [was, is] = [defaultsOf(before.destination), defaultsOf(destination)];
-  const backoffMs =
-    given.backoffSeconds?.map(millisecondsOf) ?? (was === BRIDGED ? DEFAULTS : before).backoffMs;
+  const way = isBridged ? "bridge" : destination === "" ? "pulled" : "webhook";
+  const earlier = was === BRIDGED ? { ...before, backoffMs: DEFAULTS.backoffMs } : before;
   if (given.workers && destination !== "")
     throw invalid("workers: a consumer with `to` is pushed and has no workers; leave one of them out");
   const workers = given.workers === undefined ? before.workers : given.workers;
@@ -206,8 +196,7 @@ export function patched(name: string, before: ConsumerSettings, given: Given): S
     order: given.order ?? (before.order === was.order || isBridged ? is.order : before.order),
     maxOpen: given.maxOpen ?? (before.maxOpen === was.maxOpen ? is.maxOpen : before.maxOpen),
     ackWaitMs: given.ackWaitSeconds === undefined ? before.ackWaitMs : millisecondsOf(given.ackWaitSeconds),
-    maxAttempts: given.maxAttempts ?? before.maxAttempts,
-    backoffMs: isBridged ? [] : backoffMs,
+    ...retriesOf(earlier, given, way),
     destination,
     ...(workers && { workers: [...new Set(workers)] }),
   };
@@ -280,12 +269,22 @@ function destinationOf(before: string, given: Given): { destination: string; sec
 
 /** A member of an older release would push without these settings, and nobody would notice. */
 export function assertKnown(behaviour: number, given: Given): void {
-  const field = (["headers", "maxRate"] as const).find((name) => isSet(given[name]));
-  if (field !== undefined && behaviour < FAIR_SHARES_SINCE)
+  const asked = {
+    ...given,
+    giveUpSeconds: given.giveUpSeconds === GIVE_UP_SECONDS ? null : given.giveUpSeconds,
+  };
+  const field = (["headers", "maxRate", "giveUpSeconds"] as const).find((name) => isSet(asked[name]));
+  if (field !== undefined && behaviour < SET_ASIDE_SINCE)
     throw new JangadaError(
       "upgrade_pending",
       `${field}: not every member is known to run a release that has this setting; upgrade or start the others, or leave it out`,
     );
+}
+
+/** A member of an older release cannot read the flag. Retries that differ from the defaults count as given without it. */
+export function storable(behaviour: number, settings: ConsumerSettings): ConsumerSettings {
+  const { hasOwnRetries: _flag, ...older } = settings;
+  return behaviour < SET_ASIDE_SINCE ? older : settings;
 }
 
 /** A consumer whose user can read nothing of a filter would wait for those messages for ever. A bridge would drop all that it may not write. */

@@ -23,6 +23,7 @@ import {
   replaced,
   type Settled,
   seconds,
+  storable,
   wordsOfChange,
 } from "../consumers/consumer-settings.js";
 import { type HttpContext, isExposed, loginOf, managed } from "../context.js";
@@ -79,7 +80,7 @@ async function change<Made extends Change>(
         kind: "put-consumer",
         name,
         revision,
-        settings,
+        settings: storable(context.broker.behaviour, settings),
         seek,
         isPaused,
         redrives,
@@ -207,7 +208,7 @@ export const consumerRoutes: readonly Route[] = [
     path: "/consumers/:name",
     tag: "consumers",
     summary:
-      "Changes some settings of a consumer, pauses or resumes it, or moves its cursor; null removes `to`, `as`, `workers`, `headers`, `maxRate` or a field of a bridge",
+      "Changes some settings of a consumer, pauses or resumes it, or moves its cursor; null removes `to`, `as`, `workers`, `headers`, `maxRate` or a field of a bridge, and resets a field of retries",
     requires: "admin",
     params: consumerParams,
     body: patchSchema,

@@ -33,6 +33,7 @@ import { deleteTopicsRoute } from "../routes/delete-topics.js";
 import { filterRoutes } from "../routes/filters.js";
 import { guardRoutes } from "../routes/guarded-routes.js";
 import { historyRoutes } from "../routes/history.js";
+import { jobRoutes } from "../routes/jobs.js";
 import { loginRoutes } from "../routes/login.js";
 import { openApiText } from "../routes/openapi.js";
 import { operatorRoutes } from "../routes/ops.js";
@@ -73,6 +74,7 @@ const ROUTES: readonly Route[] = [
   ...filterRoutes.map(atEdgesToo),
   ...delayedRoutes,
   ...consumerRoutes,
+  ...jobRoutes,
   ...presenceRoutes,
   ...pullRoutes.map(atEdgesToo),
   ...operatorRoutes,

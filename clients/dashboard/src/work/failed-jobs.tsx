@@ -1,0 +1,174 @@
+/** A consumer's jobs that have failed and are tried again, and its dead letters. */
+import type { Identity } from "@jangada/client";
+import type { VNode } from "preact";
+import { useCallback } from "preact/hooks";
+import { formatBytes, formatNumber } from "../../../format.js";
+import { ConfirmButton } from "../confirm-button.js";
+import { Name } from "../name.js";
+import { useRunAction } from "../notice.js";
+import { shownPayload } from "../payload.js";
+import { Prose } from "../prose.js";
+import { mayManage, mayReadTopic } from "../rights.js";
+import { hashOf } from "../route.js";
+import { deadTopicOf, type FailedJob, work } from "./api.js";
+import { type ActionProps, ago, spanOf, usePaged } from "./parts.js";
+
+/** A page of jobs costs the node a read of each message. A change of the counts loads it sooner. */
+const RELOAD_MS = { failing: 3_000, dead: 30_000 };
+
+export function FailingJobs({ consumer: { name }, onChanged }: ActionProps): VNode | null {
+  const load = useCallback((cursor: string) => work.failedJobs(name, "failing", cursor), [name]);
+  const { answer, failure, refresh, isFirst, pager } = usePaged(load, RELOAD_MS.failing);
+  if (failure === null && isFirst && !answer?.rows.length) return null;
+  const changed = (): void => {
+    refresh();
+    onChanged();
+  };
+  return (
+    <section aria-labelledby="failing-jobs">
+      <h2 id="failing-jobs">Failing jobs</h2>
+      {failure !== null && <p class="failure">{failure}</p>}
+      <ol class="letters">
+        {answer?.rows.map((job) => (
+          <Job key={job.letterId ?? job.id} name={name} job={job} onChanged={changed} />
+        ))}
+      </ol>
+      {pager}
+    </section>
+  );
+}
+
+export function DeadLetters({
+  consumer: { name, dead },
+  identity,
+  onChanged,
+}: ActionProps & { readonly identity: Identity }): VNode {
+  const runAction = useRunAction();
+  const topic = deadTopicOf(name);
+  const mayAct = mayManage(identity);
+  const act = (task: () => Promise<unknown>, done: string): Promise<void> =>
+    runAction(task, done).then(onChanged);
+  return (
+    <section aria-labelledby="dead-letters">
+      <div class="bar">
+        <h2 id="dead-letters">Dead letters</h2>
+        {dead > 0 && mayAct && (
+          <div class="row">
+            <ConfirmButton
+              label="Discard all"
+              question={`Discard all dead letters of ${name}? They cannot be redriven afterwards.`}
+              onSure={() => act(() => work.discard(name), `discarded the dead letters of ${name}`)}
+            />
+            <button
+              type="button"
+              class="primary"
+              onClick={() => act(() => work.redrive(name), `the dead letters of ${name} are offered again`)}
+            >
+              Redrive {dead === 1 ? "it" : `all ${formatNumber(dead)}`}
+            </button>
+          </div>
+        )}
+      </div>
+      {dead === 0 ? (
+        <p class="hint">
+          There are none. A message appears here when its last attempt has failed, and a redrive offers it
+          again.
+        </p>
+      ) : mayReadTopic(identity, topic) ? (
+        <Letters name={name} dead={dead} onChanged={mayAct ? onChanged : null} />
+      ) : (
+        <p class="hint">
+          To see them, you need the right to read <code>{topic}</code>.
+        </p>
+      )}
+    </section>
+  );
+}
+
+interface ListProps {
+  /** The consumer's. */
+  readonly name: string;
+  /** `null` for a login that may only look. */
+  readonly onChanged: (() => void) | null;
+}
+
+function Letters({ name, dead, onChanged }: ListProps & { readonly dead: number }): VNode {
+  // Another count means other letters.
+  const load = useCallback((cursor: string) => work.failedJobs(name, "dead", cursor), [name, dead]);
+  const { answer, failure, refresh, pager } = usePaged(load, RELOAD_MS.dead);
+  const changed = (): void => {
+    refresh();
+    onChanged?.();
+  };
+  return (
+    <>
+      {failure !== null && <p class="failure">{failure}</p>}
+      {answer?.rows.length === 0 && <p class="hint">There are no more. Retention may have removed some.</p>}
+      <ol class="letters">
+        {answer?.rows.map((job) => (
+          <Job key={job.letterId} name={name} job={job} onChanged={onChanged && changed} />
+        ))}
+      </ol>
+      {pager}
+    </>
+  );
+}
+
+function whenText({ state, diedAt, nextAttemptAt }: FailedJob): string {
+  if (diedAt !== null) return ago(diedAt);
+  if (nextAttemptAt !== null) return `the next in ${spanOf(nextAttemptAt - Date.now())}`;
+  if (state === "open") return "being tried now";
+  return state === "held" ? "held until the other side takes a message" : "waiting for its turn";
+}
+
+function Job({ name, job, onChanged }: ListProps & { readonly job: FailedJob }): VNode {
+  const { id, topic, attempts, reason, bytes, preview } = job;
+  const start = new TextEncoder().encode(preview ?? "");
+  const { text } = shownPayload(start, "formatted", start.length);
+  return (
+    <li>
+      <div class="letter-head">
+        <Name text={topic} href={hashOf("topics", { topic })} />
+        <small>
+          {attempts} {attempts === 1 ? "attempt" : "attempts"}, {whenText(job)}, {formatBytes(bytes)}
+        </small>
+      </div>
+      <p class="failure">
+        <bdi>
+          <Prose text={reason || "No reason was given."} />
+        </bdi>
+      </p>
+      {text !== "" && <pre>{start.length < bytes ? `${text}…` : text}</pre>}
+      <div class="letter-foot">
+        <small>Id {id}</small>
+        {onChanged !== null && <JobActions name={name} job={job} onChanged={onChanged} />}
+      </div>
+    </li>
+  );
+}
+
+function JobActions({ name, job, onChanged }: ListProps & { readonly job: FailedJob }): VNode {
+  const runAction = useRunAction();
+  const { id, topic, state } = job;
+  const act = (verb: "redrive" | "discard", done: string): Promise<void> =>
+    runAction(() => work.steer(name, job, verb), done).then(() => onChanged?.());
+  const label = state === "dead" ? "Redrive" : "Try now";
+  return (
+    <div class="row">
+      <ConfirmButton
+        label="Discard"
+        question={`Discard the message ${id} of ${topic}? ${name} will not deliver it again.`}
+        onSure={() => act("discard", `discarded ${id}`)}
+      />
+      {state !== "open" && (
+        <button
+          type="button"
+          aria-label={`${label}: ${id}`}
+          onClick={() => act("redrive", `${id} is offered again`)}
+        >
+          {label}
+        </button>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,88 @@
+/** The settings that decide when a message becomes a dead letter: their schemas, and how a request changes them. */
+import * as z from "zod";
+import type { ConsumerSettings } from "../../../commands/command.js";
+import { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import { DEFAULT_RETRIES } from "../../../state-machine/consumers/consumer-view.js";
+
+const SECONDS_MAX = limits.consumerWaitMsMax / 1_000;
+const ATTEMPTS_MAX = 1_000_000;
+export const GIVE_UP_SECONDS = limits.giveUpMs / 1_000;
+const GIVE_UP_SECONDS_MAX = 365 * 86_400;
+
+export type Retries = Pick<ConsumerSettings, "maxAttempts" | "backoffMs" | "giveUpMs" | "hasOwnRetries">;
+
+export function seconds(min = 0, max = SECONDS_MAX): z.ZodNumber {
+  return z.number(`must be a number of seconds from ${min} to ${max}`).min(min).max(max);
+}
+
+export function millisecondsOf(count: number): number {
+  return Math.round(count * 1_000);
+}
+
+export function upTo(max: number): z.ZodInt {
+  return z.int(`must be a whole number from 1 to ${max}`).min(1).max(max);
+}
+
+export const retryFields = {
+  maxAttempts: upTo(ATTEMPTS_MAX)
+    .nullish()
+    .describe("After so many failed attempts a message goes to `$dead/NAME`; 5 unless it is set."),
+  backoffSeconds: z
+    .array(
+      seconds(),
+      `must be a list of up to ${limits.consumerBackoffsMax} numbers of seconds, such as [1, 5, 30]`,
+    )
+    .max(limits.consumerBackoffsMax)
+    .nullish()
+    .describe("The pause after each failed attempt; the last one repeats. [1, 5, 30, 120] unless it is set."),
+  ownRetries: z
+    .boolean()
+    .optional()
+    .describe(
+      "Whether `maxAttempts` or `backoffSeconds` was given; a webhook then counts a 500 even in an outage. Send it back as it was read, so that the defaults do not pass for given.",
+    ),
+  giveUpSeconds: seconds(0.001, GIVE_UP_SECONDS_MAX)
+    .nullish()
+    .describe(
+      `When a webhook or a bridge has delivered nothing for so long, one message that keeps failing becomes a dead letter; ${GIVE_UP_SECONDS} unless it is set.`,
+    ),
+};
+
+export type GivenRetries = z.output<z.ZodObject<typeof retryFields>>;
+
+/** `null` gives a field its default, and a missing one stays. */
+export function retriesOf(
+  before: Retries,
+  given: GivenRetries,
+  way: "pulled" | "webhook" | "bridge",
+): Retries {
+  const { maxAttempts, backoffSeconds, giveUpSeconds } = given;
+  const giveUpMs =
+    giveUpSeconds === undefined ? before.giveUpMs : millisecondsOf(giveUpSeconds ?? GIVE_UP_SECONDS);
+  if (way === "pulled" && typeof giveUpSeconds === "number" && giveUpSeconds !== GIVE_UP_SECONDS)
+    throw new JangadaError(
+      "invalid_request",
+      "giveUpSeconds: it needs `to`, since every failure of a worker counts; set maxAttempts instead",
+    );
+  const backoffMs =
+    backoffSeconds?.map(millisecondsOf) ?? (backoffSeconds === null ? DEFAULT_RETRIES : before).backoffMs;
+  const isGiven = typeof maxAttempts === "number" || Array.isArray(backoffSeconds);
+  const isReset = maxAttempts === null || backoffSeconds === null;
+  const isOwn = given.ownRetries ?? (isGiven || (!isReset && before.hasOwnRetries === true));
+  return {
+    maxAttempts: maxAttempts ?? (maxAttempts === null ? DEFAULT_RETRIES : before).maxAttempts,
+    backoffMs: way === "bridge" ? [] : backoffMs,
+    ...(way !== "pulled" && giveUpMs !== undefined && giveUpMs !== limits.giveUpMs && { giveUpMs }),
+    ...(isOwn && way !== "bridge" && { hasOwnRetries: true }),
+  };
+}
+
+/** A client that knows nothing of `ownRetries` may read a consumer and write both fields back. That is no choice of theirs. */
+export function isEcho(before: Retries | undefined, { maxAttempts, backoffSeconds }: GivenRetries): boolean {
+  if (before === undefined || before.hasOwnRetries === true || !maxAttempts || !backoffSeconds) return false;
+  return (
+    maxAttempts === before.maxAttempts &&
+    backoffSeconds.map(millisecondsOf).join() === before.backoffMs.join()
+  );
+}

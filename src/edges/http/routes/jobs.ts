@@ -1,0 +1,198 @@
+/** /consumers/NAME/...: lists the jobs that have failed, and redrives or discards them. */
+import { setImmediate as nextTurn } from "node:timers/promises";
+import * as z from "zod";
+import {
+  deadPage,
+  type FailedJob,
+  failingPage,
+  findJob,
+  type Search,
+  targetOf,
+} from "../../../consumers/failed-jobs.js";
+import { JangadaError } from "../../../errors.js";
+import { limits } from "../../../limits/limits.js";
+import { type Consumer, deadTopicOf } from "../../../state-machine/consumers/consumer-view.js";
+import { assertMet } from "../access/requirement.js";
+import { awaitConsistency, consistency } from "../consistency.js";
+import { consumerParams, notFound } from "../consumers/consumer-access.js";
+import { type JobJson, jobJson, jobSchema } from "../consumers/job-json.js";
+import { type HttpContext, loginOf, managed } from "../context.js";
+import { envelopeJson, envelopeSchema } from "../message/envelope.js";
+import { type AskedPage, cursorOfKey, keyOfCursor, nextCursor, pageQuery } from "../request/query.js";
+import { type Call, count, type Route, route, WRITE_ERRORS } from "./route.js";
+
+const NUMBER = /^(?:0|[1-9]\d{0,14})$/;
+/** As JSON a job may have 20 KB. */
+const PAGE_JOBS_MAX = 200;
+const ACT_ERRORS = ["consumer_not_found", "upgrade_pending", ...WRITE_ERRORS] as const;
+
+const jobParams = {
+  ...consumerParams,
+  id: z.string().describe("The event id of the message, or of its dead letter."),
+};
+
+const pageAnswer = {
+  status: 200,
+  description: "A page, the oldest first. It may be short or empty although another follows.",
+  body: z.object({ jobs: z.array(jobSchema), next: nextCursor }).meta({ id: "FailedJobPage" }),
+};
+
+type Named = Pick<Call<typeof consumerParams>, "params" | "reply">;
+
+function searchOf({ broker, consumers }: HttpContext, { params: { name }, reply }: Named): Search {
+  const number = consumers.byName(name)?.number;
+  const consumer = (): Consumer => {
+    const found = consumers.byName(name);
+    if (found === undefined || found.number !== number) throw notFound(name);
+    return found;
+  };
+  consumer();
+  return {
+    broker,
+    consumer,
+    async nextTurn() {
+      await nextTurn();
+      if (reply.raw.destroyed) throw new JangadaError("overloaded", "the client left during the search");
+    },
+  };
+}
+
+async function listed(
+  context: HttpContext,
+  call: Named & { readonly query: AskedPage },
+  pageOf: typeof deadPage,
+): Promise<{ jobs: readonly JobJson[]; next: string | null }> {
+  const { cursor, limit } = call.query;
+  const after = Number(keyOfCursor(cursor, (key) => NUMBER.test(key)));
+  const { rows, next } = await pageOf(searchOf(context, call), {
+    after,
+    limit: Math.min(limit, PAGE_JOBS_MAX),
+    rowOf: (found) => jobJson(context.broker, found),
+  });
+  return { jobs: rows, next: next === null ? null : cursorOfKey(String(next)) };
+}
+
+function steering(action: "redrive" | "discard", summary: string): Route {
+  return route({
+    operationId: `${action}Job`,
+    method: "POST",
+    path: `/consumers/:name/jobs/:id/${action}`,
+    tag: "consumers",
+    summary,
+    requires: "admin",
+    // A search holds a page of letters.
+    atOnce: limits.httpReadsAtOnce,
+    params: jobParams,
+    answer: { status: 200, description: "The job, as it was before.", body: jobSchema },
+    errors: ["job_not_found", ...ACT_ERRORS],
+    async handle(call, context) {
+      const search = searchOf(context, call);
+      const found = await findJob(search, call.params.id);
+      const steer = async (it: FailedJob): Promise<JobJson> => {
+        const json = jobJson(context.broker, it);
+        const [consumer, target] = [search.consumer().number, await targetOf(search, it)];
+        await managed(context, call.request, { kind: "steer-job", consumer, action, target });
+        return json;
+      };
+      try {
+        return await steer(found);
+      } catch (error) {
+        if (found.job === null || !(error instanceof JangadaError && error.code === "job_not_found"))
+          throw error;
+      }
+      // The job may have become a dead letter meanwhile.
+      return steer(await findJob(search, call.params.id));
+    },
+  });
+}
+
+export const jobRoutes: readonly Route[] = [
+  route({
+    operationId: "listFailingJobs",
+    method: "GET",
+    path: "/consumers/:name/failing",
+    tag: "consumers",
+    summary: "Lists a consumer's jobs that have failed and will be tried again",
+    requires: "admin",
+    params: consumerParams,
+    query: pageQuery,
+    answer: pageAnswer,
+    errors: ["consumer_not_found", "no_leader"],
+    handle: (call, context) => listed(context, call, failingPage),
+  }),
+
+  route({
+    operationId: "listDeadLetters",
+    method: "GET",
+    path: "/consumers/:name/dead",
+    tag: "consumers",
+    summary:
+      "Lists a consumer's dead letters that were neither redriven nor discarded; this needs the right to read $dead/NAME",
+    requires: "admission",
+    params: consumerParams,
+    query: { ...pageQuery, consistency },
+    answer: pageAnswer,
+    errors: ["not_authorized", "consumer_not_found", "no_leader"],
+    async handle(call, context) {
+      await awaitConsistency(context, call.query);
+      const login = await loginOf(context, call.request);
+      const assertRight = (): void => assertMet(context.gate, login, "read", deadTopicOf(call.params.name));
+      assertRight();
+      // The right may end while the letters are read.
+      return listed(context, call, deadPage).finally(assertRight);
+    },
+  }),
+
+  route({
+    operationId: "showJob",
+    method: "GET",
+    path: "/consumers/:name/jobs/:id",
+    tag: "consumers",
+    summary: "Shows a failing or open job, or a dead letter, with its message",
+    requires: "admin",
+    params: jobParams,
+    answer: {
+      status: 200,
+      description: "The job.",
+      body: jobSchema.extend({ message: envelopeSchema }).meta({ id: "JobWithMessage" }),
+    },
+    errors: ["consumer_not_found", "job_not_found", "no_leader"],
+    async handle(call, context) {
+      const found = await findJob(searchOf(context, call), call.params.id);
+      return {
+        ...jobJson(context.broker, found),
+        message: JSON.parse(envelopeJson(found.message, found.id)),
+      };
+    },
+  }),
+
+  steering("redrive", "Offers a dead letter again, or tries a failing job now"),
+  steering("discard", "Gives up a failing job or a dead letter for good"),
+
+  route({
+    operationId: "discard",
+    method: "POST",
+    path: "/consumers/:name/discard",
+    tag: "consumers",
+    summary: "Gives up all dead letters of a consumer for good; the jobs that were redriven stay",
+    requires: "admin",
+    params: consumerParams,
+    answer: {
+      status: 200,
+      description: "Their number.",
+      body: z.object({ discarded: count }).meta({ id: "Discarded" }),
+    },
+    errors: ACT_ERRORS,
+    async handle(call, context) {
+      const { number, counts } = searchOf(context, call).consumer();
+      const discarded = counts.dead;
+      await managed(context, call.request, {
+        kind: "steer-job",
+        consumer: number,
+        action: "discard",
+        target: "letters",
+      });
+      return { discarded };
+    },
+  }),
+];

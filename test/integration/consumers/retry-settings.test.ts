@@ -1,0 +1,56 @@
+/** Whether a webhook's retries count as the operator's own, and the time after which it gives a message up. */
+import { afterAll, beforeAll, expect, it } from "vitest";
+import { assertKnown, replaced, storable } from "../../../src/edges/http/consumers/consumer-settings.js";
+import { receiver } from "../../support/endpoints.js";
+import { startTestNode, type TestNode } from "../../support/test-node.js";
+import { Api } from "./api.js";
+
+let node: TestNode;
+let api: Api;
+beforeAll(async () => {
+  node = await startTestNode();
+  api = new Api(node.url);
+});
+afterAll(() => node.close());
+
+it("retries are the operator's own once they are given, and not by writing the defaults back", async () => {
+  const { url: to } = await receiver();
+  const patch = (change: object) => api.do("PATCH /consumers/own", change);
+  const { maxAttempts, backoffSeconds, ownRetries, giveUpSeconds } = await api.add("own", { to });
+  const defaults = { maxAttempts, backoffSeconds, ownRetries, giveUpSeconds };
+  expect(defaults).toMatchObject({ ownRetries: false, giveUpSeconds: 259_200 });
+  expect(await api.add("own", { to, ...defaults })).toMatchObject(defaults);
+  expect(await api.add("own", { to, maxAttempts, backoffSeconds })).toMatchObject(defaults);
+
+  const own = { ownRetries: true };
+  expect(await patch({ maxAttempts: 5 })).toMatchObject(own);
+  expect(await patch({ maxOpen: 2 })).toMatchObject(own);
+  expect(await api.add("own", { to, maxAttempts, backoffSeconds })).toMatchObject(own);
+  await patch({ backoffSeconds: [7] });
+  expect(await patch({ maxAttempts: null })).toMatchObject(own);
+  expect(await patch({ backoffSeconds: null })).toMatchObject(defaults);
+});
+
+it("giveUpSeconds stays until it is reset, and is only for what the cluster pushes", async () => {
+  const { url: to } = await receiver();
+  const patch = (change: object) => api.do("PATCH /consumers/time", change);
+  await api.add("time", { to, giveUpSeconds: 60 });
+  expect(await patch({ maxOpen: 2 })).toMatchObject({ giveUpSeconds: 60, ownRetries: false });
+  expect(await patch({ giveUpSeconds: null })).toMatchObject({ giveUpSeconds: 259_200 });
+  const refusal = await api.ask("PATCH /consumers/time", { to: null, giveUpSeconds: 60 });
+  expect(refusal.json.detail).toContain("needs `to`");
+});
+
+it("before behaviour 7 the new settings are refused, and the flag is left out", () => {
+  for (const given of [{ giveUpSeconds: 60 }, { maxRate: 1 }, { headers: { "X-A": "1" } }]) {
+    expect(() => assertKnown(6, given)).toThrow(expect.objectContaining({ code: "upgrade_pending" }));
+    expect(() => assertKnown(7, given)).not.toThrow();
+  }
+  expect(() => assertKnown(6, { giveUpSeconds: 259_200, maxRate: null, headers: null })).not.toThrow();
+  const { settings } = replaced("a", undefined, {
+    filters: ["a"],
+    to: "https://crm.example",
+    maxAttempts: 5,
+  });
+  expect([6, 7].map((behaviour) => storable(behaviour, settings).hasOwnRetries)).toEqual([undefined, true]);
+});
