@@ -15,4 +15,3 @@ export function isNewConsumerCommand(command: ConsumerCommand): boolean {
       return command.kind === "fill-lanes" || command.kind === "steer-job";
   }
 }
-

@@ -15,13 +15,13 @@ import type {
   SessionListener,
   TopicView,
 } from "../broker.js";
-import { isNewConsumerCommand } from "../commands/consumer-versions.js";
 import {
   type Command,
   DELAY_CORRECTION_MS_MAX,
   type DelayCommand,
   type OpenSessionCommand,
 } from "../commands/command.js";
+import { isNewConsumerCommand } from "../commands/consumer-versions.js";
 import { JangadaError, PAUSED } from "../errors.js";
 import { limits } from "../limits/limits.js";
 import type { StallWatch } from "../runtime/stall-watch.js";

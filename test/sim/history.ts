@@ -109,8 +109,10 @@ export class History {
     }
     this.#entries.push({ index, term, data: data.slice() });
     if (change !== null) this.#changed(index, change, said);
-    if (data.byteLength === 0) this.machine.skip(index);
-    else {
+    if (data.byteLength === 0) {
+      this.machine.skip(index);
+      this.consumers.leaderChanged();
+    } else {
       const envelope = decodeEnvelope(data.slice());
       const applied = this.machine.apply(envelope, index);
       if (applied.outcome === "applied") this.#book(...withoutLate(envelope, applied), index);

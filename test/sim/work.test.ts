@@ -10,6 +10,8 @@ const WAYS = [
   "leases",
   "redriven leases",
   "fills",
+  "fills of lanes",
+  "failures without blame",
   "stale receipts",
   "dead letters",
   "pushes",

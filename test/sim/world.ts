@@ -72,6 +72,9 @@ export interface Counts {
   "publishes after a revocation": number;
   leases: number;
   "redriven leases": number;
+  "fills of lanes": number;
+  "failures without blame": number;
+  "jobs given up by time": number;
   fills: number;
   "stale receipts": number;
   "dead letters": number;
@@ -141,6 +144,9 @@ export const NO_COUNTS: Readonly<Counts> = {
   "publishes after a revocation": 0,
   leases: 0,
   "redriven leases": 0,
+  "fills of lanes": 0,
+  "failures without blame": 0,
+  "jobs given up by time": 0,
   fills: 0,
   "stale receipts": 0,
   "dead letters": 0,

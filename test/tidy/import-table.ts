@@ -113,6 +113,7 @@ export const IMPORT_TABLE: readonly Row[] = [
     may: [
       ...COMMON,
       "src/commands/command.ts",
+      "src/commands/consumer-versions.ts",
       "src/access/",
       ...BYTES,
       "src/topic-names/topic-name.ts",

@@ -14,9 +14,9 @@ import type {
   SessionCommand,
   UpdateTopicCommand,
 } from "../command.js";
+import { isNewConsumerCommand } from "../consumer-versions.js";
 import { writeActor, writeChanges } from "./access.js";
 import { ByteWriter } from "./byte-writer.js";
-import { isNewConsumerCommand } from "../consumer-versions.js";
 import { encodeConsumerCommand } from "./consumers.js";
 import * as format from "./format.js";
 import { encodeMessage } from "./message.js";

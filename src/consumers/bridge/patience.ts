@@ -1,8 +1,7 @@
 /** Where no other message tells an outage from a bad message, time decides. It outlasts a bridge's connections. */
+import { limits } from "../../limits/limits.js";
 import type { Clock } from "../../runtime/clock.js";
 import type { Consumer } from "../../state-machine/consumers/consumer-view.js";
-
-const GIVE_UP_MS = 3 * 86_400_000;
 
 export class Patience {
   readonly #clock: Clock;
@@ -20,7 +19,7 @@ export class Patience {
 
   /** Takes a failure, and returns whether its message is to be given up. The time then begins anew. */
   endsWith({ settings }: Consumer): boolean {
-    const { giveUpMs = GIVE_UP_MS } = settings as { readonly giveUpMs?: number };
+    const { giveUpMs = limits.giveUpMs } = settings;
     const nowMs = this.#clock.monotonicMs();
     this.#sinceMs ??= nowMs;
     if (nowMs - this.#sinceMs < giveUpMs) return false;

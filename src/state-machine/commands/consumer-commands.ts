@@ -1,5 +1,5 @@
 /** Applies the commands about consumers. */
-import { isNewConsumerCommand } from "../../commands/consumer-versions.js";
+
 import type {
   AckCommand,
   BuryCommand,
@@ -12,11 +12,12 @@ import type {
   ReceiveCommand,
   ReportPushCommand,
 } from "../../commands/command.js";
+import { isNewConsumerCommand } from "../../commands/consumer-versions.js";
 import { limits } from "../../limits/limits.js";
 import { CONSUMERS_SINCE, SET_ASIDE_SINCE } from "../behaviour.js";
 import type { ConsumerState } from "../consumers/consumer-state.js";
 import { problemOfName, problemOfSettings, publisherOf, refusalOf } from "../consumers/consumer-view.js";
-import { acknowledge, finish } from "../consumers/job-outcomes.js";
+import { acknowledge, finish, tryNow } from "../consumers/job-outcomes.js";
 import { type CommandResult, DONE, type EffectList, isSameOwner, type SessionOwner } from "../effects.js";
 import { NO_RETENTION } from "../records/records.js";
 import type { State } from "../state.js";
@@ -116,10 +117,7 @@ function applyPut(state: State, command: PutConsumerCommand): CommandResult {
   if (seek !== null) consumer.seek(Math.min(seek, head), head);
   if (isPaused !== null) consumer.isPaused = isPaused;
   if (redrives) redriveLetters(state, consumer);
-  // An operator who has changed or resumed the consumer expects a try now, and the time before says nothing about what comes.
-  if (consumer.failingSinceMs !== 0) consumer.failingSinceMs = state.timeMs;
-  if (consumer.table.held.size > 0) consumer.probeAtMs = state.timeMs;
-  consumer.expect(consumer.probeAtMs);
+  tryNow(consumer, state.timeMs);
   return DONE;
 }
 

@@ -63,6 +63,17 @@ export function finish(
   else if (consumer.failingSinceMs !== 0) consumer.endFailing();
 }
 
+/** An operator who has changed or resumed the consumer expects a try now, also after a `Retry-After`. */
+export function tryNow(consumer: ConsumerState, nowMs: number): void {
+  const { table, counts } = consumer;
+  if (consumer.failingSinceMs !== 0) consumer.failingSinceMs = nowMs;
+  if (table.resting.size > 0)
+    for (const job of table.all())
+      if (job.state === "resting" && job.blamedFrom > counts.done) table.move(job, "held", nowMs);
+  if (table.held.size > 0) consumer.probeAtMs = nowMs;
+  consumer.expect(consumer.probeAtMs);
+}
+
 /** Ends the leases, rests and pauses that are due, and sets `dueMs` exactly. Returns whether anything changed. */
 export function expire(consumer: ConsumerState, nowMs: number): boolean {
   const { table } = consumer;

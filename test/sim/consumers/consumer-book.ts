@@ -35,6 +35,7 @@ export class ConsumerBook implements Moment {
   index = 0;
   timeMs = 0;
   version = 0;
+  setsAside = false;
   readonly deletedTopics = new Set<number>();
   /** By number, with the deleted ones: a node that lags may still deliver for them. */
   readonly #all = new Map<number, ConsumerModel>();
@@ -86,7 +87,9 @@ export class ConsumerBook implements Moment {
   hasWork(number: number): boolean {
     const consumer = this.#machine.consumers.byNumber(number);
     if (consumer === undefined || consumer.isUnauthorized) return false;
-    return consumer.size > 0 || consumer.backlog !== null || consumer.redrive !== null;
+    return (
+      consumer.size + consumer.bookmarks.size > 0 || consumer.backlog !== null || consumer.redrive !== null
+    );
   }
 
   /** The access book must have seen the envelope. */
@@ -116,6 +119,11 @@ export class ConsumerBook implements Moment {
     for (const [number, model] of this.#live) this.#compare(number, model);
     const [extra] = this.#letters;
     this.world.check(extra === undefined, () => `the dead letter at ${extra?.position} is one too many`);
+  }
+
+  /** The log has an entry without an envelope. */
+  leaderChanged(): void {
+    for (const model of this.#live.values()) model.leaderChanged();
   }
 
   /** A worker gets a message. `user` is its login, or "". */
@@ -192,6 +200,10 @@ export class ConsumerBook implements Moment {
       this.version += 1;
       for (const model of this.#live.values()) this.#narrow(model);
     }
+    if (command.kind === "adopt-behaviour") this.setsAside ||= command.behaviour >= 7;
+    if (command.kind === "delete-topic")
+      for (const model of this.#live.values())
+        if (command.topic === `$dead/${model.name}`) model.discardLetters();
     if (!("consumer" in command)) return;
     const model = this.#live.get(command.consumer)!;
     if (command.kind === "delete-consumer") this.#live.delete(command.consumer);
@@ -199,6 +211,7 @@ export class ConsumerBook implements Moment {
     else if (command.kind === "report-push") model.isPaused ||= command.endpoint === "gone";
     else if (command.kind === "bury") this.#bury(model, command);
     else if (command.kind === "fill") this.world.counts.fills += 1;
+    else if (command.kind === "fill-lanes") this.world.counts["fills of lanes"] += 1;
     else if (result.kind === "leased") this.#leased(command.consumer, result.leases);
     else if (command.kind === "ack" && result.kind === "acked")
       this.#ack(model, command, result.stale, origin);
@@ -267,13 +280,17 @@ export class ConsumerBook implements Moment {
   #leased(consumer: number, leases: readonly Lease[]): void {
     for (const lease of leases) {
       this.#advanceTo(lease.position);
-      this.#live.get(consumer)!.leased(lease);
+      this.#live.get(consumer)!.leased(lease, leases.length > 1);
     }
   }
 
-  #ack(model: ConsumerModel, { acks }: AckCommand, stale: readonly number[], origin: string): void {
+  #ack(model: ConsumerModel, { acks, consumer }: AckCommand, stale: readonly number[], origin: string): void {
     const { world } = this;
     for (const [at, ack] of acks.entries()) {
+      if (model.withdraws(ack, origin)) {
+        world.check(!stale.includes(at), () => `consumer ${model.name} takes a good receipt for stale`);
+        continue;
+      }
       const work = model.workOf(ack, origin);
       world.check(
         stale.includes(at) === (work === null),
@@ -284,13 +301,15 @@ export class ConsumerBook implements Moment {
       if (work === null) continue;
       // A worker's late "done" still counts after the consumer was given an address.
       const isPush = model.isPushed && work.state === "leased";
-      const needed = { done: "done", retry: "failed", dead: "dead" }[ack.outcome as string];
+      const needed = { done: "done", retry: "failed", failed: "refused", dead: "dead" }[
+        ack.outcome as string
+      ];
       world.check(
         !isPush || needed === undefined || this.#heard.get(work.grant!)?.has(needed) === true,
         () =>
           `consumer ${model.name} counts ${work.stored.position} as ${needed}, which its endpoint never said`,
       );
-      model.answered(work, ack);
+      model.answered(work, ack, this.#machine.consumers.byNumber(consumer)?.job(ack.job)?.state === "dying");
     }
   }
 
@@ -319,8 +338,11 @@ export class ConsumerBook implements Moment {
     const open = model.isPushed ? [...consumer.open] : [];
     this.#leased(number, open.filter((job) => !model.isGranted(job)).map(leaseOf));
     const isAsked = model.owner !== null || consumer.waitingPulls(this.timeMs) > 0;
-    const isCaughtUp = consumer.backlog === null && consumer.redrive === null && !consumer.isUnauthorized;
-    const ready = isAsked && isCaughtUp ? model.ready() : undefined;
+    // A job that can run is offered, unless the leader is about to read it.
+    const isRead = this.setsAside
+      ? consumer.wanted + consumer.hungry.size === 0
+      : consumer.backlog === null && consumer.redrive === null;
+    const ready = isAsked && isRead && !consumer.isUnauthorized ? model.ready() : undefined;
     this.world.check(
       ready === undefined,
       () => `consumer ${model.name} keeps ${ready?.stored.position} from a taker that waits`,

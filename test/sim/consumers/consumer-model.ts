@@ -24,6 +24,12 @@ export interface Work {
   grant: Grant | null;
   /** What its worker or endpoint said of the last failure. */
   reason: string;
+  /** The consumer's count of jobs done when a push of it last failed; `null` if none has. */
+  failedAt: number | null;
+  /** Its last failure was not its fault, as far as can be told. */
+  isHeld: boolean;
+  /** Its last lease ran out. */
+  isAlone: boolean;
 }
 
 export interface Grant extends Lease {
@@ -35,6 +41,7 @@ export interface Grant extends Lease {
   readonly version: number;
   /** It was made under the present topic order. */
   isOrdered: boolean;
+  readonly isInBatch: boolean;
 }
 
 /** Where the log stands. */
@@ -44,6 +51,8 @@ export interface Moment {
   readonly index: number;
   readonly timeMs: number;
   readonly version: number;
+  /** The rules of behaviour 7 are in force. */
+  readonly setsAside: boolean;
   readonly deletedTopics: ReadonlySet<number>;
 }
 
@@ -63,6 +72,11 @@ export class ConsumerModel {
   readonly #open = new Set<Work>();
   /** Since the last redrive. */
   #letters: Pick<Work, "stored" | "original">[] = [];
+  /** By job, the letters whose last lease ran out. */
+  readonly #late = new Map<number, { readonly lease: number; readonly letter: StoredMessage }>();
+  #hasNewLeader = false;
+  /** The first failure without blame since the endpoint last took a job. */
+  #failingSinceMs: number | null = null;
 
   constructor(now: Moment, name: string, settings: ConsumerSettings) {
     this.#now = now;
@@ -88,13 +102,26 @@ export class ConsumerModel {
 
   add(stored: StoredMessage, original: StoredMessage, isOptional: boolean): void {
     const fresh = { state: "waiting", attempts: 0, dueMs: 0, grant: null, reason: "" } as const;
-    this.unfinished.set(stored.position, { stored, original, isOptional, ...fresh });
+    this.unfinished.set(stored.position, {
+      stored,
+      original,
+      isOptional,
+      ...fresh,
+      failedAt: null,
+      isHeld: false,
+      isAlone: false,
+    });
   }
 
   configure(settings: ConsumerSettings): void {
     if (this.isPushed !== (settings.destination !== "")) this.claim(null);
     if (settings.order === "none") for (const { grant } of this.#open) grant!.isOrdered = false;
     this.settings = settings;
+    for (const work of this.unfinished.values()) {
+      if (work.state !== "waiting" || work.failedAt !== this.done || work.dueMs <= this.#now.timeMs) continue;
+      work.dueMs = 0;
+      work.isHeld = true;
+    }
   }
 
   /** Forgets all work but the letters that were redriven. */
@@ -107,8 +134,33 @@ export class ConsumerModel {
 
   /** At the end of the entry that deletes a topic. */
   forgetTopic(id: number): void {
-    for (const work of this.unfinished.values())
-      if (work.stored.topic.id === id) this.#finish(work, "dropped");
+    for (const work of this.unfinished.values()) {
+      if (work.stored.topic.id !== id) continue;
+      this.#now.world.check(
+        !this.#now.setsAside || work.stored === work.original || work.isOptional,
+        () => `consumer ${this.name} loses the redriven ${work.stored.position} with its dead letters`,
+      );
+      this.#finish(work, "dropped");
+    }
+  }
+
+  discardLetters(): void {
+    this.#letters = [];
+  }
+
+  leaderChanged(): void {
+    this.#hasNewLeader ||= this.#now.setsAside && !this.isPushed;
+  }
+
+  /** Whether the answer is a late "done", which takes a dead letter back. */
+  withdraws({ job, lease, outcome }: Acknowledgement, origin: string): boolean {
+    const late = this.#late.get(job);
+    const at = this.#letters.findIndex(({ stored }) => stored === late?.letter);
+    if (outcome !== "done" || late?.lease !== lease || at === -1) return false;
+    if (this.isPushed && origin !== this.owner) return false;
+    this.#letters.splice(at, 1);
+    this.done += 1;
+    return true;
   }
 
   redrive(): void {
@@ -123,21 +175,34 @@ export class ConsumerModel {
   }
 
   expire(): void {
-    for (const work of this.#open) if (work.dueMs <= this.#now.timeMs) this.#fail(work, "", 0, false);
+    for (const work of this.#open) {
+      if (this.#hasNewLeader) work.dueMs = Math.max(work.dueMs, this.#leaseEndMs());
+      if (work.dueMs > this.#now.timeMs) continue;
+      work.isAlone = this.#now.setsAside;
+      if (work.grant!.isInBatch) this.#endLease(work, "waiting");
+      else this.#fail(work, "", 0, false);
+    }
+    this.#hasNewLeader = false;
   }
 
   isGranted({ number, lease }: Lease): boolean {
     return this.#byJob.get(number)?.grant?.lease === lease;
   }
 
-  leased(lease: Lease): void {
+  leased(lease: Lease, hasCompany: boolean): void {
     const { world, index, version } = this.#now;
     const work = this.unfinished.get(lease.position);
     const objection = this.#objectionTo(lease, work);
     if (objection !== null) world.fail(`consumer ${this.name} leases ${lease.position} ${objection}`);
     if (work === undefined) return;
+    const isInBatch = hasCompany && this.#now.setsAside && !this.isPushed;
+    world.check(
+      !isInBatch || !work.isAlone,
+      () => `consumer ${this.name} leases ${lease.position} with others, though its lease ran out`,
+    );
+    work.isHeld = false;
     const isOrdered = this.settings.order === "topic";
-    work.grant = { ...lease, work, index, endIndex: Number.POSITIVE_INFINITY, version, isOrdered };
+    work.grant = { ...lease, work, index, endIndex: Number.POSITIVE_INFINITY, version, isOrdered, isInBatch };
     work.state = "leased";
     work.attempts += 1;
     work.dueMs = this.isPushed ? Number.POSITIVE_INFINITY : this.#leaseEndMs();
@@ -153,10 +218,27 @@ export class ConsumerModel {
 
   /** Owed work that could be leased now, whatever else is in the table. */
   ready(): Work | undefined {
-    if (this.isPaused || this.settings.order === "topic" || this.#open.size >= this.settings.maxOpen)
-      return undefined;
-    const isReady = (work: Work): boolean => work.state === "waiting" && work.dueMs <= this.#now.timeMs;
-    return [...this.unfinished.values()].find((work) => isReady(work) && this.isOwed(work));
+    if (this.isPaused || this.#open.size >= this.settings.maxOpen) return undefined;
+    const isOrdered = this.settings.order === "topic";
+    const isReady = (work: Work): boolean =>
+      work.state === "waiting" &&
+      work.dueMs <= this.#now.timeMs &&
+      !(work.isHeld && work.failedAt === this.done);
+    const candidates = isOrdered ? this.#firstOfEachTopic() : [...this.unfinished.values()];
+    return candidates.find((work) => isReady(work) && this.isOwed(work));
+  }
+
+  /** Without the topics that have a redriven letter, which has no place in their order. */
+  #firstOfEachTopic(): Work[] {
+    const firsts = new Map<string, Work | null>();
+    for (const work of this.unfinished.values()) {
+      const { name } = work.original.topic;
+      const first = firsts.get(name);
+      if (work.stored !== work.original) firsts.set(name, null);
+      else if (first === undefined || (first !== null && work.stored.position < first.stored.position))
+        firsts.set(name, work);
+    }
+    return [...firsts.values()].filter((work) => work !== null);
   }
 
   /** The work that an answer counts for; `null` for a stale receipt. A late "done" counts until the next lease. */
@@ -166,18 +248,45 @@ export class ConsumerModel {
     return work.state === "leased" || outcome === "done" ? work : null;
   }
 
-  answered(work: Work, { outcome, afterMs, reason }: Acknowledgement): void {
-    const { backoffMs } = this.settings;
+  answered(work: Work, { outcome, afterMs, reason }: Acknowledgement, isGivenUp: boolean): void {
+    const backoffMs = (): number => {
+      const all = this.settings.backoffMs;
+      return all[Math.min(work.attempts, all.length) - 1] ?? 0;
+    };
     if (outcome === "extend") work.dueMs = this.#leaseEndMs();
     else if (outcome === "release") this.#release(work);
-    else if (outcome === "retry" || outcome === "dead") {
-      const restMs = afterMs ?? backoffMs[Math.min(work.attempts, backoffMs.length) - 1] ?? 0;
-      this.#fail(work, reason, restMs, outcome === "dead");
+    else if (outcome === "retry" || outcome === "dead" || outcome === "failed") {
+      if (outcome !== "failed") this.#fail(work, reason, afterMs ?? backoffMs(), outcome === "dead");
+      else if ((work.failedAt ?? this.done) < this.done)
+        this.#fail(work, reason, Math.max(afterMs ?? 0, backoffMs()), false);
+      else this.#failWithoutBlame(work, reason, afterMs ?? 0, isGivenUp);
+      if (outcome === "failed") work.failedAt = this.done;
       work.grant = null;
+      work.isAlone = false;
     } else if (outcome === "done") {
+      this.#failingSinceMs = null;
       this.done += 1;
       this.#finish(work, "done");
     } else this.drop(work, outcome);
+  }
+
+  /** The product decides when to give up, and the model checks that this is not early. */
+  #failWithoutBlame(work: Work, reason: string, restMs: number, isGivenUp: boolean): void {
+    const { world, timeMs, time } = this.#now;
+    this.#failingSinceMs ??= timeMs;
+    world.counts[isGivenUp ? "jobs given up by time" : "failures without blame"] += 1;
+    if (isGivenUp) {
+      const isDue = timeMs - this.#failingSinceMs >= (this.settings.giveUpMs ?? Number.POSITIVE_INFINITY);
+      world.check(
+        isDue && work.failedAt !== null,
+        () => `consumer ${this.name} blames ${work.stored.position} for an outage`,
+      );
+      this.#fail(work, reason, 0, true);
+      return;
+    }
+    this.#release(work);
+    work.isHeld = restMs === 0;
+    work.dueMs = time.begins(`a rest of ${this.name}`, restMs);
   }
 
   dying(job: number): Work | null {
@@ -187,6 +296,8 @@ export class ConsumerModel {
 
   buried(work: Work, letter: StoredMessage): void {
     this.#letters.push({ stored: letter, original: work.original });
+    if (work.isAlone && work.grant !== null)
+      this.#late.set(work.grant.number, { lease: work.grant.lease, letter });
     this.#finish(work, "dead");
   }
 

@@ -37,10 +37,11 @@ export class SimEndpoint {
       const what = `push of ${push.message.position}#${push.attempt} for ${push.consumer}`;
       world.check(!underWay.has(heard), () => `node ${life.id} has the ${what} under way twice`);
       underWay.add(heard);
+      const isBlamed = life.consumers.byName(push.consumer)?.settings.giveUpMs !== undefined;
       const isSlow = !world.isCalm && this.#chance.of(0.05);
       const tookMs = Math.min(push.timeoutMs, this.#chance.around(isSlow ? 5 * this.#profile.whimMs : 2));
       const answer = (): void => {
-        const outcome = this.#outcomeOf(push);
+        const outcome = this.#outcomeOf(push, isBlamed);
         underWay.delete(heard);
         heard.add(outcome.kind);
         world.counts[outcome.kind === "down" ? "pushes into an outage" : "pushes"] += 1;
@@ -68,19 +69,22 @@ export class SimEndpoint {
     return this.#history.consumers.pushed(number, push, appliedIndex, access.revision);
   }
 
-  #outcomeOf({ consumer, message }: Push): PushOutcome {
+  /** With `isBlamed`, failures are answers that leave it to the rule of blame. */
+  #outcomeOf({ consumer, message }: Push, isBlamed: boolean): PushOutcome {
     const { nowMs, isCalm } = this.#world;
     const chance = this.#chance;
     const { whimMs } = this.#profile;
     if (!isCalm && chance.of(0.02)) this.#downUntilMs.set(consumer, nowMs + chance.around(5 * whimMs));
     if (!isCalm && nowMs <= (this.#downUntilMs.get(consumer) ?? -1))
       return {
-        kind: "down",
+        kind: isBlamed && chance.of(0.7) ? "refused" : "down",
         reason: "503",
         retryAfterMs: chance.of(0.5) ? undefined : chance.pick([0, 1_500]),
       };
     if (!isCalm && chance.of(0.01)) return { kind: "gone", reason: "410" };
     const fails = alwaysFails(message) || (!isCalm && chance.of(0.15));
-    return fails ? { kind: "failed", reason: `500 for ${message.position}` } : { kind: "done" };
+    return fails
+      ? { kind: isBlamed ? "refused" : "failed", reason: `an error for ${message.position}` }
+      : { kind: "done" };
   }
 }

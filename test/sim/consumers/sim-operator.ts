@@ -5,6 +5,7 @@ import {
   type PutConsumerCommand,
   SEEK_LATEST,
 } from "../../../src/commands/command.js";
+import { SET_ASIDE_SINCE } from "../../../src/state-machine/behaviour.js";
 import type { Consumer } from "../../../src/state-machine/consumers/consumer-view.js";
 import type { Chance } from "../chance.js";
 import type { Life } from "../life.js";
@@ -15,6 +16,8 @@ const NAMES = ["one", "two", "three"];
 const FILTERS = [["#"], ["#"], ["keep/+"], [PASSING], [ALWAYS, PASSING], ["keep/b/#", "keep/+", "temp/a"]];
 /** Their rights come and go, but they are never blocked. */
 const USERS = ["", "wide", "exact"];
+/** Shorter than the first pause of an outage, so that a run ends soon. */
+const GIVE_UP_MS = 500;
 
 export class SimOperator {
   readonly #setting: Setting;
@@ -52,7 +55,12 @@ export class SimOperator {
   #add(life: Life, name: string): Command {
     const user = life.broker.access.isClosed ? this.#chance.pick(USERS) : "";
     const seek = this.#chance.pick([null, this.#position(life)]);
-    return putOf({ name, revision: 0, settings: this.#settings(user) }, { seek });
+    const settings = this.#settings(user);
+    const isBlamed = life.broker.behaviour >= SET_ASIDE_SINCE && this.#chance.of(0.7);
+    return putOf(
+      { name, revision: 0, settings: isBlamed ? { ...settings, giveUpMs: GIVE_UP_MS } : settings },
+      { seek },
+    );
   }
 
   /** Mostly nothing, so that work gets done in between. */
@@ -66,7 +74,7 @@ export class SimOperator {
     if (what < 0.11) return putOf(consumer, { isPaused: true });
     if (what < 0.26) return putOf(consumer, { redrives: true });
     if (what >= 0.36) return null;
-    const field = chance.pick(Object.keys(settings) as (keyof ConsumerSettings)[]);
+    const field = chance.pick(Object.keys(this.#settings("")) as (keyof ConsumerSettings)[]);
     return putOf(consumer, { settings: { ...settings, [field]: this.#settings(settings.user)[field] } });
   }
 

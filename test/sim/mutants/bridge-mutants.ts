@@ -25,7 +25,7 @@ export const BRIDGES: readonly Mutant[] = [
     rule: "nothing echoes",
     nodes: 1,
     conditions: bridging({ ceilings: { jobsMax: 3, delayedMessagesMax: 8 } }),
-    edits: edit("dist/src/consumers/keeper.js", "message.publisher === publisherOf(consumer)", "false"),
+    edits: edit("dist/src/consumers/fills.js", "message.publisher === publisherOf(consumer)", "false"),
     shows: /never to read|echoes/,
   },
   {

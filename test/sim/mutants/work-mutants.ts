@@ -35,7 +35,7 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a message is leased to one worker",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${MACHINE}/consumers/consumer-state.js`, " || job.lease !== lease", ""),
+    edits: edit(`${MACHINE}/consumers/job-outcomes.js`, "job.lease !== lease || ", ""),
     shows: /stale receipt for good/,
   },
   {
@@ -43,11 +43,7 @@ const CONSUMERS: readonly Mutant[] = [
     rule: "a message is offered again after ackWaitSeconds",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(
-      `${MACHINE}/consumers/consumer-state.js`,
-      "isPushed ? 0 : nowMs + this.#others.stretched(settings.ackWaitMs)",
-      "0",
-    ),
+    edits: edit(`${MACHINE}/consumers/consumer-state.js`, "isPushed ? 0 : this.leaseEndMs(nowMs)", "0"),
     shows: /stale receipt for good|lacks the end of/,
   },
   {
@@ -80,9 +76,9 @@ const CONSUMERS: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming(),
     edits: edit(
-      `${MACHINE}/consumers/consumer-state.js`,
-      "job.attempt >= this.settings.maxAttempts",
-      "job.attempt > this.settings.maxAttempts",
+      `${MACHINE}/consumers/job-outcomes.js`,
+      "job.attempt >= consumer.settings.maxAttempts",
+      "job.attempt > consumer.settings.maxAttempts",
     ),
     shows: /after its last attempt/,
   },
@@ -126,14 +122,38 @@ const CONSUMERS: readonly Mutant[] = [
 
 const PUSHES: readonly Mutant[] = [
   {
+    name: "set aside: jobs that wait fill the window",
+    rule: "a job that can run is offered",
+    nodes: 1,
+    conditions: consuming({ ceilings: SMALL_WINDOW }),
+    edits: edit(`${MACHINE}/consumers/consumer-state.js`, "setsAside ? table.ready.size :", "false ? 0 :"),
+    shows: /from a taker that waits/,
+  },
+  {
+    name: "set aside: a bookmark goes after one fill",
+    rule: "every message ends done or dead",
+    nodes: 1,
+    conditions: consuming({ ceilings: SMALL_WINDOW }),
+    edits: edit(`${MACHINE}/consumers/consumer-state.js`, "through < Math.min(newest, this.cursor)", "false"),
+    shows: /lacks the end of|out of order|from a taker that waits/,
+  },
+  {
+    name: "set aside: a held job is never probed",
+    rule: "every message ends done or dead",
+    nodes: 1,
+    conditions: consuming(),
+    edits: edit(`${MACHINE}/consumers/job-outcomes.js`, "table.held.first !== undefined", "false"),
+    shows: /lacks the end of/,
+  },
+  {
     name: "pushes: an outage spends attempts",
     rule: "an outage is a backlog, not dead letters",
     nodes: 1,
     conditions: consuming(),
     edits: edit(
-      `${SERVICE}/pusher.js`,
-      'else if (outcome?.kind === "failed")',
-      'else if (outcome?.kind === "failed" || outcome?.kind === "down")',
+      `${SERVICE}/push-run.js`,
+      'else if (outcome?.kind === "down" || outcome?.kind === "gone")',
+      'else if (outcome?.kind === "down") await this.#ack(ackOf(lease, "retry")); else if (outcome?.kind === "gone")',
     ),
     shows: /which its endpoint never said/,
   },
@@ -155,7 +175,7 @@ const PUSHES: readonly Mutant[] = [
     nodes: 1,
     conditions: consuming(),
     edits: edit(
-      `${SERVICE}/pusher.js`,
+      `${SERVICE}/push-run.js`,
       ".filter(({ number }) => !this.#busy.has(number))",
       ".filter(({ number }) => !this.#busy.has(number) || (this.#load.pushes === 1 && this.#outages === 0))",
     ),
@@ -168,8 +188,8 @@ const PUSHES: readonly Mutant[] = [
     conditions: consuming(),
     edits: edit(
       `${MACHINE}/consumers/job-table.js`,
-      "return this.#lanes === null || this.#lanes.get(job.lane)?.[0] === job;",
-      'return this.#lanes === null || this.#lanes.get(job.lane)?.[0] === job || (this.#lanes.get(job.lane)?.[0].state === "resting" && !this.#ready.length);',
+      "this.#lanes.get(job.lane)?.first !== job)",
+      'this.#lanes.get(job.lane)?.first !== job && !(job.isLoose ||= this.#lanes.get(job.lane)?.first.state === "resting"))',
     ),
     shows: /out of order/,
   },
@@ -178,7 +198,7 @@ const PUSHES: readonly Mutant[] = [
     rule: "an endpoint that is back gets everything",
     nodes: 1,
     conditions: consuming(),
-    edits: edit(`${SERVICE}/pusher.js`, "this.#cancelPause = null;\n            this.look();", ""),
+    edits: edit(`${SERVICE}/push-run.js`, "this.#cancelPause = null;\n            this.look();", ""),
     shows: /lacks the end of/,
   },
 ];

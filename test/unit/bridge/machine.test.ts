@@ -29,8 +29,8 @@ const MESSAGE = {
 } as const;
 const CHANGED = { kind: "failed", code: "consumer_changed" };
 
-function setUp(settings: Partial<ConsumerSettings> = {}, options: MachineOptions = {}) {
-  const driver = started(options);
+function setUp(settings: Partial<ConsumerSettings> = {}, options: MachineOptions = {}, behaviour?: number) {
+  const driver = started(options, behaviour);
   driver.apply(change(user("ann"), grant("ann", "write", "jobs/a")));
   driver.apply(put(driver.machine, "c", { destination: '{"bridge":{}}', ...settings }));
   const view = () => driver.machine.consumers.byName("c")!;
@@ -150,7 +150,7 @@ it("keeps the bytes of its commands", () => {
 });
 
 it("keeps the bytes of its record, and after a restart still knows what it brought in", () => {
-  const { driver, view, receive, report } = setUp();
+  const { driver, view, receive, report } = setUp({}, {}, 6);
   driver.apply(report("linked", "5.0"), receive(), receive(), report("refused", "a"));
   driver.checkpoint();
   const { key, value } = driver.records().find((record) => record.key.startsWith("c/"))!;

@@ -186,7 +186,7 @@ const acknowledgement: fc.Arbitrary<Acknowledgement> = fc
     reason: text,
   })
   .map((ack) =>
-    ack.outcome === "retry" || ack.outcome === "dead" ? ack : { ...ack, afterMs: null, reason: "" },
+    ["retry", "dead", "failed"].includes(ack.outcome) ? ack : { ...ack, afterMs: null, reason: "" },
   );
 
 const consumerCommand: fc.Arbitrary<Command> = fc.oneof(

@@ -24,7 +24,9 @@ const COMMANDS: Command[] = [
     kind: "ack",
     consumer: 1,
     acks: [
-      ...ACK_OUTCOMES.map((outcome) => answer({ number: 300, lease: 2 }, outcome)),
+      ...ACK_OUTCOMES.filter((outcome) => outcome !== "failed").map((outcome) =>
+        answer({ number: 300, lease: 2 }, outcome),
+      ),
       answer({ number: 1, lease: 1 }, "retry", { afterMs: 0, reason: "später" }),
     ],
   },
@@ -50,7 +52,7 @@ it.each(COMMANDS)("the command $kind keeps its bytes", (command) => {
 });
 
 it("a consumer's record keeps its bytes, and a part of it stops the node", () => {
-  const driver = started();
+  const driver = started({}, 6);
   driver.apply(put(driver.machine, "c", { order: "topic" }));
   const consumer = driver.machine.consumers.byName("c")!.number;
   driver.apply(...["a", "b", "c", "c"].map((topic) => publish(`jobs/${topic}`)));
@@ -66,4 +68,51 @@ it("a consumer's record keeps its bytes, and a part of it stops the node", () =>
       expect.objectContaining({ code: "store_corrupt" }),
     );
   }
+
+  // With behaviour 7 its jobs move into pages, and go on.
+  driver.restart();
+  driver.apply({ kind: "adopt-behaviour", behaviour: 7 });
+  driver.apply({ kind: "ack", consumer, acks: [answer({ number: 3, lease: 1 }, "done")] });
+  const hash = driver.machine.stateHash();
+  driver.checkpoint();
+  driver.restart();
+  expect(driver.machine.stateHash()).toBe(hash);
+  expect(driver.records().filter((record) => record.key.startsWith("j/"))).toHaveLength(1);
+  const states = [1, 2, 3, 4].map((number) => driver.machine.consumers.byName("c")!.job(number)?.state);
+  expect(states).toEqual(["resting", "dying", undefined, "leased"]);
+});
+
+const LETTER_SOURCE = { position: 4, topicId: 5, lane: 6, bytes: 7, after: 3 };
+
+it.each<Command>([
+  {
+    kind: "ack",
+    consumer: 1,
+    acks: [answer({ number: 1, lease: 1 }, "failed", { afterMs: 5, reason: "404" })],
+  },
+  {
+    kind: "fill",
+    consumer: 1,
+    revision: 2,
+    isRedrive: false,
+    after: 3,
+    through: 9,
+    trimmedThrough: 0,
+    jobs: [],
+    asOf: 8,
+  },
+  {
+    kind: "fill-lanes",
+    consumer: 1,
+    revision: 2,
+    hasLoss: true,
+    lanes: [{ bookmark: 3, through: 9, jobs: [{ position: 4, topicId: 5, lane: 5, bytes: 7 }] }],
+  },
+  { kind: "steer-job", consumer: 1, action: "redrive", target: LETTER_SOURCE },
+  { kind: "steer-job", consumer: 1, action: "discard", target: "letters" },
+  { kind: "steer-job", consumer: 1, action: "discard", target: 7 },
+])("a $kind of behaviour 7 is written in version 7, and refused before", (command) => {
+  const bytes = encodeEnvelope(envelopeOf(command));
+  expect([bytes[0], decodeEnvelope(bytes).commands]).toEqual([7, [command]]);
+  expect(started({}, 6).apply(command).results).toEqual([{ kind: "failed", code: "upgrade_pending" }]);
 });

@@ -23,6 +23,8 @@ export class Node {
   calls: (Push & { answer(outcome: PushOutcome): void })[] = [];
   readonly messages: StoredMessage[] = [];
   leads = true;
+  spareBytes = Number.POSITIVE_INFINITY;
+  rate = 0;
   hasMessages = true;
   /** Nothing is committed while this is set. */
   isStalled = false;
@@ -58,14 +60,14 @@ export class Node {
         store,
         machine: () => driver.machine,
         selection: (filters) => ({ accepts: (id) => filters.matches(driver.machine.topicById(id)!.name) }),
-        spareBytes: () => Number.POSITIVE_INFINITY,
+        spareBytes: () => this.spareBytes,
         hasMessages: () => this.hasMessages,
         self: () => ({ node: "1", incarnation: 1 }),
         leads: () => this.leads,
         clock: this.clock,
         logger: silentLogger,
       },
-      { send: (push, done) => this.#call(push, done), close: () => undefined },
+      { send: (push, done) => this.#call(push, done), rateOf: () => this.rate, close: () => undefined },
       bridges,
     );
     this.service.start();

@@ -24,12 +24,9 @@ export const SETTINGS: ConsumerSettings = {
 
 export const LETTER = { payload: Buffer.from("letter"), contentType: "", properties: NO_PROPERTIES };
 
-export function started(options: MachineOptions = {}): Driver {
+export function started(options: MachineOptions = {}, behaviour = NEWEST_BEHAVIOUR): Driver {
   const driver = new Driver(options);
-  driver.apply(
-    { kind: "adopt-behaviour", behaviour: NEWEST_BEHAVIOUR },
-    { kind: "genesis", streamTag: "test" },
-  );
+  driver.apply({ kind: "adopt-behaviour", behaviour }, { kind: "genesis", streamTag: "test" });
   return driver;
 }
 

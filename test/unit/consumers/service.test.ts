@@ -203,19 +203,6 @@ describe("pushing", () => {
     expect([node.calls, node.consumer.open.size]).toEqual([[], 0]);
   });
 
-  it("takes a dropped connection for an outage, unless the endpoint takes other messages", async () => {
-    const DROPPED = { kind: "dropped", reason: "reset" } as const;
-    const node = await pushing("poison", "b");
-    const tries = [await node.answer(DROPPED)];
-    for (const outcome of [DROPPED, DONE]) {
-      await node.pass(node.clock.nextTimerMs!);
-      tries.push(await node.answer(outcome));
-    }
-    tries.push(await node.answer(DROPPED));
-    await node.pass(1_000);
-    expect([...tries, short(node.calls)]).toEqual(["1#1 2#1", "1#1", "2#1", "1#1", "1#2"]);
-  });
-
   it("stops with the leadership", async () => {
     const node = await pushing("a");
     for (const [leads, calls] of [

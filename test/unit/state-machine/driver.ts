@@ -38,6 +38,12 @@ export class Driver {
     return this.machine.apply(envelope, this.#index);
   }
 
+  /** A new leader's first entry. */
+  skip(): void {
+    this.#index += 1;
+    this.machine.skip(this.#index);
+  }
+
   /** What this node proposes from now on, it proposes after another start. */
   startAgain(node: string): void {
     const origin = this.#origin(node);

@@ -21,7 +21,8 @@ const saying = (kind: string, cause: string) => ({ kind, reason: expect.stringCo
 describe("an answer", () => {
   it.each([
     ["done", [200, 202, 204, 299]],
-    ["down", [401, 403, 404, 429, 502, 503, 504]],
+    ["down", [429]],
+    ["refused", [401, 403, 404, 502, 503, 504]],
     ["gone", [410]],
     ["failed", [301, 304, 307, 400, 405, 408, 413, 422, 500, 501, 505, 999]],
   ])("is %s for %j, and the reason has no secret", async (kind, statuses) => {
@@ -61,8 +62,14 @@ describe("an answer", () => {
     [{ "retry-after": "soon" }, undefined],
     [{}, undefined],
   ])("with %j asks for a pause of %s ms", (headers, retryAfterMs) => {
-    const outcome = outcomeOfAnswer(503, headers, new URL("http://a.example"), Date.UTC(2026, 0, 1));
-    expect(outcome).toEqual({ ...saying("down", "503"), retryAfterMs });
+    for (const [status, kind] of [
+      [429, "down"],
+      [503, "refused"],
+      [500, "failed"],
+    ] as const) {
+      const outcome = outcomeOfAnswer(status, headers, new URL("http://a.example"), Date.UTC(2026, 0, 1));
+      expect(outcome).toEqual({ ...saying(kind, `${status}`), retryAfterMs });
+    }
   });
 });
 
