@@ -158,8 +158,8 @@ export interface OpenSessionCommand {
   /** When CONNECT reached its node, by the log's time. It takes over no connection that came after it. Since behaviour 7. */
   readonly arrivedMs?: number;
   /**
-   * With `arrivedMs`, from a node that knew no leader: the time of its last entry. The cluster may go on from an earlier time than that
-   * node's clock shows, so the CONNECT takes over no connection that another node has got since.
+   * With `arrivedMs`: the time of its node's last entry. A new leader may go on from an earlier time than that node's clock shows, so a
+   * CONNECT that has waited for one takes over no connection that another node has got since.
    */
   readonly seenMs?: number;
 }
@@ -560,6 +560,8 @@ export interface Deadline {
   readonly atMs: number;
   /** Callers still waited for the envelope before. If that one is late, so is this, or their later commands would come first. */
   readonly follows: boolean;
+  /** It was made before its node found the present leader. */
+  readonly hasOutlivedLeader?: true;
 }
 
 /**

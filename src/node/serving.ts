@@ -160,7 +160,6 @@ function createBroker(
     },
     isPaused: () => lifecycle.isPaused,
     readiness: () => lifecycle.readiness(),
-    knowsLeader: () => lifecycle.knowsLeader,
     nowMs: () => clock.nowMs(),
     wallMs: () => wallClock.nowMs(),
     historyBytesMax: limits.historyBytesMax,

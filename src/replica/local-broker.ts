@@ -74,7 +74,6 @@ export interface LocalBrokerOptions {
   /** See `DiskPressure.isPaused`. */
   readonly isPaused?: () => boolean;
   readonly readiness: () => Readiness;
-  readonly knowsLeader: () => boolean;
   readonly status: () => NodeStatus;
   readonly nowMs: () => number;
   /** This node's wall clock; `nowMs` is the log's time. */
@@ -367,9 +366,8 @@ export class LocalBroker implements Broker, Management {
   #completed(command: Command): Command {
     if (command.kind === "delay") return this.#notEarly(command);
     if (command.kind !== "open-session") return command;
-    const { knowsLeader, replica } = this.#options;
-    const isDated = command.arrivedMs === undefined || knowsLeader();
-    return this.#withRoom(isDated ? command : { ...command, seenMs: replica.machine.timeMs });
+    const seenMs = this.#options.replica.machine.timeMs;
+    return this.#withRoom(command.arrivedMs === undefined ? command : { ...command, seenMs });
   }
 
   /** A client gets in even when there is no room to announce it. */

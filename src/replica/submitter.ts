@@ -5,7 +5,7 @@
  * proposed again as it is, until it is applied: the machine takes each sequence once and in order. A batch that reaches the
  * log after its deadline only uses up its sequence.
  */
-import { overdue } from "../commands/codec/date.js";
+import { outlived, overdue } from "../commands/codec/date.js";
 import { EnvelopeEncoder } from "../commands/codec/encode.js";
 import type { Command, Deadline } from "../commands/command.js";
 import { ERROR_CODES, type ErrorCode, FatalError } from "../errors.js";
@@ -230,6 +230,8 @@ export class Submitter {
   /** The time without a leader says nothing about the link to this one. */
   leaderFound(): void {
     this.#resendMs = RESEND_MS;
+    if (this.#waiting.length > 0) this.#close();
+    for (const batch of [...this.#inFlight, ...this.#closed]) batch.payload = outlived(batch.payload);
     for (const batch of this.#inFlight) batch.proposedMs = this.#options.clock.monotonicMs();
     this.proposeAgain();
   }

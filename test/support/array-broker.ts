@@ -60,7 +60,6 @@ export abstract class ArrayBroker extends LocalBroker {
       liveness: { otherNode: () => this.elsewhere },
       eventIds: () => ids,
       readiness: () => this.ready,
-      knowsLeader: () => true,
       status: () => ({ nodeId: "1", leaderId: "1", term: 1, commitIndex: 0, appliedIndex: 0, members: [] }),
       nowMs: () => this.nowMs(),
       wallMs: () => 0,

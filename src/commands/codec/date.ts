@@ -24,3 +24,10 @@ export function overdue(payload: Uint8Array): Uint8Array {
   if (((payload[format.FLAGS_AT] ?? 0) & format.HAS_DEADLINE) === 0) return payload;
   return new Uint8Array(payload).fill(0, format.DEADLINE_AT, format.LAG_AT);
 }
+
+/** A copy of the envelope that says `Deadline.hasOutlivedLeader`, if it has a deadline. */
+export function outlived(payload: Uint8Array): Uint8Array {
+  const flags = payload[format.FLAGS_AT] ?? 0;
+  if ((flags & (format.HAS_DEADLINE | format.OUTLIVED_LEADER)) !== format.HAS_DEADLINE) return payload;
+  return new Uint8Array(payload).fill(flags | format.OUTLIVED_LEADER, format.FLAGS_AT, format.FLAGS_AT + 1);
+}

@@ -46,7 +46,8 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   }
   const flags = reader.byte();
   const hasDeadline =
-    version > format.FORMAT_VERSION_ACTORS && (flags & ~format.FOLLOWS) === format.HAS_DEADLINE;
+    version > format.FORMAT_VERSION_ACTORS &&
+    (flags & ~(format.FOLLOWS | format.OUTLIVED_LEADER)) === format.HAS_DEADLINE;
   if (version === 0 || (flags !== 0 && !hasDeadline)) throw reader.malformed("not an envelope");
   const count = reader.uint32();
   const sequence = reader.uint64();
@@ -74,7 +75,11 @@ export function decodeEnvelope(bytes: Uint8Array): Envelope {
   }
   reader.end();
   if (!hasDeadline) return { origin, incarnation, sequence, timeMs, commands };
-  const deadline = { atMs, follows: (flags & format.FOLLOWS) !== 0 };
+  const deadline = {
+    atMs,
+    follows: (flags & format.FOLLOWS) !== 0,
+    ...((flags & format.OUTLIVED_LEADER) !== 0 && { hasOutlivedLeader: true as const }),
+  };
   return { origin, incarnation, sequence, timeMs, commands, lagMs, deadline };
 }
 

@@ -47,6 +47,7 @@ export const HEADER_BYTES = 30;
 /** Flags of an envelope. With the first, the header has two more fields. */
 export const HAS_DEADLINE = 0x01;
 export const FOLLOWS = 0x02;
+export const OUTLIVED_LEADER = 0x04;
 export const DEADLINE_AT = 30;
 export const LAG_AT = 38;
 export const DEADLINE_BYTES = 16;

@@ -56,7 +56,8 @@ export function applyOpen(
   // It waited at its node while the cluster restarted with an earlier time, so its arrival cannot be compared with others.
   if (arrivedMs > state.timeMs + 2 * ARRIVAL_SLACK_MS) return LATE;
   const knownSinceMs = known?.owner ? known.sinceMs : (known?.createdAtMs ?? 0);
-  const sureMs = isSameOwner(known?.owner ?? null, node.owner) ? arrivedMs : (command.seenMs ?? arrivedMs);
+  const isComparable = !envelope.deadline?.hasOutlivedLeader || isSameOwner(known?.owner ?? null, node.owner);
+  const sureMs = isComparable ? arrivedMs : (command.seenMs ?? arrivedMs);
   if (knownSinceMs > Math.min(arrivedMs, sureMs) + ARRIVAL_SLACK_MS) return OVERTAKEN;
   if (exceedsLimits(state, command, known)) return { kind: "failed", code: "too_many_sessions" };
   // A login never inherits the subscriptions and messages of another user.

@@ -58,7 +58,6 @@ class Home {
       liveness: { otherNode: unused },
       eventIds: unused,
       readiness: unused,
-      knowsLeader: () => true,
       status: unused,
       nowMs: () => driver.timeMs,
       wallMs: () => driver.timeMs + this.wallOffsetMs,

@@ -70,14 +70,16 @@ it.each([
   expect(driver.machine.nextDueMs()).toBe(driver.timeMs + lastsMs);
 });
 
-it("a CONNECT that waited at a node without a leader takes over no connection of another node from that time", () => {
+it("a CONNECT that waited for a new leader takes over no connection of another node from that time", () => {
   const seenMs = driver.timeMs;
   driver.timeMs += 5_000;
   // The cluster has restarted with a time that is three seconds behind the clock of the node a.
   const waited = open("c", { arrivedMs: driver.timeMs + 500, seenMs });
   expect(step("b", open("c", { arrivedMs: driver.timeMs }))).toBe("opened");
-  expect(step("a", waited)).toBe("not_ready");
-  expect(step("b", waited)).toBe("opened");
+  const deadline = { ...within(5_000).deadline, hasOutlivedLeader: true } as const;
+  expect(step("a", waited, { deadline })).toBe("not_ready");
+  expect(step("b", waited, { deadline })).toBe("opened");
+  expect(step("a", waited)).toBe("opened");
 });
 
 it("a delay is not made longer by the clock of a node that is ahead of the log's time", () => {
