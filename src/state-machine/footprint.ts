@@ -42,7 +42,7 @@ export const COSTS = Object.freeze({
   delay: 270,
   delaysOfTopic: 230,
   /** With its empty table, and each of its filters. */
-  consumer: 1_600,
+  consumer: 2_600,
   consumerFilter: 250,
   /** A message in a consumer's table, and a pull that waits. */
   job: 220,
