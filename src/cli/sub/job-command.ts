@@ -10,9 +10,10 @@ import { Guard, hasProcesses, IS_WINDOWS, SHELL, signalSession } from "./job-pro
 const SIGNALS = "TERM INT HUP";
 /**
  * Node gives a child a socket, which a program cannot open as /dev/stdin, so `cat` makes a real pipe of it. A service manager
- * signals every process, so this shell and `cat` ignore that: the command gets all of its input, and is waited for.
+ * signals every process, so this shell and `cat` ignore that: the command gets all of its input, and is waited for. A first,
+ * empty line says that the guard knows of the command, or a worker that is killed at once would leave it running.
  */
-const WRAPPER = `trap '' ${SIGNALS}; command -p cat | { trap - ${SIGNALS}; exec ${SHELL} -c "$1"; }`;
+const WRAPPER = `trap '' ${SIGNALS}; read -r _ || exit; command -p cat | { trap - ${SIGNALS}; exec ${SHELL} -c "$1"; }`;
 /** In a pipeline or a substitution, a signal can end a program unnoticed, and the next one then works on half its input. */
 const HIDES_A_STATUS = /\$\(|`|(?<!\|)\|(?!\|)/;
 /** How long a command may take to end once its lease is lost. */
@@ -70,7 +71,6 @@ export class JobCommand {
   async run(job: HeldJob, stopping: AbortSignal): Promise<Ending> {
     const { session, ended } = this.#start(job);
     if (session === undefined) return await ended;
-    this.#guard.watch(this.#running.add(session));
     let killer: NodeJS.Timeout | undefined;
     const onLost = (): void => {
       signalSession(session, "SIGTERM");
@@ -110,8 +110,11 @@ export class JobCommand {
       session = child.pid;
       child.on("error", (error) => end({ error }));
       child.on("exit", (status, signal) => end(status === null ? { signal: String(signal) } : { status }));
+      if (session !== undefined) this.#guard.watch(this.#running.add(session));
       // A command need not read its input.
-      child.stdin?.on("error", () => undefined).end(new TopicMessage(record).bytes());
+      child.stdin?.on("error", () => undefined);
+      if (!IS_WINDOWS) child.stdin?.write("\n");
+      child.stdin?.end(new TopicMessage(record).bytes());
     }).catch((error: Error) => ({ error }));
     return { session, ended };
   }
