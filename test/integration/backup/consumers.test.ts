@@ -122,6 +122,8 @@ it.each(WAYS)("a %s node goes on with pulls, dead letters and delayed messages",
   expect((await pull(original, "max=1")).jobs).toEqual(["job 4, attempt 1"]);
 
   const node = await replace();
+  // The start renews the lease of job 4, by the setting of that moment.
+  await expect.poll(() => ask(node, "GET /consumers/jobs")).toMatchObject({ open: 1 });
   await ask(node, "PATCH /consumers/jobs", { ackWaitSeconds: 600 });
   expect(await ask(node, "POST /consumers/jobs/ack", { done: [held] })).toEqual({ stale: [held] });
   const [one, other] = [await pull(node, "max=1&wait=20"), await pull(node, "max=9&wait=20")];

@@ -57,6 +57,8 @@ describe("numbers in queries", () => {
       "GET /access/users?limit",
       "GET /clients?limit",
       "GET /cluster/clients?limit",
+      "GET /consumers/a/dead?limit",
+      "GET /consumers/a/failing?limit",
       "GET /consumers?limit",
       "GET /delayed?limit",
       "GET /messages?last",
