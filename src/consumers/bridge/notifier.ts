@@ -29,6 +29,9 @@ export class Notifier {
   tell(settings: BridgeSettings, isUp: boolean): void {
     const topic = notificationTopicOf(settings);
     if (settings.notifications === "off" || (this.#last?.topic === topic && this.#last.isUp === isUp)) return;
+    // A bridge that waits for its first resume has no state to tell, and an import knows it by its empty counts.
+    const consumer = this.#parts.machine().consumers.byNumber(this.#consumer);
+    if (!isUp && this.#last === null && consumer?.isPaused && consumer.counts.received === 0) return;
     const isCommitting = this.#pending.size > 0;
     this.#last = { topic, isUp };
     this.#pending.set(topic, this.#last);

@@ -74,7 +74,7 @@ const pulled = async (name: string, wait: number): Promise<unknown> =>
   (await ask<Pulled>("POST", `/consumers/${name}/pull?wait=${wait}`)).messages.map(({ payload }) => payload);
 const visit = (query = "", server = open): Promise<unknown> => page.goto(`${homeOf(server)}/#/work${query}`);
 const button = (name: string): Locator => page.getByRole("button", { name });
-const row = (name: string): Locator => page.getByRole("row", { name });
+const row = (name: string | RegExp): Locator => page.getByRole("row", { name });
 const shows = (place: Locator, text: string): Promise<void> =>
   expect.poll(() => place.textContent(), PATIENCE).toContain(text);
 const main = (): Locator => page.locator("main");
@@ -226,8 +226,8 @@ it("shows a bridge's link, and why a webhook is down", async () => {
   await client.publish("up/1", "x");
   await visit();
   await shows(row("cloud"), "connected");
-  await shows(row("hook"), "404");
-  await shows(row("hook").locator(".badge"), "down");
+  await shows(row(/^hook /), "404");
+  await shows(row(/^hook /).locator(".badge"), "down");
   await visit("?consumer=cloud");
   for (const text of ["over MQTT 5.0", "Sent1", "Topics indown/#", "Prefix theresite-7/"])
     await shows(main(), text);
