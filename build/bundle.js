@@ -6,7 +6,7 @@ import { manifestOf, ROOT, writeText } from "./files.js";
 
 /**
  * Libraries that the program never calls, and would parse at each start. Only the Raft package's controller needs rxjs, and its file is loaded
- * for one constant. The others are fastify's schema compilers, which src/edges/http/server/app.ts replaces, and its `inject`.
+ * for one constant. The others are fastify's schema compilers, which src/protocols/http/server/app.ts replaces, and its `inject`.
  */
 const UNUSED = /^(rxjs|@fastify\/(ajv|fast-json-stringify)-compiler|light-my-request)(\/|$)/;
 

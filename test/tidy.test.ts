@@ -6,8 +6,8 @@ import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { FAILURES } from "../src/edges/listen/failures.js";
 import { ERROR_CODES } from "../src/errors.js";
+import { FAILURES } from "../src/protocols/listen/failures.js";
 import { DETERMINISTIC, type Exemption, outsideWorld } from "./tidy/determinism-rules.js";
 import { documentedCodes, thrownCodes, wordsOfUnion } from "./tidy/error-docs.js";
 import {
@@ -67,7 +67,7 @@ describe("imports", () => {
   });
 
   it("tie no files of the edges in a circle", () => {
-    expect(fileCircles(product.filter(under("src/edges/")))).toEqual([]);
+    expect(fileCircles(product.filter(under("src/protocols/")))).toEqual([]);
   });
 
   it("lead somewhere", () => {
@@ -133,7 +133,7 @@ describe("docs/errors.md", () => {
       ...Object.keys(ERROR_CODES),
       ...Object.keys(FAILURES),
       ...wordsOfUnion(find("cluster/base/errors.ts"), "ClusterErrorCode"),
-      ...wordsOfUnion(find("src/edges/mqtt/packets/refusal.ts"), "RefusalCode"),
+      ...wordsOfUnion(find("src/protocols/mqtt/packets/refusal.ts"), "RefusalCode"),
       ...wordsOfUnion(find("src/feed/protocol.ts"), "LastingRefusal"),
       ...thrownCodes(core),
     ]);

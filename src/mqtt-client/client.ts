@@ -4,8 +4,8 @@
  */
 import type { Duplex } from "node:stream";
 import { generate, type IConnectPacket, type Packet, type Parser, parser, writeToStream } from "mqtt-packet";
-import { Framer } from "../edges/mqtt/packets/framer.js";
-import { PacketType, packetType } from "../edges/mqtt/packets/protocol.js";
+import { Framer } from "../protocols/mqtt/packets/framer.js";
+import { PacketType, packetType } from "../protocols/mqtt/packets/protocol.js";
 import { type Publish, pubackOf, publishIn } from "./publish.js";
 
 // The cache is 65,536 buffers.

@@ -2,8 +2,8 @@
  * A client's PUBLISH in both directions. Pure. `mqtt-packet` would group user properties by name, lose an empty one that is repeated,
  * and take most of the time of a backlog, so these are read with the server's own code.
  */
-import { type PublishPacket, readPublish } from "../edges/mqtt/packets/publish.js";
-import { PacketRefused } from "../edges/mqtt/packets/refusal.js";
+import { type PublishPacket, readPublish } from "../protocols/mqtt/packets/publish.js";
+import { PacketRefused } from "../protocols/mqtt/packets/refusal.js";
 
 export interface Message {
   readonly topic: string;

@@ -3,11 +3,11 @@ import type { Socket } from "node:net";
 import { hostname } from "node:os";
 import type { ClusterControl } from "../cluster-control.js";
 import type { ServeConfig } from "../config/config.js";
-import type { EdgeGate } from "../edges/http/context.js";
 import { assertInvariant } from "../errors.js";
 import { dialMember } from "../feed/net/dial-member.js";
 import { feedSocketOf } from "../feed/net/feed-socket.js";
 import type { Purpose } from "../feed/net/proof.js";
+import type { EdgeGate } from "../protocols/http/context.js";
 import { registerServingGauges } from "../replica/gauges.js";
 import { everyStep } from "../runtime/every-step.js";
 import { version } from "../runtime/package.js";
@@ -142,7 +142,7 @@ function clusterOf(core: EdgeCore): ClusterControl {
   };
 }
 
-/** The routes that would ask for this go to the member (edges/http/server/passing-on.ts). */
+/** The routes that would ask for this go to the member (protocols/http/server/passing-on.ts). */
 function passedOn(): never {
   assertInvariant(false, "an edge passes management on");
 }

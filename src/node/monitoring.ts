@@ -1,9 +1,5 @@
 /** Wires the overview to the core, the edges and the peers. Nothing is decided here. */
 
-import type { ConnectedClient, Edge } from "../edges/edge.js";
-import type { MemberFacts, NodeServices } from "../edges/http/context.js";
-import type { TlsService } from "../edges/listen/tls-service.js";
-import type { SocketBudget } from "../edges/socket-budget.js";
 import { clientBytesOf, limits, spareHeapBytesOf } from "../limits/limits.js";
 import { nodeCeiling, stateCeilings } from "../overview/ceilings.js";
 import { ClientFinder } from "../overview/clients/finder.js";
@@ -24,6 +20,10 @@ import {
   userProblems,
 } from "../overview/problems.js";
 import { overviewQuestions, type Problem } from "../overview/report.js";
+import type { ConnectedClient, Edge } from "../protocols/edge.js";
+import type { MemberFacts, NodeServices } from "../protocols/http/context.js";
+import type { TlsService } from "../protocols/listen/tls-service.js";
+import type { SocketBudget } from "../protocols/socket-budget.js";
 import type { RetentionReport } from "../replica/housekeeping.js";
 import { type Cancel, systemClock as clock } from "../runtime/clock.js";
 import { givenMemory } from "../runtime/given-memory.js";

@@ -2,11 +2,11 @@
 
 import { takeBackup } from "../backup/take-backup.js";
 import type { ServeConfig } from "../config/config.js";
-import type { TlsService } from "../edges/listen/tls-service.js";
-import { TLS_MARK } from "../edges/mqtt/refusal-notices.js";
 import { EdgeGate } from "../feed/net/edge-gate.js";
 import { feedSocketOf } from "../feed/net/feed-socket.js";
 import { limits } from "../limits/limits.js";
+import type { TlsService } from "../protocols/listen/tls-service.js";
+import { TLS_MARK } from "../protocols/mqtt/refusal-notices.js";
 import { registerDamageGauges } from "../repair/damage-gauges.js";
 import { type DataDirectory, GROUP, openDataDirectory } from "../replica/data-directory.js";
 import { registerGauges } from "../replica/gauges.js";

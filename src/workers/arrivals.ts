@@ -1,8 +1,8 @@
 /** A worker's connections: those that its node hands to it, and those that it accepts at a lent socket (loan.ts). */
 import type { Server, Socket } from "node:net";
-import type { Bound, HandedIn, PortName, PortUse } from "../edges/listen/sharing.js";
 import { assertInvariant } from "../errors.js";
 import { limits } from "../limits/limits.js";
+import type { Bound, HandedIn, PortName, PortUse } from "../protocols/listen/sharing.js";
 import { systemClock } from "../runtime/clock.js";
 import type { FromWorker } from "./messages.js";
 

@@ -1,7 +1,7 @@
 /** One worker's process, as its node sees it. */
 import { type ChildProcess, fork } from "node:child_process";
 import type { Server, Socket } from "node:net";
-import type { PortName } from "../edges/listen/sharing.js";
+import type { PortName } from "../protocols/listen/sharing.js";
 import type { Logger } from "../runtime/logger.js";
 import type { Taker } from "./dispatcher.js";
 import type { Borrower } from "./loan.js";

@@ -1,6 +1,6 @@
 /** Decides which process serves a new connection: the worker with the fewest, or the node's own while no worker can. */
 import type { Server, Socket } from "node:net";
-import type { Bound, HandingOut, PortName, PortUse } from "../edges/listen/sharing.js";
+import type { Bound, HandingOut, PortName, PortUse } from "../protocols/listen/sharing.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
 import { type Borrower, Loan } from "./loan.js";

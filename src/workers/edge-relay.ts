@@ -2,7 +2,7 @@
 import type { IncomingMessage } from "node:http";
 import type { Socket } from "node:net";
 import { pipeline } from "node:stream";
-import type { EdgeGate } from "../edges/http/context.js";
+import type { EdgeGate } from "../protocols/http/context.js";
 import { dialNode, type PrivateAddress } from "./private-port.js";
 
 export class EdgeRelay implements EdgeGate {

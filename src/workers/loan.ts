@@ -4,8 +4,8 @@
  * system may favour some, so the loan ends when they drift apart.
  */
 import type { AddressInfo, Server } from "node:net";
-import type { PortName, PortUse } from "../edges/listen/sharing.js";
 import { limits } from "../limits/limits.js";
+import type { PortName, PortUse } from "../protocols/listen/sharing.js";
 import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Logger } from "../runtime/logger.js";
 

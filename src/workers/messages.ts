@@ -2,8 +2,8 @@
 import { X509Certificate } from "node:crypto";
 import { deserialize, serialize } from "node:v8";
 import type { ServeConfig } from "../config/config.js";
-import type { Bound, PortName } from "../edges/listen/sharing.js";
-import type { TlsService } from "../edges/listen/tls-service.js";
+import type { Bound, PortName } from "../protocols/listen/sharing.js";
+import type { TlsService } from "../protocols/listen/tls-service.js";
 import type { CertificatePair } from "../security/certificate-files.js";
 import type { PrivateAddress } from "./private-port.js";
 

@@ -5,9 +5,9 @@
 import type { Server } from "node:http";
 import { Duplex } from "node:stream";
 import { NO_PROPERTIES, type OutgoingMessage } from "../../src/commands/command.js";
-import { HttpListener } from "../../src/edges/http/server/listener.js";
-import type { HttpEdgeOptions } from "../../src/edges/http/server/server.js";
-import type { MqttEdge } from "../../src/edges/mqtt/server.js";
+import { HttpListener } from "../../src/protocols/http/server/listener.js";
+import type { HttpEdgeOptions } from "../../src/protocols/http/server/server.js";
+import type { MqttEdge } from "../../src/protocols/mqtt/server.js";
 import { type Clock, systemClock } from "../../src/runtime/clock.js";
 import { createSimEdge } from "../sim/sim-edge.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../support/http-edge-host.js";

@@ -5,7 +5,7 @@ export const TARGETS: readonly TargetPlace[] = [
   {
     name: "mqtt-packets",
     module: "mqtt-packets",
-    covers: ["src/edges/mqtt/packets/", "src/edges/message-properties", "src/topic-names/topic-name"],
+    covers: ["src/protocols/mqtt/packets/", "src/protocols/message-properties", "src/topic-names/topic-name"],
   },
   {
     name: "peer-frames",
@@ -82,8 +82,8 @@ export const TARGETS: readonly TargetPlace[] = [
     name: "http-head",
     module: "http-head",
     covers: [
-      "src/edges/http/",
-      "src/edges/message-properties",
+      "src/protocols/http/",
+      "src/protocols/message-properties",
       "src/replica/event-id",
       "src/topic-names/topic-name",
     ],
@@ -91,16 +91,16 @@ export const TARGETS: readonly TargetPlace[] = [
   {
     name: "mqtt-connection",
     module: "mqtt-connection",
-    covers: ["src/edges/mqtt/", "src/topic-names/", "src/topics/"],
+    covers: ["src/protocols/mqtt/", "src/topic-names/", "src/topics/"],
   },
   {
     name: "websocket",
     module: "websocket",
     covers: [
-      "src/edges/http/server/websocket-stream",
+      "src/protocols/http/server/websocket-stream",
       "node_modules/ws/lib/receiver",
       "node_modules/ws/lib/validation",
     ],
   },
-  { name: "http-server", module: "http-server", covers: ["src/edges/http/"] },
+  { name: "http-server", module: "http-server", covers: ["src/protocols/http/"] },
 ];

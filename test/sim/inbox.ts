@@ -3,7 +3,7 @@
  * one may come in the next.
  */
 import type { IPublishPacket } from "mqtt-packet";
-import { PACKET_IDS } from "../../src/edges/mqtt/delivery/packet-id.js";
+import { PACKET_IDS } from "../../src/protocols/mqtt/delivery/packet-id.js";
 import { filterMatches } from "../../src/topic-names/topic-name.js";
 import { Interest } from "./interest.js";
 import { type Fact, identityOf, payloadOf } from "./ledger.js";

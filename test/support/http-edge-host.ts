@@ -3,14 +3,18 @@
  * disk), for what a whole node cannot be told to do: refuse, hold commits, trim, be not ready.
  */
 
-import { createHttpEdge, type HttpEdge, type HttpEdgeOptions } from "../../src/edges/http/server/server.js";
-import { SocketBudget } from "../../src/edges/socket-budget.js";
 import { ClientEvents } from "../../src/overview/clients/events.js";
 import { ClientFinder } from "../../src/overview/clients/finder.js";
 import { NodeClients } from "../../src/overview/clients/node-clients.js";
 import { Meters } from "../../src/overview/meters.js";
 import { Overview } from "../../src/overview/overview.js";
 import { Presences } from "../../src/presence/presences.js";
+import {
+  createHttpEdge,
+  type HttpEdge,
+  type HttpEdgeOptions,
+} from "../../src/protocols/http/server/server.js";
+import { SocketBudget } from "../../src/protocols/socket-budget.js";
 import { systemClock } from "../../src/runtime/clock.js";
 import { type Logger, silentLogger } from "../../src/runtime/logger.js";
 import { createMetrics } from "../../src/runtime/metrics.js";

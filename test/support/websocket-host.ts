@@ -6,7 +6,7 @@ import { once } from "node:events";
 import type { Duplex } from "node:stream";
 import { expect } from "vitest";
 import { WebSocket } from "ws";
-import type { HttpEdgeOptions } from "../../src/edges/http/server/server.js";
+import type { HttpEdgeOptions } from "../../src/protocols/http/server/server.js";
 import { type HttpHost, startHttpHost } from "./http-edge-host.js";
 import { parsedResponse, RawConnection } from "./raw-http.js";
 import { Opcode, type ServerFrame, serverFrames } from "./websocket-frames.js";

@@ -61,7 +61,7 @@ export function danglingImports(files: readonly SourceFile[]): string[] {
 }
 
 /** The files directly in these folders are wiring and leaves, and count one by one. */
-const AREAS = ["src", "src/cli", "src/edges/http", "src/state-machine", "src/store"];
+const AREAS = ["src", "src/cli", "src/protocols/http", "src/state-machine", "src/store"];
 
 /** Imports between folders that lie on a circle of any length, types included. A subfolder is a folder of its own. */
 export function folderCircles(files: readonly SourceFile[]): string[] {

@@ -48,13 +48,13 @@ const BYTES = [
 
 /** What edges have in common. */
 const EDGES_SHARE = [
-  "src/edges/listen/",
-  "src/edges/connection-log.ts",
-  "src/edges/delay-rules.ts",
-  "src/edges/edge.ts",
-  "src/edges/presence-rules.ts",
-  "src/edges/retained-queue.ts",
-  "src/edges/socket-budget.ts",
+  "src/protocols/listen/",
+  "src/protocols/connection-log.ts",
+  "src/protocols/delay-rules.ts",
+  "src/protocols/edge.ts",
+  "src/protocols/presence-rules.ts",
+  "src/protocols/retained-queue.ts",
+  "src/protocols/socket-budget.ts",
 ];
 
 /** What edges know of the node: its front, never its inside. */
@@ -263,21 +263,21 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
 
   // Bytes to commands, batches to bytes. One edge knows nothing of another, but some things are the same for all.
-  { files: "src/edges/edge.ts", may: ["src/overview/"] },
+  { files: "src/protocols/edge.ts", may: ["src/overview/"] },
   {
-    files: "src/edges/connection-log.ts",
-    may: [RUNTIME, "src/edges/edge.ts", "src/overview/clients/events.ts"],
+    files: "src/protocols/connection-log.ts",
+    may: [RUNTIME, "src/protocols/edge.ts", "src/overview/clients/events.ts"],
   },
   // A delay is written as the times of the settings are.
   {
-    files: "src/edges/delay-rules.ts",
+    files: "src/protocols/delay-rules.ts",
     may: [...COMMON, "src/config/units.ts", "src/topic-names/topic-name.ts"],
   },
-  { files: "src/edges/presence-rules.ts", may: [...EDGE_VIEW, "src/config/units.ts"] },
-  { files: "src/edges/socket-budget.ts", may: [] },
-  { files: "src/edges/retained-queue.ts", may: EDGE_VIEW },
+  { files: "src/protocols/presence-rules.ts", may: [...EDGE_VIEW, "src/config/units.ts"] },
+  { files: "src/protocols/socket-budget.ts", may: [] },
+  { files: "src/protocols/retained-queue.ts", may: EDGE_VIEW },
   {
-    files: "src/edges/http/",
+    files: "src/protocols/http/",
     // How a peer's address is written is the same in a setting and in a request.
     may: [
       ...EDGE_VIEW,
@@ -288,29 +288,29 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/config/units.ts",
       "src/config/hosts.ts",
       // The routes of consumers make and show destinations.
-      "src/edges/webhook/destination.ts",
-      "src/edges/bridge/address.ts",
-      "src/edges/bridge/destination.ts",
-      "src/edges/bridge/topic-checks.ts",
+      "src/protocols/webhook/destination.ts",
+      "src/protocols/bridge/address.ts",
+      "src/protocols/bridge/destination.ts",
+      "src/protocols/bridge/topic-checks.ts",
       "node:",
       "npm:fastify",
       "npm:ws",
       "npm:zod",
     ],
   },
-  { files: "src/edges/webhook/", may: [...EDGE_VIEW, "src/config/", "node:"] },
+  { files: "src/protocols/webhook/", may: [...EDGE_VIEW, "src/config/", "node:"] },
   {
-    files: "src/edges/bridge/",
-    may: [...EDGE_VIEW, "src/edges/webhook/", "src/mqtt-client/", "node:", "npm:mqtt-packet", "npm:ws"],
+    files: "src/protocols/bridge/",
+    may: [...EDGE_VIEW, "src/protocols/webhook/", "src/mqtt-client/", "node:", "npm:mqtt-packet", "npm:ws"],
   },
   // The client of bridges and the import reads packets with the server's code.
-  { files: "src/mqtt-client/", may: ["src/edges/mqtt/packets/", "node:stream", "npm:mqtt-packet"] },
+  { files: "src/mqtt-client/", may: ["src/protocols/mqtt/packets/", "node:stream", "npm:mqtt-packet"] },
   // Ports, TLS and the PROXY protocol for both edges; addresses are read as the settings have them.
-  { files: "src/edges/listen/", may: [...EDGE_VIEW, "src/config/", "node:"] },
-  { files: "src/edges/mqtt/", may: [...EDGE_VIEW, "src/config/peer-address.ts", "node:"] },
+  { files: "src/protocols/listen/", may: [...EDGE_VIEW, "src/config/", "node:"] },
+  { files: "src/protocols/mqtt/", may: [...EDGE_VIEW, "src/config/peer-address.ts", "node:"] },
   // Bytes and values: pure, so that any bytes can be tried on it.
   {
-    files: "src/edges/mqtt/packets/",
+    files: "src/protocols/mqtt/packets/",
     may: [...COMMON, "src/commands/command.ts", "src/topic-names/topic-name.ts", "node:buffer"],
   },
 
@@ -345,7 +345,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/commands/",
       "src/config/",
       "src/consumers/",
-      "src/edges/",
+      "src/protocols/",
       "src/feed/",
       "src/overview/",
       "src/repair/",
@@ -362,7 +362,7 @@ export const IMPORT_TABLE: readonly Row[] = [
   // The child processes of a node, and the ways between them and it.
   {
     files: "src/workers/",
-    may: [...COMMON, RUNTIME, "src/config/", "src/edges/", "src/feed/net/", "src/security/", "node:"],
+    may: [...COMMON, RUNTIME, "src/config/", "src/protocols/", "src/feed/net/", "src/security/", "node:"],
   },
   // The serving half needs neither Raft nor a store on disk.
   {
@@ -404,7 +404,7 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/store/file-system.ts",
       "src/store/state/lmdb-binary.ts",
       // Loaded by itself first: a node's modules are many files to open at once.
-      "src/edges/mqtt/server.ts",
+      "src/protocols/mqtt/server.ts",
       // The same for everybody: how a chat is written down, what a node's figures say, how numbers are read.
       "clients/chat/words.ts",
       "clients/figures.ts",

@@ -32,7 +32,7 @@ async function loadAndStart(config: ServeConfig, options: StartOptions): Promise
   loadLmdb();
   // Loaded in parts: opening all modules at once can exceed a small descriptor limit.
   await import("../../runtime/metrics.js");
-  await import("../../edges/mqtt/server.js");
+  await import("../../protocols/mqtt/server.js");
   const { startNode } = await import("../../node/node.js");
   return await startNode(config, options);
 }

@@ -4,13 +4,17 @@
  */
 import { isDeepStrictEqual } from "node:util";
 import { readMessageProperties } from "../../../src/commands/message-properties.js";
-import { splitLines } from "../../../src/edges/http/message/ndjson.js";
-import { propertiesOf, propertyHeaders } from "../../../src/edges/http/message/properties.js";
-import { publishTargetOf } from "../../../src/edges/http/publish/publish-target.js";
-import { preferredType } from "../../../src/edges/http/request/accept.js";
-import { keyOfCursor, pageQuery, Query, queryOf } from "../../../src/edges/http/request/query.js";
-import { topicFilterOf, topicNameOf, withTopicInPath } from "../../../src/edges/http/request/topic-path.js";
 import { JangadaError } from "../../../src/errors.js";
+import { splitLines } from "../../../src/protocols/http/message/ndjson.js";
+import { propertiesOf, propertyHeaders } from "../../../src/protocols/http/message/properties.js";
+import { publishTargetOf } from "../../../src/protocols/http/publish/publish-target.js";
+import { preferredType } from "../../../src/protocols/http/request/accept.js";
+import { keyOfCursor, pageQuery, Query, queryOf } from "../../../src/protocols/http/request/query.js";
+import {
+  topicFilterOf,
+  topicNameOf,
+  withTopicInPath,
+} from "../../../src/protocols/http/request/topic-path.js";
 import { EventIds } from "../../../src/replica/event-id.js";
 import { isTopicFilter, isTopicName } from "../../../src/topic-names/topic-name.js";
 import { must, type Target } from "../target.js";

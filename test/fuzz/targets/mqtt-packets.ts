@@ -8,12 +8,12 @@ import {
   type MessageProperties,
   readMessageProperties,
 } from "../../../src/commands/message-properties.js";
-import { decodeConnect, readLevel } from "../../../src/edges/mqtt/packets/connect.js";
-import { checkHeader, checkLength } from "../../../src/edges/mqtt/packets/fixed-header.js";
-import { Framer } from "../../../src/edges/mqtt/packets/framer.js";
-import { PacketType } from "../../../src/edges/mqtt/packets/protocol.js";
-import { readPublish } from "../../../src/edges/mqtt/packets/publish.js";
-import { PacketRefused } from "../../../src/edges/mqtt/packets/refusal.js";
+import { decodeConnect, readLevel } from "../../../src/protocols/mqtt/packets/connect.js";
+import { checkHeader, checkLength } from "../../../src/protocols/mqtt/packets/fixed-header.js";
+import { Framer } from "../../../src/protocols/mqtt/packets/framer.js";
+import { PacketType } from "../../../src/protocols/mqtt/packets/protocol.js";
+import { readPublish } from "../../../src/protocols/mqtt/packets/publish.js";
+import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.js";
 import { decodeSimple } from "../../integration/mqtt/support/decode-simple.js";
 import { GOOD_PACKETS } from "../../unit/mqtt/packets/good-packets.js";
 import { must, type Target } from "../target.js";

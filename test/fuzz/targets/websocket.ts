@@ -6,7 +6,7 @@
 import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import { WebSocketServer } from "ws";
-import { WebSocketStream } from "../../../src/edges/http/server/websocket-stream.js";
+import { WebSocketStream } from "../../../src/protocols/http/server/websocket-stream.js";
 import { connectPacket, publishPacket, subscribePacket } from "../../integration/mqtt/support/raw-client.js";
 import { serverFrames } from "../../support/websocket-frames.js";
 import { FuzzSocket, leave, turnOfLoop } from "../edges.js";

@@ -6,7 +6,7 @@ import { buffer } from "node:stream/consumers";
 import { generate } from "mqtt-packet";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { makeCertificate, tlsFlags } from "../../../load/lib/tls.js";
-import { PacketType } from "../../../src/edges/mqtt/packets/protocol.js";
+import { PacketType } from "../../../src/protocols/mqtt/packets/protocol.js";
 import { sample } from "../../support/effort.js";
 import { type Cell, follow, HTTP_PROBES, PROBES, pairOf, TRANSPORTS } from "./matrix-probes.js";
 import { ask, Device, http2Fetch, type Proof, Stage, tokenOf } from "./matrix-stage.js";

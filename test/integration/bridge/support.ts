@@ -1,7 +1,7 @@
 /** A node that has bridges, and clients on either side of one. */
 import { connectAsync, type IClientOptions, type IPublishPacket, type MqttClient } from "mqtt";
 import { expect, onTestFinished } from "vitest";
-import type { ConsumerJson } from "../../../src/edges/http/consumers/consumer-json.js";
+import type { ConsumerJson } from "../../../src/protocols/http/consumers/consumer-json.js";
 import type { Api } from "../consumers/api.js";
 import { eventually } from "../tls/support.js";
 

@@ -5,7 +5,7 @@ import { expect, it } from "vitest";
 import { accessFile, parseAccessFile } from "../../../src/cli/access/access-file.js";
 import { fileText } from "../../../src/cli/access/given-input.js";
 import { splitLine } from "../../../src/cli/completion/shell-words.js";
-import { assertParsable, entryLimit } from "../../../src/edges/http/request/json-body.js";
+import { assertParsable, entryLimit } from "../../../src/protocols/http/request/json-body.js";
 import { closedHost, HASH, PASSWORD } from "../http/access/closed-host.js";
 import { run } from "./in-process.js";
 import { emptyFolder } from "./pseudo-terminal.js";

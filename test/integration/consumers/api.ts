@@ -1,6 +1,6 @@
 /** The routes of consumers as one login calls them at one node. */
 import { expect } from "vitest";
-import type { ConsumerJson } from "../../../src/edges/http/consumers/consumer-json.js";
+import type { ConsumerJson } from "../../../src/protocols/http/consumers/consumer-json.js";
 import { eventually } from "../../support/eventually.js";
 import { ask, type Headers } from "../http/access/closed-host.js";
 

@@ -1,6 +1,6 @@
 /** Whether a webhook's retries count as the operator's own, and the time after which it gives a message up. */
 import { afterAll, beforeAll, expect, it } from "vitest";
-import { assertKnown, replaced, storable } from "../../../src/edges/http/consumers/consumer-settings.js";
+import { assertKnown, replaced, storable } from "../../../src/protocols/http/consumers/consumer-settings.js";
 import { receiver } from "../../support/endpoints.js";
 import { startTestNode, type TestNode } from "../../support/test-node.js";
 import { Api } from "./api.js";

@@ -3,7 +3,7 @@ import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { expect, it, onTestFinished } from "vitest";
 import { accepts, freePort } from "../../../load/lib/support.js";
-import { makeDestination } from "../../../src/edges/webhook/destination.js";
+import { makeDestination } from "../../../src/protocols/webhook/destination.js";
 import { readText } from "../../tidy/source.js";
 import { MESSAGE, testSender } from "../../unit/webhook/support.js";
 import { saying } from "../cli/support.js";

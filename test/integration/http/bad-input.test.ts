@@ -1,6 +1,6 @@
 /** What strangers send: no HTTP, too much of it, too slowly. Each gets the protocol's own error and a closed connection. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { SocketBudget } from "../../../src/edges/socket-budget.js";
+import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { jsonOf } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
 import { parsedResponse, problemCodeIn, RawConnection } from "../../support/raw-http.js";

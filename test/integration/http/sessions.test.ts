@@ -7,7 +7,7 @@ import type {
   Will,
 } from "../../../src/commands/command.js";
 import { NO_PROPERTIES, SESSION_NEVER_EXPIRES } from "../../../src/commands/command.js";
-import type { ConnectedClient } from "../../../src/edges/edge.js";
+import type { ConnectedClient } from "../../../src/protocols/edge.js";
 import type { CommandResult, Opened } from "../../../src/state-machine/effects.js";
 import { expectProblem } from "../../support/answers.js";
 import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";

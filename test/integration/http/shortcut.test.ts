@@ -2,7 +2,7 @@
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import type { Socket } from "node:net";
 import { expect, it, onTestFinished } from "vitest";
-import type { HttpEdgeOptions } from "../../../src/edges/http/server/server.js";
+import type { HttpEdgeOptions } from "../../../src/protocols/http/server/server.js";
 import { startHttpHost } from "../../support/http-edge-host.js";
 import { parsedResponse, RawConnection } from "../../support/raw-http.js";
 import { until } from "../../support/until.js";

@@ -4,8 +4,8 @@
  */
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { HttpListener } from "../../../src/edges/http/server/listener.js";
-import { SocketBudget } from "../../../src/edges/socket-budget.js";
+import { HttpListener } from "../../../src/protocols/http/server/listener.js";
+import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { createMetrics } from "../../../src/runtime/metrics.js";
 import { startHttpHost } from "../../support/http-edge-host.js";
 import { ManualClock } from "../../support/manual-clock.js";

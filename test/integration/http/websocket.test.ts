@@ -1,8 +1,8 @@
 /** What travels on a WebSocket at GET /mqtt, what it may cost, and how it ends. Who serves MQTT is in the test's hand. */
 import { once } from "node:events";
 import { afterEach, describe, expect, it } from "vitest";
-import { SocketBudget } from "../../../src/edges/socket-budget.js";
 import { limits } from "../../../src/limits/limits.js";
+import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { clientFrame, Opcode } from "../../support/websocket-frames.js";
 import {
   bytesFrom,

@@ -1,10 +1,10 @@
 /** Rates, history, lag and ranking under a manual clock. */
 import fc from "fast-check";
 import { expect, it, onTestFinished } from "vitest";
-import { Ranking } from "../../../src/edges/http/routes/ranking.js";
 import { History } from "../../../src/overview/history.js";
 import { type Backlog, Lags } from "../../../src/overview/lags.js";
 import { Meters, STEP_MS } from "../../../src/overview/meters.js";
+import { Ranking } from "../../../src/protocols/http/routes/ranking.js";
 import { createMetrics } from "../../../src/runtime/metrics.js";
 import { filterMatches } from "../../../src/topic-names/topic-name.js";
 import { FakeBroker } from "../../support/fake-broker.js";

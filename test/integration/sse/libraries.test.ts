@@ -5,7 +5,7 @@ import { fetchEventSource } from "@microsoft/fetch-event-source";
 import { createParser } from "eventsource-parser";
 import { SSE } from "sse.js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import type { EventStream } from "../../../src/edges/http/stream/stream.js";
+import type { EventStream } from "../../../src/protocols/http/stream/stream.js";
 import { type HttpHost, startHttpHost } from "../../support/http-edge-host.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

@@ -1,6 +1,6 @@
 /** Readers that do not read: what waits for them is bounded, nobody else waits, and who reads on gets everything. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { HEARTBEATS_PER_PERIOD } from "../../../src/edges/http/stream/stream.js";
+import { HEARTBEATS_PER_PERIOD } from "../../../src/protocols/http/stream/stream.js";
 import type { SubscribeRequest, SubscriberSink, Subscription } from "../../../src/topics/subscriber.js";
 import { type HttpHost, HttpTestBroker, startHttpHost } from "../../support/http-edge-host.js";
 import { RawConnection } from "../../support/raw-http.js";

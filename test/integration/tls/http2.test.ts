@@ -13,7 +13,7 @@ import fc from "fast-check";
 import { Agent, fetch } from "undici";
 import { afterAll, expect, onTestFinished, test } from "vitest";
 import { findProgram } from "../../../load/lib/paths.js";
-import { offeredProtocols } from "../../../src/edges/listen/client-hello.js";
+import { offeredProtocols } from "../../../src/protocols/listen/client-hello.js";
 import { until } from "../../support/until.js";
 import { certify, root } from "./certificates.js";
 import { ask2, Exchange, follow2, pinged, sessionAt } from "./http2-client.js";

@@ -11,7 +11,7 @@ import { afterAll, expect, onTestFinished, test } from "vitest";
 import { examineFiles } from "../../../src/cli/doctor/tls-examination.js";
 import { clientContext } from "../../../src/cli/tls/client-files.js";
 import { defaultConfig } from "../../../src/config/config.js";
-import { TlsService } from "../../../src/edges/listen/tls-service.js";
+import { TlsService } from "../../../src/protocols/listen/tls-service.js";
 import { certificateOf } from "../../../src/security/client-certificate.js";
 import { loadCertificate } from "../../../src/security/served-certificate.js";
 import { ManualClock } from "../../support/manual-clock.js";

@@ -1,5 +1,5 @@
 import { expect, onTestFinished, test, vi } from "vitest";
-import { HttpListener } from "../../../src/edges/http/server/listener.js";
+import { HttpListener } from "../../../src/protocols/http/server/listener.js";
 import { json, node } from "../cli/support.js";
 import { ask2, sessionAt } from "./http2-client.js";
 import { askJson, startTlsNode } from "./support.js";

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
-import { StreamWindow } from "../../../src/edges/mqtt/delivery/stream-window.js";
 import { limits } from "../../../src/limits/limits.js";
+import { StreamWindow } from "../../../src/protocols/mqtt/delivery/stream-window.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 test("over TLS the window grows with the bytes that drained quickly, and shrinks on a slow line", () => {

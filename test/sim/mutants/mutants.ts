@@ -26,7 +26,7 @@ const LOOP = "dist/cluster/ready-loop.js";
 const LOG = "dist/cluster/log";
 const STORE = "dist/src/store";
 const MACHINE = "dist/src/state-machine";
-const MQTT = "dist/src/edges/mqtt";
+const MQTT = "dist/src/protocols/mqtt";
 
 /** What the simulator says when the histories of two nodes differ. */
 const DIVERGED =

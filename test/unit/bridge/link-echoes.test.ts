@@ -1,6 +1,6 @@
 /** A bridge's own messages, as a broker without No Local sends them back. */
 import { expect, it } from "vitest";
-import { Echoes } from "../../../src/edges/bridge/link-echoes.js";
+import { Echoes } from "../../../src/protocols/bridge/link-echoes.js";
 import { ManualClock } from "../../support/manual-clock.js";
 import { linkMessage } from "./played-bridge.js";
 

@@ -4,11 +4,11 @@ import { type AddressInfo, createServer, type Socket } from "node:net";
 import { generate } from "mqtt-packet";
 import { expect, it, vi } from "vitest";
 import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
-import { createDialer } from "../../../src/edges/bridge/link.js";
-import { SocketBudget } from "../../../src/edges/socket-budget.js";
-import { systemDial } from "../../../src/edges/webhook/connect.js";
-import { createGuard } from "../../../src/edges/webhook/guard.js";
 import { limits } from "../../../src/limits/limits.js";
+import { createDialer } from "../../../src/protocols/bridge/link.js";
+import { SocketBudget } from "../../../src/protocols/socket-budget.js";
+import { systemDial } from "../../../src/protocols/webhook/connect.js";
+import { createGuard } from "../../../src/protocols/webhook/guard.js";
 import { bridgeSettings } from "../../support/bridge-settings.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

@@ -3,8 +3,8 @@ import { IncomingMessage } from "node:http";
 import { Socket } from "node:net";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { BodyReader } from "../../../src/edges/http/request/body.js";
 import { limits } from "../../../src/limits/limits.js";
+import { BodyReader } from "../../../src/protocols/http/request/body.js";
 import { systemClock } from "../../../src/runtime/clock.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

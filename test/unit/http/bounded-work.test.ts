@@ -5,11 +5,11 @@ import fc from "fast-check";
 import type { FastifyRequest } from "fastify";
 import { expect, it } from "vitest";
 import * as z from "zod";
-import { AnswerText } from "../../../src/edges/http/answer-text.js";
-import { BodyReader } from "../../../src/edges/http/request/body.js";
-import { bodyOf } from "../../../src/edges/http/request/json-body.js";
-import { Turns } from "../../../src/edges/http/turns.js";
 import { limits } from "../../../src/limits/limits.js";
+import { AnswerText } from "../../../src/protocols/http/answer-text.js";
+import { BodyReader } from "../../../src/protocols/http/request/body.js";
+import { bodyOf } from "../../../src/protocols/http/request/json-body.js";
+import { Turns } from "../../../src/protocols/http/turns.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 const response = (): ServerResponse => new ServerResponse(new IncomingMessage(new Socket()));

@@ -1,9 +1,9 @@
 /** A batch as bytes in each format, its chunk framing, and the writer under it. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { envelopeJson } from "../../../src/edges/http/message/envelope.js";
-import { BatchBuffer, chunkOf, NO_BYTES } from "../../../src/edges/http/stream/chunked.js";
-import { createStreamFormats } from "../../../src/edges/http/stream/stream-formats.js";
+import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
+import { BatchBuffer, chunkOf, NO_BYTES } from "../../../src/protocols/http/stream/chunked.js";
+import { createStreamFormats } from "../../../src/protocols/http/stream/stream-formats.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import { FilterSet } from "../../../src/topics/filter-set.js";
 import { anyText } from "../../support/any-text.js";

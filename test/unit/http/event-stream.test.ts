@@ -2,7 +2,7 @@
 import { createParser, type EventSourceMessage } from "eventsource-parser";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { BatchBuffer } from "../../../src/edges/http/stream/chunked.js";
+import { BatchBuffer } from "../../../src/protocols/http/stream/chunked.js";
 import {
   COMMENT,
   deletedEvent,
@@ -11,7 +11,7 @@ import {
   retryField,
   writePayload,
   writeRecord,
-} from "../../../src/edges/http/stream/stream-formats.js";
+} from "../../../src/protocols/http/stream/stream-formats.js";
 import { anyText } from "../../support/any-text.js";
 
 function written(write: (writer: BatchBuffer) => void): string {

@@ -1,7 +1,7 @@
 /** Which `Host` headers are a node's own. */
 import { describe, expect, it } from "vitest";
-import { HostNames } from "../../../src/edges/http/request/origins.js";
 import { limits } from "../../../src/limits/limits.js";
+import { HostNames } from "../../../src/protocols/http/request/origins.js";
 
 const given = new HostNames(["Broker.example", "10.example"], ["https://app.example:8443"], "Workshop");
 

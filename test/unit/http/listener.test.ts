@@ -1,7 +1,7 @@
 /** How long a stranger may take over HTTP, where nobody says otherwise. */
 import { expect, it } from "vitest";
-import { HttpListener } from "../../../src/edges/http/server/listener.js";
-import { SocketBudget } from "../../../src/edges/socket-budget.js";
+import { HttpListener } from "../../../src/protocols/http/server/listener.js";
+import { SocketBudget } from "../../../src/protocols/socket-budget.js";
 import { systemClock } from "../../../src/runtime/clock.js";
 import { createMetrics } from "../../../src/runtime/metrics.js";
 

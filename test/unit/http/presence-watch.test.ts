@@ -2,7 +2,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { expect, it, vi } from "vitest";
-import { PresenceWatch } from "../../../src/edges/http/stream/presence-watch.js";
+import { PresenceWatch } from "../../../src/protocols/http/stream/presence-watch.js";
 import { findUnanswered } from "../../../src/runtime/tcp-table.js";
 import { ManualClock } from "../../support/manual-clock.js";
 

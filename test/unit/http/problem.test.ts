@@ -1,9 +1,14 @@
 /** Errors as problems, and which pages may read them. */
 import type { IncomingMessage } from "node:http";
 import { describe, expect, it } from "vitest";
-import { problemBytes, problemOf, problemOfError, STATUS_BY_CODE } from "../../../src/edges/http/problem.js";
-import { Cors } from "../../../src/edges/http/request/origins.js";
 import { ERROR_CODES, type ErrorCode, JangadaError } from "../../../src/errors.js";
+import {
+  problemBytes,
+  problemOf,
+  problemOfError,
+  STATUS_BY_CODE,
+} from "../../../src/protocols/http/problem.js";
+import { Cors } from "../../../src/protocols/http/request/origins.js";
 
 const CODES = Object.keys(ERROR_CODES) as ErrorCode[];
 

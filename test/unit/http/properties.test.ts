@@ -8,8 +8,12 @@ import {
   type MessageProperties,
   readMessageProperties,
 } from "../../../src/commands/message-properties.js";
-import { propertiesJson, propertiesOf, propertyHeaders } from "../../../src/edges/http/message/properties.js";
 import { limits } from "../../../src/limits/limits.js";
+import {
+  propertiesJson,
+  propertiesOf,
+  propertyHeaders,
+} from "../../../src/protocols/http/message/properties.js";
 import { isPrintable } from "../../../src/topic-names/topic-name.js";
 import { anyText } from "../../support/any-text.js";
 

@@ -1,17 +1,17 @@
 /** What the edge reads out of a request before it does anything: type wanted, query, topic in the path, publish target. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { PublishTargets, publishTargetOf } from "../../../src/edges/http/publish/publish-target.js";
-import { preferredType } from "../../../src/edges/http/request/accept.js";
-import { Query } from "../../../src/edges/http/request/query.js";
+import { PublishTargets, publishTargetOf } from "../../../src/protocols/http/publish/publish-target.js";
+import { preferredType } from "../../../src/protocols/http/request/accept.js";
+import { Query } from "../../../src/protocols/http/request/query.js";
 import {
   topicFilterOf,
   topicNameOf,
   topicSegment,
   topicSpellings,
   withTopicInPath,
-} from "../../../src/edges/http/request/topic-path.js";
-import { RouteTable } from "../../../src/edges/http/server/app.js";
+} from "../../../src/protocols/http/request/topic-path.js";
+import { RouteTable } from "../../../src/protocols/http/server/app.js";
 
 describe("the type a client wants (RFC 9110, 12.5.1)", () => {
   const offers = ["application/json", "application/x-ndjson"] as const;

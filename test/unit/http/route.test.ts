@@ -1,10 +1,10 @@
 /** One declaration of a route validates its input, types its handler and gives its OpenAPI. */
 import { expect, expectTypeOf, it } from "vitest";
 import * as z from "zod";
-import { flag, queryOf } from "../../../src/edges/http/request/query.js";
-import { paramsOf, topicParams } from "../../../src/edges/http/request/topic-path.js";
-import { openApiText } from "../../../src/edges/http/routes/openapi.js";
-import { route } from "../../../src/edges/http/routes/route.js";
+import { flag, queryOf } from "../../../src/protocols/http/request/query.js";
+import { paramsOf, topicParams } from "../../../src/protocols/http/request/topic-path.js";
+import { openApiText } from "../../../src/protocols/http/routes/openapi.js";
+import { route } from "../../../src/protocols/http/routes/route.js";
 
 const query = {
   name: z.string().min(1),

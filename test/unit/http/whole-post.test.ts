@@ -2,7 +2,7 @@ import { createServer } from "node:http";
 import { Duplex } from "node:stream";
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { readWholePost } from "../../../src/edges/http/server/shortcut.js";
+import { readWholePost } from "../../../src/protocols/http/server/shortcut.js";
 import { sample } from "../../support/effort.js";
 
 const post = (...lines: string[]): string =>

@@ -1,8 +1,8 @@
 /** Packets out of chunks: whatever the cuts, the same packets; nothing is buffered for a header that is refused. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { Framer } from "../../../src/edges/mqtt/packets/framer.js";
-import { PacketRefused } from "../../../src/edges/mqtt/packets/refusal.js";
+import { Framer } from "../../../src/protocols/mqtt/packets/framer.js";
+import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.js";
 import { packet } from "../../integration/mqtt/support/raw-client.js";
 
 interface Log {

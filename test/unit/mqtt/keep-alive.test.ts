@@ -1,6 +1,6 @@
 /** Silence, measured. */
 import { expect, it } from "vitest";
-import { KeepAlive } from "../../../src/edges/mqtt/keep-alive.js";
+import { KeepAlive } from "../../../src/protocols/mqtt/keep-alive.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function create(keepAliveSeconds: number): {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import type { AckType } from "../../../src/edges/mqtt/packets/acknowledgement.js";
-import { LEVEL_3_1_1, LEVEL_5, PacketType } from "../../../src/edges/mqtt/packets/protocol.js";
-import { Reason } from "../../../src/edges/mqtt/packets/reason-codes.js";
-import { type PublishAnswer, PublishWindow } from "../../../src/edges/mqtt/publish-window.js";
+import type { AckType } from "../../../src/protocols/mqtt/packets/acknowledgement.js";
+import { LEVEL_3_1_1, LEVEL_5, PacketType } from "../../../src/protocols/mqtt/packets/protocol.js";
+import { Reason } from "../../../src/protocols/mqtt/packets/reason-codes.js";
+import { type PublishAnswer, PublishWindow } from "../../../src/protocols/mqtt/publish-window.js";
 import type { CommandResult } from "../../../src/state-machine/effects.js";
 import { collect } from "../../support/garbage.js";
 

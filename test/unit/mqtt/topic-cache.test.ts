@@ -1,8 +1,8 @@
 /** Topic names by their bytes: the cache must not change any answer. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { PacketRefused } from "../../../src/edges/mqtt/packets/refusal.js";
-import { TopicCache } from "../../../src/edges/mqtt/packets/topic-cache.js";
+import { PacketRefused } from "../../../src/protocols/mqtt/packets/refusal.js";
+import { TopicCache } from "../../../src/protocols/mqtt/packets/topic-cache.js";
 
 function answer(cache: TopicCache, bytes: Buffer): string | null {
   const padded = Buffer.concat([Buffer.from("<"), bytes, Buffer.from(">")]);

@@ -1,6 +1,6 @@
 /** Addresses and secrets, as the state keeps them and as lists show them. */
 import { expect, it } from "vitest";
-import { describeDestination, makeDestination, urlOf } from "../../../src/edges/webhook/destination.js";
+import { describeDestination, makeDestination, urlOf } from "../../../src/protocols/webhook/destination.js";
 
 const make = (url: string, before = "") => makeDestination({ url, body: "record" }, before);
 

@@ -2,13 +2,13 @@
 import { onTestFinished } from "vitest";
 import { ADDRESS_CLASSES } from "../../../src/config/networks.js";
 import type { Push, PushOutcome } from "../../../src/consumers/sender.js";
-import { envelopeJson } from "../../../src/edges/http/message/envelope.js";
-import { propertyHeaders } from "../../../src/edges/http/message/properties.js";
-import { SocketBudget } from "../../../src/edges/socket-budget.js";
-import { systemDial } from "../../../src/edges/webhook/connect.js";
-import { makeDestination } from "../../../src/edges/webhook/destination.js";
-import { createGuard } from "../../../src/edges/webhook/guard.js";
-import { createWebhookSender, type SenderParts } from "../../../src/edges/webhook/sender.js";
+import { envelopeJson } from "../../../src/protocols/http/message/envelope.js";
+import { propertyHeaders } from "../../../src/protocols/http/message/properties.js";
+import { SocketBudget } from "../../../src/protocols/socket-budget.js";
+import { systemDial } from "../../../src/protocols/webhook/connect.js";
+import { makeDestination } from "../../../src/protocols/webhook/destination.js";
+import { createGuard } from "../../../src/protocols/webhook/guard.js";
+import { createWebhookSender, type SenderParts } from "../../../src/protocols/webhook/sender.js";
 import { systemClock } from "../../../src/runtime/clock.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 

@@ -2,7 +2,7 @@
 import { createHmac } from "node:crypto";
 import { expect, onTestFinished } from "vitest";
 import type { AccessChange } from "../../../../src/access/model.js";
-import type { HttpEdgeOptions } from "../../../../src/edges/http/server/server.js";
+import type { HttpEdgeOptions } from "../../../../src/protocols/http/server/server.js";
 import { createLogger } from "../../../../src/runtime/logger.js";
 import { createAuthenticator } from "../../../../src/security/authenticator.js";
 import { Gate } from "../../../../src/security/gate.js";

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { Agent, request } from "node:http";
 import Fastify from "fastify";
 import { expect, it } from "vitest";
-import type { HttpContext } from "../../../../src/edges/http/context.js";
-import { guardRoutes } from "../../../../src/edges/http/routes/guarded-routes.js";
+import type { HttpContext } from "../../../../src/protocols/http/context.js";
+import { guardRoutes } from "../../../../src/protocols/http/routes/guarded-routes.js";
 import { RawConnection } from "../../../support/raw-http.js";
 import { as, closedHost, grant, type Headers, openHost, PASSWORD, user } from "./closed-host.js";
 

@@ -1,9 +1,9 @@
 /** Packets that one decoder each reads whole, as the connection picks it: all but CONNECT and PUBLISH. */
-import { type AckType, decodeAck } from "../../../../src/edges/mqtt/packets/acknowledgement.js";
-import { checkAuth } from "../../../../src/edges/mqtt/packets/auth.js";
-import { decodeDisconnect } from "../../../../src/edges/mqtt/packets/disconnect.js";
-import { PacketType } from "../../../../src/edges/mqtt/packets/protocol.js";
-import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/edges/mqtt/packets/subscribe.js";
+import { type AckType, decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
+import { checkAuth } from "../../../../src/protocols/mqtt/packets/auth.js";
+import { decodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
+import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.js";
+import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/protocols/mqtt/packets/subscribe.js";
 
 /** The body of a packet of this type lies from `start` to `end`. Throws `PacketRefused`. */
 export function decodeSimple(level: 4 | 5, type: number, chunk: Buffer, start: number, end: number): unknown {

@@ -1,9 +1,13 @@
 /** The MQTT edge on a free port with a broker that the test has in hand. */
 
 import { SESSION_NEVER_EXPIRES } from "../../../../src/commands/command.js";
-import { createMqttEdge, type MqttEdge, type MqttEdgeOptions } from "../../../../src/edges/mqtt/server.js";
-import { SocketBudget } from "../../../../src/edges/socket-budget.js";
 import { Presences } from "../../../../src/presence/presences.js";
+import {
+  createMqttEdge,
+  type MqttEdge,
+  type MqttEdgeOptions,
+} from "../../../../src/protocols/mqtt/server.js";
+import { SocketBudget } from "../../../../src/protocols/socket-budget.js";
 import { systemClock } from "../../../../src/runtime/clock.js";
 import { silentLogger } from "../../../../src/runtime/logger.js";
 import type { EdgeMetrics, Total } from "../../../../src/runtime/metrics.js";

@@ -1,7 +1,7 @@
 /** The table of open exchanges, beside a map that says the same. */
 import fc from "fast-check";
 import { expect, it } from "vitest";
-import { ExchangeTable, LIVE, Stage } from "../../../../src/edges/mqtt/delivery/exchange-table.js";
+import { ExchangeTable, LIVE, Stage } from "../../../../src/protocols/mqtt/delivery/exchange-table.js";
 
 const id = fc.oneof(
   fc.integer({ min: 1, max: 40 }),

@@ -1,8 +1,8 @@
 /** How much a session that comes back is told to have lost. */
 import { expect, test } from "vitest";
-import { createDeliveryContext } from "../../../../src/edges/mqtt/delivery/context.js";
-import { Delivery } from "../../../../src/edges/mqtt/delivery/delivery.js";
-import { lostMessages } from "../../../../src/edges/mqtt/delivery/lost.js";
+import { createDeliveryContext } from "../../../../src/protocols/mqtt/delivery/context.js";
+import { Delivery } from "../../../../src/protocols/mqtt/delivery/delivery.js";
+import { lostMessages } from "../../../../src/protocols/mqtt/delivery/lost.js";
 import { keptSession, standing } from "./support/session.js";
 
 test.each([

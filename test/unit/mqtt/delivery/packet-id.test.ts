@@ -1,6 +1,6 @@
 /** Identifiers from positions. */
 import { expect, test } from "vitest";
-import { PACKET_IDS, packetIdOf } from "../../../../src/edges/mqtt/delivery/packet-id.js";
+import { PACKET_IDS, packetIdOf } from "../../../../src/protocols/mqtt/delivery/packet-id.js";
 
 test.each([
   [1, 1],

@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { parser as createParser, type IPublishPacket } from "mqtt-packet";
 import { describe, expect, it } from "vitest";
-import { packetIdOf } from "../../../../src/edges/mqtt/delivery/packet-id.js";
-import { PublishEncoder } from "../../../../src/edges/mqtt/delivery/publish-encoder.js";
+import { packetIdOf } from "../../../../src/protocols/mqtt/delivery/packet-id.js";
+import { PublishEncoder } from "../../../../src/protocols/mqtt/delivery/publish-encoder.js";
 import type { StoredMessage } from "../../../../src/state-machine/effects.js";
 import { type Filter, FilterSet } from "../../../../src/topics/filter-set.js";
 

@@ -1,6 +1,6 @@
 /** The filters of a session along the stream, by table. */
 import { expect, test } from "vitest";
-import { wayOf } from "../../../../src/edges/mqtt/delivery/schedule.js";
+import { wayOf } from "../../../../src/protocols/mqtt/delivery/schedule.js";
 import type { SessionSubscription } from "../../../../src/state-machine/sessions/session-view.js";
 import { standing } from "./support/session.js";
 

@@ -6,9 +6,9 @@ import {
   encodeAck,
   encodeAckWithReasonString,
   writeAck,
-} from "../../../../src/edges/mqtt/packets/acknowledgement.js";
-import { PacketType } from "../../../../src/edges/mqtt/packets/protocol.js";
-import { Reason } from "../../../../src/edges/mqtt/packets/reason-codes.js";
+} from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
+import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.js";
+import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
 import { bytes } from "../../../integration/mqtt/support/raw-client.js";
 import { MALFORMED, outcome, PROTOCOL_ERROR } from "./outcome.js";
 

@@ -4,8 +4,8 @@ import {
   type Connack,
   encodeConnack,
   unsupportedVersionConnack,
-} from "../../../../src/edges/mqtt/packets/connack.js";
-import { Reason } from "../../../../src/edges/mqtt/packets/reason-codes.js";
+} from "../../../../src/protocols/mqtt/packets/connack.js";
+import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
 import { bytes } from "../../../integration/mqtt/support/raw-client.js";
 
 const ACCEPTED: Connack = { sessionPresent: false, reason: Reason.Success };

@@ -1,7 +1,7 @@
 /** DISCONNECT (MQTT 5.0, 3.14), bytes and values. */
 import { describe, expect, it } from "vitest";
-import { decodeDisconnect, encodeDisconnect } from "../../../../src/edges/mqtt/packets/disconnect.js";
-import { Reason } from "../../../../src/edges/mqtt/packets/reason-codes.js";
+import { decodeDisconnect, encodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
+import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
 import { bytes } from "../../../integration/mqtt/support/raw-client.js";
 import { outcome } from "./outcome.js";
 

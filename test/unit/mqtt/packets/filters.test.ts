@@ -1,13 +1,13 @@
 /** SUBSCRIBE, SUBACK, UNSUBSCRIBE and UNSUBACK (MQTT 3.1.1 and 5.0, 3.8 to 3.11). */
 import { describe, expect, it } from "vitest";
-import { Reason } from "../../../../src/edges/mqtt/packets/reason-codes.js";
+import { limits } from "../../../../src/limits/limits.js";
+import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
 import {
   decodeSubscribe,
   decodeUnsubscribe,
   encodeSuback,
   encodeUnsuback,
-} from "../../../../src/edges/mqtt/packets/subscribe.js";
-import { limits } from "../../../../src/limits/limits.js";
+} from "../../../../src/protocols/mqtt/packets/subscribe.js";
 import { bytes, text } from "../../../integration/mqtt/support/raw-client.js";
 import { MALFORMED, outcome, PROTOCOL_ERROR } from "./outcome.js";
 

@@ -1,12 +1,12 @@
 /** Fixed headers (MQTT 3.1.1, 2.2; 5.0, 2.1): every first byte, and lengths. */
 import { describe, expect, it } from "vitest";
+import { limits } from "../../../../src/limits/limits.js";
 import {
   checkHeader,
   checkLength,
   PACKET_BYTES_MAX,
   publishBytesMax,
-} from "../../../../src/edges/mqtt/packets/fixed-header.js";
-import { limits } from "../../../../src/limits/limits.js";
+} from "../../../../src/protocols/mqtt/packets/fixed-header.js";
 import { MALFORMED, PROTOCOL_ERROR, refusalOr } from "./outcome.js";
 
 const PAYLOAD_MAX = 1_000_000;

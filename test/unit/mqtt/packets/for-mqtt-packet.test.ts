@@ -1,11 +1,11 @@
 /** What we write, a codec of another hand reads. */
 import { type Packet, parser } from "mqtt-packet";
 import { expect, it } from "vitest";
-import { encodeAck } from "../../../../src/edges/mqtt/packets/acknowledgement.js";
-import { encodeConnack } from "../../../../src/edges/mqtt/packets/connack.js";
-import { encodeDisconnect } from "../../../../src/edges/mqtt/packets/disconnect.js";
-import { Reason } from "../../../../src/edges/mqtt/packets/reason-codes.js";
-import { encodeSuback, encodeUnsuback } from "../../../../src/edges/mqtt/packets/subscribe.js";
+import { encodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
+import { encodeConnack } from "../../../../src/protocols/mqtt/packets/connack.js";
+import { encodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
+import { Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
+import { encodeSuback, encodeUnsuback } from "../../../../src/protocols/mqtt/packets/subscribe.js";
 
 /** A packet that we wrote, in the hands of the other codec. */
 function theirs(written: Buffer | null, protocolVersion: 4 | 5): Packet {

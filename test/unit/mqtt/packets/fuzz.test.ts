@@ -2,12 +2,12 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { readMessageProperties } from "../../../../src/commands/message-properties.js";
-import { decodeConnect, readLevel } from "../../../../src/edges/mqtt/packets/connect.js";
-import { checkHeader } from "../../../../src/edges/mqtt/packets/fixed-header.js";
-import { Framer } from "../../../../src/edges/mqtt/packets/framer.js";
-import { PacketType } from "../../../../src/edges/mqtt/packets/protocol.js";
-import { readPublish } from "../../../../src/edges/mqtt/packets/publish.js";
 import { limits } from "../../../../src/limits/limits.js";
+import { decodeConnect, readLevel } from "../../../../src/protocols/mqtt/packets/connect.js";
+import { checkHeader } from "../../../../src/protocols/mqtt/packets/fixed-header.js";
+import { Framer } from "../../../../src/protocols/mqtt/packets/framer.js";
+import { PacketType } from "../../../../src/protocols/mqtt/packets/protocol.js";
+import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";
 import { decodeSimple } from "../../../integration/mqtt/support/decode-simple.js";
 import { bytes, packet, text } from "../../../integration/mqtt/support/raw-client.js";
 import { GOOD_PACKETS } from "./good-packets.js";

@@ -1,5 +1,5 @@
 /** What a decoder makes of bytes: the value, or the code and reason of its refusal. */
-import { PacketRefused } from "../../../../src/edges/mqtt/packets/refusal.js";
+import { PacketRefused } from "../../../../src/protocols/mqtt/packets/refusal.js";
 import { bytes } from "../../../integration/mqtt/support/raw-client.js";
 
 export type Decode<Value> = (bytes: Buffer, start: number, end: number) => Value;

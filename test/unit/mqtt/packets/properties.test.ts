@@ -1,11 +1,11 @@
 /** Properties (MQTT 5.0, 2.2.2): every identifier in every packet that a client sends, and everything that can be wrong with one. */
 import { describe, expect, it } from "vitest";
-import { decodeAck } from "../../../../src/edges/mqtt/packets/acknowledgement.js";
-import { checkAuth } from "../../../../src/edges/mqtt/packets/auth.js";
-import { decodeConnect } from "../../../../src/edges/mqtt/packets/connect.js";
-import { decodeDisconnect } from "../../../../src/edges/mqtt/packets/disconnect.js";
-import { readPublish } from "../../../../src/edges/mqtt/packets/publish.js";
-import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/edges/mqtt/packets/subscribe.js";
+import { decodeAck } from "../../../../src/protocols/mqtt/packets/acknowledgement.js";
+import { checkAuth } from "../../../../src/protocols/mqtt/packets/auth.js";
+import { decodeConnect } from "../../../../src/protocols/mqtt/packets/connect.js";
+import { decodeDisconnect } from "../../../../src/protocols/mqtt/packets/disconnect.js";
+import { readPublish } from "../../../../src/protocols/mqtt/packets/publish.js";
+import { decodeSubscribe, decodeUnsubscribe } from "../../../../src/protocols/mqtt/packets/subscribe.js";
 import { bytes } from "../../../integration/mqtt/support/raw-client.js";
 import { type Decode, MALFORMED, outcome, PROTOCOL_ERROR, section } from "./outcome.js";
 

@@ -1,14 +1,14 @@
 /** Reason codes (MQTT 5.0, 2.4) and how our errors are said in them. */
 import { describe, expect, it } from "vitest";
-import { ALLOWED_REASONS, Reason } from "../../../../src/edges/mqtt/packets/reason-codes.js";
+import { ERROR_CODES, type ErrorCode } from "../../../../src/errors.js";
+import { ALLOWED_REASONS, Reason } from "../../../../src/protocols/mqtt/packets/reason-codes.js";
 import {
   meaningOf,
   PacketRefused,
   type RefusalCode,
   reasonFor,
   returnCodeOf,
-} from "../../../../src/edges/mqtt/packets/refusal.js";
-import { ERROR_CODES, type ErrorCode } from "../../../../src/errors.js";
+} from "../../../../src/protocols/mqtt/packets/refusal.js";
 
 const ANSWERS = ["connack", "puback", "pubrec", "suback", "unsuback", "disconnect"] as const;
 const isErrorCode = (code: string): code is ErrorCode => code in ERROR_CODES;

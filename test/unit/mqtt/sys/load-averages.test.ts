@@ -1,6 +1,6 @@
 /** Moving averages of events a minute. */
 import { expect, it } from "vitest";
-import { LoadAverages } from "../../../../src/edges/mqtt/sys/sys-topics.js";
+import { LoadAverages } from "../../../../src/protocols/mqtt/sys/sys-topics.js";
 
 const STEP_MS = 10_000;
 

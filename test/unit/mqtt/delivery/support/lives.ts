@@ -5,7 +5,7 @@
 import type { Packet } from "mqtt-packet";
 import { expect } from "vitest";
 import type { SubscriptionOptions } from "../../../../../src/commands/command.js";
-import { PacketRefused } from "../../../../../src/edges/mqtt/packets/refusal.js";
+import { PacketRefused } from "../../../../../src/protocols/mqtt/packets/refusal.js";
 import type { StoredMessage } from "../../../../../src/state-machine/effects.js";
 import { filterMatches } from "../../../../../src/topic-names/topic-name.js";
 import { seededRandom } from "../../../../support/seeded-random.js";

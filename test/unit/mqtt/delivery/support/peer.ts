@@ -7,8 +7,8 @@ import {
   createDeliveryContext,
   type DeliveryContext,
   type DeliveryOptions,
-} from "../../../../../src/edges/mqtt/delivery/context.js";
-import { Delivery } from "../../../../../src/edges/mqtt/delivery/delivery.js";
+} from "../../../../../src/protocols/mqtt/delivery/context.js";
+import { Delivery } from "../../../../../src/protocols/mqtt/delivery/delivery.js";
 import { silentLogger } from "../../../../../src/runtime/logger.js";
 import { TurnBudget } from "../../../../../src/runtime/turn-budget.js";
 import type { Session } from "../../../../../src/state-machine/sessions/session-view.js";

@@ -1,4 +1,4 @@
-/** The fields of a bridge in requests and answers. What they must satisfy together is checked in edges/bridge/destination.ts. */
+/** The fields of a bridge in requests and answers. What they must satisfy together is checked in protocols/bridge/destination.ts. */
 import * as z from "zod";
 import { NOTIFICATIONS, PROTOCOLS } from "../../../consumers/bridge/bridge-settings.js";
 import { limits } from "../../../limits/limits.js";

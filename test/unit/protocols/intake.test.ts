@@ -1,6 +1,6 @@
 /** Accepted connections on their way to being read, under a clock that the test moves. */
 import { expect, it } from "vitest";
-import { Intake } from "../../../src/edges/listen/ports.js";
+import { Intake } from "../../../src/protocols/listen/ports.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
 function intakeOf(isBusy?: () => boolean) {

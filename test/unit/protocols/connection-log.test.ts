@@ -6,7 +6,7 @@ import {
   KICKED,
   LINES_PER_PERIOD_MAX,
   PERIOD_MS,
-} from "../../../src/edges/connection-log.js";
+} from "../../../src/protocols/connection-log.js";
 import { createLogger } from "../../../src/runtime/logger.js";
 import { ManualClock } from "../../support/manual-clock.js";
 
