@@ -4,17 +4,17 @@ import { Keeper } from "./keeper.js";
 import type { ConsumerParts } from "./parts.js";
 import { Pulls } from "./pulls.js";
 import { type Bridges, Pusher } from "./pusher.js";
-import type { Sender } from "./sender.js";
+import type { PushSender } from "./sender.js";
 
 export class ConsumerService {
   readonly pulls: Pulls;
   readonly #parts: ConsumerParts;
-  readonly #sender: Sender;
+  readonly #sender: PushSender;
   readonly #keeper: Keeper;
   readonly #pusher: Pusher;
   #isRunning = false;
 
-  constructor(parts: ConsumerParts, sender: Sender, bridges: Bridges) {
+  constructor(parts: ConsumerParts, sender: PushSender, bridges: Bridges) {
     this.#parts = { ...parts, leads: () => this.#isRunning && parts.leads() };
     this.#sender = sender;
     this.pulls = new Pulls(this.#parts);

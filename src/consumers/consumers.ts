@@ -46,7 +46,7 @@ export interface Answer {
   readonly reason?: string | undefined;
 }
 
-export interface Consumers {
+export interface ConsumerPort {
   /** As applied on this node. */
   byName(name: string): Consumer | undefined;
   /** In the order of their numbers. */

@@ -6,7 +6,7 @@ import { limits } from "../limits/limits.js";
 import type { Cancel } from "../runtime/clock.js";
 import { type Consumer, mayPull } from "../state-machine/consumers/consumer-view.js";
 import type { Effect, Lease } from "../state-machine/effects.js";
-import type { Answer, Consumers, Delivery, Pull, PullRequest } from "./consumers.js";
+import type { Answer, ConsumerPort, Delivery, Pull, PullRequest } from "./consumers.js";
 import { judge, readJobs } from "./job-reader.js";
 import { ackOf, type ConsumerParts, printable, submit } from "./parts.js";
 import { formatReceipt, parseReceipt } from "./receipt.js";
@@ -25,7 +25,7 @@ interface Running extends PullRequest {
   withdraw: Cancel;
 }
 
-export class Pulls implements Consumers {
+export class Pulls implements ConsumerPort {
   readonly #parts: ConsumerParts;
   /** By the number of the pull. */
   readonly #waiting = new Map<number, (leases: readonly Lease[]) => void>();

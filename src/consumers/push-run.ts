@@ -7,7 +7,7 @@ import { type Consumer, hasOwnRetries, type Job } from "../state-machine/consume
 import { type Lease, leaseOf } from "../state-machine/effects.js";
 import { judge, readJobs } from "./job-reader.js";
 import { ackOf, beforeRetry, type ConsumerParts, printable, submit } from "./parts.js";
-import type { PushOutcome, Sender } from "./sender.js";
+import type { PushOutcome, PushSender } from "./sender.js";
 
 /** One consumer may take this part of the node's pushes, so that an endpoint that hangs does not hold up the others. */
 const SHARE_MAX = 1 / 4;
@@ -46,7 +46,7 @@ export class Load {
 /** What all runs of a node share. */
 export interface Shared {
   readonly parts: ConsumerParts;
-  readonly sender: Sender;
+  readonly sender: PushSender;
   readonly load: Load;
   /** The runs that wait for `load` to fall, in turn. */
   readonly blocked: Set<PushRun>;

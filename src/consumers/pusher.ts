@@ -6,7 +6,7 @@ import type { Consumer } from "../state-machine/consumers/consumer-view.js";
 import { isSameOwner } from "../state-machine/effects.js";
 import { beforeRetry, type ConsumerParts, submit } from "./parts.js";
 import { Load, PushRun, type Shared } from "./push-run.js";
-import type { Sender } from "./sender.js";
+import type { PushSender } from "./sender.js";
 
 /** The pushing of one consumer, from a claim until another process or a change ends it. */
 export interface Running {
@@ -27,7 +27,7 @@ export class Pusher {
   readonly #runs = new Map<number, Running>();
   readonly #claiming = new Set<number>();
 
-  constructor(parts: ConsumerParts, sender: Sender, bridges: Bridges) {
+  constructor(parts: ConsumerParts, sender: PushSender, bridges: Bridges) {
     this.#bridges = bridges;
     this.#shared = { parts, sender, load: new Load(), blocked: new Set() };
   }

@@ -27,7 +27,7 @@ export type PushOutcome =
   /** The endpoint wants nothing more. The consumer is paused. */
   | { readonly kind: "gone"; readonly reason: string };
 
-export interface Sender {
+export interface PushSender {
   /** Calls `done` once and never before it has returned, unless it is cancelled. Does not throw. */
   send(push: Push, done: (outcome: PushOutcome) => void): Cancel;
   /** The most pushes a second that the destination is to get; 0 for no limit. */

@@ -7,7 +7,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 import type { RaftNodeLimits, RaftNodeOptions } from "../../cluster/node.js";
 import type { ServeConfig } from "../config/config.js";
 import type { Dialer } from "../consumers/bridge/link.js";
-import type { Sender } from "../consumers/sender.js";
+import type { PushSender } from "../consumers/sender.js";
 import type { FeedLimits } from "../feed/link.js";
 import { type GivenMemory, limits } from "../limits/limits.js";
 import type { ClientEvents } from "../overview/clients/events.js";
@@ -52,7 +52,7 @@ export interface ServingPorts {
   readonly memory: GivenMemory;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, "publishSeconds" | "deliverySeconds" | "wallClockJumps">;
-  readonly sender: Sender;
+  readonly sender: PushSender;
   readonly dialer: Dialer;
   readonly lifecycle: Lifecycle;
 }

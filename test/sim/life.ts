@@ -3,7 +3,7 @@ import type { Duplex } from "node:stream";
 import type { Login } from "../../src/access/model.js";
 import type { ClusterControl } from "../../src/cluster-control.js";
 import type { Command } from "../../src/commands/command.js";
-import type { Consumers } from "../../src/consumers/consumers.js";
+import type { ConsumerPort } from "../../src/consumers/consumers.js";
 import type { Serving } from "../../src/node/serving.js";
 import type { Presences } from "../../src/presence/presences.js";
 import type { LocalBroker } from "../../src/replica/local-broker.js";
@@ -21,7 +21,7 @@ export interface Life {
   readonly store: Pick<MessageStore, "lastPosition" | "trimmedThrough">;
   readonly cluster: Pick<ClusterControl, "readBarrier">;
   readonly broker: LocalBroker;
-  readonly consumers: Consumers;
+  readonly consumers: ConsumerPort;
   readonly presences: Presences;
   /** Its clients may use it. */
   readonly isServing: boolean;

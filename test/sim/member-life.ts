@@ -9,7 +9,7 @@ import type { RaftNode } from "../../cluster/node.js";
 import type { Login } from "../../src/access/model.js";
 import type { ClusterControl } from "../../src/cluster-control.js";
 import type { Command } from "../../src/commands/command.js";
-import type { Consumers } from "../../src/consumers/consumers.js";
+import type { ConsumerPort } from "../../src/consumers/consumers.js";
 import { PAUSED } from "../../src/errors.js";
 import type { Feeds } from "../../src/feed/feeds.js";
 import { type Core, createCore, startCore, stopCore } from "../../src/node/core.js";
@@ -40,7 +40,7 @@ export class MemberLife implements Life {
   readonly raft: RaftNode;
   readonly cluster: ClusterControl;
   readonly broker: LocalBroker;
-  readonly consumers: Consumers;
+  readonly consumers: ConsumerPort;
   readonly presences: Presences;
   readonly feeds: Feeds;
   isServing = false;

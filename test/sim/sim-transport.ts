@@ -27,7 +27,7 @@ const RETRY_TICKS = { least: 0.4, most: 10 } as const;
 const REFUSED_TICKS = { least: 10, most: 40 } as const;
 
 /** One way to a peer, dialled by this side. */
-interface Link {
+interface SimulatedLink {
   state: "down" | "dialling" | "up";
   acceptor: SimTransport | null;
   attempt: number;
@@ -43,7 +43,7 @@ export class SimTransport implements Transport {
   readonly #door: Door;
   #started = false;
   #peers: ReadonlyMap<NodeId, readonly string[]> = new Map();
-  readonly #links = new Map<NodeId, Link>();
+  readonly #links = new Map<NodeId, SimulatedLink>();
   /** Who dialled this node and was let in. */
   readonly #accepted = new Map<NodeId, SimTransport>();
   readonly #heardMs = new Map<NodeId, number>();
@@ -142,7 +142,7 @@ export class SimTransport implements Transport {
   }
 
   /** Pongs, in both meanings: a link on which nothing is heard is given up. */
-  #look(peer: NodeId, link: Link): void {
+  #look(peer: NodeId, link: SimulatedLink): void {
     const { world, chance } = this.#network;
     const { nowMs } = world;
     const { acceptor } = link;
@@ -164,7 +164,7 @@ export class SimTransport implements Transport {
       this.#unreachable(peer, acceptor !== null && !acceptor.#takes(this));
   }
 
-  #down(link: Link, pauseMs: number): void {
+  #down(link: SimulatedLink, pauseMs: number): void {
     const { nowMs } = this.#network.world;
     Object.assign(link, { state: "down", acceptor: null, sinceMs: nowMs, nextMs: nowMs + pauseMs });
   }
@@ -176,7 +176,7 @@ export class SimTransport implements Transport {
     }
   }
 
-  #dial(peer: NodeId, link: Link): void {
+  #dial(peer: NodeId, link: SimulatedLink): void {
     this.#attempts += 1;
     const attempt = this.#attempts;
     const hello = this.#door.identity();

@@ -5,13 +5,13 @@ import { TopicMessage } from "../../../clients/js/src/message.js";
 import type { HeldJob } from "../../../clients/js/src/pulling.js";
 import { ConfigError } from "../../errors.js";
 import { note, oneLine } from "../base/output.js";
-import { Guard, hasProcesses, IS_WINDOWS, SHELL, signalSession } from "./job-processes.js";
+import { hasProcesses, IS_WINDOWS, SHELL, signalSession, Watchdog } from "./job-processes.js";
 
 const SIGNALS = "TERM INT HUP";
 /**
  * Node gives a child a socket, which a program cannot open as /dev/stdin, so `cat` makes a real pipe of it. A service manager
  * signals every process, so this shell and `cat` ignore that: the command gets all of its input, and is waited for. A first,
- * empty line says that the guard knows of the command, or a worker that is killed at once would leave it running.
+ * empty line says that the watchdog knows of the command, or a worker that is killed at once would leave it running.
  */
 const WRAPPER = `trap '' ${SIGNALS}; read -r _ || exit; command -p cat | { trap - ${SIGNALS}; exec ${SHELL} -c "$1"; }`;
 /** In a pipeline or a substitution, a signal can end a program unnoticed, and the next one then works on half its input. */
@@ -56,7 +56,7 @@ export class JobCommand {
   readonly #environment: NodeJS.ProcessEnv;
   /** The sessions of the running commands. */
   readonly #running = new Set<number>();
-  readonly #guard = new Guard(({ message }) => note(`commands may outlive a killed worker: ${message}`));
+  readonly #watchdog = new Watchdog(({ message }) => note(`commands may outlive a killed worker: ${message}`));
 
   constructor(command: string, environment: NodeJS.ProcessEnv) {
     this.#command = command;
@@ -84,7 +84,7 @@ export class JobCommand {
     job.lost.removeEventListener("abort", onLost);
     clearTimeout(killer);
     this.#running.delete(session);
-    this.#guard.watch(this.#running);
+    this.#watchdog.watch(this.#running);
     return ending;
   }
 
@@ -110,7 +110,7 @@ export class JobCommand {
       session = child.pid;
       child.on("error", (error) => end({ error }));
       child.on("exit", (status, signal) => end(status === null ? { signal: String(signal) } : { status }));
-      if (session !== undefined) this.#guard.watch(this.#running.add(session));
+      if (session !== undefined) this.#watchdog.watch(this.#running.add(session));
       // A command need not read its input.
       child.stdin?.on("error", () => undefined);
       if (!IS_WINDOWS) child.stdin?.write("\n");
@@ -126,6 +126,6 @@ export class JobCommand {
 
   /** Call it when no command runs any more. */
   close(): void {
-    this.#guard.close();
+    this.#watchdog.close();
   }
 }

@@ -9,7 +9,7 @@ export const IS_WINDOWS = process.platform === "win32";
 export const SHELL = "/bin/sh";
 
 /** Each line of its input lists the sessions. It kills at once, since a command's input may have been cut short. */
-const GUARD = `trap '' TERM INT HUP
+const WATCHDOG = `trap '' TERM INT HUP
 while read -r line; do sessions=$line; done
 [ -n "$sessions" ] || exit
 for id in $sessions; do kill -s KILL -- "-$id"; done
@@ -52,11 +52,11 @@ export function signalSession(session: number, signal: NodeJS.Signals): void {
 }
 
 /** A process beside the worker that kills the running commands when the worker is gone, however it has ended. */
-export class Guard {
+export class Watchdog {
   // Windows ends a process's children by itself.
   readonly #process: ChildProcess | undefined = IS_WINDOWS
     ? undefined
-    : spawn(SHELL, ["-c", GUARD], { env: {}, stdio: ["pipe", "ignore", "ignore"], detached: true });
+    : spawn(SHELL, ["-c", WATCHDOG], { env: {}, stdio: ["pipe", "ignore", "ignore"], detached: true });
 
   constructor(onFailure: (failure: Error) => void) {
     this.#process?.on("error", onFailure).unref();

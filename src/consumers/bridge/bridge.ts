@@ -9,7 +9,7 @@ import type { Bridges, Running } from "../pusher.js";
 import { Answers } from "./answers.js";
 import { type BridgeSettings, isBridge, readBridge } from "./bridge-settings.js";
 import { Inbound } from "./inbound.js";
-import type { Dialer, Link, LinkEnd, LinkTerms } from "./link.js";
+import type { BridgeLink, Dialer, LinkEnd, LinkTerms } from "./link.js";
 import { remoteFiltersOf, TopicMap } from "./mapping.js";
 import { Notifier } from "./notifier.js";
 import { Outbound, type OutboundParts } from "./outbound.js";
@@ -31,7 +31,7 @@ const SESSION_GONE =
   "the other broker no longer had the bridge's session, so what was published there meanwhile has not come in; raise its session expiry, or turn on its persistence";
 
 interface Connection {
-  readonly link: Link;
+  readonly link: BridgeLink;
   readonly beganMs: number;
   terms?: LinkTerms;
   inbound?: Inbound;
@@ -147,7 +147,7 @@ export class Bridge implements Running {
     const urls = [settings.url, ...settings.fallbacks];
     const fail = (end: LinkEnd): void => this.#ended(connection, end, urls.length);
     const address = this.#failures % urls.length;
-    const link: Link = this.#dialer.open(settings, urls[address] ?? settings.url, {
+    const link: BridgeLink = this.#dialer.open(settings, urls[address] ?? settings.url, {
       connected: (terms) => {
         const consumer = this.#consumer();
         connection.terms = terms;

@@ -7,14 +7,14 @@ import { type Consumer, refusalOf } from "../../state-machine/consumers/consumer
 import type { CommandResult } from "../../state-machine/effects.js";
 import { isTopicName } from "../../topic-names/topic-name.js";
 import { type ConsumerParts, printable, submit } from "../parts.js";
-import type { Link, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.js";
+import type { BridgeLink, LinkEnd, LinkMessage, LinkTerms, UnfitMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
 import { Replay } from "./replay.js";
 
 export interface InboundParts {
   readonly parts: ConsumerParts;
   readonly consumer: () => Consumer | undefined;
-  readonly link: Link;
+  readonly link: BridgeLink;
   readonly topics: TopicMap;
   readonly replay: LinkTerms["replay"];
   /** Ends the connection. */

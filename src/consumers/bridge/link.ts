@@ -50,7 +50,7 @@ export interface LinkListener {
   ended(end: LinkEnd): void;
 }
 
-export interface Link {
+export interface BridgeLink {
   /**
    * `done` gets "" when the other broker has the message, or the reason for a refusal. That is certain if no outage can be its
    * cause. It is not called once the link has ended.
@@ -67,5 +67,5 @@ export interface Link {
 
 export interface Dialer {
   /** Connects to one of the addresses. The same `settings` object must be given for as long as they do not change. Does not throw. */
-  open(settings: BridgeSettings, url: string, listener: LinkListener): Link;
+  open(settings: BridgeSettings, url: string, listener: LinkListener): BridgeLink;
 }

@@ -6,7 +6,7 @@ import { type Lease, leaseOf, type StoredMessage } from "../../state-machine/eff
 import { judge, readJobs } from "../job-reader.js";
 import { ackOf, type ConsumerParts } from "../parts.js";
 import type { Answers } from "./answers.js";
-import type { Link, LinkEnd, LinkMessage } from "./link.js";
+import type { BridgeLink, LinkEnd, LinkMessage } from "./link.js";
 import type { TopicMap } from "./mapping.js";
 import { Pace } from "./pace.js";
 import type { Patience } from "./patience.js";
@@ -18,7 +18,7 @@ export interface OutboundParts {
   readonly parts: ConsumerParts;
   readonly consumer: () => Consumer | undefined;
   readonly answers: Answers;
-  readonly link: Link;
+  readonly link: BridgeLink;
   readonly topics: TopicMap;
   readonly sendMax: number;
   readonly patience: Patience;

@@ -2,7 +2,7 @@
 import type { IConnackPacket, Packet } from "mqtt-packet";
 import { NO_PROPERTIES } from "../../commands/command.js";
 import { type BridgeSettings, notificationTopicOf } from "../../consumers/bridge/bridge-settings.js";
-import type { Dialer, Link, LinkEnd, LinkListener, LinkMessage } from "../../consumers/bridge/link.js";
+import type { BridgeLink, Dialer, LinkEnd, LinkListener, LinkMessage } from "../../consumers/bridge/link.js";
 import { isShared, remoteFiltersOf, TopicMap, withoutShare } from "../../consumers/bridge/mapping.js";
 import { limits } from "../../limits/limits.js";
 import type { MqttClient } from "../../mqtt-client/client.js";
@@ -56,7 +56,7 @@ export function createDialer(parts: ConnectParts): Dialer {
   };
 }
 
-class MqttLink implements Link {
+class MqttLink implements BridgeLink {
   readonly #parts: ConnectParts;
   readonly #settings: BridgeSettings;
   readonly #url: URL;

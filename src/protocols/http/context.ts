@@ -7,7 +7,7 @@ import type { Rights } from "../../access/rights.js";
 import type { Broker, DiskNotice, EdgeView, Management } from "../../broker.js";
 import type { ClusterControl } from "../../cluster-control.js";
 import type { Command } from "../../commands/command.js";
-import type { Consumers } from "../../consumers/consumers.js";
+import type { ConsumerPort } from "../../consumers/consumers.js";
 import { JangadaError } from "../../errors.js";
 import type { ClientEvents } from "../../overview/clients/events.js";
 import type { ClientFinder } from "../../overview/clients/finder.js";
@@ -80,7 +80,7 @@ export interface NodeServices {
   /** See `spareHeapBytesOf`. */
   readonly spareHeapBytes?: () => number;
   readonly broker: Broker & Management;
-  readonly consumers: Consumers;
+  readonly consumers: ConsumerPort;
   readonly presences: Pick<Presences, "hold">;
   /** Rejects with `invalid_request` for an address that is malformed or may not be pushed to. A name that has no address now passes. */
   readonly checkDestination: (url: string, field: string) => Promise<void>;

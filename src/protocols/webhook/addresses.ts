@@ -2,11 +2,11 @@
 import { isIP } from "node:net";
 import { JangadaError } from "../../errors.js";
 import { type Clock, systemClock } from "../../runtime/clock.js";
-import { createGuard, type Guard } from "./guard.js";
+import { type AddressCheck, createGuard } from "./guard.js";
 import { type Resolve, systemResolve } from "./resolver.js";
 
 export interface AddressParts {
-  readonly guard: Guard;
+  readonly guard: AddressCheck;
   readonly resolve: Resolve;
   readonly clock: Clock;
 }

@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import { ADDRESS_CLASSES, type AddressClass, inNetworks } from "../../config/networks.js";
 
 /** Gives the reason, with the remedy, why an IP address must not be dialled; `null` if it may be. */
-export type Guard = (address: string) => string | null;
+export type AddressCheck = (address: string) => string | null;
 
 const isLinkLocal = inNetworks(["169.254.0.0/16", "fe80::/10"]);
 /** Where clouds hand out a machine's credentials, besides link-local addresses. */
@@ -70,7 +70,7 @@ function embeddedIn(address: string): readonly string[] {
 }
 
 /** `allowed` is the setting --push-networks: classes of addresses, and networks. */
-export function createGuard(allowed: readonly string[]): Guard {
+export function createGuard(allowed: readonly string[]): AddressCheck {
   const isNamed = inNetworks(allowed);
   const classes = new Set<string>(ADDRESS_CLASSES.filter((name) => allowed.includes(name)));
   return (written) => {

@@ -1,6 +1,6 @@
 /** Takes a consumer's messages to its address: one request for each push, within its time, whatever the endpoint does. */
 import type { ClientRequest, IncomingMessage } from "node:http";
-import type { PushOutcome, Sender } from "../../consumers/sender.js";
+import type { PushOutcome, PushSender } from "../../consumers/sender.js";
 import { type Cancel, TIMER_MS_MAX } from "../../runtime/clock.js";
 import { Connecting, type ConnectParts } from "./connect.js";
 import { readDestination } from "./destination.js";
@@ -20,7 +20,7 @@ const BODY_MS_MAX = 500;
 /** Answers of status 1xx before the final one. */
 const INTERIM_MAX = 100;
 
-export function createWebhookSender(parts: SenderParts): Sender {
+export function createWebhookSender(parts: SenderParts): PushSender {
   const pool = new Pool();
   return {
     send(push, done) {

@@ -42,7 +42,7 @@ class Pipe {
   }
 }
 
-interface Link {
+interface ProxiedLink {
   /** Null until its first frame has told. */
   dialer: number | null;
   readonly acceptor: number;
@@ -52,7 +52,7 @@ interface Link {
 
 export class ProxyTerrain extends LoopbackTerrain {
   readonly #cuts = new Map<number, Cut>();
-  readonly #links = new Set<Link>();
+  readonly #links = new Set<ProxiedLink>();
   readonly #listeners: Server[] = [];
 
   override async place(id: number): Promise<Place> {
@@ -84,7 +84,7 @@ export class ProxyTerrain extends LoopbackTerrain {
   #join(dialer: Socket, acceptor: number, port: number): void {
     const target = connect({ host: "127.0.0.1", port, noDelay: true });
     dialer.setNoDelay(true);
-    const link: Link = { dialer: null, acceptor, sockets: [dialer, target], pipes: [] };
+    const link: ProxiedLink = { dialer: null, acceptor, sockets: [dialer, target], pipes: [] };
     this.#links.add(link);
     dialer.once("close", () => this.#links.delete(link));
     let first = "";

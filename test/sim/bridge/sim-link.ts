@@ -1,6 +1,6 @@
 /** One connection between a node and the other broker. Each direction keeps its order, and what is under way outlives its sender. */
 import type {
-  Link,
+  BridgeLink,
   LinkEnd,
   LinkListener,
   LinkMessage,
@@ -11,7 +11,7 @@ import type { Life } from "../life.js";
 import { BRIDGE, PREFIX } from "./bridge-operator.js";
 import type { OtherBroker } from "./other-broker.js";
 
-export class SimLink implements Link {
+export class SimLink implements BridgeLink {
   readonly #broker: OtherBroker;
   readonly #life: Life;
   readonly #listener: LinkListener;

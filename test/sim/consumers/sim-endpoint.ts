@@ -1,5 +1,5 @@
 /** The address that consumers push to. It takes or refuses messages, is slow, goes down for a while, or says that it is gone. */
-import type { Push, PushOutcome, Sender } from "../../../src/consumers/sender.js";
+import type { Push, PushOutcome, PushSender } from "../../../src/consumers/sender.js";
 import type { StoredMessage } from "../../../src/state-machine/effects.js";
 import type { Chance } from "../chance.js";
 import type { History } from "../history.js";
@@ -27,11 +27,11 @@ export class SimEndpoint {
     this.#chance = world.chance.stream("endpoint");
   }
 
-  senderOf(life: Life): Sender {
+  senderOf(life: Life): PushSender {
     const world = this.#world;
     /** The leases whose push is under way, as the book stands for them. */
     const underWay = new Set<Set<string>>();
-    const send: Sender["send"] = (push, done) => {
+    const send: PushSender["send"] = (push, done) => {
       if (!life.scope.alive) return () => undefined;
       const heard = this.#check(life, push);
       const what = `push of ${push.message.position}#${push.attempt} for ${push.consumer}`;

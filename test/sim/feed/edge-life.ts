@@ -2,7 +2,7 @@
 import type { Duplex } from "node:stream";
 import type { Login } from "../../../src/access/model.js";
 import type { Command } from "../../../src/commands/command.js";
-import type { Consumers } from "../../../src/consumers/consumers.js";
+import type { ConsumerPort } from "../../../src/consumers/consumers.js";
 import { JangadaError, PAUSED } from "../../../src/errors.js";
 import type { FeedSocket } from "../../../src/feed/link.js";
 import type { Mirror } from "../../../src/feed/mirror.js";
@@ -42,7 +42,7 @@ export class EdgeLife implements Life {
   readonly replica: Mirror;
   readonly cluster: EdgeCore;
   readonly broker: LocalBroker;
-  readonly consumers: Consumers;
+  readonly consumers: ConsumerPort;
   readonly presences: Presences;
   readonly isAlone = false;
   isServing = false;

@@ -2,7 +2,7 @@
 import { type Command, type ConsumerSettings, NO_PROPERTIES } from "../../../src/commands/command.js";
 import { bridgesBy } from "../../../src/consumers/bridge/bridge.js";
 import { type BridgeSettings, writeBridge } from "../../../src/consumers/bridge/bridge-settings.js";
-import type { Link, LinkListener, LinkMessage, LinkTerms } from "../../../src/consumers/bridge/link.js";
+import type { BridgeLink, LinkListener, LinkMessage, LinkTerms } from "../../../src/consumers/bridge/link.js";
 import { bridgeSettings } from "../../support/bridge-settings.js";
 import { Node } from "../consumers/played-node.js";
 import { publish } from "../state-machine/fleet-commands.js";
@@ -28,7 +28,7 @@ export function destination(more: Partial<BridgeSettings> = {}): string {
   return writeBridge(bridgeSettings({ prefix: "site/", in: ["jobs/#"], ...more }));
 }
 
-export class PlayedLink implements Link {
+export class PlayedLink implements BridgeLink {
   readonly url: string;
   readonly listener: LinkListener;
   /** Without a PUBACK. */

@@ -24,7 +24,7 @@ export interface Logins {
 }
 
 /** What guards one listener. */
-interface Guard {
+interface ListenerLogins {
   readonly listener: Listener;
   readonly passwords: readonly Line[];
   readonly acls: readonly Line[];
@@ -62,7 +62,7 @@ function fileOfPlugin(loader: Line, options: Section, kind: "password" | "acl"):
   return options.get(`plugin_opt_${kind}_file`, `auth_opt_${kind}_file`);
 }
 
-function guardOf(conf: Conf, listener: Listener): Guard {
+function guardOf(conf: Conf, listener: Listener): ListenerLogins {
   const { section, isTls } = listener;
   const own = conf.isPerListener ? section : conf.broker;
   const used = section.all("plugin_use").map((line) => {
@@ -101,7 +101,11 @@ function guardOf(conf: Conf, listener: Listener): Guard {
   };
 }
 
-function sayOfAnonymous(guard: Guard, all: Pick<Logins, "isOpen" | "isAnonymous">, draft: Draft): void {
+function sayOfAnonymous(
+  guard: ListenerLogins,
+  all: Pick<Logins, "isOpen" | "isAnonymous">,
+  draft: Draft,
+): void {
   const { anonymousLine: line, listener, passwords } = guard;
   if (all.isOpen)
     draft.say(
@@ -134,7 +138,7 @@ function sayOfAnonymous(guard: Guard, all: Pick<Logins, "isOpen" | "isAnonymous"
     );
 }
 
-function takeClientCertificates(conf: Conf, guard: Guard, draft: Draft): void {
+function takeClientCertificates(conf: Conf, guard: ListenerLogins, draft: Draft): void {
   const { section, isTls } = guard.listener;
   const required = section.get("require_certificate");
   if (!guard.needsCertificate || required === undefined) return;
@@ -193,7 +197,7 @@ function read(conf: Conf, line: Line): RulesFile | undefined {
   return fileOfLine(line, () => ({ line, path, text: readText(path) }));
 }
 
-function takePasswords(conf: Conf, guards: readonly Guard[], draft: Draft): readonly RulesFile[] {
+function takePasswords(conf: Conf, guards: readonly ListenerLogins[], draft: Draft): readonly RulesFile[] {
   const files = new Map<string, RulesFile>();
   for (const line of new Set(guards.flatMap(({ passwords }) => passwords))) {
     const file = read(conf, line);
@@ -214,7 +218,7 @@ function takePasswords(conf: Conf, guards: readonly Guard[], draft: Draft): read
 }
 
 /** Grants add up, so two ACL files together would allow more than either. That of the first listener counts. */
-function takeAcl(conf: Conf, guards: readonly Guard[], draft: Draft): RulesFile | undefined {
+function takeAcl(conf: Conf, guards: readonly ListenerLogins[], draft: Draft): RulesFile | undefined {
   const [first] = guards.flatMap(({ acls }) => acls);
   if (first === undefined) return undefined;
   const [path, file] = [conf.locate(first.value), read(conf, first)];
