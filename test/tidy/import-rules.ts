@@ -66,8 +66,7 @@ const AREAS = ["src", "src/cli", "src/protocols/http", "src/state-machine", "src
 /** Imports between folders that lie on a circle of any length, types included. A subfolder is a folder of its own. */
 export function folderCircles(files: readonly SourceFile[]): string[] {
   return circles(files, (path) => {
-    // A session and its memberships of shares point at each other.
-    const folder = dirname(path).replace("src/state-machine/shares", "src/state-machine/sessions");
+    const folder = dirname(path);
     return AREAS.includes(folder) ? path : folder;
   });
 }

@@ -6,9 +6,8 @@ import { type Login, OPEN_LOGIN } from "../../access/model.js";
 import { ownedCopy } from "../../commands/codec/owned-copy.js";
 import { NO_PROPERTIES, type OpenExchange, type Will } from "../../commands/command.js";
 import type { SessionOwner, SharedItem } from "../effects.js";
-import { type SharedMember, sharedItems } from "../shares/shared-member.js";
 import { DeliveryProgress, type PassProgress } from "./delivery-progress.js";
-import type { Session } from "./session-view.js";
+import type { Membership, Session } from "./session-view.js";
 import type { StoredSubscription } from "./subscription.js";
 
 const NONE: readonly never[] = Object.freeze([]);
@@ -26,6 +25,12 @@ export function ownedWill(will: Will): Will {
   const payload = ownedCopy(will.payload);
   const properties = will.properties.byteLength === 0 ? NO_PROPERTIES : ownedCopy(will.properties);
   return Object.freeze({ topic, payload, contentType, qos, retain, properties, expirySeconds, delaySeconds });
+}
+
+/** A session knows its shares only by number, so that sessions do not depend on shares. */
+export interface HoldingMembership extends Membership {
+  /** The messages that the session holds in the share. */
+  items(): Iterable<SharedItem>;
 }
 
 /** So many stay a list, which is smaller than a set. */
@@ -57,7 +62,7 @@ export class SessionState implements Session {
   marks = 0;
   #incoming: Set<number> | null = null;
   /** A set during changes to a long list: copying it for each of 50,000 shares in a SUBSCRIBE would stop every node for long. */
-  #memberships: readonly SharedMember[] | Set<SharedMember> = NONE;
+  #memberships: readonly HoldingMembership[] | Set<HoldingMembership> = NONE;
 
   constructor(number: number, clientId: string, isKept: boolean, createdAtMs: number, through: number) {
     this.number = number;
@@ -68,12 +73,12 @@ export class SessionState implements Session {
   }
 
   /** Includes shares that the session has left while it still holds their messages. Later changes do not affect the list. */
-  get memberships(): readonly SharedMember[] {
+  get memberships(): readonly HoldingMembership[] {
     if (this.#memberships instanceof Set) this.#memberships = [...this.#memberships];
     return this.#memberships;
   }
 
-  setMembership(member: SharedMember, isMember: boolean): void {
+  setMembership(member: HoldingMembership, isMember: boolean): void {
     const all = this.#memberships instanceof Set ? this.#memberships : new Set(this.#memberships);
     if (isMember) all.add(member);
     else all.delete(member);
@@ -81,7 +86,8 @@ export class SessionState implements Session {
   }
 
   get shared(): readonly SharedItem[] {
-    return sharedItems(this.memberships);
+    const { memberships } = this;
+    return memberships.length === 0 ? NONE : memberships.flatMap((member) => [...member.items()]);
   }
 
   /** Replaces one source's part of the in-flight table. */

@@ -14,6 +14,7 @@ import type { RecordBatch } from "../records/record-batch.js";
 import type { SessionState } from "../sessions/session-state.js";
 import type { SessionSubscription } from "../sessions/session-view.js";
 import { SharedGroup, type SharedTally } from "./shared-group.js";
+import type { SharedMember } from "./shared-member.js";
 
 const NO_GROUPS: readonly SharedGroup[] = Object.freeze([]);
 
@@ -126,7 +127,7 @@ export class SharedGroups {
 
   /** Messages of QoS 1 in shares that the session may no longer read go to other members. Returns whether it is in such a share. */
   takeBack(session: SessionState, mayRead: (filter: string) => boolean): boolean {
-    const lost = session.memberships.filter(({ group }) => !mayRead(group.filter));
+    const lost = this.#membersOf(session).filter(({ group }) => !mayRead(group.filter));
     if (lost.length > 0) this.#noteFull();
     for (const member of lost) {
       member.group.giveBack(member);
@@ -138,7 +139,7 @@ export class SharedGroups {
   /** The session has a connection: it has an owner and its present epoch. */
   online(session: SessionState): void {
     this.#left.delete(session);
-    for (const member of session.memberships) {
+    for (const member of this.#membersOf(session)) {
       const { group } = member;
       if (this.#hasWindows) group.setWindow(member, FIRST_WINDOW);
       group.reconnect(member);
@@ -152,7 +153,7 @@ export class SharedGroups {
     this.#noteFull();
     if (ended) this.#left.delete(session);
     else if (session.memberships.length > 0) this.#left.add(session);
-    for (const member of session.memberships) {
+    for (const member of this.#membersOf(session)) {
       const { group } = member;
       if (ended) {
         const hadSubscribers = group.hasSubscribers;
@@ -189,7 +190,7 @@ export class SharedGroups {
     if (this.#left.size + this.#toDrain.size === 0 && !this.#wasFull) return;
     this.#noteFull();
     for (const session of this.#left) {
-      for (const member of session.memberships) {
+      for (const member of this.#membersOf(session)) {
         const { group } = member;
         group.giveBack(member);
         this.#tidy(group);
@@ -259,6 +260,11 @@ export class SharedGroups {
 
   get #hasWindows(): boolean {
     return this.#behaviour() >= SHARE_WINDOWS_SINCE;
+  }
+
+  /** Later changes do not affect the list. */
+  #membersOf(session: SessionState): SharedMember[] {
+    return session.memberships.flatMap(({ source }) => this.#byNumber.get(source)?.memberOf(session) ?? []);
   }
 
   #ensureGroup(share: string, filter: string): SharedGroup {

@@ -1,20 +1,11 @@
 /** The members of a share and their turns. A session stays a member after unsubscribing until its deliveries are complete. */
 import { firstIndex } from "../../../common/search.js";
 import type { RecordBatch } from "../records/record-batch.js";
-import type { SessionState } from "../sessions/session-state.js";
-import type { Membership } from "../sessions/session-view.js";
+import type { HoldingMembership, SessionState } from "../sessions/session-state.js";
 import type { SharedGroup } from "./shared-group.js";
 import { encodeMember, type HeldItem, memberKey, NO_WINDOW } from "./shared-records.js";
 
-const NO_ITEMS: readonly HeldItem[] = Object.freeze([]);
-
-/** The messages that a session holds in all its shares. */
-export function sharedItems(memberships: readonly SharedMember[]): readonly HeldItem[] {
-  if (memberships.length === 0) return NO_ITEMS;
-  return memberships.flatMap((member) => [...member.items()]);
-}
-
-export class SharedMember implements Membership {
+export class SharedMember implements HoldingMembership {
   readonly session: SessionState;
   readonly group: SharedGroup;
   /** Granted QoS of its subscription. */
