@@ -66,8 +66,8 @@ describe("imports", () => {
     expect(folderCircles([...core, ...product.filter(under("clients/"))])).toEqual([]);
   });
 
-  it("tie no files of the edges in a circle", () => {
-    expect(fileCircles(product.filter(under("src/protocols/")))).toEqual([]);
+  it("tie no files of the protocols or of the topic brokers in a circle", () => {
+    expect(fileCircles(product.filter(under("src/protocols/", "src/topics/")))).toEqual([]);
   });
 
   it("lead somewhere", () => {

@@ -3,10 +3,11 @@
  * of the store, as fast as its sink takes them, until its cursor meets the broker's). A slow sink costs a cursor, not memory.
  */
 import { extraBytesOf } from "../limits/limits.js";
-import type { CatchUp, Page, PageReader, PageWaiter, Straggler } from "./catch-up.js";
+import type { CatchUp, Straggler } from "./catch-up.js";
 import type { FilterSet } from "./filter-set.js";
+import type { Page, PageReader, PageWaiter } from "./page-reader.js";
 import type { DeliveryBatch, FilterChange, FilterWay, SubscriberSink, Subscription } from "./subscriber.js";
-import type { Flusher, TopicBroker } from "./topic-broker.js";
+import type { BrokerMember, Flusher, TopicBroker } from "./topic-broker.js";
 
 /** Batches or pages handed to one subscriber before the next gets a turn. */
 const STEPS_PER_TURN = 4;
@@ -28,7 +29,7 @@ export interface Fanout {
   onError(error: unknown): void;
 }
 
-export class LiveSubscription implements Subscription, Straggler, PageWaiter {
+export class LiveSubscription implements Subscription, BrokerMember, Straggler, PageWaiter {
   readonly #fanout: Fanout;
   readonly #sink: SubscriberSink;
   #broker: TopicBroker;

@@ -8,9 +8,8 @@ import type { Cancel, Clock } from "../runtime/clock.js";
 import type { Timing } from "../runtime/metrics.js";
 import { bodyBytes, type StoredMessage, type TopicRef } from "../state-machine/effects.js";
 import { SmallSet } from "../topic-names/small-set.js";
-import type { PageReader } from "./catch-up.js";
 import type { FilterSet } from "./filter-set.js";
-import type { LiveSubscription } from "./live-subscription.js";
+import type { PageReader } from "./page-reader.js";
 import { KeptBatches, RecentBatches } from "./recent-batches.js";
 import { DeliveryBatch } from "./subscriber.js";
 
@@ -20,12 +19,21 @@ const NOTHING: StoredMessage[] = [];
 /** For so few subscribers, a wait that saves writes or a kept batch that saves encodings costs more than it gains. */
 export const FEW_READERS = 8;
 
+/** A subscription, as its broker sees it. */
+export interface BrokerMember {
+  /** Only a live member is handed the batches. */
+  take(batch: DeliveryBatch): void;
+  fallBehind(): void;
+  topicDeleted(): void;
+  close(): void;
+}
+
 export class TopicBroker {
   readonly filters: FilterSet;
   readonly kept = new KeptBatches();
   /** All subscriptions; `live` has the ones that are not behind. */
-  readonly members = new SmallSet<LiveSubscription>();
-  readonly live = new SmallSet<LiveSubscription>();
+  readonly members = new SmallSet<BrokerMember>();
+  readonly live = new SmallSet<BrokerMember>();
   /** Set by `CatchUp` while a subscriber is behind. */
   pages: PageReader | null = null;
   readonly #flusher: Flusher;
@@ -46,7 +54,7 @@ export class TopicBroker {
     this.#flushedThrough = flusher.publishedThrough;
   }
 
-  goesLive(subscription: LiveSubscription): void {
+  goesLive(subscription: BrokerMember): void {
     this.live.add(subscription);
     if (this.live.size < this.members.size) return;
     // The filters of a lone subscriber are mostly its own, so no other will come for its pages.
