@@ -50,7 +50,7 @@ async function build(sources) {
   process.on("exit", () => rmSync(stage, { recursive: true, force: true, maxRetries: 3 }));
   // `npm run check` checks the types, which takes most of the compiler's time.
   await run(TSC, "--noCheck", "-p", "tsconfig.build.json", "--outDir", stage);
-  await run(TSC, "--noCheck", "-p", "clients", "--outDir", join(stage, "clients"));
+  await run(TSC, "--noCheck", "-p", "clients", "--outDir", stage);
   await run(TSC, "-p", "clients/js", "--outDir", join(stage, "client"));
   await run(join(stage, "clients", "assemble.js"));
   const program = join(stage, "bundle");

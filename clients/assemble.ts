@@ -22,9 +22,10 @@ const FILES: readonly (readonly [from: string, to: string])[] = [
   [join(sources, "chat", "web", "chat.html"), "chat.html"],
   [join(sources, "reference", "docs.html"), "docs.html"],
   [join(built, "clients", "reference"), "assets/reference"],
-  [join(built, "clients", "dashboard", "src"), "assets/dashboard/src"],
-  [join(built, "clients", "chat"), "assets/chat"],
-  [join(built, "clients", "format.js"), "assets/format.js"],
+  // These three import each other by relative paths, so they lie as in the repository.
+  [join(built, "clients", "dashboard", "src"), "assets/clients/dashboard/src"],
+  [join(built, "clients", "chat"), "assets/clients/chat"],
+  [join(built, "common", "format.js"), "assets/common/format.js"],
   [join(built, "clients", "js", "src"), "assets/js/src"],
   [packaged("preact", "dist", "preact.mjs"), "assets/preact/dist/preact.mjs"],
   [packaged("preact", "hooks", "dist", "hooks.mjs"), "assets/preact/hooks/dist/hooks.mjs"],

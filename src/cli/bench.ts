@@ -2,7 +2,7 @@
 
 import { Agent, request as send } from "node:http";
 import { setTimeout as sleep } from "node:timers/promises";
-import { formatNumber, formatSpan } from "../../clients/format.js";
+import { formatNumber, formatSpan } from "../../common/format.js";
 import { count, duration } from "../config/kinds.js";
 import { ConfigError } from "../errors.js";
 import { limits } from "../limits/limits.js";

@@ -1,5 +1,5 @@
 /** How consumers are doing: their states, their rows in the overview, and their problems. All of it follows from the replicated state. Pure. */
-import { formatSpan } from "../../clients/format.js";
+import { formatSpan } from "../../common/format.js";
 import { isBridge } from "../consumers/bridge/bridge-settings.js";
 import { type Consumer, deadTopicOf } from "../state-machine/consumers/consumer-view.js";
 import { type LagTable, NO_LAG } from "./lags.js";

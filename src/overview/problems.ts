@@ -1,5 +1,5 @@
 /** The rules by which figures become problems, each with its cause and remedy. Pure. */
-import { escaped, formatBytes, formatNumber, formatSpan, quoted, spelledOut } from "../../clients/format.js";
+import { escaped, formatBytes, formatNumber, formatSpan, quoted, spelledOut } from "../../common/format.js";
 import { ANONYMOUS } from "../access/model.js";
 import type { NodeStatus } from "../broker.js";
 import { limits, type MemoryUse } from "../limits/limits.js";

@@ -1,6 +1,6 @@
 /** Port: the operator's log. JSON lines by pino, pretty on a terminal. */
 import { type DestinationStream, pino } from "pino";
-import { escaped } from "../../clients/format.js";
+import { escaped } from "../../common/format.js";
 
 /** Facts first, then the sentence: `log.warn({ peer }, "peer is unreachable")`. */
 export interface Logger {

@@ -13,6 +13,7 @@ export interface Row {
 /** Pure helpers that belong to no area. */
 const COMMON = [
   "common/errors.ts",
+  "common/format.ts",
   "common/rate-limited-log.ts",
   "common/resting-timer.ts",
   "common/search.ts",
@@ -90,8 +91,7 @@ export const IMPORT_TABLE: readonly Row[] = [
   { files: "common/node-disk.ts", may: ["common/", "node:"] },
   { files: "src/errors.ts", may: ["common/errors.ts"] },
   { files: "src/limits/", may: ["src/errors.ts"] },
-  // The log makes text safe for a terminal with clients/format.ts, as the command line does.
-  { files: "src/runtime/", may: ["common/", "clients/format.ts", "node:", "npm:pino", "npm:prom-client"] },
+  { files: "src/runtime/", may: ["common/", "node:", "npm:pino", "npm:prom-client"] },
   {
     files: "src/config/",
     may: [
@@ -246,7 +246,6 @@ export const IMPORT_TABLE: readonly Row[] = [
     may: [
       ...COMMON,
       RUNTIME,
-      "clients/format.ts",
       "src/access/",
       "src/topic-names/topic-name.ts",
       "src/broker.ts",
@@ -405,10 +404,9 @@ export const IMPORT_TABLE: readonly Row[] = [
       "src/store/state/lmdb-binary.ts",
       // Loaded by itself first: a node's modules are many files to open at once.
       "src/protocols/mqtt/server.ts",
-      // The same for everybody: how a chat is written down, what a node's figures say, how numbers are read.
+      // The same for everybody: how a chat is written down, and what a node's figures say.
       "clients/chat/words.ts",
       "clients/figures.ts",
-      "clients/format.ts",
       // Retries, following a stream and addresses are the client package's.
       "clients/js/src/",
       "src/mqtt-client/",
@@ -426,6 +424,6 @@ export const IMPORT_TABLE: readonly Row[] = [
   },
 
   // Outside programs: they see the node as users do, over the network.
-  { files: "clients/", may: ["node:", "npm:"] },
+  { files: "clients/", may: ["common/format.ts", "node:", "npm:"] },
   { files: "load/", may: ["node:", "npm:"] },
 ];

@@ -1,6 +1,6 @@
 /** The members with their roles, lag and figures, the transfer of leadership, and the edges. */
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../format.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import { type CatchUp, type ClusterView, type Edge, type Member, node } from "./api.js";
 import { ageOf, formatRate } from "./columns.js";
 import { type Column, columnsFor, Grid } from "./grid.js";

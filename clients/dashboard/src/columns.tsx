@@ -1,6 +1,6 @@
 /** The columns that the overview shares with the full lists. */
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../format.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import type { Client, Lagging, Rates } from "./api.js";
 import type { Column } from "./grid.js";
 import { Name } from "./name.js";

@@ -1,5 +1,5 @@
 /** Commands and snippets that reproduce the current view, for the user to copy. Pure. */
-import { quoted } from "../../format.js";
+import { quoted } from "../../../common/format.js";
 
 export interface CommandLine {
   readonly what: string;

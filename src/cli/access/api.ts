@@ -1,6 +1,6 @@
 /** The node's /access routes: requests with checked answers, and the output that the access commands share. */
 import * as z from "zod";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import type { AccessGrant } from "../../access/model.js";
 import { toggle } from "../../config/kinds.js";
 import { approximateBytes } from "../../config/units.js";

@@ -3,7 +3,7 @@
  * program quietly; any other write error is a failure.
  */
 import { once } from "node:events";
-import { escaped } from "../../../clients/format.js";
+import { escaped } from "../../../common/format.js";
 import { ClientFailure } from "./failure.js";
 
 /**

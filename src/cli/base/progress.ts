@@ -1,5 +1,5 @@
 /** A progress line on standard error, overwritten in place and shown only on a terminal. */
-import { formatNumber, formatSpan } from "../../../clients/format.js";
+import { formatNumber, formatSpan } from "../../../common/format.js";
 import { print } from "./output.js";
 
 const BAR_WIDTH = 20;

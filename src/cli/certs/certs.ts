@@ -3,7 +3,7 @@ import { generateKeyPairSync, type KeyObject, X509Certificate } from "node:crypt
 import { join } from "node:path";
 // Unless this module is loaded first, `toLegacyObject` leaves it without `createSecureContext` for the whole process.
 import "node:tls";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import { count, path, printable, text, toggle } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
 import { type CliCommand, type Given, optionsHelp, readArguments } from "../base/command.js";

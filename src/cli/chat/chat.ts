@@ -4,7 +4,7 @@ import { userInfo } from "node:os";
 import { clearLine, createInterface, cursorTo, type Interface } from "node:readline";
 import { setTimeout as pause } from "node:timers/promises";
 import { LAST_MESSAGES, People, type Said, Seen, saidIn, saidTopic } from "../../../clients/chat/words.js";
-import { escaped } from "../../../clients/format.js";
+import { escaped } from "../../../common/format.js";
 import { text } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
 import { systemRandom } from "../../runtime/random.js";

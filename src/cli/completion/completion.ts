@@ -4,7 +4,7 @@
  */
 
 import { parseArgs } from "node:util";
-import { escaped } from "../../../clients/format.js";
+import { escaped } from "../../../common/format.js";
 import { BUILT_IN_GROUPS } from "../../access/model.js";
 import { suggestion } from "../../config/nearest.js";
 import { ConfigError } from "../../errors.js";

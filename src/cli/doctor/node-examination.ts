@@ -1,6 +1,6 @@
 /** Examines a running node over HTTP for `jangada doctor`. It only reads. The thresholds are those of docker/alerts.yml. */
 import { type Figures, figuresOf, quantileOf, sumOf } from "../../../clients/figures.js";
-import { formatBytes, formatNumber, formatSpan } from "../../../clients/format.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import { isLoopback } from "../../config/hosts.js";
 import { ClientFailure } from "../base/failure.js";
 import { address, type Fields, fieldsOf, jsonOf, request } from "../remote/http.js";

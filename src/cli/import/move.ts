@@ -1,8 +1,8 @@
 /** The steps of `jangada import mosquitto`. Everything is read and checked before anything is changed. */
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { quoted } from "../../../clients/format.js";
 import { systemCode } from "../../../common/errors.js";
+import { quoted } from "../../../common/format.js";
 import { defaultConfig } from "../../config/config.js";
 import { isLoopback } from "../../config/hosts.js";
 import { withHome } from "../../config/paths.js";

@@ -3,7 +3,7 @@
 import { realpathSync } from "node:fs";
 import { networkInterfaces } from "node:os";
 import { basename, delimiter, dirname, relative, resolve } from "node:path";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import type { ServeConfig } from "../../config/config.js";
 import type { RunningNode } from "../../node/node.js";
 import { version } from "../../runtime/package.js";

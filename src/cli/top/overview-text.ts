@@ -1,5 +1,5 @@
 /** GET /overview as text for `jangada top`, and lag as text. */
-import { formatBytes, formatNumber } from "../../../clients/format.js";
+import { formatBytes, formatNumber } from "../../../common/format.js";
 import type { ClientRow, OverviewReport, Problem } from "../../overview/report.js";
 import { oneLine } from "../base/output.js";
 import type { Fields } from "../remote/http.js";

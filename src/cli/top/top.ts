@@ -2,7 +2,7 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Figures, figuresOf, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
-import { formatBytes, formatNumber, formatSpan } from "../../../clients/format.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../common/format.js";
 import { count, duration, oneOf } from "../../config/kinds.js";
 import { ConfigError } from "../../errors.js";
 import { type OverviewReport, shapes } from "../../overview/report.js";

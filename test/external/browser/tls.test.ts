@@ -4,7 +4,7 @@ import { symlinkSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import { Child } from "../../../load/lib/children.js";
 import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";
 import { PROGRAM } from "../../integration/cli/support.js";

@@ -2,7 +2,7 @@
 import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it } from "vitest";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import { freePort } from "../../../load/lib/support.js";
 import { loadConfig, type ServeConfig } from "../../../src/config/config.js";
 import type { TestNode } from "../../support/test-node.js";

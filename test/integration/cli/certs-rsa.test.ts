@@ -4,7 +4,7 @@ import { X509Certificate } from "node:crypto";
 import { readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import { Admin } from "../clients/closed-node.js";
 import { askJson, eventually, mqttAt, startTlsNode } from "../tls/support.js";
 import { jangada } from "./in-process.js";

@@ -3,7 +3,7 @@ import { execSync } from "node:child_process";
 import { mkdirSync, symlinkSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import { localAddress, networkLines, programWords } from "../../../src/cli/serve/greeting.js";
 import { emptyFolder, inTerminal, needs } from "./pseudo-terminal.js";
 import { node, outcomeOf, PROGRAM, saying, start } from "./support.js";

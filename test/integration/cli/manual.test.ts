@@ -2,7 +2,7 @@
 import { exec } from "node:child_process";
 import { promisify } from "node:util";
 import { expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import { startTestNode } from "../../support/test-node.js";
 import { readText } from "../../tidy/source.js";
 import { commandsIn } from "../docs/doc-commands.js";

@@ -5,7 +5,7 @@ import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { connect } from "node:tls";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import { freePort } from "../../../load/lib/support.js";
 import { certify, root } from "../tls/certificates.js";
 import { eventually, type Line, placeOf } from "../tls/support.js";

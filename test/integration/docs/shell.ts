@@ -4,7 +4,7 @@
  */
 import { spawn } from "node:child_process";
 import { onTestFinished, vi } from "vitest";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import { Child } from "../../../load/lib/children.js";
 import { builtFile } from "../../../load/lib/paths.js";
 import { freePort, removeDirectory, temporaryDirectory } from "../../../load/lib/support.js";

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
 import type { IClientOptions, MqttClient } from "mqtt";
 import { expect, it, onTestFinished } from "vitest";
-import { quoted } from "../../../clients/format.js";
+import { quoted } from "../../../common/format.js";
 import { Child } from "../../../load/lib/children.js";
 import { freePort, waitUntil } from "../../../load/lib/support.js";
 import { readText } from "../../tidy/source.js";

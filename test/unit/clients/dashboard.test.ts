@@ -6,7 +6,7 @@ import { followLines, publishLines } from "../../../clients/dashboard/src/comman
 import { shownPayload } from "../../../clients/dashboard/src/payload.js";
 import { hashOf, routeOf } from "../../../clients/dashboard/src/route.js";
 import { figuresOf, quantileOf, rateOf, sumOf } from "../../../clients/figures.js";
-import { formatBytes, formatNumber, formatSpan, quoted } from "../../../clients/format.js";
+import { formatBytes, formatNumber, formatSpan, quoted } from "../../../common/format.js";
 
 describe("an address", () => {
   it.each([

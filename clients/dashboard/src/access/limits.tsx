@@ -1,7 +1,7 @@
 /** The limits of users and groups, and each user's usage of this node. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../format.js";
+import { formatBytes, formatNumber } from "../../../../common/format.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";
 import { Field, type Values } from "../form.js";

@@ -1,7 +1,7 @@
 /** Shared parts of the Access page's tables: search, paging, and reporting and refreshing after a change. */
 import type { VNode } from "preact";
 import { useState } from "preact/hooks";
-import { formatNumber } from "../../../format.js";
+import { formatNumber } from "../../../../common/format.js";
 import { Grid, type GridProps } from "../grid.js";
 import { useRunAction } from "../notice.js";
 import { Prose } from "../prose.js";

@@ -1,7 +1,7 @@
 /** The clients of the whole cluster in one list: connected, refused, away and gone. */
 import type { VNode } from "preact";
 import { useCallback, useEffect, useState } from "preact/hooks";
-import { formatNumber } from "../../../format.js";
+import { formatNumber } from "../../../../common/format.js";
 import { ROWS_MAX } from "../api.js";
 import { type Column, columnsFor, Grid } from "../grid.js";
 import { hashOf, type Route, routeOf } from "../route.js";

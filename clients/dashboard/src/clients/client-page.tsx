@@ -1,7 +1,7 @@
 /** One client: first why it is or is not connected, then its connection, its subscriptions and its last events. */
 import type { ComponentChildren, VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatBytes, formatNumber, formatSpan } from "../../../format.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
 import { ageOf, formatRate, LAG } from "../columns.js";
 import { Grid } from "../grid.js";
 import { Prose } from "../prose.js";

@@ -1,6 +1,6 @@
 /** The columns of a list of found clients. */
 import type { VNode } from "preact";
-import { formatNumber } from "../../../format.js";
+import { formatNumber } from "../../../../common/format.js";
 import { ageOf, LAG, rateColumn, USER } from "../columns.js";
 import type { Column } from "../grid.js";
 import { Name } from "../name.js";

@@ -3,7 +3,7 @@ import type { VNode } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 // The page loads uPlot as a global from its minified script, a third of the module's size.
 import type UPlot from "uplot";
-import { formatClock } from "../../../format.js";
+import { formatClock } from "../time-of-day.js";
 import type { Point } from "./use-report.js";
 
 export interface ChartKind {

@@ -1,6 +1,6 @@
 /** The charts of this node's last hour. */
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../../format.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
 import { formatRate } from "../columns.js";
 import { Chart, type ChartKind } from "./chart.js";
 import type { Report } from "./use-report.js";

@@ -1,6 +1,6 @@
 /** The Cluster tab: problems first, then figures and members, this node's charts, and the busiest clients and topics. */
 import type { VNode } from "preact";
-import { formatNumber } from "../../../format.js";
+import { formatNumber } from "../../../../common/format.js";
 import { Fact, Members } from "../cluster.js";
 import { CLIENT, formatRate, LAG, rateColumn, TOPIC } from "../columns.js";
 import { type Column, Grid, type GridProps } from "../grid.js";

@@ -1,7 +1,7 @@
 /** What can be done to a topic: clear its retained message, set its retention, delete it. */
 import type { Retention, Topic } from "@jangada/client";
 import type { VNode } from "preact";
-import { formatBytes, formatNumber, formatSpan } from "../../../format.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
 import { jangada } from "../api.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { FormButton } from "../dialog.js";

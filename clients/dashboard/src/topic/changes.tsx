@@ -1,7 +1,7 @@
 /** Shows what changed from one message of a topic to the next. */
 import type { VNode } from "preact";
 import { useMemo } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../format.js";
+import { formatBytes, formatNumber } from "../../../../common/format.js";
 import { type Change, differenceOf, sharedEnds, stepOf } from "./diff.js";
 import { cut } from "./message.js";
 import type { Stored } from "./pages.js";

@@ -2,7 +2,7 @@
 import type { Topic } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
-import { formatNumber } from "../../../format.js";
+import { formatNumber } from "../../../../common/format.js";
 import { usePolled } from "../use-polled.js";
 import { replaceHash } from "../view.js";
 import { firstChoice, numericFieldsOf, WHOLE } from "./fields.js";

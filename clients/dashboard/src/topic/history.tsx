@@ -1,7 +1,7 @@
 /** The messages of a topic or filter, newest first, with the ways to older and newer ones. */
 import type { VNode } from "preact";
 import { useCallback, useEffect, useMemo, useState } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../format.js";
+import { formatBytes, formatNumber } from "../../../../common/format.js";
 import { Name } from "../name.js";
 import type { PayloadForm } from "../payload.js";
 import { hashOf, type Route } from "../route.js";

@@ -1,10 +1,11 @@
 /** The parts of a message: its time, its properties and its payload. */
 import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
-import { formatBytes, formatClock, formatNumber, formatTime } from "../../../format.js";
+import { formatBytes, formatNumber } from "../../../../common/format.js";
 import { copy } from "../commands.js";
 import { useRunAction } from "../notice.js";
 import { PAYLOAD_FORMS, type PayloadForm, shownPayload } from "../payload.js";
+import { formatClock, formatTime } from "../time-of-day.js";
 import type { Stored } from "./pages.js";
 import { bytesOf, propertiesOf } from "./stored.js";
 

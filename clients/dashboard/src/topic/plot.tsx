@@ -3,8 +3,9 @@ import type { VNode } from "preact";
 import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 // The page loads uPlot as a global from its minified script.
 import type UPlot from "uplot";
-import { formatClock, formatNumber } from "../../../format.js";
+import { formatNumber } from "../../../../common/format.js";
 import { windowOf } from "../overview/chart.js";
+import { formatClock } from "../time-of-day.js";
 import { formatDay, formatMoment } from "./message.js";
 import type { Points } from "./series.js";
 

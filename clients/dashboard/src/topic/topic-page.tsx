@@ -2,7 +2,7 @@
 import type { Topic } from "@jangada/client";
 import { type ComponentChildren, Fragment, type VNode } from "preact";
 import { useCallback, useRef, useState } from "preact/hooks";
-import { formatBytes, formatNumber, formatSpan } from "../../../format.js";
+import { formatBytes, formatNumber, formatSpan } from "../../../../common/format.js";
 import { HOME, node } from "../api.js";
 import { followLines, type MqttPlace } from "../command-lines.js";
 import { Commands } from "../commands.js";

@@ -1,7 +1,7 @@
 /** Deletes all topics with a prefix, after a preview of the loss. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../format.js";
+import { formatBytes, formatNumber } from "../../../../common/format.js";
 import { jangada } from "../api.js";
 import { Dialog } from "../dialog.js";
 import { Field, Form, type Values } from "../form.js";

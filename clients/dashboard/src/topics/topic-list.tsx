@@ -1,7 +1,7 @@
 /** The topics as a table, with their rates, sizes and retention, and links to their history. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../format.js";
+import { formatBytes, formatNumber } from "../../../../common/format.js";
 import { jangada, node, type RatedTopic, ROWS_MAX } from "../api.js";
 import { rateColumn, TOPIC } from "../columns.js";
 import { ConfirmButton } from "../confirm-button.js";

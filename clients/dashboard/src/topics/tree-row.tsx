@@ -1,7 +1,7 @@
 /** One row of the tree: a level's name, its last value and age, and what is beneath it. */
 import type { ComponentChildren, VNode } from "preact";
 import { useRef } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../format.js";
+import { formatBytes, formatNumber } from "../../../../common/format.js";
 import type { Preview, TreeRow } from "./use-tree.js";
 import { ROW_PX } from "./viewport.js";
 

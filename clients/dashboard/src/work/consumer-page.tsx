@@ -2,7 +2,7 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatNumber } from "../../../format.js";
+import { formatNumber } from "../../../../common/format.js";
 import { Fact } from "../cluster.js";
 import { Prose } from "../prose.js";
 import { mayManage } from "../rights.js";

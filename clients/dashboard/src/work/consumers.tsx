@@ -1,7 +1,7 @@
 /** The list of consumers, webhooks and bridges. */
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
-import { formatNumber } from "../../../format.js";
+import { formatNumber } from "../../../../common/format.js";
 import { type Column, columnsFor, Grid } from "../grid.js";
 import { Name } from "../name.js";
 import { mayManage } from "../rights.js";

@@ -2,7 +2,7 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatBytes, formatNumber, quoted } from "../../../format.js";
+import { formatBytes, formatNumber, quoted } from "../../../../common/format.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { type Column, columnsFor, Grid } from "../grid.js";
 import { Name } from "../name.js";

@@ -2,7 +2,7 @@
 import type { Identity } from "@jangada/client";
 import type { VNode } from "preact";
 import { useCallback } from "preact/hooks";
-import { formatBytes, formatNumber } from "../../../format.js";
+import { formatBytes, formatNumber } from "../../../../common/format.js";
 import { ConfirmButton } from "../confirm-button.js";
 import { Name } from "../name.js";
 import { useRunAction } from "../notice.js";

@@ -1,7 +1,7 @@
 /** What the lists of the Work tab and a consumer's page share. */
 import type { VNode } from "preact";
 import { useCallback, useState } from "preact/hooks";
-import { formatSpan, quoted } from "../../../format.js";
+import { formatSpan, quoted } from "../../../../common/format.js";
 import { Pager } from "../access/parts.js";
 import { HOME } from "../api.js";
 import { copy } from "../commands.js";

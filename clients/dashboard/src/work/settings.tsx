@@ -1,6 +1,6 @@
 /** A consumer's settings, without those that do not apply to its kind or that the login may not see. */
 import { Fragment, type VNode } from "preact";
-import { formatNumber, formatSpan } from "../../../format.js";
+import { formatNumber, formatSpan } from "../../../../common/format.js";
 import { Tags } from "../access/parts.js";
 import { Prose } from "../prose.js";
 import { type Consumer, HIDDEN, type Mapping } from "./api.js";

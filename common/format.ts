@@ -1,4 +1,4 @@
-/** Numbers, sizes and times as people read them, and text that is safe for a terminal or a shell. Pure. */
+/** Numbers, sizes and spans of time as people read them, and text that is safe for a terminal or a shell. Pure. */
 
 const UNITS = ["B", "KiB", "MiB", "GiB", "TiB"] as const;
 const STEPS = [
@@ -26,16 +26,6 @@ export function formatBytes(bytes: number): string {
 export function formatSpan(ms: number): string {
   const [unit, size] = STEPS.find(([, step]) => Math.abs(ms) >= step) ?? ["ms", 1];
   return `${formatNumber(ms / size)} ${unit}`;
-}
-
-/** Hours, minutes and seconds of the day. */
-export function formatClock(date: Date): string {
-  return date.toLocaleTimeString("en-GB");
-}
-
-/** The same with milliseconds: messages come close together. */
-export function formatTime(date: Date): string {
-  return `${formatClock(date)}.${String(date.getMilliseconds()).padStart(3, "0")}`;
 }
 
 /** Characters that command a terminal, break a line or turn the text around them; not the line feed and the tab. */
