@@ -59,6 +59,16 @@ describe("the server", () => {
     },
   );
 
+  it("gives its project the client under its own name", async () => {
+    const project = await projectWith(server);
+    const url = await serve(project, "npx --no -- jangada");
+    const line = /^import .*$/m.exec(readText("docs/install.md"))?.[0] ?? "";
+    expect(line).toContain('from "jangada"');
+    writeFileSync(join(project, "app.ts"), APP.replace(/^import .*$/m, line).replace("URL", url));
+    await sh(project, `${tool("tsc")} --strict --target es2022 --module nodenext app.ts >&2`);
+    expect(await sh(project, "node app.js")).toBe("hello");
+  });
+
   it("runs from a global install with scripts switched off", async () => {
     const prefix = emptyFolder();
     await sh(prefix, `npm install -g --ignore-scripts --prefix . '${server}'`);

@@ -33,5 +33,9 @@ it("so do the README's commands for a real device", { timeout: 60_000 }, async (
   if (findProgram("mosquitto_pub") === null) context.skip("mosquitto_pub is not installed here");
   const shell = await Shell.open();
   await shell.type(commandsOf(readText("README.md"), "Connect a real device"));
-  expect(await shell.type(["npx jangada sub house/kitchen --retained --count 1"])).toBe("21.5\n");
+  const read = "npx jangada sub house/kitchen --retained --count 1 --data-dir data/house";
+  expect(await shell.type([read])).toBe("21.5\n");
+  // The guides go on with the default folder, whose node must still be open.
+  const publish = "curl -sf -d hello http://127.0.0.1:8080/topics/room/messages";
+  expect(await shell.type(["npx jangada serve", publish])).toContain('"offset":0');
 });

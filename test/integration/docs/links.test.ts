@@ -46,6 +46,26 @@ it("every link leads to a file and its heading", () => {
   expect(broken).toEqual([]);
 });
 
+/** npm packs these whatever `files` says. */
+const ALWAYS_PACKED = ["README.md", "LICENSE"];
+/** Their readers change the code, so they have a clone. */
+const FOR_CONTRIBUTORS = [
+  "ARCHITECTURE.md",
+  "CONTRIBUTING.md",
+  "docs/internals.md",
+  "clients/dashboard/README.md",
+];
+
+it("the installed manual links only to files that the package has", () => {
+  const entries: string[] = [...ALWAYS_PACKED, ...JSON.parse(readText("package.json")).files];
+  const patterns = entries.map((entry) => entry.replaceAll(".", "\\.").replaceAll("*", "[^/]*"));
+  const packed = new RegExp(`^(${patterns.join("|")})(/|$)`);
+  const pages = PAGES.filter((page) => packed.test(page) && !FOR_CONTRIBUTORS.includes(page));
+  expect(pages).toEqual(expect.arrayContaining(["docs/live-pages.md", "clients/examples/README.md"]));
+  const links = pages.flatMap((page) => linksOf(page).map(({ file }) => ({ page, file })));
+  expect(links.filter(({ file }) => !packed.test(file))).toEqual([]);
+});
+
 it("every script that a page names exists", () => {
   const scripts = Object.keys(JSON.parse(readText("package.json")).scripts);
   const named = PAGES.flatMap((page) => readText(page).match(/(?<=npm run )\w[\w:-]*/g) ?? []);

@@ -1,6 +1,7 @@
 /** Every command of README and docs, run in the order of its page, or named here with what shows that it works. */
 import { existsSync, readdirSync } from "node:fs";
-import { afterEach, describe, expect, it } from "vitest";
+import { EventSource } from "eventsource";
+import { afterEach, describe, expect, it, onTestFinished } from "vitest";
 import { readText } from "../../tidy/source.js";
 import { begins, commandsIn, commandsSaid, type DocCommand } from "./doc-commands.js";
 import { translated } from "./pretend-network.js";
@@ -119,7 +120,7 @@ const CHAPTERS: readonly Chapter[] = [
   { page: "docs/tutorial.md", sections: ["A page"], begins: "with nothing" },
   { page: "docs/tutorial.md", sections: ["Three nodes"], begins: "with nothing" },
   { page: "clients/chat/README.md", sections: ["Chat"], begins: "with one node" },
-  { page: "docs/edges.md", sections: ["Starting workers"], begins: "with nothing" },
+  { page: "docs/edges.md", sections: ["Starting worker processes"], begins: "with nothing" },
   { page: "docs/edges.md", sections: ["Starting an edge"], begins: "with nothing" },
   { page: "docs/edges.md", sections: ["Edges on other machines"], begins: "with three machines" },
   { page: "docs/deploying.md", sections: ["Behind nginx or Caddy"], begins: "with nothing" },
@@ -127,9 +128,11 @@ const CHAPTERS: readonly Chapter[] = [
 
 /** The README's section that fleet.test.ts runs. */
 const REAL_DEVICE = "Connect a real device";
+/** The README's ways to start, which share their ports. Each has a test of its own below. */
+const STARTS = "One node or three";
 
 const isElsewhere = ({ text, section }: DocCommand): boolean =>
-  section === REAL_DEVICE || ELSEWHERE.some(([pattern]) => pattern.test(text));
+  [REAL_DEVICE, STARTS].includes(section) || ELSEWHERE.some(([pattern]) => pattern.test(text));
 
 function commandsOf(page: string, sections: readonly string[]): readonly DocCommand[] {
   const commands = commandsIn(readText(page)).filter((command) => !isElsewhere(command));
@@ -169,6 +172,26 @@ describe("every command", () => {
     },
     120_000,
   );
+
+  const readme = readText("README.md");
+  const starts = commandsIn(readme).flatMap(({ section, text }) => (section === STARTS ? [text] : []));
+
+  it("of the README's first screen starts one node or three", () => {
+    expect(starts).toEqual(["npm start -- --single-node", "npm run cluster"]);
+  });
+
+  it.each(starts)("after %s, the README's stream gets what its POST sends", async (start) => {
+    terminal = await Terminal.open();
+    await terminal.type([start]);
+    const path = /new EventSource\("(.+?)"\)/.exec(readme)?.[1];
+    const source = new EventSource(`http://127.0.0.1:${terminal.ports.http}${path}`);
+    onTestFinished(() => source.close());
+    const heard: string[] = [];
+    source.onmessage = ({ data }) => heard.push(data);
+    await expect.poll(() => source.readyState).toBe(EventSource.OPEN);
+    await terminal.type(textsOf("README.md", ["Run it"]));
+    await expect.poll(() => heard).toEqual(["hello"]);
+  });
 });
 
 /** As they are written; the page that says "and on the others with their own number" is followed. */

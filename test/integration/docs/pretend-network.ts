@@ -8,7 +8,7 @@ export interface Ports {
   readonly mqtt: number;
   readonly http: number;
   readonly peer: number;
-  /** A mosquitto at the edge. */
+  /** A mosquitto at a remote site. */
   readonly edge: number;
   /** What stands in front of the nodes. */
   readonly front: number;

@@ -83,7 +83,7 @@ it("nginx ends as the page has it", { timeout: TIMEOUT_MS }, async (context) => 
   expect(await waitUntil(async () => !(await accepts(front)), PATIENCE_MS)).toBe(true);
 });
 
-describe("a mosquitto at the edge", () => {
+describe("a mosquitto at a remote site", () => {
   it(
     "passes on what its devices say, and gets its commands",
     async (context) => {
@@ -91,7 +91,7 @@ describe("a mosquitto at the edge", () => {
       terminal = await Terminal.open();
       const [bridge, listen, say, ...more] = commandsOf(
         readText("docs/deploying.md"),
-        "A mosquitto at the edge",
+        "A mosquitto at a remote site",
       );
       expect(more).toEqual([]);
       await terminal.type(["npx jangada serve", bridge ?? ""]);
